@@ -19,11 +19,11 @@ use ticketing_types::inventory::EventList;
 
 use crate::upstream::Upstream;
 
-/// The id of the example event that every shop knows.
+/// The example event whose id is the same in every shop.
 pub(crate) const FIXED_EVENT: &str = "example-last-ticket";
 const GALA: &str = "example-gala";
-/// How the id of a numbered example event begins.
-const NUMBERED: &str = "example-last-ticket-";
+/// The id prefix of the numbered example events.
+const NUMBERED_PREFIX: &str = "example-last-ticket-";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 static EVENT_OF_THIS_START: OnceLock<String> = OnceLock::new();
@@ -32,10 +32,10 @@ static EVENT_OF_THIS_START: OnceLock<String> = OnceLock::new();
 /// door at `own_url`, and the reader of the command at `url`.
 pub async fn first_purchase(own_url: &str, url: &str) -> String {
     let event = match next_number(own_url).await {
-        Ok(number) => EVENT_OF_THIS_START.get_or_init(|| format!("{NUMBERED}{number}")),
+        Ok(number) => EVENT_OF_THIS_START.get_or_init(|| format!("{NUMBERED_PREFIX}{number}")),
         Err(_) => FIXED_EVENT,
     };
-    // An answer has no line break at its end, so without `-w` the prompt would follow it directly.
+    // A response has no trailing newline, so without `-w` the prompt would follow on the same line.
     format!(
         "curl {url}/v1/purchases -w '\\n' -H 'Content-Type: application/json' \
          -H 'Idempotency-Key: {event}' -d '{}'",
@@ -44,12 +44,13 @@ pub async fn first_purchase(own_url: &str, url: &str) -> String {
 }
 
 async fn next_number(door: &str) -> reqwest::Result<u64> {
-    let request = http_client().get(format!("{door}/v1/events?prefix={NUMBERED}")).timeout(LOOKUP_TIMEOUT);
+    let request =
+        http_client().get(format!("{door}/v1/events?prefix={NUMBERED_PREFIX}")).timeout(LOOKUP_TIMEOUT);
     let newest: EventList = request.send().await?.json().await?;
     let numbers = newest
         .events
         .iter()
-        .filter_map(|event| event.id.as_str().strip_prefix(NUMBERED)?.parse::<u32>().ok());
+        .filter_map(|event| event.id.as_str().strip_prefix(NUMBERED_PREFIX)?.parse::<u32>().ok());
     Ok(numbers.max().map_or(1, |highest| u64::from(highest) + 1))
 }
 
@@ -77,11 +78,12 @@ pub(crate) async fn create_events(inventory: &Upstream, cart: &Cart) -> Result<(
         let mut request = Outgoing::new(Method::POST, "/v1/events");
         request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         request.body = event(id).to_string().into();
-        let (answer, body) = inventory.send(&request, true).await?.into_parts();
-        // With a conflict, a user has created an event with this id. After any other error, the purchase must
-        // not continue: checkout would store "this event does not exist" as the answer to its key.
-        if !answer.status.is_success() && answer.status != StatusCode::CONFLICT {
-            return Err(Problem::decode(answer.status, &answer.headers, &extract::read_body(body).await?));
+        let (head, body) = inventory.send(&request, true).await?.into_parts();
+        // A conflict is harmless: a user already created an event with this id. After any other error, the
+        // purchase must not continue, or checkout would store "this event does not exist" as its key's
+        // response.
+        if !head.status.is_success() && head.status != StatusCode::CONFLICT {
+            return Err(Problem::decode(head.status, &head.headers, &extract::read_body(body).await?));
         }
     }
     Ok(())

@@ -1,20 +1,20 @@
-//! The front door of the shop: the only port that buyers need.
+//! The shop's front door (edge service): the only port that buyers need.
 //!
-//! It serves the page, passes requests on to the services, and audits them. `domain/access_policy.rs` has a table of
-//! all routes with their callers. `stage/` has what only the presenter's show needs. The front door has no
-//! database: a restart only forgets the last rounds.
+//! It serves the page, proxies requests to the services, and audits them. `domain/access_policy.rs` lists who
+//! may call each route. `stage/` has the parts that only talks and workshops need. The front door has no
+//! database: a restart loses only in-memory state, such as the recent rounds.
 //!
 //! | path | what it does |
 //! |---|---|
 //! | `/`, `/notes`, `/explore`, `/buy`, `/assets/…` | the page: the talk, its notes, "Explore" (also at `/workbench`), the phone |
-//! | `/v1/purchases`, `/v1/events` | passed on to an instance of checkout or inventory (`upstream.rs`) |
+//! | `/v1/purchases`, `/v1/events` | proxied to an instance of checkout or inventory (`upstream.rs`) |
 //! | `/v1/cluster`, `/v1/locks` | read from the leader of the lock cluster |
 //! | `/v1/cluster/log` | the last log entries of each member of the lock cluster |
 //! | `/v1/faults` | fault injection on all instances |
 //! | `/v1/topology` | all instances and their health |
-//! | `/v1/audit/{event_id}` | reads the records of all services and judges them (`domain/audit/`) |
+//! | `/v1/audit/{event_id}` | reads the records of all services and checks the invariants (`domain/audit/`) |
 //! | `/metrics` | also has the oversold seats and double charges of the whole shop (`counts/`) |
-//! | `/v1/rounds` | a burst of buyers and a retry storm, judged (the crate `buyers`) |
+//! | `/v1/rounds` | a burst of buyers and a retry storm, with a verdict (the crate `buyers`) |
 //! | `/v1/scene` | two purchases that the presenter runs step by step (`stage/domain/scene/`) |
 //! | `/v1/poll`, `/v1/audience` | the question for the phones, and their answers |
 //! | `/v1/room` | the sale for the phones, and the seats that were sold more than once |
@@ -58,8 +58,8 @@ use crate::state::AppState;
 /// Starts a front door: listens, and checks the instances behind it. It stops when `shutdown` is cancelled.
 ///
 /// # Errors
-/// The address is taken, or can be reached by others although there is no presenter's token. Or the folder of
-/// the page has no page.
+/// The address is in use, other machines can reach it but there is no presenter's token, or `--page-dir` does
+/// not contain the page.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
     Box::pin(start_parts(config, shutdown))
 }
@@ -80,7 +80,7 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     let stage = Stage::new(state.clone(), shop);
     let (routes, document) = http::router(state.clone(), stage.clone(), page, token);
     let known_input = http::KnownInput::of(&document);
-    let valid_requests = http::ValidRequests::of(&document, config.public_url.fixed());
+    let curl_examples = http::CurlExamples::of(&document, config.public_url.fixed());
     let counts = Counts::new(state.clone());
     let service = HttpService::new("boxoffice", &config.instance);
     let metrics = service.metrics.clone();
@@ -90,11 +90,11 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .samples(move || counts.clone().samples())
         .with_readiness_reasons()
         .ready_if("suite", state.clone(), |state| async move {
-            let missing = state.topology.borrow().missing();
-            if missing.is_empty() { Ok(()) } else { Err(missing.join(", ")) }
+            let reasons = state.topology.borrow().unready_reasons();
+            if reasons.is_empty() { Ok(()) } else { Err(reasons.join(", ")) }
         })
         .router((routes, document));
-    let router = valid_requests.add_to_errors(known_input.report_others(router));
+    let router = curl_examples.add_to_errors(known_input.report_ignored(router));
     let router = http::add_origin_to_document(router, config.public_url.fixed());
     let router = http::shed_before(router, state.clone(), metrics);
     let hosts = config.hosts.with_public_url(config.public_url.fixed());
@@ -104,8 +104,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
     Ok(stage.start_workers(door))
 }
 
-/// Refuses the settings with which guests could act as the presenter. Only warns of those that earlier
-/// releases have accepted.
+/// Rejects settings that would let guests act as the presenter. Those that earlier releases accepted only
+/// cause a warning.
 fn check_access(config: &Config) -> anyhow::Result<()> {
     let has_token = config.presenter.presenter_token.is_some();
     let public_url = config.public_url.fixed();

@@ -33,8 +33,8 @@ use tokio_util::sync::CancellationToken;
 
 use sold_out::{QueueFull, SoldOutQueue};
 
-/// Open purchases. A service accepts 4,096 requests at once, so 512 remain for the page, the audit and
-/// cancellations, however many instances of checkout let their buyers wait.
+/// The limit on in-flight purchases. A service accepts 4,096 concurrent requests, so 512 remain for the page,
+/// the audit and cancellations, however many buyers the checkout instances queue.
 const PURCHASES_MAX: usize = 3584;
 /// A rejection is repeated until its queue has had this many responses: an eighth of the open purchases,
 /// within this range. With more, a shortened queue would run empty. With fewer, a long queue would soon be
@@ -42,7 +42,7 @@ const PURCHASES_MAX: usize = 3584;
 const REPEATED_FOR_RESPONSES: RangeInclusive<usize> = 32..=128;
 /// The repetition also ends after this time, because the buyers in the queue may have left.
 const REPEATED_FOR: Duration = Duration::from_secs(1);
-/// At least so many of the last keys are remembered, and at most twice as many.
+/// At least this many recent keys are remembered, and at most twice as many.
 const KEYS_REMEMBERED: usize = 100_000;
 
 pub(crate) struct LoadShedder {
@@ -113,7 +113,7 @@ impl LoadShedder {
         key: &IdempotencyKey,
         headers: &HeaderMap,
     ) -> PurchaseHashes {
-        // Requests that agree in all of this get the same queue of checkout.
+        // Requests with the same first event and these headers share an admission queue in checkout.
         let terms = [LOCK_STRATEGY, CHARGE_STRATEGY, BREAKPOINTS].map(|name| headers.get(name));
         let queue = self.hasher.hash_one((&order.items.lines()[0].event_id, terms));
         let key = self.hasher.hash_one((order.buyer.as_str(), key.as_str()));
@@ -150,8 +150,8 @@ impl LoadShedder {
         permit.map_err(|QueueFull| self.reject("too many buyers are waiting").with(QUEUE_FULL_FIELD, true))
     }
 
-    /// Learns from the response to a purchase.
-    pub(crate) fn learn(&self, purchase: PurchaseHashes, head: &Parts, body: &Bytes) {
+    /// Updates the full queues, sold-out events and remembered keys from a purchase's response.
+    pub(crate) fn record_response(&self, purchase: PurchaseHashes, head: &Parts, body: &Bytes) {
         let has = |status, field| {
             head.status == status && Problem::decode(status, &head.headers, body).member(field) == Some(true)
         };
@@ -171,7 +171,7 @@ impl LoadShedder {
     }
 
     fn repeat(&self, queue: u64, headers: &HeaderMap, body: &Bytes) {
-        // The other headers are about that one request.
+        // The other headers are specific to the original request.
         let general = headers.iter().filter(|(name, _)| [CONTENT_TYPE, RETRY_AFTER].contains(name));
         let open = PURCHASES_MAX - self.open.available_permits();
         let (fewest, most) = REPEATED_FOR_RESPONSES.into_inner();
@@ -217,9 +217,9 @@ impl Keys {
         *self.newer.entry(key).or_default() += 1;
     }
 
-    /// If all requests with a key were rejected, its next one is a newcomer again.
+    /// Uncounts a rejected request. If all of a key's requests were rejected, its next one counts as new.
     fn remove_one(&mut self, key: u64) {
-        // The rejected request may be counted in `older`, and the one in `newer` may have bought.
+        // The rejected request may be the one in `older`, while the one in `newer` succeeded.
         if !self.older.contains_key(&key)
             && let Some(requests @ 2..) = self.newer.remove(&key)
         {

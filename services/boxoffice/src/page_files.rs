@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
-/// A file by which a folder is recognised as the page.
+/// A file that every page folder must contain.
 const EXPLORE: &str = "explore/explore.html";
 /// The same file in a folder that was copied from version 0.4.
 const OLDER_EXPLORE: &str = "stage.html";
@@ -16,7 +16,7 @@ pub(crate) enum PageFiles {
 }
 
 impl PageFiles {
-    /// Refuses a folder without the page. Everyone can read the folder, so a wrong path would publish other
+    /// Rejects a folder without the page. Its files are served publicly, so a wrong path would expose other
     /// files.
     pub(crate) fn new(folder: Option<&Path>) -> anyhow::Result<Self> {
         let Some(folder) = folder.filter(|folder| !folder.as_os_str().is_empty()) else {
@@ -30,7 +30,7 @@ impl PageFiles {
         Ok(Self::Folder(folder.canonicalize()?))
     }
 
-    /// Returns the addresses that people open, and their files.
+    /// Returns each page's URL path and HTML file.
     pub(crate) fn pages(&self) -> [(&'static str, &'static str); 5] {
         let is_older = matches!(self, Self::Folder(folder) if !folder.join(EXPLORE).is_file());
         [

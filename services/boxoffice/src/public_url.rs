@@ -10,7 +10,7 @@ use reqwest::Url;
 /// Where phones reach the front door.
 #[derive(Debug, Clone, Default)]
 pub enum PublicUrl {
-    /// At the address by which the presenter has opened the page.
+    /// No public URL: phones use the address at which the presenter opened the page.
     #[default]
     Unknown,
     /// At this URL of a tunnel, a proxy or a container's host.
@@ -29,13 +29,13 @@ impl PublicUrl {
         }
     }
 
-    /// Returns the URL if it is a setting.
+    /// Returns the URL if it was configured explicitly.
     pub(crate) fn fixed(&self) -> Option<&str> {
         if let Self::Fixed(url) = self { Some(url) } else { None }
     }
 }
 
-/// Whether this URL leads each device to itself, as `http://localhost` does.
+/// Whether the URL's host is `localhost` or a loopback address.
 pub(crate) fn is_loopback(url: &str) -> bool {
     let Ok(url) = Url::parse(url) else { return false };
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
@@ -55,13 +55,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn phones_never_get_an_address_that_leads_to_themselves() {
+    fn phones_never_get_a_loopback_address() {
         for url in ["http://127.0.0.1:8080", "https://localhost", "http://[::1]:8080"] {
             assert_eq!(PublicUrl::Fixed(url.to_owned()).current(), None, "{url}");
         }
         for url in ["http://192.168.1.23:8080", "https://shop.example"] {
             assert_eq!(PublicUrl::Fixed(url.to_owned()).current().as_deref(), Some(url));
         }
-        assert!(network_address().is_none_or(|address| !address.is_loopback() && !address.is_unspecified()));
+        if let Some(address) = network_address() {
+            assert!(!address.is_loopback(), "{address}");
+            assert!(!address.is_unspecified(), "{address}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads what the four services have stored about an event, or about all events. `domain/audit` judges it.
+//! Fetches the four services' records of one event or all events, for `domain/audit` to check.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -15,14 +15,14 @@ use ticketing_types::inventory::InventoryRecords;
 use ticketing_types::{EventId, PaymentId, ProblemKind};
 use tokio::time::Instant;
 
-use crate::domain::audit::{Records, ShopAudit, judge};
+use crate::domain::audit::{Records, ShopAudit, evaluate};
 use crate::upstream::Upstream;
 
-/// Ids in one lookup.
+/// The maximum number of ids per lookup.
 const REFERENCES_MAX: usize = 1000;
 /// How long to retry a call.
 const RETRY_FOR: Duration = Duration::from_secs(3);
-/// After this time, the audit of the whole shop begins no further event.
+/// After this time, a whole-shop audit skips the remaining events.
 const SHOP_WITHIN: Duration = Duration::from_secs(300);
 
 /// Audits the whole shop. Inventory's list is read last, so it has the event of each purchase that the other
@@ -35,9 +35,9 @@ pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
         [("the ledger", gateway), ("billing", billing), ("checkout", checkout), ("inventory", inventory)]
     {
         let Some(list) = readable(call(peer.get("/v1/audit-ids")).await) else {
-            // The audit of each event would wait for this service again.
+            // Stop here, or each event's audit would wait for this service again.
             shop.add_gap(format!("{name} could not be read"));
-            return shop.judge();
+            return shop.evaluate();
         };
         shop.add_list(name, list);
     }
@@ -51,29 +51,29 @@ pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
             shop.add_event(report, &records);
         }
     }
-    shop.judge()
+    shop.evaluate()
 }
 
-/// Audits an event. What looks wrong may be a purchase that has changed meanwhile, so then the purchases are
-/// read again.
+/// Audits an event. A purchase that changed between the reads can look like a violation, so a failure is
+/// confirmed by reading the purchases again.
 pub(crate) async fn audit(
     services: &[Upstream; 4],
     event_id: &EventId,
 ) -> Result<(AuditReport, Records), Problem> {
-    // Before the reading, so that nothing counts as late because the reading was slow.
+    // Take the time first, so that a slow read makes nothing look overdue.
     let now = Utc::now();
     let mut records = read(services, event_id).await?;
-    let report = judge(event_id, &records, now);
+    let report = evaluate(event_id, &records, now);
     if report.verdict != Verdict::Fail {
         return Ok((report, records));
     }
     let [checkout, ..] = services;
     records.read_again(purchases(&checkout.peer, event_id).await);
-    Ok((judge(event_id, &records, now), records))
+    Ok((evaluate(event_id, &records, now), records))
 }
 
-/// Reads the purchases first. So whatever a finished purchase has caused is in the records that are read
-/// later.
+/// Reads an event's records. The purchases come first, so that the other records include all effects of the
+/// finished ones.
 pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result<Records, Problem> {
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
     let checkout = purchases(checkout, event_id).await;
@@ -85,11 +85,12 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
         look_up(&ids, ledger_of(gateway)),
     );
     let inventory = match inventory {
-        // A 404 of a proxy says nothing about the event.
+        // Match the error's kind, because a proxy's 404 says nothing about the event.
         Err(CallError::Refused { problem, .. })
             if ProblemKind::of(&problem) == Some(ProblemKind::EventNotFound) =>
         {
-            // A purchase gets its price when inventory holds its seats. Then the event has existed.
+            // A purchase gets its price when inventory holds its seats, so a price proves that the event
+            // existed.
             if stored().any(|purchase| purchase.amount_minor.is_some()) {
                 return Ok(Records { checkout, is_event_missing: true, ..Records::default() });
             }
@@ -98,7 +99,7 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
         result => readable(result),
     };
 
-    // A hold without a purchase may have been paid, too. The ids are the same.
+    // A hold without a purchase may also have a payment, under the same id.
     let known: HashSet<&str> = ids.iter().map(PaymentId::as_str).collect();
     let holds = inventory.iter().flat_map(|records| &records.holds).map(|hold| hold.id.as_str());
     let others: Vec<_> =
@@ -128,7 +129,7 @@ fn ledger_of<'p>(gateway: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
     |references| gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references })
 }
 
-/// Returns the answers of two lookups, if both could be read.
+/// Concatenates the results of two lookups, if both succeeded.
 fn both<T>(first: Option<Vec<T>>, second: Option<Vec<T>>) -> Option<Vec<T>> {
     Some(first?.into_iter().chain(second?).collect())
 }
@@ -147,7 +148,7 @@ fn joined<T>(parts: impl Iterator<Item = (Vec<T>, Vec<String>)>) -> (Vec<T>, Vec
     (records.into_iter().flatten().collect(), conflicts.concat())
 }
 
-/// Looks all ids up. Makes one call even without ids, to find out whether the service can be read.
+/// Looks up the ids in batches. Makes one call even without ids, to find out whether the service can be read.
 async fn look_up<'p, T: DeserializeOwned>(
     ids: &[PaymentId],
     lookup: impl Fn(Vec<PaymentId>) -> Call<'p>,

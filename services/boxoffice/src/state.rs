@@ -11,13 +11,13 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::domain::sign_in_link::Link;
+use crate::domain::sign_in_link::SignInLink;
 use crate::domain::topology::Topology;
 use crate::load_shedding::LoadShedder;
 use crate::public_url::PublicUrl;
 use crate::upstream::{Backend, Upstream};
 
-/// Audits at the same time; each reads four databases.
+/// The limit on concurrent audits. Each reads four databases.
 const AUDITS_MAX: usize = 4;
 
 /// The shared state. Cheap to clone.
@@ -25,13 +25,13 @@ const AUDITS_MAX: usize = 4;
 pub(crate) struct AppState(Arc<Inner>);
 
 pub(crate) struct Inner {
-    /// Checkout, inventory, billing and the card gateway.
+    /// Checkout, inventory, billing and the payment gateway, in this order.
     pub(crate) services: [Upstream; 4],
     pub(crate) nodes: Upstream,
     /// The presenter's link, if the program has printed one.
-    pub(crate) link: Option<Link>,
+    pub(crate) link: Option<SignInLink>,
     pub(crate) public_url: PublicUrl,
-    /// As the prober saw it last.
+    /// The prober's latest result.
     pub(crate) topology: watch::Sender<Topology>,
     /// The locks that the page shows. The prober reads them only while there is a subscriber.
     pub(crate) locks: watch::Sender<Vec<Lock>>,
@@ -66,7 +66,7 @@ impl AppState {
                 service("gateway", std::slice::from_ref(&config.gateway_url))?,
             ],
             nodes: Upstream::new(&http, "lock-cluster", nodes, authorization, config.answer_within)?,
-            link: link.map(|(code, token)| Link::new(code, token, Instant::now())),
+            link: link.map(|(code, token)| SignInLink::new(code, token, Instant::now())),
             public_url: config.public_url.clone(),
             topology: watch::Sender::default(),
             locks: watch::Sender::default(),
@@ -86,7 +86,7 @@ impl AppState {
         inventory
     }
 
-    /// The lock node that led at the last check.
+    /// Returns the member that was leader at the last check.
     pub(crate) fn leader(&self) -> Option<Arc<Backend>> {
         let cluster = &self.topology.borrow().cluster;
         let leader = cluster.leader?;
@@ -94,7 +94,7 @@ impl AppState {
         self.nodes.backends().get(at).cloned()
     }
 
-    /// The service or lock cluster that the name of a fault point begins with.
+    /// Returns the service or lock cluster that owns a fault point, according to its prefix.
     pub(crate) fn upstream_of_fault(&self, point: &str) -> Option<&Upstream> {
         match point.split('.').next()? {
             "raft" | "lock" => Some(&self.nodes),

@@ -170,7 +170,7 @@ impl Upstream {
         self.backends()
             .into_iter()
             .filter(|backend| !tried.iter().any(|other| Arc::ptr_eq(backend, other)))
-            .min_by_key(|backend| (backend.status(), backend.waiting_requests(), rand::random::<u8>()))
+            .min_by_key(|backend| (backend.status(), backend.in_flight(), rand::random::<u8>()))
     }
 }
 

@@ -1,12 +1,12 @@
 //! [`Cache`]: limits the work that scrapes of `/metrics` can cause.
 //!
-//! Every client may scrape, and a count reads whole tables. So only one count runs at a time, and a pause
-//! follows it. During the pause, all scrapes get its result. A count that has failed has no result, and is
-//! followed by a pause, too.
+//! Any client may scrape, and a count scans whole tables. So only one count runs at a time, followed by a
+//! pause during which all scrapes get its cached result. A failed count has no result, but is also followed
+//! by a pause.
 //!
-//! A slow count ends after the scrape that has started it, and its pause may end before the next scrape. So
-//! its result is also returned while the next count is late. The result of a quick count is not: if that shop
-//! is suddenly silent, it may be down.
+//! A slow count outlasts the scrape that started it, and its pause may end before the next scrape. So its
+//! result is also served if that scrape times out waiting for the next count. A fast count's result is not
+//! served stale: a shop that suddenly stops responding may be down.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +17,11 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-/// How long a scrape waits for a count. The Prometheus of Docker Compose waits 5 seconds for the whole
-/// answer.
+/// How long a scrape waits for a count. Under Docker Compose, Prometheus's scrape timeout is 5 seconds.
 const SCRAPE_WAIT: Duration = Duration::from_secs(3);
 pub(super) const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
-/// No older result is returned. This allows one scrape in five minutes, after which Prometheus itself treats
-/// a value as absent.
+/// The maximum age of a stale result. It allows a scrape interval of five minutes, after which Prometheus
+/// itself treats a value as absent.
 const AGE_MAX: Duration = Duration::from_secs(6 * 60);
 /// The pause is this many times as long as the count, within the next two limits.
 const PAUSE_FACTOR: u32 = 20;
@@ -50,7 +49,7 @@ pub(super) struct Counted {
     pub(super) began: Instant,
 }
 
-/// A count that has not begun.
+/// A future that runs one count. It is dropped unpolled on a cache hit.
 pub(super) trait Count: Future<Output = Result<Vec<Sample>, CallError>> + Send + 'static {}
 impl<F: Future<Output = Result<Vec<Sample>, CallError>> + Send + 'static> Count for F {}
 
@@ -111,7 +110,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Scrapes with a count that would find this value after this time.
+    /// Scrapes with a count that would return `value` after `takes`.
     async fn scrape(cache: &Cache, value: i64, takes: Duration) -> Option<i64> {
         let count = async move {
             sleep(takes).await;
@@ -140,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_rare_scrape_gets_the_slow_count_of_the_scrape_before() {
+    async fn infrequent_scrapes_get_the_result_of_the_previous_slow_count() {
         for (takes, every) in [(4, 60), (20, 60), (4, 300), (29, 300)] {
             let cache = Cache::new(CancellationToken::new());
             for (value, expected) in [(1, None), (2, Some(1)), (3, Some(2))] {

@@ -2,7 +2,7 @@
 //!
 //! An instance that oversells does not notice it, so it cannot count it. The front door therefore asks the
 //! services to count in their databases when its `/metrics` is read (decision 0033). `cache.rs` limits how
-//! often this happens, and `domain/counts.rs` turns the answers into metrics.
+//! often this happens, and `domain/counts.rs` turns the responses into metrics.
 
 mod cache;
 
@@ -20,7 +20,7 @@ use self::cache::{COUNT_TIMEOUT, Cache};
 use crate::domain::counts;
 use crate::state::AppState;
 
-/// Ids in one lookup. This many fit into a request, also if each has the greatest length.
+/// Ids per lookup. This many fit into one request, even at their maximum length.
 const IDS_AT_ONCE: usize = 500;
 
 /// Three counts that do not depend on each other, so that a service that is down hides only its own numbers.
@@ -71,8 +71,7 @@ async fn count_pending(state: AppState) -> Result<Vec<Sample>, CallError> {
 async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError> {
     let [checkout, _, _, gateway] = state.services.each_ref().map(|service| &service.peer);
 
-    // 1. A buyer pays twice only if checkout has repeated a purchase, or the card gateway has repeated a
-    //    charge.
+    // 1. A buyer pays twice only if checkout duplicated a purchase, or the payment gateway a charge.
     let mut repeated = BTreeSet::new();
     for service in [gateway, checkout] {
         repeated.extend(read::<Vec<PaymentId>>(service.get("/v1/counts/repeated")).await?);

@@ -1,15 +1,15 @@
-//! The public port: every route of the front door, and its callers.
+//! The public port's access policy: who may call each route of the front door.
 //!
-//! Other machines may reach this port, so the table is an allow-list: a route that is not in it is for the
-//! presenter only. Holds, payments, the card gateway and all changes to the lock cluster have no route here;
-//! they are called on their own ports. Health, metrics and `/openapi.json` are open, as in every service. So
-//! are the redirects to `/buy`.
+//! Other machines may reach this port, so the table is an allow-list: an unlisted route is for the presenter
+//! only. Holds, payments, the payment gateway and all changes to the lock cluster have no route here; they
+//! are called on their own ports. Health, metrics and `/openapi.json` are open, as in every service. So are
+//! the redirects to `/buy`.
 
 use axum::http::{HeaderMap, Method};
 use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
-/// The callers of a route.
+/// Who may call a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Anyone,
@@ -74,7 +74,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::PUT, "/v1/breakpoints/{name}", Presenter),
 ];
 
-/// Returns the allowed callers of a request to the route with this path.
+/// Returns who may send this request. `path` is the matched route's pattern.
 pub(crate) fn caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller {
     let method = if method == Method::HEAD { &Method::GET } else { method };
     let is_open = ROUTES.iter().any(|(m, p, caller)| m == method && *p == path && *caller == Anyone);
@@ -100,7 +100,7 @@ mod tests {
     use axum::http::{HeaderName, HeaderValue};
 
     #[test]
-    fn anyone_may_choose_a_strategy_that_keeps_its_promises() {
+    fn anyone_may_choose_a_safe_strategy() {
         let caller_with = |name: &'static str, value: &'static str| {
             let headers =
                 HeaderMap::from_iter([(HeaderName::from_static(name), HeaderValue::from_static(value))]);

@@ -1,6 +1,6 @@
-//! Turns what the services have counted into metrics, and decides to which strategy an error belongs.
+//! Turns the services' counts into metrics, and attributes each anomaly to a strategy.
 //!
-//! Each possible series is returned, also with the value 0. Otherwise an alert could not see its first rise.
+//! Every possible series is returned, even if it is 0. Otherwise an alert would miss its first increase.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -10,9 +10,9 @@ use ticketing_types::counts::{ChargeTerms, PendingCounts, SeatCounts};
 use ticketing_types::gateway::LedgerTotals;
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
-use super::audit::{charges_in, charges_too_many};
+use super::audit::{charges_in, excess_charges};
 
-/// The label of an error that several strategies may have caused.
+/// The label for an anomaly that several strategies may have caused.
 const MIXED: &str = "mixed";
 
 pub(crate) fn tickets_sold(seats: &SeatCounts) -> Vec<Sample> {
@@ -80,7 +80,7 @@ pub(crate) fn age(count: &'static str, age: Duration) -> Sample {
     }
 }
 
-/// Counts the charges too many, by the name of the strategy and the kind of payment key.
+/// Counts duplicate charges by strategy name and kind of payment key.
 fn double_charges(
     purchases: &[ChargeTerms],
     ledger: &[LedgerTotals],
@@ -100,15 +100,15 @@ fn double_charges(
         let is_fresh = group.iter().any(|purchase| purchase.payment_key == PaymentKey::Fresh);
         let payment_key = if is_fresh { PaymentKey::Fresh } else { PaymentKey::Stable };
         let charged = group.iter().filter_map(|purchase| charges.get(&purchase.payment_id).copied());
-        *too_many.entry((strategy, payment_key)).or_insert(0) += charges_too_many(charged);
+        *too_many.entry((strategy, payment_key)).or_insert(0) += excess_charges(charged);
     }
     too_many
 }
 
-/// Returns which of the strategies in use has caused an error, or `None` if several may have.
+/// Returns which of the strategies in use caused an anomaly, or `None` if several may have.
 ///
-/// If `none` has written a wrong stock, `raft` can sell the seat that is too many. So a correct strategy is
-/// the cause only if no wrong one was used.
+/// After `none` corrupts the stock, `raft` may sell the excess seat. So a correct strategy is blamed only if
+/// no unsafe one was used.
 fn cause<S: Copy + Ord>(used: &[S], is_correct: fn(S) -> bool) -> Option<S> {
     let (correct, wrong): (BTreeSet<S>, BTreeSet<S>) = used.iter().copied().partition(|&it| is_correct(it));
     let possible = if wrong.is_empty() { correct } else { wrong };

@@ -1,4 +1,4 @@
-//! The presenter's link: an address with a code, which the page exchanges for the presenter's token.
+//! The presenter's sign-in link: a URL with a one-time code, which the page exchanges for the token.
 //!
 //! The program prints the link, so it ends up in logs and on projectors. That is why it does not contain the
 //! token, and why its code works only once and only for a while.
@@ -9,18 +9,18 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use service_kit::{Secret, bearer};
 
-/// How long a link works after the start of the front door.
+/// How long the link is valid after startup.
 const LIFETIME: Duration = Duration::from_secs(60 * 60);
 
-/// The one link of a front door.
-pub(crate) struct Link {
+/// A front door's single-use sign-in link.
+pub(crate) struct SignInLink {
     code: Secret,
     token: Secret,
     expires: Instant,
     is_used: AtomicBool,
 }
 
-impl Link {
+impl SignInLink {
     pub(crate) fn new(code: Secret, token: Secret, now: Instant) -> Self {
         Self { code, token, expires: now + LIFETIME, is_used: AtomicBool::new(false) }
     }
@@ -28,7 +28,7 @@ impl Link {
     /// Returns the presenter's token to the first request that has the code as its bearer token.
     pub(crate) fn redeem(&self, headers: &HeaderMap, now: Instant) -> Option<&Secret> {
         let is_valid = now < self.expires && bearer::shows(headers, &self.code);
-        // Reads and writes in one step, so of two requests at the same moment only one finds the link unused.
+        // The swap is atomic, so only one of two concurrent requests finds the link unused.
         (is_valid && !self.is_used.swap(true, Ordering::Relaxed)).then_some(&self.token)
     }
 }
@@ -44,7 +44,7 @@ mod tests {
         let [code, token] = ["code", "token"].map(|text| Secret::new(text).unwrap());
         let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer::authorization(&code).unwrap())]);
         let start = Instant::now();
-        let link = || Link::new(code.clone(), token.clone(), start);
+        let link = || SignInLink::new(code.clone(), token.clone(), start);
         assert_eq!(link().redeem(&headers, start + LIFETIME / 2), Some(&token));
         assert_eq!(link().redeem(&headers, start + LIFETIME), None);
     }

@@ -1,4 +1,4 @@
-//! The instances and their health: the body of `GET /v1/topology`. And the locks that the page shows.
+//! The instances and their health, as served by `GET /v1/topology`. Also selects the locks for the page.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,7 +10,8 @@ use utoipa::ToSchema;
 
 /// How many locks, and how many waiters of each, the page shows.
 const SHOWN: usize = 12;
-/// A member that has not answered its leader for longer than an election takes is cut off.
+/// A member counts as partitioned after this long without responding to its leader, which is longer than an
+/// election takes.
 const SILENT_MS_MAX: u64 = 1500;
 
 /// The health of an instance, best first.
@@ -93,7 +94,7 @@ pub(crate) struct ClusterView {
 }
 
 impl ClusterView {
-    /// Combines the reports of the members. They may disagree during an election; the highest term is right.
+    /// Combines the members' reports. They may disagree during an election; the highest term wins.
     pub(crate) fn of(nodes: Vec<NodeView>) -> Self {
         let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
         let term = statuses().map(|status| status.term).max().unwrap_or(0);
@@ -103,8 +104,8 @@ impl ClusterView {
         let members = leading.or_else(|| newest().next()).map_or(&[][..], |status| &status.members);
         let voting = || members.iter().filter(|member| member.voter);
         let voters = if members.is_empty() { nodes.len() } else { voting().count() };
-        // A leader keeps its role when it is cut off, so the role says nothing about a majority.
-        let is_connected = |id: &u64| leading.is_some_and(|status| answers(status, *id));
+        // A partitioned leader keeps its role, so the role does not prove a quorum.
+        let is_connected = |id: &u64| leading.is_some_and(|status| is_in_contact(status, *id));
         let connected_ids: Vec<_> = voting().map(|member| member.id).filter(is_connected).collect();
         let connected = match leading {
             Some(_) => connected_ids.len(),
@@ -114,8 +115,8 @@ impl ClusterView {
     }
 }
 
-/// Whether a member is the leader, or has answered it lately.
-fn answers(leader: &ClusterStatus, id: u64) -> bool {
+/// Whether a member is the leader, or has recently responded to it.
+fn is_in_contact(leader: &ClusterStatus, id: u64) -> bool {
     let silent_ms =
         leader.replication.iter().find(|member| member.id == id).and_then(|member| member.silent_ms);
     id == leader.id || silent_ms.is_some_and(|ms| ms <= SILENT_MS_MAX)
@@ -129,8 +130,8 @@ pub(crate) struct Topology {
 }
 
 impl Topology {
-    /// Returns what a purchase still needs; nothing if it would succeed.
-    pub(crate) fn missing(&self) -> Vec<String> {
+    /// Returns the reasons why the shop is not ready to sell; empty if it is ready.
+    pub(crate) fn unready_reasons(&self) -> Vec<String> {
         if self.services.is_empty() {
             return vec!["the instances have not been checked yet".to_owned()];
         }
@@ -140,52 +141,53 @@ impl Topology {
             Some(why) => format!("no instance of {} was found ({why})", service.name),
             None => format!("no instance of {} is ready", service.name),
         };
-        let mut missing: Vec<_> = down.map(describe).collect();
-        // Such an instance gets its share of the purchases, and fails them.
+        let mut reasons: Vec<_> = down.map(describe).collect();
+        // An instance that is up but cannot sell still gets its share of the purchases, and fails them.
         let hindered = self.services.iter().filter_map(|service| {
             let mut up = service.instances.iter().filter(|instance| instance.health == Health::Up);
             up.find_map(|it| {
                 Some(format!("{} at {} cannot sell: {}", service.name, it.url, it.detail.as_ref()?))
             })
         });
-        missing.extend(hindered);
-        // The other instances sell. But the shop would stop with the first of them that fails.
+        reasons.extend(hindered);
+        // Also report URLs of the wrong service. The other instances sell, but the intended redundancy is
+        // missing.
         let instances =
             self.services.iter().flat_map(|it| it.instances.iter().map(|of| (it.name.as_str(), of)));
         let members = self.cluster.nodes.iter().map(|node| ("a member of the lock cluster", &node.instance));
         let wrong = instances.chain(members).filter(|(_, instance)| instance.is_other_service);
-        missing.extend(
+        reasons.extend(
             wrong.filter_map(|(name, it)| {
                 Some(format!("{name} is not at {}: {}", it.url, it.detail.as_ref()?))
             }),
         );
         let statuses = self.cluster.nodes.iter().filter_map(|node| node.status.as_ref());
         if statuses.filter_map(|status| status.cluster_id).collect::<BTreeSet<_>>().len() > 1 {
-            missing.push("the lock URLs name members of different clusters".to_owned());
+            reasons.push("the lock URLs name members of different clusters".to_owned());
         }
         if self.cluster.leader.is_none() {
             let why = self.cluster.nodes.iter().find_map(|node| node.instance.detail.as_deref());
             let why = why.map_or_else(String::new, |why| format!(" ({why})"));
-            missing.push(format!("the lock cluster has no leader{why}"));
+            reasons.push(format!("the lock cluster has no leader{why}"));
         }
         // Every new leader briefly looks like this, so it only explains an outage that is already evident.
         let has_outage = self.cluster.leader.is_none() || !self.services.iter().all(is_up);
         let ClusterView { connected, voters, .. } = self.cluster;
         if has_outage && voters > 0 && 2 * connected <= voters {
             let cause = format!("the lock cluster has no quorum ({connected} of {voters} members connected)");
-            missing.insert(0, cause);
+            reasons.insert(0, cause);
         }
-        missing
+        reasons
     }
 }
 
 /// Selects the locks with the longest queues.
-pub(crate) fn worth_showing(mut locks: Vec<Lock>) -> Vec<Lock> {
+pub(crate) fn most_contended(mut locks: Vec<Lock>) -> Vec<Lock> {
     locks.sort_by_key(|lock| Reverse(lock.waiters_total));
     locks.truncate(SHOWN);
     for lock in &mut locks {
         lock.waiters.truncate(SHOWN);
-        // The lock of a payment has the id of its purchase, with which a client could cancel it.
+        // A payment's lock name contains the purchase id, which is enough to cancel the purchase.
         lock.name = shorten_uuids(&lock.name);
     }
     locks
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_term_says_who_leads() {
+    fn the_highest_term_determines_the_leader() {
         let deposed = node(1, "leader", 3, Some(1));
         let cluster =
             ClusterView::of(vec![deposed, node(2, "leader", 4, Some(2)), node(3, "follower", 4, Some(2))]);
@@ -246,15 +248,15 @@ mod tests {
             services: vec![service(&[Health::Down, Health::Up])],
             cluster: ClusterView { leader: Some(1), ..ClusterView::default() },
         };
-        assert!(topology.missing().is_empty());
+        assert!(topology.unready_reasons().is_empty());
         topology.services = vec![service(&[Health::Down, Health::Unready])];
         topology.cluster.leader = None;
-        assert_eq!(topology.missing().len(), 2);
+        assert_eq!(topology.unready_reasons().len(), 2);
     }
 
     #[test]
     fn members_of_two_clusters_cannot_sell() {
-        for (ids, missing) in [([Some(1), Some(1)], 0), ([Some(1), None], 0), ([Some(1), Some(2)], 1)] {
+        for (ids, reasons) in [([Some(1), Some(1)], 0), ([Some(1), None], 0), ([Some(1), Some(2)], 1)] {
             let mut nodes = vec![node(1, "leader", 1, Some(1)), node(2, "follower", 1, Some(1))];
             for (node, id) in nodes.iter_mut().zip(ids) {
                 node.status.as_mut().expect("a status").cluster_id =
@@ -268,7 +270,10 @@ mod tests {
                 is_other_service: false,
             };
             let services = vec![ServiceView { name: "billing".into(), instances: vec![up], detail: None }];
-            assert_eq!(Topology { services, cluster: ClusterView::of(nodes) }.missing().len(), missing);
+            assert_eq!(
+                Topology { services, cluster: ClusterView::of(nodes) }.unready_reasons().len(),
+                reasons
+            );
         }
     }
 
@@ -281,7 +286,7 @@ mod tests {
             waiters_total: waiting,
         };
         let locks = vec![lock("payment/0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968", 0), lock("event/e", 40)];
-        let shown = worth_showing(locks);
+        let shown = most_contended(locks);
         let shown: Vec<_> =
             shown.iter().map(|l| (l.name.as_str(), l.waiters_total, l.waiters.len())).collect();
         assert_eq!(shown, [("event/e", 40, SHOWN), ("payment/…4a5968", 0, 0)]);

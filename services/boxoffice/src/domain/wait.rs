@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-/// The longest wait. A hold that its purchase has left behind expires within this time.
+/// The maximum wait. A hold abandoned by its purchase expires within this time.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// A duration of up to two minutes: `500ms`, `1.5s`, `1m30s`.

@@ -1,5 +1,4 @@
-//! `GET /v1/audit/{event_id}` and `GET /v1/audit`: reads the records of all services; `domain/audit` judges
-//! them.
+//! The audit routes. `records.rs` reads the services' records, and `domain/audit` checks them.
 
 use std::time::Duration;
 
@@ -19,9 +18,9 @@ use crate::domain::wait::Wait;
 use crate::records;
 use crate::state::AppState;
 
-/// How long an audit waits for other audits.
-const TURN_WITHIN: Duration = Duration::from_secs(10);
-/// The pause between two readings of an audit that waits. It doubles up to [`PAUSE_MAX`].
+/// How long an audit waits for a permit while too many others are running.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The initial backoff between attempts under `?wait=`. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -107,7 +106,7 @@ pub(super) async fn statements(
     State(state): State<AppState>,
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<Statements>, Problem> {
-    let _turn = turn(&state).await?;
+    let _permit = acquire_permit(&state).await?;
     Statements::of(&records::read(&state.services, &event_id).await?).map(Json).ok_or_else(|| {
         ProblemKind::InstancesUnavailable
             .problem()
@@ -116,7 +115,7 @@ pub(super) async fn statements(
     })
 }
 
-/// Repeats an audit until its report is final, or the time to wait is over.
+/// Repeats an audit until its report is final, `wait` has elapsed, or the front door shuts down.
 async fn repeat<R, F: Future<Output = Result<R, Problem>>>(
     state: &AppState,
     wait: Option<Wait>,
@@ -135,19 +134,19 @@ async fn repeat<R, F: Future<Output = Result<R, Problem>>>(
     }
 }
 
-/// Audits once. The turn ends with this function, so a client that waits does not block other audits.
+/// Audits once. The permit is released on return, so a waiting client does not block other audits.
 async fn audit(state: &AppState, event_id: &EventId) -> Result<AuditReport, Problem> {
-    let _turn = turn(state).await?;
+    let _permit = acquire_permit(state).await?;
     let (mut report, _) = records::audit(&state.services, event_id).await?;
     for invariant in report.invariants.values_mut() {
-        // Everyone may read this, and the id of a purchase is enough to cancel it.
+        // This report is public, and a purchase's id is enough to cancel it.
         invariant.detail = shorten_uuids(&invariant.detail);
     }
     Ok(report)
 }
 
 async fn audit_shop(state: &AppState) -> Result<ShopReport, Problem> {
-    let _turn = turn(state).await?;
+    let _permit = acquire_permit(state).await?;
     let mut report = records::audit_shop(&state.services).await;
     let details = report.invariants.values_mut().map(|invariant| &mut invariant.detail);
     for sentence in details.chain(&mut report.stray_records) {
@@ -156,9 +155,9 @@ async fn audit_shop(state: &AppState) -> Result<ShopReport, Problem> {
     Ok(report)
 }
 
-async fn turn(state: &AppState) -> Result<SemaphorePermit<'_>, Problem> {
-    let turn = tokio::time::timeout(TURN_WITHIN, state.audits.acquire()).await;
-    turn.ok().and_then(Result::ok).ok_or_else(|| {
+async fn acquire_permit(state: &AppState) -> Result<SemaphorePermit<'_>, Problem> {
+    let permit = tokio::time::timeout(PERMIT_TIMEOUT, state.audits.acquire()).await;
+    permit.ok().and_then(Result::ok).ok_or_else(|| {
         ProblemKind::TooManyAudits
             .problem()
             .retry_after(Duration::from_secs(5))

@@ -1,4 +1,4 @@
-//! Breakpoints for a purchase that the presenter sends: passes the orders on to all instances of one service.
+//! Sets breakpoints for a presenter's purchase, by forwarding them to all instances of one service.
 //!
 //! A scene does the same for the page. This route lets `loadtest compare` pause a lock holder without taking
 //! the page over.
@@ -16,7 +16,7 @@ use ticketing_types::stepping::Step;
 use crate::state::AppState;
 use crate::upstream;
 
-/// How long one instance may take. Much less than the lease of the orders.
+/// The timeout per instance. It is much shorter than the breakpoints' lease.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Set a purchase's breakpoints.
@@ -46,7 +46,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
         (status = 404, description = "`not-found`: the name does not begin with a service"),
     )
 )]
-pub(super) async fn order(
+pub(super) async fn set(
     State(state): State<AppState>,
     ApiPath(name): ApiPath<String>,
     request: Request,
@@ -58,7 +58,7 @@ pub(super) async fn order(
     let instances = service.backends();
     let calls = instances.iter().map(|instance| instance.send(&request, TIMEOUT));
     let mut steps = Vec::new();
-    // An instance that is down gets no purchase.
+    // Unreachable instances are skipped, because they get no purchase either.
     for response in join_all(calls).await.into_iter().flatten() {
         if !response.status().is_success() {
             return Err(Problem::decode(response.status(), response.headers(), response.body()));

@@ -1,4 +1,4 @@
-//! Adds a complete valid request to each error about a request, as a curl command in the member `example`.
+//! Adds an `example` field to errors about invalid requests: a complete, valid request as a curl command.
 //!
 //! An error names only the first mistake. Without an example, a newcomer would find the headers and fields
 //! one error at a time. The examples are those of the OpenAPI document.
@@ -21,16 +21,16 @@ use super::origin::origin;
 use crate::example;
 
 /// A valid request for each route that has an example.
-pub(crate) struct ValidRequests {
+pub(crate) struct CurlExamples {
     /// By path: each method, and the part of its command that follows the host.
     routes: HashMap<String, Vec<(Method, String)>>,
     public_url: Option<String>,
 }
 
-impl ValidRequests {
+impl CurlExamples {
     pub(crate) fn of(document: &OpenApi, public_url: Option<&str>) -> Self {
         let mut paths = serde_json::to_value(&document.paths).expect("a document of plain data");
-        // The purchase of the manual, so that a newcomer meets the same one in both places.
+        // Use the manual's purchase, so that a newcomer sees the same one in both places.
         let purchase = &mut paths["/v1/purchases"]["post"];
         purchase["requestBody"]["content"]["application/json"]["example"] =
             example::purchase(example::FIXED_EVENT);
@@ -117,8 +117,7 @@ fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<Stri
 
 fn with_example(body: Bytes, command: String) -> Bytes {
     let Ok(Value::Object(mut problem)) = serde_json::from_slice(&body) else { return body };
-    // With the status 422, the request had the right form. An example helps only a client that knows no event
-    // yet.
+    // A 422 means that the request was well-formed. Then an example helps only if the event was unknown.
     if problem.get("status") == Some(&422.into())
         && problem.get("type") != Some(&"/problems/unknown-event".into())
     {

@@ -1,4 +1,4 @@
-//! Events: describes the public routes of inventory, and passes their requests on.
+//! The public event routes: documents them for OpenAPI, and proxies their requests to inventory.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -62,11 +62,11 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
 )]
 pub(super) async fn create(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
     let request = upstream::copy(request).await?;
-    // Not repeatable: without an id, a copy of the request would create a second event.
+    // Not idempotent: without an id, a retry would create a second event.
     let response = state.inventory().send(&request, false).await?;
     Ok(match extract::parse::<Parsed<CreateEvent>>(&request.body) {
         Ok(Parsed(_, ignored)) => ignored.attach_to(response),
-        // Inventory has explained the error.
+        // Inventory's response already explains the error.
         Err(_) => response,
     })
 }

@@ -19,7 +19,7 @@ use crate::stage::{ForPage, Owner, Stage};
 use crate::state::AppState;
 use crate::upstream::{self, Upstream};
 
-/// How long one instance may take.
+/// The timeout per instance.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A fault point, aggregated over all instances that have it.
@@ -79,7 +79,7 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
         all.enabled |= view.enabled;
         for mut point in view.points {
             if let Some(scope) = point.rule.as_mut().and_then(|rule| rule.get_mut("scope")) {
-                // It may be the id of a purchase, which is enough to cancel it. Everyone may read this.
+                // This list is public, and the scope may be a purchase's id, which is enough to cancel it.
                 *scope = shorten_uuids(scope.as_str().unwrap_or_default()).into();
             }
             let sum = points.entry(point.point.clone()).or_default();
@@ -154,8 +154,8 @@ pub(super) async fn disarm(
     send_to_all(state, stage, point, None, request).await
 }
 
-/// Sends the request to every instance of the service that the name of the point begins with. Returns a
-/// refusal if there is one, and 503 with the names of instances that did not respond.
+/// Sends the request to every instance of the service that owns the fault point. Returns the first rejection,
+/// if any. Otherwise, if instances did not respond, returns 503 with their URLs.
 async fn send_to_all(
     State(state): State<AppState>,
     State(stage): State<Stage>,
@@ -175,8 +175,8 @@ async fn send_to_all(
     };
     let request = upstream::copy(request).await?;
     let mut owners = stage.fault_owners().await;
-    // Noted first: if the page closes now, this handler is dropped, and some instances may already have the
-    // rule.
+    // Record the owner first. If the page closes now, this handler is dropped, and some instances may already
+    // have the rule.
     let is_for_page = owner.is_some();
     let earlier_owner = owner.and_then(|owner| owners.insert(point.clone(), owner));
     let instances = upstream.backends();

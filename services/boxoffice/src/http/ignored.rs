@@ -1,7 +1,7 @@
 //! Names the parts of a request that the shop ignores, in the response header `Ignored-Input`.
 //!
-//! A client that sends `?cursor=` in place of `?after=` would otherwise never learn of its mistake. The
-//! request is not refused, because earlier releases have accepted it.
+//! A client that sends `?cursor=` instead of `?after=` would otherwise never learn of its mistake. The
+//! request is not rejected, because earlier releases accepted it.
 //!
 //! The OpenAPI document says which query parameters and headers a route reads, and whether it reads a body.
 //! It does not list the other spellings of a field. So a handler whose body may have unknown fields finds
@@ -23,15 +23,15 @@ use ticketing_types::header::IGNORED_INPUT;
 use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{OpenApi, RefOr};
 
-/// How the headers begin with which a client wants to change what its request does. So a misspelled end, as
-/// in `Lock-Stratgy`, is found, too. Browsers and proxies add many others, which no client relies on.
+/// Prefixes of the headers that a client expects to affect its request. Matching by prefix also catches typos
+/// such as `Lock-Stratgy`. Browsers and proxies add many other headers, which no client relies on.
 const RELIED_ON: [&str; 8] = ["idempoten", "lock", "strateg", "charge", "payment", "fault", "if-", "prefer"];
-/// Most names in the header, and most bytes of one name. Proxies refuse a response with 4 KiB of headers.
+/// Limits on the number of names and the bytes per name. Proxies reject a response with 4 KiB of headers.
 const NAMES_MAX: usize = 10;
 const NAME_LEN_MAX: usize = 64;
-/// Stands for what a limit has cut off.
+/// Marks a truncated name or list.
 const MORE: &str = "...";
-/// A name is the client's text, and may contain a comma, a line break or a terminal escape.
+/// The characters to escape. A name is client input, and may contain a comma, a newline or a terminal escape.
 const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'?').remove(b'/').remove(b'_').remove(b'-').remove(b'.').remove(b'~');
 
@@ -41,7 +41,7 @@ const ENCODED: &AsciiSet =
 pub(super) struct Ignored(Vec<String>);
 
 impl Ignored {
-    /// Passes the names that a handler has found to [`KnownInput::report_others`].
+    /// Passes the names that a handler has found to [`KnownInput::report_ignored`].
     pub(super) fn attach_to(self, mut response: Response) -> Response {
         if !self.0.is_empty() {
             response.extensions_mut().insert(self);
@@ -56,7 +56,7 @@ impl Ignored {
         }
     }
 
-    /// Writes these names, those of the handler and that of the service into the header.
+    /// Writes the header, merging these names with those reported by the handler and the upstream service.
     fn write_header(mut self, mut response: Response) -> Response {
         if let Some(Ok(of_service)) = response.headers().get(IGNORED_INPUT).map(HeaderValue::to_str) {
             self.add(of_service.to_owned());
@@ -87,8 +87,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Parsed<T> {
     }
 }
 
-/// What the routes of the API read, by their path. The pages are not among them: their scripts read the
-/// query.
+/// The inputs that each API route reads, by path. Pages are excluded, because their scripts read the query.
 pub(crate) struct KnownInput(HashMap<String, Vec<Route>>);
 
 struct Route {
@@ -117,7 +116,7 @@ impl KnownInput {
     }
 
     /// Adds the header to the responses of these routes.
-    pub(crate) fn report_others(self, routes: Router) -> Router {
+    pub(crate) fn report_ignored(self, routes: Router) -> Router {
         let known = Arc::new(self);
         routes.layer(around(move |request| {
             let ignored = known.route(request).map(|route| route.ignores(request)).unwrap_or_default();
@@ -159,7 +158,7 @@ impl Route {
             }
         }
         for (name, value) in request.headers() {
-            // Postman sends each documented header, also without a value.
+            // Postman sends every documented header, even an empty one.
             if !value.is_empty()
                 && is_relied_on(name)
                 && !self.headers.iter().any(|read| name == read.as_str())

@@ -21,7 +21,7 @@ const ROUTE: &str = "/v1/purchases";
 
 pub(crate) fn shed_before(routes: Router, state: AppState, metrics: Metrics) -> Router {
     let metrics = Arc::new(metrics);
-    // Not a layer, for which axum would clone all layers behind it in each request.
+    // This is not a layer, because axum would then clone all inner layers for each request.
     let service = service_fn(move |request| respond(routes.clone(), state.clone(), metrics.clone(), request));
     Router::new().fallback_service(service)
 }

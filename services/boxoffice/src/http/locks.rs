@@ -1,7 +1,7 @@
 //! Shows the lock cluster and its locks. Everything that changes them is on the members' own ports.
 //!
-//! Everyone may read these routes. Billing's locks are named after purchases, and the id of a purchase is
-//! enough to cancel it. So a list shows only the end of such a name, and cannot be searched by its beginning.
+//! These routes are public. Billing's lock names contain purchase ids, which are enough to cancel a purchase.
+//! So a list shows only the end of such an id, and cannot be filtered by a prefix of it.
 
 use std::time::Duration;
 
@@ -19,9 +19,9 @@ use utoipa::ToSchema;
 use crate::state::AppState;
 use crate::upstream;
 
-/// How billing's locks begin. The id of a purchase follows.
+/// The prefix of billing's lock names. A purchase id follows.
 const PAYMENT: &str = "payment/";
-/// How long one member may take.
+/// The timeout per member.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A member's view of the cluster, and its host.
@@ -91,7 +91,7 @@ pub(super) async fn list(
     ApiQuery(Search { prefix }): ApiQuery<Search>,
     request: Request,
 ) -> Result<Json<LockList>, Problem> {
-    // Each answer would confirm one more character of an id.
+    // Prefix searches would reveal an id one character at a time.
     if prefix.strip_prefix(PAYMENT).is_some_and(|id| !id.is_empty()) {
         let reason = format!("payment ids are secret; use the prefix {PAYMENT} or an exact name");
         return Err(Problem::invalid("/prefix", reason));
@@ -120,11 +120,11 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     read(&state, request).await.map(Json)
 }
 
-/// Sends the request to the healthiest members, the last known leader first. Only the fields of `T` reach the
+/// Tries the members in order of health, preferring the last known leader. Only the fields of `T` reach the
 /// client.
 async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result<T, Problem> {
     let mut request = upstream::copy(request).await?;
-    // The answer to `HEAD` would have no body to read.
+    // A `HEAD` response would have no body to parse.
     request.method = Method::GET;
     let leader = state.leader();
     let mut nodes = state.nodes.backends();

@@ -13,7 +13,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::state::AppState;
 
-/// How long a member may take. A container that was killed does not refuse the connection.
+/// The timeout per member. Connections to a killed container hang instead of being refused.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize, IntoParams)]
@@ -55,7 +55,7 @@ pub(super) async fn show(
         .filter_map(|response| serde_json::from_slice(response.body()).ok())
         .collect();
     for action in nodes.iter_mut().flat_map(|node| &mut node.entries).flat_map(|entry| &mut entry.action) {
-        // The lock of a payment has the id of its purchase, with which a client could cancel it.
+        // A payment's lock name contains the purchase id, which is enough to cancel the purchase.
         action.name = action.name.as_deref().map(shorten_uuids);
     }
     Ok(Json(Logs { nodes }))

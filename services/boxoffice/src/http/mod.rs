@@ -1,4 +1,4 @@
-//! The routes of the front door: its own, and those that it passes on to the services.
+//! The front door's routes: its own, and those that it proxies to the services.
 
 mod audit;
 mod breakpoints;
@@ -28,7 +28,7 @@ use utoipa::{IntoParams, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-pub(crate) use self::curl_examples::ValidRequests;
+pub(crate) use self::curl_examples::CurlExamples;
 pub(crate) use self::ignored::KnownInput;
 pub(crate) use self::load_shedding::shed_before;
 pub(crate) use self::origin::add_origin_to_document;
@@ -37,7 +37,7 @@ use crate::page_files::PageFiles;
 use crate::stage::{self, Stage};
 use crate::state::AppState;
 
-/// How long a request waits for the next check of the instances.
+/// How long `?fresh=true` waits for the next health check.
 const NEXT_CHECK_WITHIN: Duration = Duration::from_secs(5);
 
 /// The state of the routes. A handler takes only the parts that it needs.
@@ -59,7 +59,7 @@ impl FromRef<Shared> for Stage {
     }
 }
 
-/// Returns all routes, and their description. `token` is the presenter's.
+/// Returns all routes and their OpenAPI document. `token` is the presenter's.
 pub(crate) fn router(
     app: AppState,
     stage: Stage,
@@ -83,7 +83,7 @@ pub(crate) fn router(
         .routes(routes!(events::strategies))
         .routes(routes!(faults::list))
         .routes(routes!(faults::arm, faults::disarm))
-        .routes(routes!(breakpoints::order))
+        .routes(routes!(breakpoints::set))
         .routes(routes!(presenter::check))
         .routes(routes!(presenter::sign_in))
         .routes(routes!(docs::openapi_of))
@@ -93,8 +93,8 @@ pub(crate) fn router(
     let document = openapi::complete(document, token.is_some());
     let page = page::routes(files, app.public_url.clone());
     let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page);
-    let guarded = router.layer(from_fn_with_state(token, presenter::admit));
-    let open = page::typed_addresses().merge(events::other_methods()).merge(purchases::other_methods());
+    let guarded = router.layer(from_fn_with_state(token, presenter::authorize));
+    let open = page::typo_redirects().merge(events::other_methods()).merge(purchases::other_methods());
     (guarded.merge(open), document)
 }
 
@@ -119,6 +119,6 @@ async fn topology(State(state): State<AppState>, ApiQuery(query): ApiQuery<Topol
         _ = tokio::time::timeout(NEXT_CHECK_WITHIN, state.topology.subscribe().changed()).await;
     }
     let cluster = state.topology.borrow().cluster.clone();
-    // The services' health is newer than the last check: each request that finds an instance down notes it.
+    // Use the services' live health, which is newer than the last check: failed requests also update it.
     Json(Topology { services: state.services.iter().map(|service| service.view()).collect(), cluster })
 }

@@ -1,6 +1,6 @@
 //! The OpenAPI document of the front door.
 //!
-//! Each handler describes its own route. This module adds what follows from rules: who needs the token
+//! Each handler describes its own route. This module adds the shared parts: which routes need the token
 //! (`domain/access_policy.rs`), the errors that any request can get, and the routes that every service has.
 
 use axum::http::{HeaderMap, Method};
@@ -14,7 +14,7 @@ use super::error_examples::{self, Problem};
 use crate::domain::access_policy::{Caller, caller};
 use crate::domain::wait::Wait;
 
-/// The name of the token in the document.
+/// The name of the presenter's security scheme.
 const PRESENTER: &str = "presenter";
 
 /// The document without its routes.
@@ -56,7 +56,7 @@ const PRESENTER: &str = "presenter";
 )]
 pub(super) struct Outline;
 
-/// Completes the document that the handlers have filled.
+/// Adds the shared parts to the document generated from the handlers.
 pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     let components = document.components.get_or_insert_default();
@@ -88,8 +88,8 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
     document
 }
 
-/// Gives the paths the order in which their examples work. Swagger UI sorts by tag itself, but Postman does
-/// not.
+/// Sorts the paths so that their examples work from top to bottom. Swagger UI sorts by tag itself, but
+/// Postman does not.
 fn sort_by_tag(document: &mut OpenApi) {
     let tags = document.tags.as_deref().unwrap_or_default();
     document.paths.paths.sort_by_cached_key(|path, item| {

@@ -1,5 +1,5 @@
-//! The address by which a client has reached the front door. The examples in errors and in the API document
-//! begin with it, so they also work behind a tunnel or with another port of Docker.
+//! Determines the origin at which a client reached the front door. The examples in errors and in the OpenAPI
+//! document use it, so they also work behind a tunnel or a remapped Docker port.
 
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
@@ -13,7 +13,7 @@ use service_kit::service::around;
 
 /// Returns the scheme, host and port for a request with this `Host` header.
 pub(super) fn origin(host: &HeaderValue, public_url: Option<&str>) -> Option<String> {
-    // The server has checked the name in this header, but not what surrounds it.
+    // The server validated only the host name, not the rest of this header.
     let host = Authority::try_from(host.as_bytes()).ok()?;
     let port = host.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
     // A proxy hides its scheme, and often its port.
@@ -21,8 +21,8 @@ pub(super) fn origin(host: &HeaderValue, public_url: Option<&str>) -> Option<Str
     Some(public_url.filter(is_public).map_or_else(|| format!("http://{}{port}", host.host()), str::to_owned))
 }
 
-/// Names the server in `/openapi.json`, where a program that imports the document sends its requests. That is
-/// the public URL if there is one, because a proxy may replace the header `Host`.
+/// Adds `servers` to `/openapi.json`, so that tools that import it know where to send requests. The public
+/// URL takes precedence, because a proxy may rewrite `Host`.
 pub(crate) fn add_origin_to_document(routes: Router, public_url: Option<&str>) -> Router {
     let public_url = public_url.map(str::to_owned);
     routes.layer(around(move |request| {
@@ -38,7 +38,7 @@ pub(crate) fn add_origin_to_document(routes: Router, public_url: Option<&str>) -
     }))
 }
 
-/// Adds to the text, because parsing it would lose the order of its paths.
+/// Appends `servers` to the JSON text, because parsing it would lose the order of its paths.
 fn with_server(document: &[u8], origin: &str) -> Bytes {
     let Some(members) = document.strip_suffix(b"}") else { return Bytes::copy_from_slice(document) };
     [members, format!(r#","servers":{}}}"#, json!([{ "url": origin }])).as_bytes()].concat().into()

@@ -1,4 +1,4 @@
-//! The page: its addresses, its files, and a policy that allows nothing else.
+//! Serves the web page and its assets under a strict Content Security Policy.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,8 +18,8 @@ use ticketing_types::{Currency, Strategy};
 use crate::page_files::PageFiles;
 use crate::public_url::{PublicUrl, is_loopback};
 
-/// No inline script, no inline style, nothing from another origin. The page shows names that strangers typed;
-/// it inserts them as text, and this policy protects it if that is forgotten once.
+/// Forbids inline scripts, inline styles and other origins. The page inserts untrusted names as text, and
+/// this policy is a second line of defence against cross-site scripting.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     font-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
@@ -31,8 +31,8 @@ static CURRENCIES: LazyLock<String> = LazyLock::new(|| {
     format!("export const DIGITS = {};\n", json!(digits))
 });
 
-/// All strategies, for the menus. A script and not an answer of inventory, so the page has its menus while
-/// inventory is down.
+/// All strategies, for the menus. They are served as a script rather than fetched from inventory, so that the
+/// menus work while inventory is down.
 static STRATEGIES: LazyLock<String> = LazyLock::new(|| {
     let mut strategies = Strategy::ALL.to_vec();
     strategies.sort_by_key(|strategy| strategy.properties().menu);
@@ -55,9 +55,8 @@ pub(super) fn routes(files: PageFiles, public_url: PublicUrl) -> Router {
     router.with_state(files)
 }
 
-/// Leads guests who type the address by hand to `/buy`. A phone's keyboard adds capitals, a full stop or a
-/// space.
-pub(super) fn typed_addresses() -> Router {
+/// Redirects mistyped addresses to `/buy`. A phone's keyboard adds capitals, a full stop or a space.
+pub(super) fn typo_redirects() -> Router {
     let redirect = async |RawQuery(query): RawQuery| match query {
         Some(query) => Redirect::temporary(&format!("/buy?{query}")),
         None => Redirect::temporary("/buy"),
@@ -81,8 +80,8 @@ struct QrQuery {
     origin: Option<String>,
 }
 
-/// Returns the address of `/buy` as a QR code. It is under the public URL, unless the page names another one
-/// that phones can use.
+/// Returns the URL of `/buy` as a QR code. It prefers the public URL, unless the page supplies an origin that
+/// phones can reach.
 async fn qr(
     State(public_url): State<PublicUrl>,
     headers: HeaderMap,
@@ -114,7 +113,7 @@ async fn file(State(files): State<PageFiles>, ApiPath(name): ApiPath<String>) ->
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
-        // A new version of the program may have another page.
+        // An upgrade may change the page.
         (header::CACHE_CONTROL, "no-cache"),
         (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
     ];

@@ -1,6 +1,6 @@
-//! Recognises the presenter: the person who gives a talk, and who alone may break the shop on purpose.
+//! Authenticates the presenter: the person who gives a talk, and who alone may break the shop on purpose.
 //!
-//! The presenter's requests carry a secret token, which [`admit`] checks before any handler runs. The
+//! The presenter's requests carry a secret token, which [`authorize`] checks before any handler runs. The
 //! page gets that token with [`sign_in`], from a link that the shop prints at its start.
 
 use std::sync::Once;
@@ -22,9 +22,9 @@ const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec box
     is set by PRESENTER_TOKEN or --presenter-token-file; without these, the shop's startup message says \
     where it is";
 
-/// Responds 401 to a presenter's request without the token. A front door that has no token admits every
-/// request.
-pub(super) async fn admit(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
+/// Responds 401 if a request needs the presenter's token and lacks it. A front door without a token allows
+/// every request.
+pub(super) async fn authorize(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
     if token.is_none() {
         warn_of_proxy(request.headers());
     }
@@ -59,7 +59,7 @@ fn warn_of_proxy(headers: &HeaderMap) {
     responses((status = 204, description = "The request has the presenter's token, or the shop needs none"))
 )]
 pub(super) async fn check() -> StatusCode {
-    // `admit` has refused all other callers.
+    // `authorize` already rejected all other callers.
     StatusCode::NO_CONTENT
 }
 

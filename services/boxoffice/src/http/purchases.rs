@@ -87,7 +87,7 @@ pub(super) async fn buy(
 
     // 4. Record whether the event's queue is full or the event is sold out, for load shedding.
     if let Some(purchase) = forwarded {
-        state.shedder.learn(purchase, &head, &body);
+        state.shedder.record_response(purchase, &head, &body);
     }
     Ok(Response::from_parts(head, body.into()))
 }

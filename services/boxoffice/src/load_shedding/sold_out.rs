@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-/// For all sold-out events together. With twice as many, a purchase of another event takes twice as long.
+/// The concurrency limit for all sold-out events together. Doubling it doubles other purchases' latency.
 pub(super) const FORWARDED_MAX: usize = 16;
-/// A burst of 1,000 must fit.
+/// The maximum queue length. A burst of 1,000 must fit.
 pub(super) const WAITING_MAX: usize = 1024;
 /// After this wait, a request is forwarded without a permit. The permit holders may be stuck behind a lock.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
 pub(super) const SOLD_OUT_FOR: Duration = Duration::from_secs(10);
 
 pub(super) struct SoldOutQueue {
-    /// The admission queues whose event is sold out, and until when that counts.
+    /// The admission queues whose event is sold out, and when each entry expires.
     sold_out: Mutex<HashMap<u64, Instant>>,
     permits: Semaphore,
     waiting: Semaphore,

@@ -18,7 +18,7 @@ fn identify(shedder: &LoadShedder, buyer: &str, event: &str, header: Option<&'st
     shedder.identify(&order.unwrap(), &IdempotencyKey::parse("k").unwrap(), &headers)
 }
 
-/// Returns the purchase if it is passed on to checkout.
+/// Submits a purchase. Returns it if it is forwarded to checkout, and `None` if it is shed.
 fn arrive(
     shedder: &LoadShedder,
     buyer: &str,
@@ -33,9 +33,9 @@ fn arrive(
     Some(purchase)
 }
 
-async fn answer(shedder: &LoadShedder, purchase: PurchaseHashes, answer: impl IntoResponse) {
-    let (head, body) = answer.into_response().into_parts();
-    shedder.learn(purchase, &head, &service_kit::extract::read_body(body).await.unwrap());
+async fn respond(shedder: &LoadShedder, purchase: PurchaseHashes, response: impl IntoResponse) {
+    let (head, body) = response.into_response().into_parts();
+    shedder.record_response(purchase, &head, &service_kit::extract::read_body(body).await.unwrap());
 }
 
 fn overloaded(is_full: bool) -> Problem {
@@ -46,7 +46,7 @@ fn overloaded(is_full: bool) -> Problem {
 async fn only_the_newcomers_of_a_full_queue_are_refused_and_only_for_a_moment() {
     let shedder = LoadShedder::new();
     arrive(&shedder, "early", "gala", None).unwrap();
-    answer(&shedder, arrive(&shedder, "refused", "gala", None).unwrap(), overloaded(true)).await;
+    respond(&shedder, arrive(&shedder, "refused", "gala", None).unwrap(), overloaded(true)).await;
 
     assert!(arrive(&shedder, "late", "gala", None).is_none());
     assert!(arrive(&shedder, "refused", "gala", None).is_none());
@@ -67,10 +67,10 @@ async fn a_fast_shop_gets_new_buyers_before_its_queue_is_empty() {
         let shedder = LoadShedder::new();
         let _open: Vec<_> = (0..open).map(|_| shedder.open().unwrap()).collect();
         let early = arrive(&shedder, "early", "gala", None).unwrap();
-        answer(&shedder, arrive(&shedder, "refused", "gala", None).unwrap(), overloaded(true)).await;
+        respond(&shedder, arrive(&shedder, "refused", "gala", None).unwrap(), overloaded(true)).await;
         for _ in 0..responses {
             assert!(arrive(&shedder, "late", "gala", None).is_none());
-            answer(&shedder, early, StatusCode::CREATED).await;
+            respond(&shedder, early, StatusCode::CREATED).await;
         }
         assert!(!shedder.has_full_queue());
         arrive(&shedder, "late", "gala", None).unwrap();
@@ -78,9 +78,9 @@ async fn a_fast_shop_gets_new_buyers_before_its_queue_is_empty() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_refusal_of_an_instance_that_stops_is_not_repeated() {
+async fn a_shutdown_rejection_is_not_repeated() {
     let shedder = LoadShedder::new();
-    answer(&shedder, arrive(&shedder, "ana", "gala", None).unwrap(), overloaded(false)).await;
+    respond(&shedder, arrive(&shedder, "ana", "gala", None).unwrap(), overloaded(false)).await;
     arrive(&shedder, "ben", "gala", None).unwrap();
 }
 
@@ -88,7 +88,7 @@ async fn the_refusal_of_an_instance_that_stops_is_not_repeated() {
 async fn a_key_is_remembered_if_only_one_of_two_clicks_is_refused() {
     let shedder = LoadShedder::new();
     let clicks = [(); 2].map(|()| arrive(&shedder, "ana", "gala", None).unwrap());
-    answer(&shedder, clicks[0], overloaded(true)).await;
+    respond(&shedder, clicks[0], overloaded(true)).await;
     arrive(&shedder, "ana", "gala", None).expect("the second click may have bought");
 }
 
@@ -97,14 +97,14 @@ type Permit<'a> = Option<SemaphorePermit<'a>>;
 /// Returns a front door that has seen Ana buy, and the event sell out.
 async fn sold_out() -> LoadShedder {
     let shedder = LoadShedder::new();
-    answer(&shedder, arrive(&shedder, "ana", "gala", None).unwrap(), StatusCode::CREATED).await;
+    respond(&shedder, arrive(&shedder, "ana", "gala", None).unwrap(), StatusCode::CREATED).await;
     let cached = ProblemKind::SoldOut.problem().with("cached", true);
-    answer(&shedder, arrive(&shedder, "ben", "gala", None).unwrap(), cached).await;
+    respond(&shedder, arrive(&shedder, "ben", "gala", None).unwrap(), cached).await;
     shedder
 }
 
 fn fan(shedder: &LoadShedder, number: usize) -> BoxFuture<'_, Result<Permit<'_>, Problem>> {
-    // Otherwise tokio makes a busy task wait, although a permit is free.
+    // Otherwise tokio's cooperative scheduling makes the task yield, although a permit is free.
     tokio::task::unconstrained(shedder.admit(identify(shedder, &format!("fan-{number}"), "gala", None)))
         .boxed()
 }
@@ -141,7 +141,7 @@ async fn a_full_sold_out_queue_sheds_new_buyers_but_no_retry() {
     let _permits = take_permits(&shedder);
     let _queue: Vec<_> = (0..WAITING_MAX.max(BURST)).map(|number| queued_fan(&shedder, number)).collect();
     let late = identify(&shedder, "late", "gala", None);
-    answer(&shedder, late, shedder.admit(late).await.unwrap_err()).await;
+    respond(&shedder, late, shedder.admit(late).await.unwrap_err()).await;
 
     assert!(arrive(&shedder, "later", "gala", None).is_none());
     assert_eq!(shedder.rejected.get(), 2);
@@ -162,11 +162,11 @@ async fn stuck_permit_holders_delay_a_buyer_but_do_not_reject_her() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn buyers_need_no_permit_if_seats_may_return_or_the_news_is_old() {
+async fn buyers_need_no_permit_if_seats_may_return_or_the_sold_out_entry_expired() {
     let needs_permit = |shedder, number| fan(shedder, number).now_or_never().unwrap().unwrap().is_some();
     let may_return = LoadShedder::new();
     let uncached = ProblemKind::SoldOut.problem();
-    answer(&may_return, arrive(&may_return, "ben", "gala", None).unwrap(), uncached).await;
+    respond(&may_return, arrive(&may_return, "ben", "gala", None).unwrap(), uncached).await;
     assert!(!needs_permit(&may_return, 0));
 
     let shedder = sold_out().await;

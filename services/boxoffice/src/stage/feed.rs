@@ -1,4 +1,4 @@
-//! Writes the messages that all pages get, four times per second. Each message is written once, however many
+//! Broadcasts changes to all pages, four times per second. Each message is serialized once, however many
 //! pages are open.
 
 use std::collections::HashMap;
@@ -28,13 +28,13 @@ pub(crate) async fn run(stage: Stage) {
     let sent = &Mutex::new(Sent::default());
     let stage = &stage;
     let round = async || {
-        // Also without a stream: the phones have none.
+        // This runs even if no stream is open, because phones poll instead.
         stage.audience().expire(&stage.pages, Instant::now());
         if stage.feed.receiver_count() > 0 {
             let events = changes(stage, &mut *sent.lock().await);
             if !events.is_empty() {
-                // All at once, so that each stream writes to its connection once. It fails if the last page
-                // was closed just now.
+                // Send one batch, so that each stream writes to its connection once. This fails only if the
+                // last page just closed.
                 let _ = stage.feed.send(events);
             }
         }
@@ -54,7 +54,7 @@ pub(crate) fn changes(stage: &Stage, sent: &mut Sent) -> Vec<Event> {
         // Before `cleared`, which resets the menus only if there is no scene.
         ("scene", Some(json(&stage.scenes.view()))),
         ("cleared", Some(json(&*stage.cleared_at.borrow()))),
-        // Before the round, whose hall needs the place of the lab.
+        // Before `round`, because the page draws the round's seats where the lab was.
         ("lab", Some(json(&*stage.lab.borrow()))),
         ("audience", Some(json(&audience))),
         ("round", stage.rounds.newest().as_ref().map(json)),

@@ -29,7 +29,7 @@ pub(crate) use self::http::routes;
 pub(crate) use self::state::Stage;
 
 impl Stage {
-    /// Refuses a cart with the event of a running scene. Its buyer would take the seat that the scene needs.
+    /// Rejects a cart with a running scene's event. Its buyer would take the seat that the scene needs.
     pub(crate) fn admit(&self, cart: &Cart) -> Result<(), Problem> {
         self.scenes.admit(cart)
     }

@@ -20,9 +20,9 @@ use super::workers::rounds::Rounds;
 use super::workers::scenes::Scenes;
 use crate::state::AppState;
 
-/// Streams at the same time; a page has one.
+/// The limit on concurrent streams. Each page has one.
 const STREAMS_MAX: usize = 256;
-/// How many times a page may miss its messages until its stream ends: four seconds.
+/// How many message batches a stream may lag behind before it is closed: at least four seconds' worth.
 const FEED_MAX: usize = 16;
 
 /// The state of the stage. Cheap to clone.

@@ -1,4 +1,4 @@
-//! [`Backend`]: an instance, together with the load that the front door has put on it.
+//! [`Backend`]: an instance, and the front door's count of in-flight requests to it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -17,8 +17,7 @@ pub(crate) struct Backend {
     instance: Arc<Instance>,
     http: reqwest::Client,
     authorization: Option<HeaderValue>,
-    /// Requests that wait for a response.
-    waiting: AtomicUsize,
+    in_flight: AtomicUsize,
 }
 
 impl Backend {
@@ -27,15 +26,15 @@ impl Backend {
         http: reqwest::Client,
         authorization: Option<HeaderValue>,
     ) -> Self {
-        Self { instance, http, authorization, waiting: AtomicUsize::default() }
+        Self { instance, http, authorization, in_flight: AtomicUsize::default() }
     }
 
     pub(super) fn is_for(&self, instance: &Arc<Instance>) -> bool {
         Arc::ptr_eq(&self.instance, instance)
     }
 
-    pub(super) fn waiting_requests(&self) -> usize {
-        self.waiting.load(Relaxed)
+    pub(super) fn in_flight(&self) -> usize {
+        self.in_flight.load(Relaxed)
     }
 
     pub(crate) fn url(&self) -> &str {
@@ -48,15 +47,15 @@ impl Backend {
         request: &Outgoing,
         timeout: Duration,
     ) -> Result<axum::http::Response<Bytes>, NoResponse> {
-        // Lowers the count also if the request is cancelled.
-        struct Waiting<'a>(&'a AtomicUsize);
-        impl Drop for Waiting<'_> {
+        // A drop guard decrements the count even if the request is cancelled.
+        struct InFlight<'a>(&'a AtomicUsize);
+        impl Drop for InFlight<'_> {
             fn drop(&mut self) {
                 self.0.fetch_sub(1, Relaxed);
             }
         }
-        self.waiting.fetch_add(1, Relaxed);
-        let _waiting = Waiting(&self.waiting);
+        self.in_flight.fetch_add(1, Relaxed);
+        let _in_flight = InFlight(&self.in_flight);
         let mut request = request.clone();
         request.headers.extend(self.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
         let mut response = self.instance.send(&self.http, &request, timeout).await?;
@@ -81,7 +80,7 @@ impl Backend {
         InstanceView { url: self.url().to_owned(), instance, health, detail, is_other_service }
     }
 
-    /// The same for an instance of `service`. It also says why an instance that is up cannot sell.
+    /// Like [`Self::view`], but also says why an instance of `service` cannot sell although it is up.
     pub(crate) fn view_as(&self, service: &str) -> InstanceView {
         let view = self.view();
         InstanceView { detail: view.detail.or_else(|| self.instance.hindrance(service)), ..view }

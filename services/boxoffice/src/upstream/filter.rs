@@ -1,5 +1,5 @@
-//! What passes the front door: the parts of a client's request that a service gets, and the headers that the
-//! client gets back.
+//! Filters proxied traffic: which parts of a request reach a service, and which response headers reach the
+//! client.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName};
@@ -30,7 +30,7 @@ const RESPONSE_HEADERS: [&str; 6] =
 pub(crate) async fn copy(request: Request) -> Result<Outgoing, Problem> {
     let (parts, body) = request.into_parts();
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
-    // The front door checked this path. A URL with `..` or `\` would reach another one at the service.
+    // Prevent path traversal: a URL with `..` or `\` would reach a different route than the one authorized.
     let url = Url::parse(&format!("http://instance{target}"));
     if url.is_ok_and(|url| url.path() != parts.uri.path()) {
         return Err(Problem::not_found(format!("no route matches {}", parts.uri.path())));
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_path_that_would_change_on_the_way_is_refused() {
+    async fn path_traversal_is_rejected() {
         for path in
             ["/v1/events/..", "/v1/events/%2e%2e", "/v1/purchases/..\\x/cancel", "/v1/purchases/./cancel"]
         {

@@ -1,3 +1,3 @@
-//! What runs in the background.
+//! Background tasks.
 
 pub(crate) mod prober;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use service_kit::{PresenterArgs, Secret};
 use testkit::DEADLINE;
 
-use crate::stub::{Door, config};
+use crate::stub::{FrontDoor, config};
 
 async fn send(request: RequestBuilder) -> (u16, Value) {
     let response = request.send().await.expect("an answer");
@@ -22,21 +22,21 @@ fn question(fields: Value) -> Value {
     with(json!({"id": "sold", "question": "How many?", "options": ["9", "10", "11"]}), fields)
 }
 
-async fn ask(door: &Door, fields: Value) -> (u16, Value) {
+async fn ask(door: &FrontDoor, fields: Value) -> (u16, Value) {
     send(door.http.put(door.url("/v1/poll")).json(&question(fields))).await
 }
 
-async fn answer(door: &Door, poll: &str, phone: &str, option: usize) -> u16 {
+async fn answer(door: &FrontDoor, poll: &str, phone: &str, option: usize) -> u16 {
     let body = json!({"poll": poll, "phone": phone, "option": option});
     send(door.http.post(door.url("/v1/poll/answers")).json(&body)).await.0
 }
 
-async fn poll(door: &Door) -> Value {
+async fn poll(door: &FrontDoor) -> Value {
     door.json("/v1/audience").await["poll"].take()
 }
 
 /// Shows a lab, and returns its poll.
-async fn show_lab(door: &Door, fields: Value) -> Value {
+async fn show_lab(door: &FrontDoor, fields: Value) -> Value {
     let lab = with(json!({"title": "Lab 1", "question": "How many?", "guesses": ["10", "11"]}), fields);
     assert_eq!(send(door.http.put(door.url("/v1/lab")).json(&lab)).await.0, 204);
     poll(door).await
@@ -44,7 +44,7 @@ async fn show_lab(door: &Door, fields: Value) -> Value {
 
 #[tokio::test]
 async fn the_tally_is_hidden_until_the_right_option_is_known() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let asked = ask(&door, json!({"why": "A race."})).await.1["poll"].take();
     assert_eq!(json!([asked["is_closed"], asked["tally"], asked["why"]]), json!([false, null, null]));
     for (phone, option) in [("phone-a", 0), ("phone-b", 2), ("phone-a", 1)] {
@@ -71,7 +71,7 @@ async fn the_tally_is_hidden_until_the_right_option_is_known() {
 
 #[tokio::test]
 async fn answers_count_only_for_their_own_poll() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     assert_eq!(answer(&door, "sold", "a", 2).await, 409);
     for other in [json!({"options": ["yes", "no"]}), json!({"id": "next"})] {
         ask(&door, json!({})).await;
@@ -86,7 +86,7 @@ async fn answers_count_only_for_their_own_poll() {
 
 #[tokio::test]
 async fn a_request_beyond_a_limit_changes_nothing() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let (status, before) = ask(&door, json!({"question": "é".repeat(500)})).await;
     assert_eq!(status, 200);
     for (pointer, fields) in [
@@ -112,7 +112,7 @@ async fn a_request_beyond_a_limit_changes_nothing() {
 #[tokio::test]
 async fn a_phone_can_answer_but_only_the_presenter_can_ask() {
     let presenter = PresenterArgs { presenter_token: Secret::new("token") };
-    let door = Door::open(Config { presenter, ..config() }).await;
+    let door = FrontDoor::open(Config { presenter, ..config() }).await;
     for (token, check, asking) in [("guess", 401, 401), ("token", 204, 200)] {
         assert_eq!(send(door.http.get(door.url("/v1/presenter")).bearer_auth(token)).await.0, check);
         let request = door.http.put(door.url("/v1/poll")).json(&question(json!({})));
@@ -124,7 +124,7 @@ async fn a_phone_can_answer_but_only_the_presenter_can_ask() {
 #[thorough::only]
 #[tokio::test]
 async fn the_poll_of_a_closed_page_ends_also_while_no_other_page_is_open() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let request = door.http.put(door.url("/v1/poll?page=closed")).json(&question(json!({})));
     assert_eq!(send(request).await.0, 200);
     let has_ended = async || poll(&door).await.is_null().then_some(());
@@ -133,11 +133,12 @@ async fn the_poll_of_a_closed_page_ends_also_while_no_other_page_is_open() {
 
 #[tokio::test]
 async fn each_run_of_a_lab_is_one_poll_whose_result_comes_from_the_run() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     for (right, tally) in [(json!(1), json!([0, 1])), (Value::Null, Value::Null)] {
         let open = show_lab(&door, json!({})).await;
         let id = open["id"].as_str().expect("an id");
-        assert!(id.starts_with("lab-") && open["answered"] == 0, "{open}");
+        assert!(id.starts_with("lab-"), "{open}");
+        assert_eq!(open["answered"], 0, "{open}");
         assert_eq!(answer(&door, id, "a", 1).await, 200);
         show_lab(&door, json!({"is_running": true})).await;
         assert_eq!(answer(&door, id, "late", 1).await, 409);
@@ -150,7 +151,7 @@ async fn each_run_of_a_lab_is_one_poll_whose_result_comes_from_the_run() {
 
 #[tokio::test]
 async fn a_round_closes_the_poll_of_a_lab_and_keeps_it_for_the_result() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let open = show_lab(&door, json!({})).await;
     let round = json!({"strategy": "none", "capacity": 1, "buyers": 2});
     assert_eq!(send(door.http.post(door.url("/v1/rounds")).json(&round)).await.0, 202);

@@ -9,7 +9,7 @@ use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::{Value, json};
 
-use crate::stub::{Door, Stub, config, nobody};
+use crate::stub::{FrontDoor, Stub, config, unreachable_url};
 
 const THEN: &str = "2026-11-30T12:00:00Z";
 
@@ -86,8 +86,8 @@ fn gateway(captures: i64) -> Stub {
     Stub::with(Router::new().route("/v1/ledger/lookup", post(answer)))
 }
 
-async fn door(inventory: &Stub, checkout: &Stub, billing: &Stub, gateway: String) -> Door {
-    Door::open(Config {
+async fn door(inventory: &Stub, checkout: &Stub, billing: &Stub, gateway: String) -> FrontDoor {
+    FrontDoor::open(Config {
         inventory_urls: vec![inventory.url()],
         checkout_urls: vec![checkout.url()],
         billing_urls: vec![billing.url()],
@@ -122,9 +122,9 @@ async fn a_second_capture_in_the_ledger_alone_is_found() {
 }
 
 #[tokio::test]
-async fn a_ledger_out_of_reach_leaves_the_money_unknown() {
+async fn an_unreachable_ledger_makes_the_payment_invariants_unknown() {
     let (inventory, checkout, billing) = (inventory(), checkout(), billing());
-    let door = door(&inventory, &checkout, &billing, nobody()).await;
+    let door = door(&inventory, &checkout, &billing, unreachable_url()).await;
     let report = door.json("/v1/audit/gala").await;
     assert_eq!(report["verdict"], "unknown", "{report:#}");
     assert_eq!(report["invariants"]["I1"]["verdict"], "pass");
@@ -140,7 +140,7 @@ async fn the_404_of_a_proxy_does_not_say_that_inventory_has_lost_the_event() {
 }
 
 #[tokio::test]
-async fn an_event_that_nobody_knows_is_404() {
+async fn an_unknown_event_is_404() {
     let (inventory, checkout, billing, gateway) = (inventory(), checkout(), billing(), gateway(1));
     let door = door(&inventory, &checkout, &billing, gateway.url()).await;
     let response = door.get("/v1/audit/nothing").await;
@@ -171,13 +171,13 @@ async fn payments_are_looked_up_a_thousand_at_a_time() {
     };
     let billing = Stub::with(Router::new().route("/v1/audit-records", post(records)));
     let inventory = inventory();
-    let door = door(&inventory, &checkout, &billing, nobody()).await;
+    let door = door(&inventory, &checkout, &billing, unreachable_url()).await;
     door.json("/v1/audit/gala").await;
     assert_eq!(lookups.load(Relaxed), 3);
 }
 
 #[tokio::test]
-async fn what_the_audit_finds_names_no_purchase_that_a_reader_could_cancel() {
+async fn findings_reveal_no_purchase_id_or_idempotency_key() {
     let id = "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968";
     let purchase = json!({"id": id, "buyer": "alice", "idempotency_key": "a-key", "status": "completed",
         "reason": null, "amount_minor": 5000, "quantity": 1, "quantity_all": 1, "strategy": "none",
@@ -193,12 +193,14 @@ async fn what_the_audit_finds_names_no_purchase_that_a_reader_could_cancel() {
     let report = door.json("/v1/audit/gala").await;
     assert_eq!(report["invariants"]["I3"]["verdict"], "fail", "{report:#}");
     let text = report.to_string();
-    assert!(text.contains("…4a5968") && !text.contains(id) && !text.contains("a-key"), "{text}");
+    assert!(text.contains("…4a5968"), "{text}");
+    assert!(!text.contains(id), "{text}");
+    assert!(!text.contains("a-key"), "{text}");
 }
 
 #[tokio::test]
 async fn an_audit_waits_for_a_pending_purchase_as_long_as_it_is_asked_to() {
-    // The purchase ends after this many more readings.
+    // The purchase completes after this many more reads.
     let readings = Arc::new(AtomicUsize::new(usize::MAX));
     let left = readings.clone();
     let records = async move || {
@@ -221,8 +223,8 @@ async fn an_audit_waits_for_a_pending_purchase_as_long_as_it_is_asked_to() {
 }
 
 #[tokio::test]
-async fn a_purchase_that_is_made_between_the_readings_of_two_services_is_not_called_wrong() {
-    // Checkout's first answer is from before the sale that the other services have.
+async fn a_purchase_between_two_reads_counts_as_pending() {
+    // Checkout's first response predates the sale that the other services report.
     let readings = Arc::new(AtomicUsize::new(0));
     let sold = purchase("completed");
     let records = async move || {

@@ -7,7 +7,7 @@ use boxoffice::Config;
 use serde_json::json;
 use service_kit::Problem;
 
-use crate::stub::{Door, Stub, config, locks, nobody};
+use crate::stub::{FrontDoor, Stub, config, locks, unreachable_url};
 
 #[tokio::test]
 async fn the_locks_come_from_whichever_node_leads_and_have_no_session_ids() {
@@ -16,8 +16,11 @@ async fn the_locks_come_from_whichever_node_leads_and_have_no_session_ids() {
     let holder = json!({"session_id": "secret", "label": "inventory-1", "fencing_token": 7, "held_ms": 3});
     let lock = json!({"name": "event/gala", "holder": holder, "waiters": [], "waiters_total": 0});
     let leader = Stub::with(Router::new().route("/v1/locks/event/gala", get(async move || Json(lock))));
-    let door =
-        Door::open(Config { cluster: locks(vec![nobody(), follower.url(), leader.url()]), ..config() }).await;
+    let door = FrontDoor::open(Config {
+        cluster: locks(vec![unreachable_url(), follower.url(), leader.url()]),
+        ..config()
+    })
+    .await;
 
     let lock = door.json("/v1/locks/event/gala").await;
     assert_eq!(lock["holder"]["fencing_token"], 7, "{lock}");

@@ -1,4 +1,4 @@
-//! The page and the pages of the API.
+//! Serving the web page and the API documentation.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use service_kit::{PresenterArgs, Secret};
 use ticketing_types::Strategy;
 
-use crate::stub::{Door, Stub, config};
+use crate::stub::{FrontDoor, Stub, config};
 
 #[tokio::test]
 async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
     let presenter = PresenterArgs { presenter_token: Secret::new("no page needs this") };
-    let door = Door::open(Config { presenter, ..config() }).await;
+    let door = FrontDoor::open(Config { presenter, ..config() }).await;
     let mut todo = ["/", "/notes", "/explore", "/workbench", "/buy"].map(str::to_owned).to_vec();
     let mut seen = BTreeSet::new();
     while let Some(path) = todo.pop() {
@@ -45,7 +45,7 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
 #[tokio::test]
 async fn a_guest_who_types_the_address_by_hand_reaches_the_page_for_phones() {
     let presenter = PresenterArgs { presenter_token: Secret::new("no guest knows this") };
-    let door = Door::open(Config { presenter, ..config() }).await;
+    let door = FrontDoor::open(Config { presenter, ..config() }).await;
     for path in ["/buy/", "/Buy", "/BUY/", "/buy.", "/Buy%20"] {
         for query in ["", "?lang=es"] {
             let response = door.get(&format!("{path}{query}")).await;
@@ -69,11 +69,11 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
     let pages_of_0_4 = [("stage.html", "/explore"), ("workbench.html", "/workbench")];
     for (name, path) in pages_of_0_4 {
         write(name, name);
-        assert_eq!(Door::open(settings.clone()).await.get(path).await.text().await.expect("text"), name);
+        assert_eq!(FrontDoor::open(settings.clone()).await.get(path).await.text().await.expect("text"), name);
     }
 
     write("explore/explore.html", "before the edit");
-    let door = Door::open(settings).await;
+    let door = FrontDoor::open(settings).await;
     for (name, path, media_type) in [
         ("explore/explore.html", "/explore", "text/html; charset=utf-8"),
         ("explore/new.js", "/assets/explore/new.js", "text/javascript; charset=utf-8"),
@@ -105,7 +105,7 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
 #[tokio::test]
 async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
     // No inventory runs behind this front door.
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let script = door.get("/assets/strategy-list.js").await.text().await.expect("text");
     let list = script.strip_prefix("export const STRATEGIES = ").and_then(|rest| rest.strip_suffix(";\n"));
     let list: Vec<Value> = serde_json::from_str(list.expect("one constant")).expect("JSON");
@@ -124,7 +124,7 @@ async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
 
 #[tokio::test]
 async fn behind_a_proxy_the_qr_code_has_the_address_that_the_browser_shows() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let code = door.get("/qr.svg?origin=https%3A%2F%2Fshop.example").await.text().await.expect("text");
     let expected = qrcode::QrCode::new("https://shop.example/buy").expect("short");
     assert_eq!(code, expected.render::<qrcode::render::svg::Color>().build());
@@ -138,7 +138,7 @@ fn quoted_after<'t>(text: &'t str, mark: &'static str) -> impl Iterator<Item = S
 #[tokio::test]
 async fn the_api_of_every_service_can_be_read_here() {
     let inventory = Stub::echo("inventory");
-    let door = Door::open(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
     assert_eq!(door.json("/openapi/inventory.json").await["uri"], "/openapi.json");
     assert_eq!(door.get("/openapi/kitchen.json").await.status(), 404);
     let own = door.json("/openapi.json").await;

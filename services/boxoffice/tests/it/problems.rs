@@ -8,7 +8,7 @@ use std::path::Path;
 use lock_api::Reason;
 use ticketing_types::ProblemKind;
 
-use crate::stub::{Door, config};
+use crate::stub::{FrontDoor, config};
 
 #[tokio::test]
 async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
@@ -24,7 +24,7 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
         assert!(names.contains(one_of_each_form), "the search has missed {one_of_each_form}");
     }
 
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let mut missing = Vec::new();
     for name in names {
         let text = door.get(&format!("/problems/{name}")).await.text().await.expect("text");
@@ -38,7 +38,7 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
 
 #[tokio::test]
 async fn each_kind_has_its_own_slug_and_the_status_that_its_explanation_names() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     for &kind in ProblemKind::ALL {
         assert_eq!(ProblemKind::of(&kind.problem()), Some(kind));
         let text = door.get(&format!("/problems/{}", kind.slug())).await.text().await.expect("text");

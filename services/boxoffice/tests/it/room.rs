@@ -10,7 +10,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 use testkit::repeat_until;
 
-use crate::stub::{Door, Stub, config};
+use crate::stub::{FrontDoor, Stub, config};
 
 /// Status, tickets, and the number of free seats that was read.
 const PURCHASES: [(&str, i64, i64); 6] = [
@@ -40,7 +40,7 @@ fn purchase(at: usize) -> Value {
 }
 
 /// Reads the room again if a stall of the machine has caused a 503.
-async fn read_room_retrying(door: &Door) -> Value {
+async fn read_room_retrying(door: &FrontDoor) -> Value {
     let read = async || Some(door.json("/v1/room").await).filter(|room| room["status"] != 503);
     repeat_until("the room is read in time", read).await
 }
@@ -57,11 +57,12 @@ async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
         .route("/v1/events", get(async move || Json(json!({"events": [event]}))))
         .route("/v1/audit-records/room-none-1", get(async move || Json(records)))
         .route("/v1/purchases/{id}", get(one));
-    // A reading that has timed out leaves a part of its count to the next one. So begin again after a stall.
+    // A refresh that times out leaves part of its count to the next one, so start over after a stall.
     let (services, door, rooms, took) = repeat_until("readings without a timeout", async || {
         let services = Stub::with(routes.clone());
         let urls = || vec![services.url()];
-        let door = Door::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+        let door =
+            FrontDoor::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
         let began = Instant::now();
         let rooms = join_all((0..50).map(|_| door.json("/v1/room"))).await;
         let took = began.elapsed();
@@ -96,7 +97,7 @@ async fn no_seat_is_counted_after_one_has_returned() {
     let services =
         Stub::with(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));
     let urls = || vec![services.url()];
-    let door = Door::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+    let door = FrontDoor::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
     let room = read_room_retrying(&door).await;
     assert_eq!((&room["counted"], &room["repeated"]), (&json!(0), &json!([])), "{room}");
     assert_eq!(services.count("GET /v1/audit-records"), 0);

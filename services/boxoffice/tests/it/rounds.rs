@@ -7,9 +7,9 @@ use boxoffice::Config;
 use serde_json::{Value, json};
 use testkit::DEADLINE;
 
-use crate::stub::{Door, Stub, config};
+use crate::stub::{FrontDoor, Stub, config};
 
-async fn start(door: &Door, body: Value) -> (u16, Option<String>, Value) {
+async fn start(door: &FrontDoor, body: Value) -> (u16, Option<String>, Value) {
     let response = door.http.post(door.url("/v1/rounds")).json(&body).send().await.expect("an answer");
     let location = response.headers().get("location").and_then(|v| v.to_str().ok()).map(str::to_owned);
     (response.status().as_u16(), location, response.json().await.expect("JSON"))
@@ -20,9 +20,9 @@ fn round(strategy: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_second_round_waits_for_the_first() {
+async fn a_second_round_is_rejected_while_the_first_runs() {
     // The event cannot be created, so the first round keeps retrying.
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let (status, location, begun) = start(&door, round("raft")).await;
     assert_eq!((status, &begun["status"]), (202, &json!("running")));
     let location = location.expect("where to look");
@@ -32,7 +32,7 @@ async fn a_second_round_waits_for_the_first() {
     assert_eq!((status, &problem["type"]), (409, &json!("/problems/round-running")));
     assert_eq!(problem["round"], begun["id"]);
     assert_eq!(door.json("/v1/rounds").await["rounds"].as_array().map(Vec::len), Some(1));
-    door.close().await; // does not wait for the round's patience to end
+    door.close().await; // does not wait for the round's retries to end
 }
 
 #[tokio::test]
@@ -51,7 +51,7 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
     let checkout = Stub::with(Router::new().route("/v1/purchases", post(refuse)));
     let config =
         Config { inventory_urls: vec![inventory.url()], checkout_urls: vec![checkout.url()], ..config() };
-    let door = Door::open(config).await;
+    let door = FrontDoor::open(config).await;
     let (_, location, _) = start(&door, round("raft")).await;
     let location = location.expect("where to look");
     testkit::eventually(DEADLINE, "the round is over", async || {
@@ -76,7 +76,7 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
 
 #[tokio::test]
 async fn clearing_the_stage_cancels_the_second_round() {
-    let (door, mut both) = (Door::open(config()).await, round("none"));
+    let (door, mut both) = (FrontDoor::open(config()).await, round("none"));
     both["then"] = json!({"strategy": "mutex"});
     assert_eq!(start(&door, both.clone()).await.2["type"], "/problems/unknown-strategy");
     both["then"] = json!({"strategy": "raft"});
@@ -87,8 +87,8 @@ async fn clearing_the_stage_cancels_the_second_round() {
 }
 
 #[tokio::test]
-async fn a_round_that_cannot_be_is_refused() {
-    let door = Door::open(config()).await;
+async fn an_invalid_round_is_rejected() {
+    let door = FrontDoor::open(config()).await;
     let (status, _, problem) = start(&door, round("mutex")).await;
     assert_eq!((status, &problem["type"]), (400, &json!("/problems/unknown-strategy")));
     let (status, _, problem) = start(&door, json!({"strategy": "raft", "capacity": 1001, "buyers": 0})).await;

@@ -1,4 +1,4 @@
-//! The choice of the instance for a request, and for its retry.
+//! Proxying: load balancing, failover, access control and load shedding.
 
 use std::sync::Arc;
 
@@ -13,11 +13,11 @@ use testkit::DEADLINE;
 use tokio::sync::Barrier;
 use tokio_util::sync::CancellationToken;
 
-use crate::stub::{Door, Mode, Stub, config, nobody};
+use crate::stub::{FrontDoor, Mode, Stub, config, unreachable_url};
 
-async fn two_inventories() -> (Stub, Stub, Door) {
+async fn two_inventories() -> (Stub, Stub, FrontDoor) {
     let (a, b) = (Stub::echo("a"), Stub::echo("b"));
-    let door = Door::open(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
     (a, b, door)
 }
 
@@ -29,11 +29,12 @@ async fn requests_are_spread_over_the_instances() {
     }
     let (a, b) = (a.count("GET /v1/events"), b.count("GET /v1/events"));
     assert_eq!(a + b, 60);
-    assert!(a > 5 && b > 5, "{a} and {b}");
+    assert!(a > 5, "{a} and {b}");
+    assert!(b > 5, "{a} and {b}");
 }
 
 #[tokio::test]
-async fn a_request_and_its_answer_pass_as_they_are() {
+async fn proxying_keeps_the_url_and_body_and_filters_the_headers() {
     let (a, b, door) = two_inventories().await;
     b.stop().await;
     let response = door
@@ -63,34 +64,34 @@ async fn a_request_and_its_answer_pass_as_they_are() {
 }
 
 #[tokio::test]
-async fn an_instance_that_is_gone_is_passed_over_and_comes_back() {
+async fn a_stopped_instance_is_skipped_until_it_recovers() {
     let (a, b, door) = two_inventories().await;
     let (addr, url) = (a.addr, a.url());
-    door.sees(&url, "up").await;
+    door.wait_for_health(&url, "up").await;
     a.stop().await;
     for _ in 0..30 {
         let answer = door.http.post(door.url("/v1/events")).body("x").send().await.expect("an answer");
         assert_eq!(answer.status(), 200, "what was never sent may go elsewhere, a bare POST too");
     }
-    door.sees(&url, "down").await;
+    door.wait_for_health(&url, "down").await;
     let a = Stub::at(addr, Router::new().fallback(any(|| async { "a" })));
-    door.sees(&url, "up").await;
+    door.wait_for_health(&url, "up").await;
     testkit::eventually(DEADLINE, "it gets requests again", async || {
         door.get("/v1/events").await;
         (a.count("GET /v1/events") > 0).then_some(())
     })
     .await;
-    assert!(b.count("POST /v1/events") == 30);
+    assert_eq!(b.count("POST /v1/events"), 30);
 }
 
 #[tokio::test]
-async fn after_a_lost_answer_only_what_is_safe_is_sent_again() {
+async fn only_idempotent_requests_are_retried_after_a_lost_response() {
     let (a, b) = (Stub::echo("a"), Stub::echo("b"));
     let urls = || vec![a.url(), b.url()];
-    let door = Door::open(Config { checkout_urls: urls(), inventory_urls: urls(), ..config() }).await;
-    a.set(Mode::LosesAnswers);
+    let door = FrontDoor::open(Config { checkout_urls: urls(), inventory_urls: urls(), ..config() }).await;
+    a.set(Mode::DropsResponses);
     b.set(Mode::Unready); // so that `a` is asked first
-    door.sees(&b.url(), "unready").await;
+    door.wait_for_health(&b.url(), "unready").await;
     let send = |method: reqwest::Method, path: &str, key: Option<&'static str>| {
         let mut request = door.http.request(method, door.url(path));
         if let Some(key) = key {
@@ -123,25 +124,25 @@ async fn after_a_lost_answer_only_what_is_safe_is_sent_again() {
 }
 
 #[tokio::test]
-async fn what_was_sent_and_lost_stays_unknown_when_nobody_else_is_there() {
+async fn a_lost_response_leaves_the_outcome_unknown_if_the_next_instance_is_down() {
     let a = Stub::echo("a");
-    a.set(Mode::LosesAnswers);
-    let door = Door::open(Config { inventory_urls: vec![a.url(), nobody()], ..config() }).await;
-    door.sees(&nobody(), "down").await;
+    a.set(Mode::DropsResponses);
+    let door = FrontDoor::open(Config { inventory_urls: vec![a.url(), unreachable_url()], ..config() }).await;
+    door.wait_for_health(&unreachable_url(), "down").await;
     let answer = door.get("/v1/events").await;
     let problem: Value = answer.json().await.expect("a problem");
     assert_eq!(problem["type"], "/problems/outcome-unknown", "{problem}");
 }
 
 #[tokio::test]
-async fn what_was_sent_and_lost_stays_unknown_when_the_next_instance_is_busy() {
+async fn a_lost_response_leaves_the_outcome_unknown_if_the_next_instance_is_busy() {
     let busy = async || service_kit::Problem::busy("lock-unavailable", std::time::Duration::from_secs(1));
     let (a, b) = (Stub::echo("a"), Stub::with(axum::Router::new().fallback(busy)));
-    a.set(Mode::LosesAnswers);
+    a.set(Mode::DropsResponses);
     b.set(Mode::Unready); // so that `a` is asked first
-    let door = Door::open(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
-    door.sees(&b.url(), "unready").await;
-    door.sees(&a.url(), "up").await;
+    let door = FrontDoor::open(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
+    door.wait_for_health(&b.url(), "unready").await;
+    door.wait_for_health(&a.url(), "up").await;
     let answer = door.http.post(door.url("/v1/purchases")).header("idempotency-key", "k").send().await;
     let problem: Value = answer.expect("an answer").json().await.expect("a problem");
     assert_eq!((a.count("POST"), b.count("POST")), (1, 1));
@@ -149,8 +150,8 @@ async fn what_was_sent_and_lost_stays_unknown_when_the_next_instance_is_busy() {
 }
 
 #[tokio::test]
-async fn with_nobody_there_the_answer_is_503_and_when_to_come_back() {
-    let door = Door::open(config()).await;
+async fn an_unreachable_service_returns_503_with_retry_after() {
+    let door = FrontDoor::open(config()).await;
     for (path, slug) in [("/v1/events", "inventory-unavailable"), ("/v1/purchases/p", "checkout-unavailable")]
     {
         let response = door.get(path).await;
@@ -163,12 +164,13 @@ async fn with_nobody_there_the_answer_is_503_and_when_to_come_back() {
 }
 
 #[tokio::test]
-async fn beyond_loopback_the_presenters_routes_and_headers_want_the_token() {
+async fn beyond_loopback_the_presenters_routes_and_headers_require_the_token() {
     let all = Stub::echo("all");
     let urls = || vec![all.url()];
     let presenter = PresenterArgs { presenter_token: Secret::new("presenter") };
     let door =
-        Door::open(Config { checkout_urls: urls(), inventory_urls: urls(), presenter, ..config() }).await;
+        FrontDoor::open(Config { checkout_urls: urls(), inventory_urls: urls(), presenter, ..config() })
+            .await;
     let send = async |method: &str, path: &str, header: Option<(&'static str, &'static str)>, token: &str| {
         let request = door.http.request(method.parse().expect("a method"), door.url(path)).bearer_auth(token);
         let request = header.into_iter().fold(request, |request, (name, value)| request.header(name, value));
@@ -199,13 +201,13 @@ async fn beyond_loopback_the_presenters_routes_and_headers_want_the_token() {
 }
 
 #[tokio::test]
-async fn a_refusal_passes_with_its_words_and_headers() {
+async fn a_rejection_is_proxied_with_its_body_and_headers() {
     let busy = || async {
         let headers = [("retry-after", "3"), ("content-type", "application/problem+json")];
         (StatusCode::CONFLICT, headers, r#"{"type":"/problems/purchase-in-progress"}"#).into_response()
     };
     let checkout = Stub::with(Router::new().route("/v1/purchases", post(busy)));
-    let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
     let response = door.http.post(door.url("/v1/purchases")).send().await.expect("an answer");
     assert_eq!(
         (response.status().as_u16(), &response.headers()["retry-after"]),
@@ -215,7 +217,7 @@ async fn a_refusal_passes_with_its_words_and_headers() {
 }
 
 #[tokio::test]
-async fn a_body_over_64_kib_stops_at_the_door() {
+async fn a_body_over_64_kib_is_not_forwarded() {
     let (a, b, door) = two_inventories().await;
     let large =
         door.http.post(door.url("/v1/events")).body(vec![b' '; 1_000_000]).send().await.expect("an answer");
@@ -224,21 +226,22 @@ async fn a_body_over_64_kib_stops_at_the_door() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_thousand_requests_wait_side_by_side() {
+async fn a_thousand_requests_are_proxied_concurrently() {
     service_kit::limits::raise_nofile();
-    let (a, b) = wait_side_by_side(1000).await;
+    let (a, b) = send_concurrently(1000).await;
     assert_eq!(a + b, 1000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_instance_with_fewer_open_requests_gets_the_next() {
-    let (a, b) = wait_side_by_side(100).await;
-    assert!(a + b == 100 && a.abs_diff(b) < 20, "{a} and {b}");
+    let (a, b) = send_concurrently(100).await;
+    assert_eq!(a + b, 100, "{a} and {b}");
+    assert!(a.abs_diff(b) < 20, "{a} and {b}");
 }
 
 /// Sends requests to two instances, and returns how many each received. The instances answer when all
 /// requests have arrived, so a queue in the front door would block them forever.
-async fn wait_side_by_side(requests: usize) -> (usize, usize) {
+async fn send_concurrently(requests: usize) -> (usize, usize) {
     let all_here = Arc::new(Barrier::new(requests));
     let routes = || {
         let all_here = Arc::clone(&all_here);
@@ -251,7 +254,7 @@ async fn wait_side_by_side(requests: usize) -> (usize, usize) {
         )
     };
     let (a, b) = (Stub::with(routes()), Stub::with(routes()));
-    let door = Door::open(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { checkout_urls: vec![a.url(), b.url()], ..config() }).await;
     let requests = (0..requests).map(|_| {
         let request = door.http.post(door.url("/v1/purchases")).header("idempotency-key", "k");
         tokio::spawn(async move { request.send().await.expect("an answer").status().as_u16() })
@@ -275,7 +278,7 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
         )
     };
     let (a, b) = (Stub::with(board()), Stub::with(board()));
-    let door = Door::open(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { inventory_urls: vec![a.url(), b.url()], ..config() }).await;
     let arm = |point: &str| {
         let request = door.http.put(door.url(&format!("/v1/faults/{point}")));
         let request = request.header("content-type", "application/json").body(r#"{"effect":"delay=5ms"}"#);
@@ -300,7 +303,7 @@ async fn a_fault_is_armed_on_every_instance_of_its_service() {
 async fn a_fault_is_disarmed_if_its_page_has_closed_before_the_answer() {
     let never_answers = axum::routing::put(std::future::pending::<()>).delete(async || ());
     let instance = Stub::with(Router::new().route("/v1/faults/{*point}", never_answers));
-    let door = Door::open(Config { inventory_urls: vec![instance.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { inventory_urls: vec![instance.url()], ..config() }).await;
     let receives = async |method| {
         let has_come = async || (instance.count(method) > 0).then_some(());
         testkit::eventually(DEADLINE, method, has_come).await;
@@ -325,11 +328,12 @@ async fn waiting_purchases_leave_room_for_other_requests() {
     let routes = Router::new().route("/v1/purchases", post(std::future::pending::<()>));
     let checkout = Stub::with(routes.route("/v1/purchases/p/cancel", post(async || "cancelled")));
     let door =
-        Door::open(Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() }).await;
+        FrontDoor::open(Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() })
+            .await;
     let posting = |path| door.http.post(door.url(path));
     for sent in 1..=3584 {
         tokio::spawn(posting("/v1/purchases").send());
-        // macOS keeps only 128 new connections waiting.
+        // macOS limits the listen backlog to 128 connections.
         if sent % 128 == 0 {
             let have_arrived = async || (checkout.count("POST") == sent).then_some(());
             testkit::eventually(DEADLINE, "open purchases", have_arrived).await;
@@ -345,11 +349,11 @@ async fn the_front_door_repeats_the_answer_of_a_full_queue() {
     let full =
         service_kit::Problem::busy("overloaded", std::time::Duration::from_secs(7)).with("queue_full", true);
     let checkout = Stub::with(Router::new().route("/v1/purchases", post(move || async move { full })));
-    let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
     let order =
         json!({ "buyer": "ana", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 1 }] });
     let mut rejections = 0;
-    // It is repeated for a second: after a stall, that may have passed.
+    // The rejection is repeated for only a second, which a stall can exceed.
     testkit::repeat_until("a refusal without a call to checkout", async || {
         let calls = checkout.count("POST");
         for key in ["first", "second"] {
@@ -381,7 +385,7 @@ async fn requests_for_a_sold_out_event_wait_at_the_front_door() {
     testkit::repeat_until("buyers that wait for a permit", async || {
         let checkout = Stub::with(Router::new().route("/v1/purchases", post(respond)));
         let config = Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() };
-        let door = Door::open(config).await;
+        let door = FrontDoor::open(config).await;
         let buying = |key: &str, event: &str| {
             let items = json!([{ "event_id": event, "quantity": 1 }]);
             let order = json!({ "buyer": "ana", "card": "card_ok", "items": items });
@@ -413,9 +417,9 @@ fn overloaded_checkout(is_stopping: bool) -> Stub {
 /// Sends a purchase through a front door that tries these instances in this order.
 async fn buy_from(first: &Stub, second: &Stub) -> testkit::Reply {
     second.set(Mode::Unready);
-    let door = Door::open(Config { checkout_urls: vec![first.url(), second.url()], ..config() }).await;
-    door.sees(&second.url(), "unready").await;
-    door.sees(&first.url(), "up").await;
+    let door = FrontDoor::open(Config { checkout_urls: vec![first.url(), second.url()], ..config() }).await;
+    door.wait_for_health(&second.url(), "unready").await;
+    door.wait_for_health(&first.url(), "up").await;
     let reply = testkit::send(door.http.post(door.url("/v1/purchases")).header("idempotency-key", "k")).await;
     assert_eq!(first.count("POST"), 1);
     reply
@@ -439,6 +443,6 @@ async fn the_buyer_gets_the_rejection_if_all_instances_are_stopping() {
 #[tokio::test]
 async fn a_shutdown_rejection_after_a_lost_response_leaves_the_outcome_unknown() {
     let first = Stub::echo("first");
-    first.set(Mode::LosesAnswers);
+    first.set(Mode::DropsResponses);
     assert_eq!(buy_from(&first, &overloaded_checkout(true)).await.slug(), "outcome-unknown");
 }

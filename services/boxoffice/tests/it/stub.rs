@@ -1,4 +1,4 @@
-//! Stand-ins: an axum router on a free port that remembers what it was asked, and a front door before them.
+//! Test support: stub services that record their requests, and a real front door to put before them.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -18,22 +18,21 @@ use service_kit::{LockArgs, Running};
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
-/// One request that a stand-in got.
+/// A request that a stub received.
 #[derive(Debug, Clone)]
 pub(crate) struct Hit {
     pub(crate) line: String,
     pub(crate) headers: HeaderMap,
 }
 
-/// What a stand-in does with requests that are not about its health.
+/// How a stub responds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Mode {
-    /// Answers.
-    Well,
-    /// Answers, and says on `/readyz` that it is not ready.
+    Healthy,
+    /// Responds normally, but fails `/readyz`.
     Unready,
-    /// Does the work and loses the answer: the connection closes.
-    LosesAnswers,
+    /// Handles each request, then breaks the connection. `/readyz` still succeeds.
+    DropsResponses,
 }
 
 #[derive(Clone)]
@@ -42,7 +41,7 @@ struct Shared {
     mode: Arc<Mutex<Mode>>,
 }
 
-/// A stand-in for one instance.
+/// A stub of one service instance.
 pub(crate) struct Stub {
     pub(crate) addr: SocketAddr,
     shared: Shared,
@@ -51,19 +50,19 @@ pub(crate) struct Stub {
 }
 
 impl Stub {
-    /// One that says its name, and what it was sent, to everything.
+    /// Starts a stub that echoes every request, along with its own name.
     pub(crate) fn echo(name: &'static str) -> Self {
         Self::with(Router::new().fallback(any(move |request| echo(name, request))))
     }
 
-    /// One with these routes.
+    /// Starts a stub on a free port.
     pub(crate) fn with(routes: Router) -> Self {
         Self::at(([127, 0, 0, 1], 0).into(), routes)
     }
 
-    /// One with these routes at this address.
+    /// Starts a stub at this address.
     pub(crate) fn at(addr: SocketAddr, routes: Router) -> Self {
-        let shared = Shared { hits: Arc::default(), mode: Arc::new(Mutex::new(Mode::Well)) };
+        let shared = Shared { hits: Arc::default(), mode: Arc::new(Mutex::new(Mode::Healthy)) };
         let ready = {
             let shared = shared.clone();
             get(move || async move {
@@ -88,7 +87,7 @@ impl Stub {
         self.shared.hits.lock().expect("not poisoned").clone()
     }
 
-    /// How often a request that begins like this came.
+    /// Counts the requests whose `METHOD URI` starts with `line`.
     pub(crate) fn count(&self, line: &str) -> usize {
         self.hits().iter().filter(|hit| hit.line.starts_with(line)).count()
     }
@@ -97,7 +96,7 @@ impl Stub {
         *self.shared.mode.lock().expect("not poisoned") = mode;
     }
 
-    /// Goes away, with all its connections.
+    /// Stops the stub and closes its connections.
     pub(crate) async fn stop(mut self) {
         self.shutdown.cancel();
         self.running.take().expect("running").join().await.expect("a clean end");
@@ -115,7 +114,7 @@ async fn remember(State(shared): State<Shared>, request: Request, next: Next) ->
         Hit { line: format!("{} {}", request.method(), request.uri()), headers: request.headers().clone() };
     shared.hits.lock().expect("not poisoned").push(hit);
     let response = next.run(request).await;
-    if *shared.mode.lock().expect("not poisoned") == Mode::LosesAnswers {
+    if *shared.mode.lock().expect("not poisoned") == Mode::DropsResponses {
         let broken = futures::stream::once(async { Err::<Bytes, _>(std::io::Error::other("lost")) });
         return Response::new(Body::from_stream(broken));
     }
@@ -130,7 +129,7 @@ async fn echo(name: &'static str, request: Request) -> Response {
     ([("served-by", name), ("connection", "x-hop"), ("x-hop", "1")], Json(answer)).into_response()
 }
 
-/// A lock node that leads.
+/// Returns the routes of a lock cluster leader.
 pub(crate) fn leading_node(id: u64) -> Router {
     let status = json!({"id": id, "role": "leader", "term": 3, "leader": id, "sessions": 1, "locks": 1,
         "waiters": 2, "applied_index": 10, "last_log_index": 10, "holders": 1,
@@ -146,7 +145,7 @@ pub(crate) fn leading_node(id: u64) -> Router {
 }
 
 /// An address that refuses connections.
-pub(crate) fn nobody() -> String {
+pub(crate) fn unreachable_url() -> String {
     // Port 1 on the loopback: reserved, and never taken here.
     "http://127.0.0.1:1".to_owned()
 }
@@ -159,26 +158,26 @@ pub(crate) fn locks(lock_urls: Vec<String>) -> LockArgs {
 pub(crate) fn config() -> Config {
     Config {
         listen: ([127, 0, 0, 1], 0).into(),
-        checkout_urls: vec![nobody()],
-        inventory_urls: vec![nobody()],
-        billing_urls: vec![nobody()],
-        gateway_url: nobody(),
-        cluster: locks(vec![nobody()]),
+        checkout_urls: vec![unreachable_url()],
+        inventory_urls: vec![unreachable_url()],
+        billing_urls: vec![unreachable_url()],
+        gateway_url: unreachable_url(),
+        cluster: locks(vec![unreachable_url()]),
         probe_every: Duration::from_millis(50),
         answer_within: Duration::from_secs(20),
         ..defaults()
     }
 }
 
-/// A front door at work.
-pub(crate) struct Door {
+/// A running front door, with an HTTP client.
+pub(crate) struct FrontDoor {
     pub(crate) addr: SocketAddr,
     pub(crate) http: reqwest::Client,
     pub(crate) shutdown: CancellationToken,
     running: Option<Running>,
 }
 
-impl Door {
+impl FrontDoor {
     pub(crate) async fn open(config: Config) -> Self {
         let shutdown = CancellationToken::new();
         let running = boxoffice::start(config, shutdown.clone()).await.expect("a front door");
@@ -198,8 +197,8 @@ impl Door {
         self.get(path).await.json().await.expect("JSON")
     }
 
-    /// Waits until the prober sees the instance like this.
-    pub(crate) async fn sees(&self, url: &str, health: &str) {
+    /// Waits until the topology reports this health for the instance.
+    pub(crate) async fn wait_for_health(&self, url: &str, health: &str) {
         testkit::eventually(DEADLINE, &format!("{url} is {health}"), async || {
             let topology = self.json("/v1/topology").await;
             let services = topology["services"].as_array().expect("services").iter();
@@ -217,7 +216,7 @@ impl Door {
     }
 }
 
-impl Drop for Door {
+impl Drop for FrontDoor {
     fn drop(&mut self) {
         self.shutdown.cancel();
     }

@@ -14,19 +14,19 @@ use service_kit::Hosts;
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 
-use crate::stub::{Door, Stub, config, leading_node, locks};
+use crate::stub::{FrontDoor, Stub, config, leading_node, locks};
 
-/// Shorter than the 4 seconds for which a server that stops waits for its open requests.
+/// Shorter than the 4 seconds for which a graceful shutdown drains in-flight requests.
 const CLOSED_WITHIN: Duration = Duration::from_secs(3);
 
 #[tokio::test]
 async fn the_front_door_is_ready_when_a_purchase_would_work() {
     let (a, node) = (Stub::echo("all"), Stub::with(leading_node(1)));
-    let door = Door::open(Config { cluster: locks(vec![node.url()]), ..config() }).await;
+    let door = FrontDoor::open(Config { cluster: locks(vec![node.url()]), ..config() }).await;
     let response = door.get("/readyz").await;
     assert_eq!(response.status(), 503);
     let one = || vec![a.url()];
-    let door = Door::open(Config {
+    let door = FrontDoor::open(Config {
         checkout_urls: one(),
         inventory_urls: one(),
         billing_urls: one(),
@@ -46,7 +46,7 @@ async fn the_front_door_is_ready_when_a_purchase_would_work() {
 
 #[tokio::test]
 async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_majority() {
-    // This node never answers a check, and its term counts the readings of its status.
+    // This member never responds to a readiness check, and its term counts the status requests.
     let (checks, readings) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let counted = checks.clone();
     let ready = async move || {
@@ -63,7 +63,8 @@ async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_major
     let routes = Router::new().route("/v1/cluster", get(status)).route("/readyz", get(ready));
     let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let node = service_kit::serve(listener, routes, Hosts::default(), CancellationToken::new());
-    let door = Door::open(Config { cluster: locks(vec![format!("http://{}", node.addr)]), ..config() }).await;
+    let door =
+        FrontDoor::open(Config { cluster: locks(vec![format!("http://{}", node.addr)]), ..config() }).await;
     testkit::eventually(DEADLINE, "more readings than checks", async || {
         let term = door.json("/v1/topology").await["cluster"]["term"].as_u64()?;
         (term > checks.load(SeqCst) + 2).then_some(())
@@ -78,7 +79,7 @@ async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
     let node = Stub::with(leading_node(1));
     let config =
         Config { inventory_urls: vec![inventory.url()], cluster: locks(vec![node.url()]), ..config() };
-    let door = Door::open(config).await;
+    let door = FrontDoor::open(config).await;
     let mut stream = door.get("/v1/stream?event_id=gala").await;
     assert_eq!(stream.headers()["content-type"], "text/event-stream");
 
@@ -121,7 +122,7 @@ async fn a_sale_to_a_phone_is_on_the_stream_and_has_the_strategy_of_its_event() 
         (StatusCode::CREATED, Json(sold))
     };
     let checkout = Stub::with(Router::new().route("/v1/purchases", post(sell)));
-    let door = Door::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
+    let door = FrontDoor::open(Config { checkout_urls: vec![checkout.url()], ..config() }).await;
     let order = json!({
         "buyer": "ana",
         "items": [{"event_id": "room-raft-early-1", "quantity": 1}],
@@ -142,7 +143,7 @@ async fn a_sale_to_a_phone_is_on_the_stream_and_has_the_strategy_of_its_event() 
 
 #[tokio::test]
 async fn a_lab_is_on_the_stream_until_a_round_starts() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let show = async |lab: Value| {
         door.http.put(door.url("/v1/lab")).json(&lab).send().await.expect("an answer").status().as_u16()
     };
@@ -167,7 +168,7 @@ async fn a_lab_is_on_the_stream_until_a_round_starts() {
 
 #[tokio::test]
 async fn the_oldest_stream_ends_when_too_many_pages_are_open() {
-    let door = Door::open(config()).await;
+    let door = FrontDoor::open(config()).await;
     let mut oldest = door.get("/v1/stream").await;
     let mut others = Vec::new();
     for _ in 0..256 {

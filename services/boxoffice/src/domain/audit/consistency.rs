@@ -1,11 +1,9 @@
-//! I11: the records of all services agree about each purchase.
+//! Checks I11: all services have consistent records of each purchase.
 //!
-//! A purchase that has ended has left a hold in inventory, a payment in billing and entries in the ledger.
-//! None of them changes any more, so each must say what the purchase says. A finding names the purchase and
-//! the two records that disagree.
+//! A finished purchase's hold in inventory, payment in billing and ledger entries no longer change, so each
+//! must match the purchase. A finding names the purchase and the two records that disagree.
 //!
-//! Each service compares its own tables with each other, because only it can read them. Its findings count
-//! here, too.
+//! Each service cross-checks its own tables, because only it can read them. Its findings are included here.
 
 use std::collections::HashSet;
 use std::fmt::Display;
@@ -19,73 +17,73 @@ use ticketing_types::inventory::{HoldDetails, HoldRecord, HoldStatus};
 use ticketing_types::plural;
 
 use super::findings::{Findings, name};
-use super::records::View;
+use super::records::RecordIndex;
 
 /// `Err` says which two records disagree.
-type Agreement = Result<(), String>;
+type Comparison = Result<(), String>;
 
-pub(super) fn records_agree(view: &View<'_>) -> Invariant {
-    let mut findings = view.check(&["checkout", "inventory", "billing", "gateway"]);
+pub(super) fn records_agree(index: &RecordIndex<'_>) -> Invariant {
+    let mut findings = index.check(&["checkout", "inventory", "billing", "gateway"]);
     let can_compare = findings.is_empty();
-    for (service, conflict) in view.records.conflicts() {
-        findings.wrong(format!("in {service}, {conflict}"));
+    for (service, conflict) in index.records.conflicts() {
+        findings.fail(format!("in {service}, {conflict}"));
     }
-    if view.records.is_event_missing {
-        for purchase in view.purchases().iter().filter(|purchase| purchase.amount_minor.is_some()) {
-            findings.wrong(format!(
+    if index.records.is_event_missing {
+        for purchase in index.purchases().iter().filter(|purchase| purchase.amount_minor.is_some()) {
+            findings.fail(format!(
                 "checkout has held seats for {}, but inventory has no such event",
                 purchase.id
             ));
         }
     }
     if can_compare {
-        find_holds_without_purchase(view, &mut findings);
-        compare_purchases(view, &mut findings);
+        find_holds_without_purchase(index, &mut findings);
+        compare_purchases(index, &mut findings);
     }
     findings.verdict(format!(
         "{}, each consistent with its hold, its payment and the ledger",
-        plural(view.purchases().len(), "purchase")
+        plural(index.purchases().len(), "purchase")
     ))
 }
 
 /// A client of inventory may hold seats without a purchase. But only a purchase sells them, or pays for them.
-fn find_holds_without_purchase(view: &View<'_>, findings: &mut Findings) {
-    let purchases: HashSet<_> = view.purchases().iter().map(|purchase| purchase.id.as_str()).collect();
+fn find_holds_without_purchase(index: &RecordIndex<'_>, findings: &mut Findings) {
+    let purchases: HashSet<_> = index.purchases().iter().map(|purchase| purchase.id.as_str()).collect();
     for HoldRecord { id, status, .. } in
-        view.holds().iter().filter(|hold| !purchases.contains(hold.id.as_str()))
+        index.holds().iter().filter(|hold| !purchases.contains(hold.id.as_str()))
     {
         if *status == HoldStatus::Confirmed {
-            findings.wrong(format!("inventory has tickets for {id}, but checkout has no such purchase"));
-        } else if !view.payments(id.as_str()).is_empty() {
-            findings.wrong(format!("billing has a payment for {id}, but checkout has no such purchase"));
-        } else if view.is_in_ledger(id.as_str()) {
-            findings.wrong(format!("the ledger has an entry for {id}, but checkout has no such purchase"));
+            findings.fail(format!("inventory has tickets for {id}, but checkout has no such purchase"));
+        } else if !index.payments(id.as_str()).is_empty() {
+            findings.fail(format!("billing has a payment for {id}, but checkout has no such purchase"));
+        } else if index.is_in_ledger(id.as_str()) {
+            findings.fail(format!("the ledger has an entry for {id}, but checkout has no such purchase"));
         }
     }
 }
 
-fn compare_purchases(view: &View<'_>, findings: &mut Findings) {
+fn compare_purchases(index: &RecordIndex<'_>, findings: &mut Findings) {
     let mut without_details = 0;
-    for purchase in view.purchases().iter().filter(|purchase| purchase.status != PurchaseStatus::Pending) {
-        match Case::of(view, purchase).map(|case| case.compare(view)) {
+    for purchase in index.purchases().iter().filter(|purchase| purchase.status != PurchaseStatus::Pending) {
+        match FinishedPurchase::of(index, purchase).map(|case| case.compare(index)) {
             Some(Ok(())) => {}
             Some(Err(what)) => {
-                findings.wrong(format!("{} is {}, and {what}", purchase.id, name(purchase.status)))
+                findings.fail(format!("{} is {}, and {what}", purchase.id, name(purchase.status)))
             }
             None => without_details += 1,
         }
     }
     if without_details > 0 {
-        findings.open(format!(
+        findings.unknown(format!(
             "a service running an older version sent incomplete records of {}",
             plural(without_details, "purchase")
         ));
     }
-    view.note_pending(findings);
+    index.note_pending(findings);
 }
 
-/// Everything that is stored about one purchase that has ended.
-struct Case<'a> {
+/// All records of one finished purchase.
+struct FinishedPurchase<'a> {
     purchase: &'a PurchaseRecord,
     details: &'a PurchaseDetails,
     hold: Option<(&'a HoldRecord, &'a HoldDetails)>,
@@ -94,16 +92,16 @@ struct Case<'a> {
     entries: &'a [EntryRecord],
 }
 
-impl<'a> Case<'a> {
+impl<'a> FinishedPurchase<'a> {
     /// Returns `None` if a service has not sent its details.
-    fn of(view: &View<'a>, purchase: &'a PurchaseRecord) -> Option<Self> {
-        let hold = match view.hold(purchase) {
+    fn of(index: &RecordIndex<'a>, purchase: &'a PurchaseRecord) -> Option<Self> {
+        let hold = match index.hold(purchase) {
             Some(hold) => Some((hold, hold.details.as_ref()?)),
             None => None,
         };
-        let rows = view.payments(purchase.id.as_str()).iter();
+        let rows = index.payments(purchase.id.as_str()).iter();
         let payments = rows.map(|&row| Some((row, row.details.as_ref()?))).collect::<Option<_>>()?;
-        let entries = match view.ledger(purchase) {
+        let entries = match index.ledger(purchase) {
             Some(totals) if totals.entries.is_empty() => return None,
             Some(totals) => totals.entries.as_slice(),
             None => &[],
@@ -111,20 +109,21 @@ impl<'a> Case<'a> {
         Some(Self { purchase, details: purchase.details.as_ref()?, hold, payments, entries })
     }
 
-    fn compare(&self, view: &View<'_>) -> Agreement {
-        self.compare_hold(view)?;
+    fn compare(&self, index: &RecordIndex<'_>) -> Comparison {
+        self.compare_hold(index)?;
         self.compare_requests()?;
         self.entries.iter().try_for_each(|entry| self.compare_entry(entry))?;
-        // Of several rows, one has ended as the purchase has. The others stay as the race has left them.
+        // If a race left several rows, only one must match the purchase's outcome. The others stay as they
+        // were.
         let outcomes = self.payments.iter().map(|(payment, details)| {
             self.compare_outcome(payment)?;
-            self.compare_ledger(view, payment, details)
+            self.compare_ledger(index, payment, details)
         });
         outcomes.reduce(Result::or).unwrap_or_else(|| self.needs_no_payment())
     }
 
     /// Compares checkout with inventory.
-    fn compare_hold(&self, view: &View<'_>) -> Agreement {
+    fn compare_hold(&self, index: &RecordIndex<'_>) -> Comparison {
         let Self { purchase, details, .. } = self;
         let Some((hold, held)) = self.hold else {
             return require(
@@ -150,16 +149,16 @@ impl<'a> Case<'a> {
             (PurchaseStatus::Completed | PurchaseStatus::Rejected, true) => {
                 Err("inventory has its tickets as cancelled".to_owned())
             }
-            // I6 judges a hold whose time is over.
+            // I6 covers holds that are past their expiry.
             _ => require(
-                hold.status != HoldStatus::Placed || hold.expires_at <= view.now,
+                hold.status != HoldStatus::Placed || hold.expires_at <= index.now,
                 "inventory still holds its seats",
             ),
         }
     }
 
-    /// Compares what checkout has asked for with what billing has stored.
-    fn compare_requests(&self) -> Agreement {
+    /// Compares checkout's payment request with what billing stored.
+    fn compare_requests(&self) -> Comparison {
         let rows = self.payments.len();
         let strategy = self.details.charge_strategy;
         if rows > 1 && strategy.never_charges_twice() {
@@ -176,7 +175,7 @@ impl<'a> Case<'a> {
     }
 
     /// Compares one entry of the ledger with the purchase and its hold.
-    fn compare_entry(&self, entry: &EntryRecord) -> Agreement {
+    fn compare_entry(&self, entry: &EntryRecord) -> Comparison {
         let names_authorization = entry.authorization_id.as_ref().map(|id| self.has_authorization(id));
         require(
             names_authorization.unwrap_or(entry.kind != EntryKind::Capture),
@@ -194,7 +193,7 @@ impl<'a> Case<'a> {
         }
         let (_, held) = self.hold.ok_or("the ledger has money for it, but inventory has no hold")?;
         match entry.kind {
-            // A refund may be a part of the price. `compare_ledger` checks its amount.
+            // A refund may be partial. `compare_ledger` checks its amount.
             EntryKind::Refund => {
                 same("currency", ["inventory", "the ledger"], held.amount.currency(), entry.amount.currency())
             }
@@ -202,8 +201,8 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Compares how the purchase has ended with how its payment has.
-    fn compare_outcome(&self, payment: &PaymentRecord) -> Agreement {
+    /// Compares the purchase's outcome with its payment's status.
+    fn compare_outcome(&self, payment: &PaymentRecord) -> Comparison {
         use PaymentStatus::{Captured, Declined, Voided};
         let fits = match (self.purchase.status, self.purchase.reason.as_deref()) {
             (PurchaseStatus::Rejected, _)
@@ -212,7 +211,7 @@ impl<'a> Case<'a> {
                 payment.status == Declined
             }
             (PurchaseStatus::Rejected, _) => matches!(payment.status, Voided | Declined),
-            // The shop has cancelled the tickets because they could not be paid.
+            // The shop cancelled the tickets because their payment failed.
             (PurchaseStatus::Cancelled, Some(_)) => payment.status == Voided,
             _ => payment.status == Captured,
         };
@@ -222,12 +221,12 @@ impl<'a> Case<'a> {
     /// Compares billing with the ledger.
     fn compare_ledger(
         &self,
-        view: &View<'_>,
+        index: &RecordIndex<'_>,
         payment: &PaymentRecord,
         details: &PaymentDetails,
-    ) -> Agreement {
+    ) -> Comparison {
         let totals =
-            view.ledger(self.purchase).ok_or("billing has a payment, but the ledger has no entry")?;
+            index.ledger(self.purchase).ok_or("billing has a payment, but the ledger has no entry")?;
         let sides = ["billing", "the ledger"];
         same("captured amount", sides, payment.captured_minor, totals.captured_minor)?;
         same("refunded amount", sides, payment.refunded_minor, totals.refunded_minor)?;
@@ -255,13 +254,13 @@ impl<'a> Case<'a> {
                 totals.authorizations
             ));
         }
-        // A void may overtake the answer to the authorization.
+        // A void may overtake the authorization's response, so only a captured payment must know its id.
         let knows_authorization = details.authorization_id.as_ref().map(|id| self.has_authorization(id));
         require(
             knows_authorization.unwrap_or(payment.status != PaymentStatus::Captured),
             "billing and the ledger have different authorizations for it",
         )?;
-        // Without a lock, the void can be another row than the request.
+        // Without a lock, the void and the request can be in different rows.
         require(
             self.payments.iter().any(|(_, row)| row.request.is_some()) || totals.authorizations == 0,
             "the ledger has an authorization that billing was never asked for",
@@ -280,7 +279,7 @@ impl<'a> Case<'a> {
         )
     }
 
-    fn needs_no_payment(&self) -> Agreement {
+    fn needs_no_payment(&self) -> Comparison {
         let was_asked = self.purchase.status != PurchaseStatus::Rejected
             || self.purchase.problem_kind() == Some(ProblemKind::PaymentDeclined);
         require(!was_asked, "checkout has a payment response, but billing has no payment")?;
@@ -292,10 +291,10 @@ impl<'a> Case<'a> {
     }
 }
 
-fn require(holds: bool, otherwise: &str) -> Agreement {
+fn require(holds: bool, otherwise: &str) -> Comparison {
     if holds { Ok(()) } else { Err(otherwise.to_owned()) }
 }
 
-fn same<T: PartialEq + Display>(what: &str, [here, there]: [&str; 2], one: T, other: T) -> Agreement {
+fn same<T: PartialEq + Display>(what: &str, [here, there]: [&str; 2], one: T, other: T) -> Comparison {
     if one == other { Ok(()) } else { Err(format!("its {what} is {one} in {here}, but {other} in {there}")) }
 }

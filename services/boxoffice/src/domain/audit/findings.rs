@@ -4,57 +4,56 @@ use std::fmt::Debug;
 
 use ticketing_types::audit::{Invariant, Verdict};
 
-/// How many examples a check names.
-const EXAMPLES: usize = 3;
+/// The maximum number of findings quoted in a verdict.
+const QUOTED_MAX: usize = 3;
 
 /// What a check has found so far.
 #[derive(Default)]
 pub(super) struct Findings {
-    wrong: Vec<String>,
-    open: Vec<String>,
+    violations: Vec<String>,
+    unknowns: Vec<String>,
 }
 
 impl Findings {
-    /// Whether nothing is wrong, and nothing is open.
     pub(super) fn is_empty(&self) -> bool {
-        self.wrong.is_empty() && self.open.is_empty()
+        self.violations.is_empty() && self.unknowns.is_empty()
     }
 
-    /// Something is wrong.
-    pub(super) fn wrong(&mut self, what: String) {
-        self.wrong.push(what);
+    /// Records a violation, which makes the verdict `fail`.
+    pub(super) fn fail(&mut self, what: String) {
+        self.violations.push(what);
     }
 
-    /// Something cannot be decided yet.
-    pub(super) fn open(&mut self, what: String) {
-        self.open.push(what);
+    /// Records why the check is inconclusive. The verdict is then `unknown`, unless there is a violation.
+    pub(super) fn unknown(&mut self, what: String) {
+        self.unknowns.push(what);
     }
 
-    /// Numbers of two services differ. That is wrong only if the sale is at rest.
+    /// Records that two services' counts differ. That is a violation only if the sale is at rest.
     pub(super) fn differ(&mut self, at_rest: bool, what: String) {
         if at_rest {
-            self.wrong(what)
+            self.fail(what)
         } else {
-            self.open(format!("{what}, but the sale is still in progress"))
+            self.unknown(format!("{what}, but the sale is still in progress"))
         }
     }
 
-    /// Returns the verdict. `kept` says how the promise was kept, if nothing was found.
-    pub(super) fn verdict(self, kept: String) -> Invariant {
-        let (verdict, found) = match (self.wrong.is_empty(), self.open.is_empty()) {
-            (true, true) => return Invariant { verdict: Verdict::Pass, detail: kept },
-            (false, _) => (Verdict::Fail, self.wrong),
-            (true, false) => (Verdict::Unknown, self.open),
+    /// Returns the verdict. `pass_detail` is its explanation if nothing was found.
+    pub(super) fn verdict(self, pass_detail: String) -> Invariant {
+        let (verdict, found) = match (self.violations.is_empty(), self.unknowns.is_empty()) {
+            (true, true) => return Invariant { verdict: Verdict::Pass, detail: pass_detail },
+            (false, _) => (Verdict::Fail, self.violations),
+            (true, false) => (Verdict::Unknown, self.unknowns),
         };
-        let mut detail = found.iter().take(EXAMPLES).map(String::as_str).collect::<Vec<_>>().join("; ");
-        if found.len() > EXAMPLES {
-            detail.push_str(&format!("; and {} more", found.len() - EXAMPLES));
+        let mut detail = found.iter().take(QUOTED_MAX).map(String::as_str).collect::<Vec<_>>().join("; ");
+        if found.len() > QUOTED_MAX {
+            detail.push_str(&format!("; and {} more", found.len() - QUOTED_MAX));
         }
         Invariant { verdict, detail }
     }
 }
 
-/// Returns the word for a status or a kind.
+/// Returns an enum variant's name in lowercase.
 pub(super) fn name(variant: impl Debug) -> String {
     format!("{variant:?}").to_lowercase()
 }

@@ -1,28 +1,29 @@
-//! The audit: reads the records of every service and of the card gateway, and says for each promise whether
-//! it was kept. Pure: records in, verdicts out.
+//! The audit: checks each invariant against the records of every service and the payment gateway. It is a
+//! pure function from records to verdicts.
 //!
-//! An auditor who trusted one service could be fooled by it. So each number comes from the service that
-//! cannot be wrong about it: tickets from inventory's tickets (not from its counter), charges from the card
-//! gateway's ledger (not from billing), purchases from checkout. A promise then compares two of them.
+//! A single service's view may be wrong, so each number comes from its source of truth: tickets from
+//! inventory's ticket rows (not its counter), charges from the payment gateway's ledger (not billing), and
+//! purchases from checkout. The invariants compare these sources.
 //!
 //! | | what must be true | records |
 //! |---|---|---|
 //! | I1 | capacity = available + held + sold, none below 0 | inventory |
 //! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to one finished purchase | inventory, checkout |
-//! | I3 | a completed purchase is charged its price once, any other not at all | checkout, card gateway |
-//! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, card gateway |
-//! | I5 | no more refunded than charged | card gateway, billing |
-//! | I6 | nothing is unfinished after its time | checkout, inventory, billing |
+//! | I3 | a completed purchase is charged its price once, any other not at all | checkout, payment gateway |
+//! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, payment gateway |
+//! | I5 | no more refunded than charged | payment gateway, billing |
+//! | I6 | nothing is unfinished after its deadline | checkout, inventory, billing |
 //! | I7 | each hold is released, expired or turned into tickets: one of them, once | inventory, checkout |
-//! | I8 | the fencing tokens of accepted writes never fall | inventory |
+//! | I8 | the fencing tokens of accepted writes never decrease | inventory |
 //! | I10 | no buyer was refused a free seat | inventory, checkout |
 //! | I11 | the records of all services agree about each purchase | all four |
 //! | I12 | each sale, hold, payment and ledger entry belongs to an event; `shop.rs` checks it for the whole shop | all four |
 //!
-//! I9 (contention never causes a 5xx other than 503) leaves no records: the buyers of a round judge it.
+//! I9 (contention never causes a 5xx other than 503) leaves no records, so a round's buyers check it.
 //!
-//! If a service cannot be read, or a purchase is still pending, the promises that depend on it are *unknown*,
-//! unless the other records already show that they are broken. An audit is complete when the sale is at rest.
+//! If a service cannot be read, or a purchase is still pending, the invariants that depend on it are
+//! *unknown*, unless the other records already show a violation. An audit is complete when the sale is at
+//! rest.
 //!
 //! The services are read one after the other, so a purchase can begin or be cancelled in between. A `fail`
 //! therefore counts only after [`Records::read_again`].
@@ -41,17 +42,17 @@ use ticketing_types::audit::{AuditReport, PurchaseCounts, Verdict};
 use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 use ticketing_types::{EventId, ProblemKind};
 
-use records::View;
-pub(crate) use records::{Records, charges_in, charges_too_many};
+use records::RecordIndex;
+pub(crate) use records::{Records, charges_in, excess_charges};
 pub(crate) use shop::ShopAudit;
 pub(crate) use statements::{Statement, Statements};
 
-/// Judges one event.
-pub(crate) fn judge(event_id: &EventId, records: &Records, now: DateTime<Utc>) -> AuditReport {
-    let view = View::of(records, now);
+/// Audits one event's records.
+pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>) -> AuditReport {
+    let index = RecordIndex::of(records, now);
     let stock = records.inventory.as_ref().map(|inventory| &inventory.event);
     let invariants: BTreeMap<_, _> =
-        invariants::all(&view).into_iter().map(|(name, invariant)| (name.to_owned(), invariant)).collect();
+        invariants::all(&index).into_iter().map(|(name, invariant)| (name.to_owned(), invariant)).collect();
     let verdict = Verdict::all(invariants.values().map(|invariant| invariant.verdict));
     let (sold, capacity) = stock.map_or((0, 0), |stock| (stock.sold, stock.capacity));
     AuditReport {
@@ -62,15 +63,15 @@ pub(crate) fn judge(event_id: &EventId, records: &Records, now: DateTime<Utc>) -
         sold,
         returned: stock.map_or(0, |stock| stock.returned),
         oversold: (sold - capacity).max(0),
-        undersold: view.undersold(),
-        purchases: counts(view.purchases()),
-        charged: count(&view, |p| view.captures(p) > 0),
-        double_charged: view.double_charged(),
-        charged_by_retries: view.charged_by_retries(),
-        charged_without_ticket: count(&view, |p| {
-            p.status != PurchaseStatus::Pending && view.net_minor(p) > 0 && view.tickets(p) == Some(0)
+        undersold: index.undersold(),
+        purchases: counts(index.purchases()),
+        charged: count(&index, |p| index.captures(p) > 0),
+        double_charged: index.double_charged(),
+        charged_by_retries: index.charged_by_retries(),
+        charged_without_ticket: count(&index, |p| {
+            p.status != PurchaseStatus::Pending && index.net_minor(p) > 0 && index.tickets(p) == Some(0)
         }),
-        ticket_without_charge: count(&view, |p| view.has_unpaid_tickets(p)),
+        ticket_without_charge: count(&index, |p| index.has_unpaid_tickets(p)),
         stale_tokens_rejected: records.inventory.as_ref().map_or(0, |records| records.stale_tokens_rejected),
         invariants,
         verdict,
@@ -83,8 +84,8 @@ pub(crate) fn is_complete(report: &AuditReport) -> bool {
         && report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown)
 }
 
-fn count(view: &View<'_>, is: impl Fn(&PurchaseRecord) -> bool) -> i64 {
-    view.purchases().iter().filter(|purchase| is(purchase)).count() as i64
+fn count(index: &RecordIndex<'_>, is: impl Fn(&PurchaseRecord) -> bool) -> i64 {
+    index.purchases().iter().filter(|purchase| is(purchase)).count() as i64
 }
 
 fn counts(purchases: &[PurchaseRecord]) -> PurchaseCounts {

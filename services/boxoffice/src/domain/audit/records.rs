@@ -1,4 +1,4 @@
-//! The records of the four services, and what the checks ask of them.
+//! The four services' records, and the queries that the invariant checks run on them.
 
 use std::collections::HashMap;
 
@@ -11,10 +11,10 @@ use ticketing_types::{PaymentKey, ProblemKind, plural};
 
 use super::findings::Findings;
 
-/// How long something may be unfinished after its time: the recovery worker looks every few seconds.
+/// The grace period after a deadline. The recovery worker polls only every few seconds.
 pub(super) const GRACE: TimeDelta = TimeDelta::seconds(30);
-/// How long a purchase may be without progress, waiting for locks included.
-const BUDGET: TimeDelta = TimeDelta::seconds(60);
+/// How long a purchase may go without progress, including lock waits.
+const STALL_MAX: TimeDelta = TimeDelta::seconds(60);
 
 /// What the services returned. `None` means that a service could not be read.
 #[derive(Debug, Clone, Default)]
@@ -22,18 +22,18 @@ pub(crate) struct Records {
     pub(crate) inventory: Option<InventoryRecords>,
     pub(crate) checkout: Option<CheckoutRecords>,
     pub(crate) billing: Option<BillingRecords>,
-    /// The card gateway's own ledger.
+    /// The payment gateway's ledger.
     pub(crate) gateway: Option<Ledger>,
-    /// Inventory has answered that it has no such event.
+    /// Whether inventory responded that it has no such event.
     pub(crate) is_event_missing: bool,
 }
 
 impl Records {
-    /// Takes a second reading of checkout, made after all other records were read.
+    /// Merges a second read of checkout, made after all other records were read.
     ///
-    /// A purchase that has begun or changed between the two readings was in progress while the other services
-    /// were read. So it counts as pending. Every other purchase that has ended was at rest all the time, and
-    /// all its records must fit.
+    /// A purchase that began or changed between the two reads was in progress while the other services were
+    /// read, so it counts as pending. Every other finished purchase was stable throughout, and its records
+    /// must be consistent.
     pub(crate) fn read_again(&mut self, later: Option<CheckoutRecords>) {
         self.checkout = self.checkout.take().zip(later).map(|(earlier, mut later)| {
             let earlier: HashMap<_, _> =
@@ -47,7 +47,7 @@ impl Records {
         });
     }
 
-    /// Returns what each service has found in its own tables.
+    /// Returns the inconsistencies that each service found in its own tables.
     pub(super) fn conflicts(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let all = [
             ("checkout", self.checkout.as_ref().map(|records| &records.conflicts)),
@@ -61,7 +61,7 @@ impl Records {
 }
 
 /// The records, indexed by the id that a purchase, its hold and its payment share.
-pub(super) struct View<'a> {
+pub(super) struct RecordIndex<'a> {
     pub(super) records: &'a Records,
     pub(super) now: DateTime<Utc>,
     holds: HashMap<&'a str, &'a HoldRecord>,
@@ -71,7 +71,7 @@ pub(super) struct View<'a> {
     by_key: Vec<&'a PurchaseRecord>,
 }
 
-impl<'a> View<'a> {
+impl<'a> RecordIndex<'a> {
     pub(super) fn of(records: &'a Records, now: DateTime<Utc>) -> Self {
         let holds = records.inventory.iter().flat_map(|records| &records.holds);
         let totals = records.gateway.iter().flat_map(|ledger| &ledger.totals);
@@ -102,16 +102,16 @@ impl<'a> View<'a> {
         ];
         let mut findings = Findings::default();
         for (name, _) in all.into_iter().filter(|(name, readable)| !readable && needed.contains(name)) {
-            findings.open(format!("{name} could not be read"));
+            findings.unknown(format!("{name} could not be read"));
         }
         findings
     }
 
-    /// Leaves a check open while purchases are pending.
+    /// Marks a check as inconclusive if purchases are pending.
     pub(super) fn note_pending(&self, findings: &mut Findings) {
         match self.pending().count() as i64 {
             0 => {}
-            count => findings.open(format!("{} pending", plural(count, "purchase"))),
+            count => findings.unknown(format!("{} pending", plural(count, "purchase"))),
         }
     }
 
@@ -156,12 +156,12 @@ impl<'a> View<'a> {
             .is_some_and(|totals| totals.authorizations > totals.voided_authorizations + totals.captures)
     }
 
-    /// Returns how often the card gateway took money for a purchase.
+    /// Returns how often the payment gateway captured money for a purchase.
     pub(super) fn captures(&self, purchase: &PurchaseRecord) -> i64 {
         self.ledger(purchase).map_or(0, |totals| totals.captures)
     }
 
-    /// Returns what the card gateway charged and did not refund, in minor units.
+    /// Returns the captured amount minus refunds, in minor units.
     pub(super) fn net_minor(&self, purchase: &PurchaseRecord) -> i64 {
         let totals = self.ledger(purchase);
         totals.map_or(0, |totals| totals.captured_minor - totals.refunded_minor)
@@ -174,7 +174,7 @@ impl<'a> View<'a> {
                 let totals = self.ledger(purchase);
                 totals.is_some_and(|totals| totals.voided_authorizations >= totals.authorizations.max(1))
             }
-            // With a reason, the shop has cancelled the tickets because they could not be paid.
+            // A reason means that the shop cancelled the tickets because their payment failed.
             PurchaseStatus::Cancelled => purchase.reason.is_none(),
             PurchaseStatus::Completed | PurchaseStatus::Rejected => true,
         };
@@ -192,11 +192,11 @@ impl<'a> View<'a> {
 
     /// Counts the charges beyond the first, per buyer and key.
     pub(super) fn double_charged(&self) -> i64 {
-        self.by_key().map(|group| charges_too_many(group.iter().map(|p| self.charges(p)))).sum()
+        self.by_key().map(|group| excess_charges(group.iter().map(|p| self.charges(p)))).sum()
     }
 
-    /// Counts the charges that billing has repeated with a fresh key. In a race, each request that charges
-    /// has first saved its own payment. So only a retry gives more charges than saved payments.
+    /// Counts the charges that billing repeated with a fresh key. In a race, each request saves its own
+    /// payment before it charges. So only a retry causes more charges than saved payments.
     pub(super) fn charged_by_retries(&self) -> i64 {
         let with_fresh_keys = self.purchases().iter().filter(|it| it.payment_key == PaymentKey::Fresh);
         let repeated = with_fresh_keys.map(|purchase| match self.payments(purchase.id.as_str()).len() {
@@ -213,7 +213,7 @@ impl<'a> View<'a> {
 
     /// Returns when a pending purchase must have ended or progressed.
     pub(super) fn deadline(&self, purchase: &PurchaseRecord) -> DateTime<Utc> {
-        let budget = purchase.updated_at + BUDGET;
+        let budget = purchase.updated_at + STALL_MAX;
         self.hold(purchase).map_or(budget, |hold| hold.expires_at.max(budget)) + GRACE
     }
 
@@ -224,9 +224,9 @@ impl<'a> View<'a> {
         self.records.checkout.is_some() && none_held && self.pending().next().is_none()
     }
 
-    /// Returns how many tickets each purchase wanted that was refused as sold out. Without carts of several
-    /// events, which may have been refused for another event.
-    pub(super) fn refused(&self) -> impl Iterator<Item = i64> {
+    /// Returns the quantity of each purchase that was rejected as sold out. Omits carts with several events,
+    /// because another event may have caused the rejection.
+    pub(super) fn sold_out_quantities(&self) -> impl Iterator<Item = i64> {
         let refused = |purchase: &&PurchaseRecord| {
             purchase.problem_kind() == Some(ProblemKind::SoldOut)
                 && purchase.quantity == purchase.quantity_all
@@ -234,9 +234,9 @@ impl<'a> View<'a> {
         self.purchases().iter().filter(refused).map(|purchase| purchase.quantity)
     }
 
-    /// Counts the free seats that were refused to buyers. A seat that was on hold or sold for a while was not
-    /// free: a buyer who was refused meanwhile was refused rightly. So is a buyer of two when one seat is
-    /// left.
+    /// Counts the free seats that buyers were wrongly denied. A seat that was ever held or sold does not
+    /// count, because rejections during that time were correct. Nor does an order for two seats when only one
+    /// is left.
     pub(super) fn undersold(&self) -> i64 {
         let Some(inventory) = self.records.inventory.as_ref().filter(|_| self.at_rest()) else {
             return 0;
@@ -245,7 +245,7 @@ impl<'a> View<'a> {
         let returned: i64 = self.holds().iter().filter(returned).map(|hold| hold.quantity).sum();
         let always_free =
             inventory.event.capacity - inventory.event.sold - inventory.event.returned - returned;
-        let refused: i64 = self.refused().filter(|&quantity| quantity <= always_free).sum();
+        let refused: i64 = self.sold_out_quantities().filter(|&quantity| quantity <= always_free).sum();
         refused.min(always_free).max(0)
     }
 }
@@ -256,8 +256,8 @@ pub(crate) fn charges_in(totals: &LedgerTotals) -> i64 {
     totals.authorizations.max(totals.captures)
 }
 
-/// Takes the charges of each purchase of one buyer and key, and counts those beyond the first.
-pub(crate) fn charges_too_many(charges: impl Iterator<Item = i64>) -> i64 {
+/// Counts one buyer and key's charges beyond the first, given the number of charges per purchase.
+pub(crate) fn excess_charges(charges: impl Iterator<Item = i64>) -> i64 {
     (charges.sum::<i64>() - 1).max(0)
 }
 

@@ -1,11 +1,11 @@
 //! The audit of the whole shop: the audits of all events together, and I12.
 //!
-//! The audit of an event goes from its purchases to their money. A payment does not name its event, so a
-//! payment whose purchase is lost is in no such audit. I12 checks the other direction: each service lists the
-//! ids in its tables, and the audit of some event must have seen each of them. A record that none has seen is
-//! a *stray record*.
+//! An event's audit follows its purchases to their payments. A payment does not name its event, so that audit
+//! misses a payment whose purchase is lost. I12 checks the other direction: each service lists the ids in its
+//! tables, and some event's audit must have seen each of them. Any other record is orphaned, and is reported
+//! as a *stray record*.
 //!
-//! This is right during a sale, too, if the lists are read before the events. A purchase is saved before its
+//! This also holds during a sale, if the lists are read before the events. A purchase is saved before its
 //! seats are held and its card is charged, and is never deleted after that.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -19,12 +19,12 @@ use super::records::Records;
 /// How many failed events, and how many stray records, a report lists.
 const LISTED_MAX: usize = 1000;
 
-/// Collects the lists of the services, and then the audits of the events.
+/// Collects the services' id lists, then the per-event audits.
 #[derive(Default)]
 pub(crate) struct ShopAudit {
     lists: Vec<(&'static str, StoredIds)>,
     reports: Vec<AuditReport>,
-    /// The purchases that the audits of the events have seen.
+    /// The purchase ids that the per-event audits have seen.
     seen: HashSet<String>,
     /// Why the audit is incomplete.
     gaps: BTreeSet<String>,
@@ -41,7 +41,7 @@ impl ShopAudit {
         ids.filter_map(|id| EventId::parse(id).ok()).collect()
     }
 
-    /// Takes the audit of an event, and the records that it has judged.
+    /// Adds an event's report, and the records that it is based on.
     pub(crate) fn add_event(&mut self, report: AuditReport, records: &Records) {
         match &records.checkout {
             Some(checkout) => {
@@ -52,21 +52,21 @@ impl ShopAudit {
         self.reports.push(report);
     }
 
-    /// Notes that something was not read. Then no promise can pass.
+    /// Notes that some records were not read, so that no invariant can pass.
     pub(crate) fn add_gap(&mut self, why: String) {
         self.gaps.insert(why);
     }
 
-    pub(crate) fn judge(&self) -> ShopReport {
+    pub(crate) fn evaluate(&self) -> ShopReport {
         let mut stray_records = self.stray_records();
         let mut findings = self.check();
         for what in &stray_records {
-            findings.wrong(what.clone());
+            findings.fail(what.clone());
         }
         stray_records.truncate(LISTED_MAX);
 
-        let kept = "each sale, hold, payment and ledger entry belongs to an event";
-        let mut invariants = BTreeMap::from([("I12".to_owned(), findings.verdict(kept.to_owned()))]);
+        let pass_detail = "each sale, hold, payment and ledger entry belongs to an event";
+        let mut invariants = BTreeMap::from([("I12".to_owned(), findings.verdict(pass_detail.to_owned()))]);
         let events = self.reports.len();
         for (name, findings) in self.findings_of_events() {
             invariants.insert(
@@ -88,26 +88,26 @@ impl ShopAudit {
     fn check(&self) -> Findings {
         let mut findings = Findings::default();
         for why in &self.gaps {
-            findings.open(why.clone());
+            findings.unknown(why.clone());
         }
         findings
     }
 
-    /// Returns for each promise what the audits of the events have found.
+    /// Groups the per-event findings by invariant.
     fn findings_of_events(&self) -> BTreeMap<&str, Findings> {
-        let mut by_promise = BTreeMap::new();
+        let mut by_invariant = BTreeMap::new();
         for report in &self.reports {
             for (name, invariant) in &report.invariants {
-                let findings = by_promise.entry(name.as_str()).or_insert_with(|| self.check());
+                let findings = by_invariant.entry(name.as_str()).or_insert_with(|| self.check());
                 let what = || format!("event {}: {}", report.event_id, invariant.detail);
                 match invariant.verdict {
                     Verdict::Pass => {}
-                    Verdict::Unknown => findings.open(what()),
-                    Verdict::Fail => findings.wrong(what()),
+                    Verdict::Unknown => findings.unknown(what()),
+                    Verdict::Fail => findings.fail(what()),
                 }
             }
         }
-        by_promise
+        by_invariant
     }
 
     fn stray_records(&self) -> Vec<String> {
@@ -115,7 +115,7 @@ impl ShopAudit {
         let mut found = Vec::new();
         for (service, list) in &self.lists {
             found.extend(list.conflicts.iter().map(|what| format!("in {service}, {what}")));
-            // What was not seen may belong to an event that was not read.
+            // An unseen id may belong to an event that was not read.
             if !self.gaps.is_empty() {
                 continue;
             }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use ticketing_types::{Buyer, Money, examples};
 use utoipa::ToSchema;
 
-use super::records::{Records, View};
+use super::records::{RecordIndex, Records};
 
 /// How many buyers are listed.
 const BUYERS_MAX: usize = 100;
@@ -41,20 +41,20 @@ impl Statements {
             return None;
         };
         // Nothing here depends on the time.
-        let view = View::of(records, DateTime::UNIX_EPOCH);
+        let index = RecordIndex::of(records, DateTime::UNIX_EPOCH);
         let mut by_buyer: BTreeMap<&Buyer, Vec<Money>> = BTreeMap::new();
         let mut refunded_minor: BTreeMap<&Buyer, i64> = BTreeMap::new();
         let price = inventory.event.price;
-        for purchase in view.purchases() {
+        for purchase in index.purchases() {
             // Checkout saves the amount only with the sale, after the card was charged.
             let amount = match purchase.amount_minor {
                 Some(amount_minor) => Money::new(amount_minor, price.currency()).ok(),
                 None => u32::try_from(purchase.quantity).ok().and_then(|quantity| price.times(quantity)),
             };
-            for _ in 0..view.charges(purchase) {
+            for _ in 0..index.charges(purchase) {
                 by_buyer.entry(&purchase.buyer).or_default().extend(amount);
             }
-            if let Some(totals) = view.ledger(purchase).filter(|totals| totals.refunded_minor > 0) {
+            if let Some(totals) = index.ledger(purchase).filter(|totals| totals.refunded_minor > 0) {
                 let sum = refunded_minor.entry(&purchase.buyer).or_default();
                 *sum = sum.saturating_add(totals.refunded_minor);
             }

@@ -1,3 +1,5 @@
+//! Tests the audit on the records of a correct sale, and on corrupted copies.
+
 mod sale;
 mod staggered_reads;
 
@@ -9,16 +11,19 @@ use ticketing_types::audit::StoredIds;
 use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
 use ticketing_types::inventory::HoldStatus;
 
-use self::sale::{End, PRICE, add, all_mut, event_id, honest, now};
+use self::sale::{Outcome, PRICE, add, all_mut, correct_sale, event_id, now};
 use super::*;
 
-/// Two seats, two sales, one decline, one refusal.
+/// Returns a correct sale of two seats: one declined purchase, two completed, and one sold out.
 fn small() -> Records {
-    honest(2, &[(1, End::Declined), (1, End::Completed), (1, End::Completed), (1, End::SoldOut)])
+    correct_sale(
+        2,
+        &[(1, Outcome::Declined), (1, Outcome::Completed), (1, Outcome::Completed), (1, Outcome::SoldOut)],
+    )
 }
 
 fn report(records: &Records) -> AuditReport {
-    judge(&event_id(), records, now())
+    evaluate(&event_id(), records, now())
 }
 
 fn verdict(records: &Records, name: &str) -> Verdict {
@@ -26,7 +31,7 @@ fn verdict(records: &Records, name: &str) -> Verdict {
 }
 
 #[test]
-fn an_honest_sale_passes_and_its_numbers_are_right() {
+fn a_correct_sale_passes_with_the_right_counts() {
     let report = report(&small());
     assert_eq!(report.verdict, Verdict::Pass, "{:#?}", report.invariants);
     assert_eq!((report.capacity, report.available, report.sold, report.oversold), (2, 0, 2, 0));
@@ -35,9 +40,9 @@ fn an_honest_sale_passes_and_its_numbers_are_right() {
     assert_eq!((report.charged, report.double_charged, report.undersold), (2, 0, 0));
 }
 
-/// Breaks one thing at a time; the audit must find it under the right name, and count it.
+/// Corrupts one thing at a time. The audit must fail the matching invariant.
 #[test]
-fn each_promise_broken_once_is_found() {
+fn each_violation_fails_its_invariant() {
     type Break = fn(&mut Records);
     let cases: [(&str, &str, Break); 18] = [
         ("I1", "the counter was overwritten with an old value", |b| {
@@ -150,7 +155,7 @@ fn only_fresh_keys_and_more_charges_than_saved_payments_are_traced_to_retries() 
         (Fresh, 0, 2, 0),
         (Stable, 1, 2, 0),
     ] {
-        let mut records = honest(1, &[(1, End::Completed)]);
+        let mut records = correct_sale(1, &[(1, Outcome::Completed)]);
         let (_, checkout, billing, ledger) = all_mut(&mut records);
         checkout.purchases[0].payment_key = key;
         billing.payments = vec![billing.payments[0].clone(); saved];
@@ -170,7 +175,7 @@ fn one_key_with_two_purchases_counts_each_charge_beyond_the_first() {
 
 #[test]
 fn a_cancelled_purchase_keeps_its_tickets_and_gets_its_money_back() {
-    let report = report(&honest(3, &[(2, End::Cancelled), (1, End::Completed)]));
+    let report = report(&correct_sale(3, &[(2, Outcome::Cancelled), (1, Outcome::Completed)]));
     assert_eq!(report.verdict, Verdict::Pass, "{:#?}", report.invariants);
     assert_eq!((report.sold, report.purchases.other, report.ticket_without_charge), (3, 1, 0));
 }
@@ -178,7 +183,7 @@ fn a_cancelled_purchase_keeps_its_tickets_and_gets_its_money_back() {
 #[test]
 fn a_seat_that_was_on_hold_may_be_refused_and_stay_unsold() {
     // One seat: the first buyer holds it, the second is refused, then the first is declined.
-    let mut records = honest(1, &[(1, End::Declined)]);
+    let mut records = correct_sale(1, &[(1, Outcome::Declined)]);
     add_refused(&mut records);
     let report = report(&records);
     assert_eq!(report.invariants["I10"].verdict, Verdict::Pass, "{:?}", report.invariants["I10"]);
@@ -187,25 +192,25 @@ fn a_seat_that_was_on_hold_may_be_refused_and_stay_unsold() {
 
 #[test]
 fn a_buyer_of_two_is_rightly_refused_the_last_seat() {
-    let report = report(&honest(3, &[(2, End::Completed), (2, End::Completed)]));
+    let report = report(&correct_sale(3, &[(2, Outcome::Completed), (2, Outcome::Completed)]));
     assert_eq!(report.invariants["I10"].verdict, Verdict::Pass, "{:?}", report.invariants["I10"]);
 }
 
 #[test]
 fn a_buyer_who_was_refused_the_last_free_seat_is_found() {
-    let mut records = honest(2, &[(1, End::Completed)]);
+    let mut records = correct_sale(2, &[(1, Outcome::Completed)]);
     add_refused(&mut records);
     assert_eq!((verdict(&records, "I10"), report(&records).undersold), (Verdict::Fail, 1));
 }
 
 fn add_refused(records: &mut Records) {
     all_mut(records).0.event.available = 0;
-    add(records, 1, End::SoldOut);
+    add(records, 1, Outcome::SoldOut);
     all_mut(records).0.event.available = 1;
 }
 
 #[test]
-fn a_service_that_cannot_be_read_makes_its_promises_unknown() {
+fn an_unreadable_service_makes_its_invariants_unknown() {
     type Lose = fn(&mut Records);
     let cases: [(&str, Lose, &[&str]); 4] = [
         ("inventory", |b| b.inventory = None, &["I1", "I2", "I6", "I7", "I8", "I10", "I11"]),
@@ -226,7 +231,7 @@ fn a_service_that_cannot_be_read_makes_its_promises_unknown() {
 }
 
 #[test]
-fn what_one_service_alone_proves_is_not_unknown() {
+fn an_oversell_fails_even_if_checkout_is_unreadable() {
     let mut records = small();
     records.checkout = None;
     records.inventory.as_mut().expect("records").event.sold = 3;
@@ -234,7 +239,7 @@ fn what_one_service_alone_proves_is_not_unknown() {
 }
 
 #[test]
-fn a_pending_purchase_is_neither_right_nor_wrong() {
+fn a_pending_purchase_makes_its_invariants_unknown() {
     let mut records = small();
     let purchase = &mut all_mut(&mut records).1.purchases[1];
     purchase.status = PurchaseStatus::Pending;
@@ -247,18 +252,18 @@ fn a_pending_purchase_is_neither_right_nor_wrong() {
 }
 
 #[test]
-fn numbers_that_differ_while_a_sale_is_running_are_not_called_wrong() {
+fn a_mismatch_between_services_is_unknown_during_a_sale() {
     let mut records = small();
     // Since the purchases were read, one more seat was sold and one more is held.
     let event = &mut all_mut(&mut records).0.event;
     (event.capacity, event.held, event.sold) = (4, 1, 3);
     assert_eq!(verdict(&records, "I2"), Verdict::Unknown);
-    // But inventory reads its numbers and its holds at one moment, and has no holds for these two.
+    // But inventory reads its counters and holds from one snapshot, and has no holds for these two.
     assert_eq!(verdict(&records, "I7"), Verdict::Fail);
 }
 
 #[test]
-fn records_without_details_are_no_evidence() {
+fn records_without_details_make_the_verdict_unknown() {
     type Lose = fn(&mut Records);
     let cases: [Lose; 4] = [
         |b| all_mut(b).0.holds[1].details = None,
@@ -277,7 +282,7 @@ fn records_without_details_are_no_evidence() {
 }
 
 #[test]
-fn a_second_row_of_a_payment_is_wrong_only_if_the_charge_strategy_promises_one() {
+fn a_duplicate_payment_row_fails_only_under_a_safe_charge_strategy() {
     let mut records = small();
     let payments = &mut all_mut(&mut records).2.payments;
     let left_open =
@@ -291,7 +296,7 @@ fn a_second_row_of_a_payment_is_wrong_only_if_the_charge_strategy_promises_one()
 
 #[test]
 fn without_a_lock_a_void_may_be_another_row_than_its_authorization() {
-    let mut records = honest(1, &[(1, End::Expired)]);
+    let mut records = correct_sale(1, &[(1, Outcome::Expired)]);
     let (_, checkout, billing, _) = all_mut(&mut records);
     checkout.purchases[0].details.as_mut().expect("details").charge_strategy = ChargeStrategy::None;
     let requested = PaymentRecord { status: PaymentStatus::Authorized, ..billing.payments[0].clone() };
@@ -303,8 +308,8 @@ fn without_a_lock_a_void_may_be_another_row_than_its_authorization() {
 }
 
 #[test]
-fn a_hold_without_a_purchase_may_stand_but_may_not_be_paid() {
-    let mut records = honest(1, &[(1, End::Expired)]);
+fn a_hold_without_a_purchase_is_allowed_unless_it_is_paid() {
+    let mut records = correct_sale(1, &[(1, Outcome::Expired)]);
     all_mut(&mut records).0.holds[0].status = HoldStatus::Placed;
     all_mut(&mut records).1.purchases.clear();
     assert!(report(&records).invariants["I11"].detail.starts_with("billing has a payment for p-0"));
@@ -323,7 +328,7 @@ fn a_payment_is_stray_only_if_the_purchases_of_all_events_were_read() {
             StoredIds { purchase_ids: vec![payment.to_owned()], ..StoredIds::default() },
         );
         shop.add_event(report(&records), &records);
-        let report = shop.judge();
+        let report = shop.evaluate();
         (report.invariants["I12"].verdict, report.stray_records.len())
     };
     assert_eq!(shop_with("p-1", small()), (Verdict::Pass, 0));
@@ -331,17 +336,17 @@ fn a_payment_is_stray_only_if_the_purchases_of_all_events_were_read() {
     assert_eq!(shop_with("p-1", Records { checkout: None, ..small() }), (Verdict::Unknown, 0));
 }
 
-/// The same cases in each run.
+/// Fixes the seed, so that each run tests the same cases.
 fn seeded() -> ProptestConfig {
     ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() }
 }
 
-fn end() -> impl Strategy<Value = End> {
+fn end() -> impl Strategy<Value = Outcome> {
     prop_oneof![
-        4 => Just(End::Completed),
-        1 => Just(End::Declined),
-        1 => Just(End::Cancelled),
-        1 => Just(End::Expired),
+        4 => Just(Outcome::Completed),
+        1 => Just(Outcome::Declined),
+        1 => Just(Outcome::Cancelled),
+        1 => Just(Outcome::Expired),
     ]
 }
 
@@ -349,11 +354,11 @@ proptest! {
     #![proptest_config(seeded())]
 
     #[test]
-    fn no_honest_sale_is_accused(
+    fn every_correct_sale_passes(
         capacity in 1_i64..50,
         purchases in prop::collection::vec((1_i64..=3, end()), 0..80),
     ) {
-        let report = report(&honest(capacity, &purchases));
+        let report = report(&correct_sale(capacity, &purchases));
         prop_assert_eq!(report.verdict, Verdict::Pass, "{:#?}", report.invariants);
         prop_assert_eq!(
             report.double_charged + report.charged_without_ticket + report.ticket_without_charge,
@@ -362,11 +367,11 @@ proptest! {
     }
 
     #[test]
-    fn no_charge_too_many_goes_unseen(
+    fn every_extra_charge_is_detected(
         purchases in prop::collection::vec((1_i64..=3, end()), 1..40),
         victim: prop::sample::Index,
     ) {
-        let mut records = honest(1000, &purchases);
+        let mut records = correct_sale(1000, &purchases);
         let totals = &mut all_mut(&mut records).3.totals;
         let victim = victim.index(totals.len());
         totals[victim].captures += 1;
@@ -375,11 +380,11 @@ proptest! {
     }
 
     #[test]
-    fn no_ticket_too_many_goes_unseen(
+    fn every_extra_ticket_is_detected(
         purchases in prop::collection::vec((1_i64..=3, end()), 1..40),
         victim: prop::sample::Index,
     ) {
-        let mut records = honest(1000, &purchases);
+        let mut records = correct_sale(1000, &purchases);
         let inventory = all_mut(&mut records).0;
         let victim = victim.index(inventory.holds.len());
         inventory.holds[victim].tickets += 1;

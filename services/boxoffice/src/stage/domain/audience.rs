@@ -18,37 +18,37 @@ use super::question::{AudienceView, ID_LEN_MAX, PollAnswer, PollView, Question, 
 
 /// How long a phone counts after its last request. A phone with a locked screen sends none.
 const JOINED_FOR: Duration = Duration::from_secs(120);
-/// How the id of a lab's poll begins.
-const LAB: &str = "lab-";
+/// The id prefix of a lab's poll.
+const LAB_PREFIX: &str = "lab-";
 const TOO_LATE: &str = "this poll is closed or has ended";
 
 #[derive(Default)]
 pub(crate) struct Audience {
     /// When each phone was last seen.
     phones: Ballots<Instant>,
-    current: Option<Asking>,
+    current: Option<CurrentPoll>,
 }
 
 /// A question with its poll.
-struct Asking {
+struct CurrentPoll {
     asked: Question,
     asked_at: DateTime<Utc>,
     poll: Poll,
     owner: Option<Owner>,
-    /// Set when its page has left. That page may only have lost its connection, so the answers stay until it
-    /// repeats the question.
+    /// Set when the owning page disconnects. It may reconnect and repeat the question, so the answers are
+    /// kept.
     is_hidden: bool,
 }
 
 impl Audience {
-    /// Counts a phone that has called on the connection `from`.
+    /// Registers a phone, whose request came from the address `from`.
     pub(crate) fn join(&mut self, phone: String, from: SocketAddr, now: Instant) -> Result<(), Problem> {
         check_length("/phone", &phone, VOTER_LEN_MAX)?;
         self.phones.add(phone, now, from);
         Ok(())
     }
 
-    /// Changes the poll with this id, or starts it in place of the one before.
+    /// Updates the poll with this id, or starts a new one that replaces the current poll.
     pub(crate) fn ask(
         &mut self,
         asked: Question,
@@ -61,25 +61,25 @@ impl Audience {
             _ => (Poll::new(asked.options.len()), now),
         };
         poll.is_closed = !asked.is_open();
-        self.current = Some(Asking { asked, asked_at, poll, owner, is_hidden: false });
+        self.current = Some(CurrentPoll { asked, asked_at, poll, owner, is_hidden: false });
         Ok(())
     }
 
-    /// Counts an answer that has arrived on the connection `from`.
+    /// Counts an answer sent from the address `from`.
     pub(crate) fn answer(&mut self, answer: PollAnswer, from: SocketAddr) -> Result<(), Problem> {
         check_length("/poll", &answer.poll, ID_LEN_MAX)?;
         check_length("/phone", &answer.phone, VOTER_LEN_MAX)?;
-        let asking = self.current.as_mut().filter(|asking| asking.asked.id == answer.poll);
-        asking.ok_or_else(|| closed(TOO_LATE))?.poll.answer(answer.phone, answer.option, from, TOO_LATE)
+        let current = self.current.as_mut().filter(|current| current.asked.id == answer.poll);
+        current.ok_or_else(|| closed(TOO_LATE))?.poll.answer(answer.phone, answer.option, from, TOO_LATE)
     }
 
     pub(crate) fn end_poll(&mut self) {
         self.current = None;
     }
 
-    /// Makes the question of a lab the poll. A lab whose texts do not fit a poll has none.
+    /// Makes a lab's question the current poll. A lab whose texts exceed the poll limits gets none.
     pub(crate) fn follow(&mut self, lab: &LabView, now: DateTime<Utc>) {
-        let mut asked = lab.poll(format!("{LAB}{}", now.timestamp_micros()));
+        let mut asked = lab.poll(format!("{LAB_PREFIX}{}", now.timestamp_micros()));
         if let Some(before) = self.question_of_lab() {
             let runs_again = asked.is_open() && before.poll.is_closed;
             if before.asked.question == asked.question && !runs_again {
@@ -93,30 +93,30 @@ impl Audience {
 
     /// Closes the poll if it belongs to a lab. It stays, because the lab may still send its result.
     pub(crate) fn close_poll_of_lab(&mut self) {
-        if let Some(asking) = self.question_of_lab() {
-            asking.poll.is_closed = true;
+        if let Some(current) = self.question_of_lab() {
+            current.poll.is_closed = true;
         }
     }
 
-    /// Forgets the phones that have left, and hides the poll of a page that has left. Call it regularly.
+    /// Forgets inactive phones, and hides the poll if its page has disconnected. Call it regularly.
     pub(crate) fn expire(&mut self, pages: &Pages, now: Instant) {
         self.phones.retain(|seen_at| now.saturating_duration_since(seen_at) <= JOINED_FOR);
-        if let Some(Asking { owner: Some(owner), is_hidden, .. }) = &mut self.current {
+        if let Some(CurrentPoll { owner: Some(owner), is_hidden, .. }) = &mut self.current {
             *is_hidden |= pages.has_left(owner, now);
         }
     }
 
     pub(crate) fn view(&self) -> AudienceView {
-        let shown = self.current.as_ref().filter(|asking| !asking.is_hidden);
-        AudienceView { phones: self.phones.len(), poll: shown.map(Asking::view) }
+        let shown = self.current.as_ref().filter(|current| !current.is_hidden);
+        AudienceView { phones: self.phones.len(), poll: shown.map(CurrentPoll::view) }
     }
 
-    fn question_of_lab(&mut self) -> Option<&mut Asking> {
-        self.current.as_mut().filter(|asking| asking.asked.id.starts_with(LAB))
+    fn question_of_lab(&mut self) -> Option<&mut CurrentPoll> {
+        self.current.as_mut().filter(|current| current.asked.id.starts_with(LAB_PREFIX))
     }
 }
 
-impl Asking {
+impl CurrentPoll {
     fn is_continued_by(&self, asked: &Question, owner: Option<&Owner>) -> bool {
         let is_other_page = self.owner.as_ref().zip(owner).is_some_and(|(old, new)| !old.is_same_page(new));
         let is_new_talk = self.is_hidden && is_other_page;
@@ -179,7 +179,7 @@ mod tests {
                 ask(&mut audience, None, Some("talk"));
                 let answer = PollAnswer { poll: "sold".to_owned(), phone: "a".to_owned(), option: 2 };
                 audience.answer(answer, ([10, 0, 0, 1], 1).into()).unwrap();
-                let Asking { asked, poll, .. } = audience.current.as_mut().unwrap();
+                let CurrentPoll { asked, poll, .. } = audience.current.as_mut().unwrap();
                 (poll.is_closed, asked.right) = (is_closed, right);
 
                 audience.expire(&Pages::default(), Instant::now() + Duration::from_secs(3600));

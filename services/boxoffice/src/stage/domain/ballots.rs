@@ -1,18 +1,18 @@
-//! One entry for each phone, in a list of limited length: the answers to a poll, or the phones that joined.
+//! A bounded list with one entry per phone: a poll's answers, or the phones that joined.
 //!
-//! Phones have no accounts, so one client can invent any number of names. A full list therefore refuses no
-//! phone. It drops an entry of the client that has the most.
+//! Phones have no accounts, so one client can invent any number of ids. A full list therefore never rejects a
+//! phone. Instead, it evicts an entry of the client that has the most.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::SocketAddr;
 
-/// Entries of one list.
+/// The maximum number of entries per list.
 pub(super) const VOTERS_MAX: usize = 2000;
-/// Characters in the name of a phone.
+/// The maximum length of a phone's id, in characters.
 pub(super) const VOTER_LEN_MAX: usize = 64;
 
-/// The oldest first.
+/// The entries, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Ballots<T>(Vec<Ballot<T>>);
 
@@ -30,11 +30,11 @@ impl<T> Default for Ballots<T> {
 }
 
 impl<T: Copy + Eq + Hash> Ballots<T> {
-    /// Adds an entry that has arrived on the connection `from`, in place of this voter's earlier one.
+    /// Adds an entry sent from the address `from`, replacing this voter's earlier one.
     pub(super) fn add(&mut self, voter: String, value: T, from: SocketAddr) {
         self.0.retain(|ballot| ballot.voter != voter);
         if self.0.len() >= VOTERS_MAX {
-            self.drop_one_of_the_busiest_client();
+            self.evict_from_busiest_client();
         }
         self.0.push(Ballot { voter, value, from });
     }
@@ -51,10 +51,10 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
         self.0.retain(|ballot| stays(ballot.value));
     }
 
-    /// Drops an entry of the address with the most entries, and there of the connection with the most. Of
-    /// those it drops the newest one with the most frequent value. A limit per address would refuse the
-    /// phones of a room, which often share one.
-    fn drop_one_of_the_busiest_client(&mut self) {
+    /// Evicts one entry: from the busiest IP address, then the busiest connection, then with the most
+    /// frequent value, then the newest. A per-address limit would reject an audience's phones, which often
+    /// share one.
+    fn evict_from_busiest_client(&mut self) {
         let mut by_address = HashMap::new();
         let mut by_connection = HashMap::new();
         let mut by_value = HashMap::new();
@@ -66,7 +66,7 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
         let rank = |Ballot { from, value, .. }: &Ballot<T>| {
             (by_address[&from.ip()], by_connection[from], by_value[value])
         };
-        // Of equal ones, this is the last.
+        // On a tie, `max_by_key` returns the last entry, which is the newest.
         if let Some(at) = (0..self.0.len()).max_by_key(|&at| rank(&self.0[at])) {
             self.0.remove(at);
         }

@@ -1,8 +1,8 @@
-//! Which pages are open, so that the faults, the scene and the poll of a closed page can be ended.
+//! Tracks the open pages (browser tabs), so that a closed page's faults, scene and poll can be ended.
 //!
-//! A page chooses a random name. It sends the name with its stream, and with each request that starts
-//! something. The stream is the only sign of life that also ends if the browser crashes, and that continues
-//! in a background tab.
+//! A page chooses a random id, and sends it with its event stream and with each request that starts
+//! something. The stream is the only liveness signal that both ends if the browser crashes and continues in a
+//! background tab.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -30,7 +30,7 @@ impl ForPage {
     }
 }
 
-/// The page that has started something.
+/// The page that started a fault, scene or poll.
 #[derive(Debug)]
 pub(crate) struct Owner {
     page: String,
@@ -43,7 +43,7 @@ impl Owner {
     }
 }
 
-/// The names of the open streams.
+/// The page id of each open stream.
 #[derive(Debug, Default)]
 pub(crate) struct Pages(Mutex<Vec<Weak<str>>>);
 
@@ -57,8 +57,8 @@ impl Pages {
         page
     }
 
-    /// Whether the owner has been closed for a while. Call it regularly: it notes when the page was last
-    /// seen.
+    /// Whether the owner has had no stream for longer than [`GRACE`]. Call it regularly, because it also
+    /// records when the page was last seen.
     pub(crate) fn has_left(&self, owner: &mut Owner, now: Instant) -> bool {
         if self.streams().iter().filter_map(Weak::upgrade).any(|page| *page == *owner.page) {
             owner.seen_at = now;

@@ -23,8 +23,7 @@ impl Poll {
         Self { options, answers: Ballots::default(), is_closed: false }
     }
 
-    /// Counts an answer that has arrived on the connection `from`. A closed poll refuses it with the words
-    /// `if_closed`.
+    /// Counts an answer sent from the address `from`. A closed poll rejects it with the message `if_closed`.
     pub(super) fn answer(
         &mut self,
         phone: String,

@@ -1,5 +1,4 @@
-//! A poll, as the API shows it: the presenter's question, the answer of a phone, and what everyone may see of
-//! both.
+//! A poll's API types: the presenter's question, a phone's answer, and their public view.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -7,7 +6,7 @@ use service_kit::Problem;
 use utoipa::ToSchema;
 
 const OPTIONS_MAX: usize = 6;
-/// The longest texts, in characters. Each phone reads them once per second.
+/// Text limits, in characters. Each phone fetches these texts once per second.
 pub(super) const ID_LEN_MAX: usize = 64;
 const QUESTION_LEN_MAX: usize = 500;
 const OPTION_LEN_MAX: usize = 200;

@@ -7,7 +7,7 @@
 
 use ticketing_types::{Cart, ChargeStrategy, EventId, Strategy};
 
-/// The beginning of a room's id.
+/// The id prefix of a room.
 pub(crate) const PREFIX: &str = "room-";
 
 /// Returns the strategy for the seats of a cart, and the one for its money.
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_chooses_the_strategy_of_its_seats_and_never_weakens_the_money() {
+    fn a_room_sets_the_seat_strategy_and_keeps_a_safe_charge_strategy() {
         for &strategy in Strategy::ALL {
             let (seats, money) =
                 of(&[&format!("room-{strategy}-1"), &format!("room-{strategy}-2")]).expect("rooms");
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn a_room_decides_nothing_for_another_event_at_any_place_in_the_cart() {
+    fn a_room_sets_no_strategy_for_a_mixed_cart() {
         for other in ["gala", "room-raft-1", "room-process-1", "room-none", "room-12-b"] {
             for at in 0..3 {
                 let mut cart = ["room-none-1"; 3];

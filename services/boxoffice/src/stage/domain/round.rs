@@ -1,4 +1,4 @@
-//! Rounds, as the API shows them.
+//! The API types of a round (a short load test), and their validation.
 
 use buyers::{Plan, RoundProgress, RoundReport, RunId, StormPlan};
 use chrono::{DateTime, Utc};
@@ -8,11 +8,8 @@ use ticketing_types::context::{parse_charge_strategy, parse_strategy};
 use ticketing_types::{EventId, PaymentKey};
 use utoipa::ToSchema;
 
-/// Most seats of a round.
 const CAPACITY_MAX: u32 = 1000;
-/// Most buyers of a round.
 const BUYERS_MAX: u32 = 2000;
-/// Most clicks of a buyer.
 const CLICKS_MAX: u32 = 2;
 
 /// The body of `POST /v1/rounds`.

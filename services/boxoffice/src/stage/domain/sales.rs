@@ -21,11 +21,11 @@ struct Sale<'a> {
     event_id: &'a EventId,
     buyer: &'a Buyer,
     tickets: usize,
-    /// The number of free seats that the purchase read; it got the seat with this number.
+    /// The number of free seats that the purchase read, from which its seat number follows.
     available_read: Option<i64>,
     /// How long it waited for the lock.
     waited_us: i64,
-    /// When it had read the stock, and when it had written it, in microseconds since 1970.
+    /// When it finished reading and writing the stock, in microseconds since the Unix epoch.
     read_us: Option<i64>,
     written_us: Option<i64>,
     /// The locks of its key and of its payment, shortened as in the lock cluster's log.
@@ -34,13 +34,13 @@ struct Sale<'a> {
 
 /// The last sales of all events.
 #[derive(Default)]
-pub(crate) struct Sales(Mutex<Kept>);
+pub(crate) struct Sales(Mutex<Buffer>);
 
 #[derive(Default)]
-struct Kept {
+struct Buffer {
     /// The number of the next sale.
     next: u64,
-    /// As JSON: each sale is written once and sent to many pages.
+    /// Stored as JSON, so that each sale is serialized once for all pages.
     sales: VecDeque<String>,
 }
 
@@ -62,11 +62,11 @@ impl Sales {
             locks: locks.map(|name| shorten_uuids(&name)).collect(),
         };
         let sale = serde_json::to_string(&sale).expect("plain data");
-        let mut kept = self.0.lock();
-        kept.next += 1;
-        kept.sales.push_back(sale);
-        if kept.sales.len() > KEPT_MAX {
-            kept.sales.pop_front();
+        let mut buffer = self.0.lock();
+        buffer.next += 1;
+        buffer.sales.push_back(sale);
+        if buffer.sales.len() > KEPT_MAX {
+            buffer.sales.pop_front();
         }
     }
 
@@ -78,10 +78,10 @@ impl Sales {
     /// Returns the sales from this number on as a JSON array, if there are any, and the number of the next
     /// sale.
     pub(crate) fn since(&self, number: u64) -> (Option<String>, u64) {
-        let kept = self.0.lock();
-        let new = usize::try_from(kept.next - number).unwrap_or(usize::MAX).min(kept.sales.len());
-        let sales: Vec<_> = kept.sales.range(kept.sales.len() - new..).map(String::as_str).collect();
-        ((new > 0).then(|| format!("[{}]", sales.join(","))), kept.next)
+        let buffer = self.0.lock();
+        let new = usize::try_from(buffer.next - number).unwrap_or(usize::MAX).min(buffer.sales.len());
+        let sales: Vec<_> = buffer.sales.range(buffer.sales.len() - new..).map(String::as_str).collect();
+        ((new > 0).then(|| format!("[{}]", sales.join(","))), buffer.next)
     }
 }
 

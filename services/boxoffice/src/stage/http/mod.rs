@@ -17,7 +17,7 @@ use utoipa_axum::routes;
 
 use crate::stage::state::Stage;
 
-/// Returns the routes of the stage, and their description.
+/// Returns the stage's routes, with their OpenAPI description.
 pub(crate) fn routes() -> OpenApiRouter<Stage> {
     OpenApiRouter::new()
         .routes(routes!(rounds::start, rounds::list))
@@ -34,7 +34,7 @@ pub(crate) fn routes() -> OpenApiRouter<Stage> {
         .routes(routes!(stream::stream))
 }
 
-/// Returns the client's end of the connection. A call inside this process has no connection.
+/// Returns the client's address, or a placeholder for an in-process call.
 fn connection(remote: Option<Extension<Remote>>) -> SocketAddr {
     remote.map_or((Ipv4Addr::LOCALHOST, 0).into(), |Extension(Remote(from))| from)
 }

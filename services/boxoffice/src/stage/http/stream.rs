@@ -38,7 +38,7 @@ use crate::state::AppState;
 
 /// How long inventory may take to return the stock.
 const STOCK_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest response that is read.
+/// The size limit for inventory's response.
 const STOCK_LEN_MAX: usize = 64 * 1024;
 
 /// What to watch.
@@ -78,10 +78,10 @@ pub(super) async fn stream(
     let slot = stage.streams.take().expect("a stream is never marked as busy");
     let shutdown = stage.app.shutdown.clone();
     let page = page.map(|page| stage.pages.open(page));
-    // Subscribed, so that the prober reads the locks.
+    // The prober reads the locks only while they have a subscriber.
     let locks = stage.app.locks.subscribe();
-    // Subscribed before the first messages are written, so that no change is missed. The page ignores a sale
-    // that it has.
+    // Subscribe before building the initial messages, so that no change is missed. The page ignores duplicate
+    // sales.
     let feed = stage.feed.subscribe();
     let first = feed::changes(&stage, &mut Sent::default());
     // A page that is too slow loses messages. Then its stream ends, and it connects again.
@@ -102,7 +102,7 @@ pub(super) async fn stream(
     Ok((headers, Sse::new(events.take_until(Box::pin(end))).keep_alive(KeepAlive::default())))
 }
 
-/// Reads the stock of an event again and again, and returns a message for each change.
+/// Polls an event's stock, and yields a message for each change.
 fn stocks(state: AppState, event_id: EventId) -> impl Stream<Item = Event> {
     let request = Arc::new(Outgoing::get(format!("/v1/events/{event_id}")));
     let mut ticks = interval(EVERY);

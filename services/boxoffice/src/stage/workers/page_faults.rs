@@ -14,14 +14,14 @@ use crate::state::AppState;
 use crate::upstream::Upstream;
 
 const EVERY: Duration = Duration::from_millis(500);
-/// How long an instance may take.
+/// The timeout per instance.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pages that have armed fault points, by point. Locked while a point changes, so that a rule and its
 /// owner change together.
 pub(crate) type PageFaults = Mutex<BTreeMap<String, Owner>>;
 
-/// Disarms the points of closed pages until the front door stops, and then all points of pages.
+/// Disarms the fault points of closed pages. On shutdown, disarms those of all pages.
 pub(crate) async fn run(faults: &PageFaults, state: &AppState, pages: &Pages) {
     let round = async || {
         disarm(faults, state, |owner| pages.has_left(owner, Instant::now())).await;
@@ -31,8 +31,8 @@ pub(crate) async fn run(faults: &PageFaults, state: &AppState, pages: &Pages) {
     disarm(faults, state, |_| true).await;
 }
 
-/// Disarms the points of the chosen owners. A point that an instance may still have is tried again with the
-/// next call.
+/// Disarms the chosen owners' fault points. A point that may still be armed somewhere keeps its owner, so the
+/// next call retries it.
 pub(crate) async fn disarm(faults: &PageFaults, state: &AppState, is_chosen: impl Fn(&mut Owner) -> bool) {
     let mut owners = faults.lock().await;
     let points: Vec<_> =

@@ -1,8 +1,8 @@
 //! Reads the room for the phones: its stock, and how often each seat was sold.
 //!
-//! All phones share one reading, which is at most half a second old, and each purchase is read once. The
-//! numbers come from the services' records, so they include purchases that ended in the background or before
-//! this front door started.
+//! All phones share one snapshot, cached for half a second, and each purchase is fetched once. The numbers
+//! come from the services' records, so they include purchases that finished in the background or before this
+//! front door started.
 
 use std::time::{Duration, Instant};
 
@@ -20,20 +20,20 @@ use crate::stage::domain::tally::{RoomView, Tally};
 use crate::state::AppState;
 
 const FRESH_FOR: Duration = Duration::from_millis(500);
-/// How long inventory may take, and how long checkout may take for all its calls. The next reading continues
-/// the count.
+/// The timeout for the call to inventory, and for all calls to checkout together. The next refresh continues
+/// an interrupted count.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The seats of a room with more tickets are not counted.
 const TICKETS_MAX: i64 = 2000;
 
-/// The last reading. Locked during the next one, so that the other requests wait for it.
+/// The cached snapshot. It stays locked during a refresh, so that concurrent requests share the result.
 #[derive(Default)]
-pub(crate) struct Room(Mutex<Kept>);
+pub(crate) struct Room(Mutex<Cache>);
 
 #[derive(Default)]
-struct Kept {
-    /// When the reading ended, and its result.
-    reading: Option<(Instant, Result<RoomView, Problem>)>,
+struct Cache {
+    /// When the last refresh ended, and its result.
+    snapshot: Option<(Instant, Result<RoomView, Problem>)>,
     cleared_at: Option<DateTime<Utc>>,
     /// The room that `tally` belongs to.
     event_id: Option<EventId>,
@@ -46,22 +46,22 @@ impl Room {
         state: &AppState,
         cleared_at: &watch::Sender<Option<DateTime<Utc>>>,
     ) -> Result<RoomView, Problem> {
-        let mut kept = self.0.lock().await;
+        let mut cache = self.0.lock().await;
         let cleared_at = *cleared_at.borrow();
-        if let Some((at, view)) = &kept.reading
+        if let Some((at, view)) = &cache.snapshot
             && at.elapsed() < FRESH_FOR
-            && kept.cleared_at == cleared_at
+            && cache.cleared_at == cleared_at
         {
             return view.clone();
         }
-        let view = kept.read(state, cleared_at).await;
-        kept.reading = Some((Instant::now(), view.clone()));
-        kept.cleared_at = cleared_at;
+        let view = cache.read(state, cleared_at).await;
+        cache.snapshot = Some((Instant::now(), view.clone()));
+        cache.cleared_at = cleared_at;
         view
     }
 }
 
-impl Kept {
+impl Cache {
     async fn read(
         &mut self,
         state: &AppState,
@@ -74,7 +74,7 @@ impl Kept {
         let millis = |at: DateTime<Utc>| at.timestamp_millis();
         let event = events.pop().filter(|event| Some(millis(event.created_at)) >= cleared_at.map(millis));
         let event_id = event.as_ref().map(|event| event.id.clone());
-        // Once a seat has returned, the number that a purchase has read does not name its seat.
+        // Once a seat is back on sale, the stock that a purchase read no longer identifies its seat.
         let has_returns = event.as_ref().is_some_and(|event| event.returned > 0);
         if self.event_id != event_id || has_returns {
             self.event_id = event_id;
@@ -96,8 +96,8 @@ impl Kept {
     }
 }
 
-/// Adds the purchases that have got tickets since the last count. Cancelled ones count, because no seat has
-/// returned.
+/// Adds the purchases that got tickets since the last count. Cancelled ones count too, because this runs only
+/// while no seat has gone back on sale.
 async fn count(state: &AppState, room: &EventView, tally: &mut Tally) -> Result<(), Problem> {
     #[derive(Deserialize)]
     struct Records {

@@ -1,6 +1,7 @@
-//! Rounds: they run one at a time, in the background, through the front door itself.
+//! Runs rounds one at a time, in the background, through the front door itself.
 //!
-//! Two rounds at the same time on one machine would measure each other. The last fifty are kept in memory.
+//! Concurrent rounds on one machine would distort each other's measurements. The last fifty are kept in
+//! memory.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ pub(crate) struct Rounds {
 }
 
 impl Rounds {
-    /// No rounds yet. Their buyers will buy from `shop`.
+    /// Creates an empty list of rounds, whose buyers will buy from `shop`.
     pub(crate) fn new(shop: Shop, shutdown: CancellationToken) -> Self {
         Self { shop, kept: Arc::default(), tasks: Tasks::default(), shutdown }
     }
@@ -115,12 +116,12 @@ impl Rounds {
 
     /// Returns all rounds with their progress, newest first.
     pub(crate) fn list(&self) -> Vec<RoundView> {
-        self.kept().iter().map(now).collect()
+        self.kept().iter().map(with_progress).collect()
     }
 
     /// Returns the newest round with its progress.
     pub(crate) fn newest(&self) -> Option<RoundView> {
-        self.kept().front().map(now)
+        self.kept().front().map(with_progress)
     }
 
     /// Forgets the finished rounds. A running one continues, because a client may wait for it, but starts no
@@ -137,6 +138,6 @@ impl Rounds {
     }
 }
 
-fn now((round, progress): &(RoundView, Progress)) -> RoundView {
+fn with_progress((round, progress): &(RoundView, Progress)) -> RoundView {
     RoundView { progress: progress.now(), ..round.clone() }
 }

@@ -22,9 +22,9 @@ pub(super) fn event_id() -> EventId {
     EventId::parse("gala").expect("an id")
 }
 
-/// How one purchase of an honest sale ended.
+/// The outcome of one purchase in a correct sale.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum End {
+pub(super) enum Outcome {
     Completed,
     Declined,
     SoldOut,
@@ -32,8 +32,8 @@ pub(super) enum End {
     Expired,
 }
 
-/// The records of a sale in which everything went as it should.
-pub(super) fn honest(capacity: i64, purchases: &[(i64, End)]) -> Records {
+/// Returns the records of a correct sale, given each purchase's quantity and outcome.
+pub(super) fn correct_sale(capacity: i64, purchases: &[(i64, Outcome)]) -> Records {
     let mut records = empty(capacity);
     for &(quantity, end) in purchases {
         add(&mut records, quantity, end);
@@ -72,24 +72,24 @@ pub(super) fn empty(capacity: i64) -> Records {
     }
 }
 
-pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
+pub(super) fn add(records: &mut Records, quantity: i64, end: Outcome) {
     let (inventory, checkout, billing, gateway) = all_mut(records);
     let n = checkout.purchases.len();
     let id = PurchaseId::parse(format!("p-{n}")).expect("an id");
     let amount = quantity * PRICE;
-    // Who finds too few seats is refused, whatever the plan was.
-    let end = if inventory.event.available < quantity { End::SoldOut } else { end };
+    // With too few free seats, the purchase is sold out, whichever outcome was requested.
+    let end = if inventory.event.available < quantity { Outcome::SoldOut } else { end };
     let (status, reason) = match end {
-        End::Completed => (PurchaseStatus::Completed, None),
-        End::Cancelled => (PurchaseStatus::Cancelled, None),
-        End::Declined => (PurchaseStatus::Rejected, Some("payment-declined")),
-        End::SoldOut => (PurchaseStatus::Rejected, Some("sold-out")),
-        End::Expired => (PurchaseStatus::Rejected, Some("hold-expired")),
+        Outcome::Completed => (PurchaseStatus::Completed, None),
+        Outcome::Cancelled => (PurchaseStatus::Cancelled, None),
+        Outcome::Declined => (PurchaseStatus::Rejected, Some("payment-declined")),
+        Outcome::SoldOut => (PurchaseStatus::Rejected, Some("sold-out")),
+        Outcome::Expired => (PurchaseStatus::Rejected, Some("hold-expired")),
     };
-    let sold = matches!(end, End::Completed | End::Cancelled);
+    let sold = matches!(end, Outcome::Completed | Outcome::Cancelled);
     let buyer = Buyer::parse(format!("buyer-{n}")).expect("a buyer");
     let price = Money::new(amount, inventory.event.price.currency()).expect("not negative");
-    let card = if matches!(end, End::Declined) { Card::CardDeclined } else { Card::CardOk };
+    let card = if matches!(end, Outcome::Declined) { Card::CardDeclined } else { Card::CardOk };
     let ticket_ids: Vec<_> = (0..quantity).filter(|_| sold).map(|seat| format!("t-{n}-{seat}")).collect();
     checkout.purchases.push(PurchaseRecord {
         id: id.clone(),
@@ -97,7 +97,7 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
         idempotency_key: format!("key-{n}"),
         status,
         reason: reason.map(str::to_owned),
-        amount_minor: (!matches!(end, End::SoldOut)).then_some(amount),
+        amount_minor: (!matches!(end, Outcome::SoldOut)).then_some(amount),
         quantity,
         quantity_all: quantity,
         strategy: Strategy::Raft,
@@ -106,19 +106,19 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
         updated_at: now(),
         details: Some(PurchaseDetails {
             card,
-            currency: (!matches!(end, End::SoldOut)).then_some(price.currency()),
+            currency: (!matches!(end, Outcome::SoldOut)).then_some(price.currency()),
             charge_strategy: ChargeStrategy::Raft,
             ticket_ids: ticket_ids.clone(),
             key_owner: Some(id.to_string()),
         }),
     });
-    if matches!(end, End::SoldOut) {
+    if matches!(end, Outcome::SoldOut) {
         return;
     }
     let hold_status = match end {
-        End::Completed | End::Cancelled => HoldStatus::Confirmed,
-        End::Expired => HoldStatus::Expired,
-        End::Declined | End::SoldOut => HoldStatus::Released,
+        Outcome::Completed | Outcome::Cancelled => HoldStatus::Confirmed,
+        Outcome::Expired => HoldStatus::Expired,
+        Outcome::Declined | Outcome::SoldOut => HoldStatus::Released,
     };
     let token = inventory.holds.len() as i64 + 1;
     inventory.holds.push(HoldRecord {
@@ -132,7 +132,7 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
         details: Some(HoldDetails {
             buyer: buyer.clone(),
             amount: price,
-            is_cancelled: matches!(end, End::Cancelled),
+            is_cancelled: matches!(end, Outcome::Cancelled),
             ticket_ids,
         }),
     });
@@ -146,14 +146,14 @@ pub(super) fn add(records: &mut Records, quantity: i64, end: End) {
     gateway.totals.push(totals);
 }
 
-/// The records of billing and of the ledger.
-fn paid(id: &PurchaseId, request: AuthorizePayment, end: End) -> (PaymentRecord, LedgerTotals) {
+/// Returns a purchase's records in billing and in the ledger.
+fn paid(id: &PurchaseId, request: AuthorizePayment, end: Outcome) -> (PaymentRecord, LedgerTotals) {
     use EntryKind::{Authorize, Capture, Decline, Refund, Void};
     let (status, kinds): (_, &[EntryKind]) = match end {
-        End::Completed => (PaymentStatus::Captured, &[Authorize, Capture]),
-        End::Cancelled => (PaymentStatus::Captured, &[Authorize, Capture, Refund]),
-        End::Declined => (PaymentStatus::Declined, &[Decline]),
-        End::Expired | End::SoldOut => (PaymentStatus::Voided, &[Authorize, Void]),
+        Outcome::Completed => (PaymentStatus::Captured, &[Authorize, Capture]),
+        Outcome::Cancelled => (PaymentStatus::Captured, &[Authorize, Capture, Refund]),
+        Outcome::Declined => (PaymentStatus::Declined, &[Decline]),
+        Outcome::Expired | Outcome::SoldOut => (PaymentStatus::Voided, &[Authorize, Void]),
     };
     let count = |kind| i64::from(kinds.contains(&kind));
     let entry_id = |kind| kinds.contains(&kind).then(|| format!("{id}-{kind:?}"));

@@ -1,11 +1,11 @@
-//! Each service is read at another moment of a sale in which buyers buy and cancel.
+//! Tests the audit when each service is read at a different moment, while buyers buy and cancel.
 
 use super::*;
 
 /// A buyer buys, or cancels an earlier purchase if it is completed.
 #[derive(Debug, Clone)]
 enum Action {
-    Buy(i64, End),
+    Buy(i64, Outcome),
     Cancel(prop::sample::Index),
 }
 
@@ -19,18 +19,18 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
 
 /// Returns the records of a correct shop with this capacity after these actions.
 fn after(capacity: i64, actions: &[Action]) -> Records {
-    let mut purchases = vec![(1, End::Completed)];
+    let mut purchases = vec![(1, Outcome::Completed)];
     for action in actions {
         match action {
             Action::Buy(quantity, end) => purchases.push((*quantity, *end)),
             Action::Cancel(which) => {
-                if let (_, end @ End::Completed) = which.get_mut(&mut purchases) {
-                    *end = End::Cancelled;
+                if let (_, end @ Outcome::Completed) = which.get_mut(&mut purchases) {
+                    *end = Outcome::Cancelled;
                 }
             }
         }
     }
-    honest(capacity, &purchases)
+    correct_sale(capacity, &purchases)
 }
 
 /// Reads checkout, inventory, billing and the ledger, and checkout again, at five moments in this order.

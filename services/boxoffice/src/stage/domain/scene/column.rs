@@ -1,4 +1,5 @@
-//! One of the two purchases of a scene: how far it may run, and how far it has come.
+//! One of a scene's two single-stepped purchases, shown as a column on the page: how far it may run, and its
+//! progress.
 
 use std::time::Instant;
 
@@ -11,7 +12,7 @@ use super::Challenge;
 
 /// The steps inside the critical section: lock, read, write.
 const SECTION_STEPS: usize = 3;
-/// The positions of the two steps behind them.
+/// The indexes of the two steps after the critical section.
 const UNLOCK: usize = 3;
 const CHARGE: usize = 4;
 
@@ -55,9 +56,10 @@ pub(super) enum KeepAlive {
 }
 
 impl Column {
-    /// Returns the orders for the instances of a service.
+    /// Returns the breakpoint settings for a service's instances.
     pub(super) fn orders(&self, service: &str, challenge: Challenge) -> Orders {
-        // All later breakpoints are listed, too. The request may reach the next service before new orders do.
+        // Include all later breakpoints, because the request may reach the next service before new settings
+        // do.
         let ahead = BREAKPOINTS.iter().enumerate().skip(self.started.saturating_sub(1));
         let service_of = |position| if position < SECTION_STEPS { challenge.service() } else { "checkout" };
         Orders {
@@ -70,8 +72,8 @@ impl Column {
         }
     }
 
-    /// Records the step behind which the request waits. An instance reports the same one until it is
-    /// released.
+    /// Records the step after which the request is paused. Ignores repeats: an instance reports the same step
+    /// until the request resumes.
     pub(crate) fn reach(&mut self, Report { step, sql, .. }: Report, at: Instant) {
         let position = step.position();
         if position != self.steps.len() {
@@ -88,7 +90,7 @@ impl Column {
         self.happened_at[position] = if position == UNLOCK { self.started_at } else { Some(at) };
     }
 
-    /// Records the answer. A request that ends inside the critical section also leaves it.
+    /// Records the purchase's outcome. A request that ends inside the critical section also unlocks.
     pub(crate) fn end(&mut self, answer: String, at: Instant) {
         if !self.steps.is_empty() {
             self.happened_at[UNLOCK] = self.happened_at[UNLOCK].or(self.started_at.max(self.last_step_at()));
@@ -129,7 +131,7 @@ impl Column {
     }
 }
 
-/// Numbers the steps of both purchases in the order in which they have happened.
+/// Numbers the steps of both purchases chronologically.
 pub(super) fn number(columns: &mut [Column; 2]) {
     let mut steps = Vec::new();
     for Column { happened_at, numbers, .. } in columns {
@@ -170,7 +172,7 @@ mod tests {
         ben.reach(report(Step::Locked { token: Some(1) }), at(1));
         ben.reach(report(Step::ReadKey { is_used: false }), at(2));
         ben.reach(report(Step::Written), at(3));
-        // Ana has waited for Ben's lock, and has it before Ben arrives at his next breakpoint.
+        // Ana waits for Ben's lock, and gets it before Ben reaches his next breakpoint.
         ben.started_at = Some(at(4));
         ana.reach(report(Step::Locked { token: Some(2) }), at(5));
         ben.reach(report(Step::Unlocked), at(6));

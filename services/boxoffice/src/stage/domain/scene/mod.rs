@@ -1,9 +1,9 @@
 //! A scene: two real purchases that the presenter runs step by step (lock, read, write, unlock, charge).
 //!
-//! This module is the state that the page shows, without I/O. The presenter's [`Action`]s change what the
-//! purchases may do. `stage/workers/scenes` sends that to the services as orders for their breakpoints, and
-//! records here what they report. Nothing is predicted: a lock has expired when the lock cluster says so, and
-//! the result is the audit's.
+//! This module is the state that the page shows, without I/O. The presenter's [`Action`]s change how far the
+//! purchases may run. `stage/workers/scenes` sets the services' breakpoints accordingly, and records their
+//! reports here. Nothing is predicted: a lock has expired only when the lock cluster says so, and the result
+//! comes from the audit.
 
 mod column;
 mod setup;
@@ -134,7 +134,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Returns the orders for one purchase at the instances of a service.
+    /// Returns one purchase's breakpoint settings for a service's instances.
     pub(crate) fn orders(&self, column: usize, service: &str) -> Orders {
         self.columns[column].orders(service, self.setup.challenge)
     }
@@ -150,9 +150,9 @@ impl Scene {
         self.columns.iter().any(|column| column.is_charging() || column.answer.is_some())
     }
 
-    /// Records the holder of the lock, which was read after the steps. `None` if the lock cluster did not
-    /// answer.
-    pub(crate) fn see_lock(&mut self, holder: Option<Option<Holder>>) {
+    /// Records the lock's holder, which was read after the steps. `None` means that the lock cluster did not
+    /// respond, and `Some(None)` that the lock is free.
+    pub(crate) fn record_lock(&mut self, holder: Option<Option<Holder>>) {
         let Some(holder) = holder else {
             self.lock = LockState::Unknown;
             return;
@@ -166,17 +166,17 @@ impl Scene {
         }
     }
 
-    /// Records an audit, which was read after the answers.
-    pub(crate) fn see_audit(&mut self, report: &AuditReport) {
+    /// Records an audit, which was read after the purchases' outcomes.
+    pub(crate) fn record_audit(&mut self, report: &AuditReport) {
         let have_ended = self.columns.iter().all(|column| column.answer.is_some());
-        // A lock is released in the background, and the last picture should show that.
+        // A lock is released in the background. Wait for that, so that the final view shows it.
         if have_ended && is_complete(report) && !matches!(self.lock, LockState::Held { .. }) {
             let &AuditReport { sold, oversold, double_charged, .. } = report;
             self.result = Some(SceneResult { sold, oversold, double_charged });
         }
     }
 
-    /// Takes over what the services have reported. Votes may have arrived meanwhile, and stay.
+    /// Replaces this scene with a newer copy. Keeps the votes, because more may have arrived meanwhile.
     pub(crate) fn update(&mut self, newer: Self) {
         self.votes = std::mem::replace(self, newer).votes;
         column::number(&mut self.columns);

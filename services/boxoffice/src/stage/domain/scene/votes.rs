@@ -12,8 +12,8 @@ use crate::stage::domain::ballots::VOTER_LEN_MAX;
 use crate::stage::domain::pages::Owner;
 use crate::stage::domain::poll::Poll;
 
-/// The page "Explore" has the same name in each talk, so only the time tells a reconnection from the next
-/// talk.
+/// How long votes are kept. The "Explore" page uses the same id in every talk, so only the elapsed time
+/// distinguishes a reconnect from the next talk.
 const KEPT_FOR: Duration = Duration::from_secs(5 * 60);
 /// No is option 0, and yes is option 1.
 pub(super) const OPTIONS: usize = 2;
@@ -30,7 +30,7 @@ pub(crate) struct Vote {
 }
 
 impl Vote {
-    /// Counts this vote, which has arrived on the connection `from`.
+    /// Counts this vote, sent from the address `from`.
     pub(crate) fn add_to(self, poll: &mut Poll, from: SocketAddr) -> Result<(), Problem> {
         if !(1..=VOTER_LEN_MAX).contains(&self.voter.chars().count()) {
             return Err(Problem::invalid(
@@ -56,8 +56,7 @@ pub(super) fn serialize<S: Serializer>(poll: &Poll, serializer: S) -> Result<S::
     Votes { yes: tally[1], no: tally[0], is_closed: poll.is_closed }.serialize(serializer)
 }
 
-/// The votes of a scene that has ended because its page had left. That page may only have lost its
-/// connection.
+/// The votes of a scene that ended because its page disconnected, kept in case the page reconnects.
 pub(crate) struct KeptVotes {
     pub(crate) votes: Poll,
     pub(crate) setup: Setup,

@@ -1,7 +1,7 @@
 //! Runs the scene: one at a time, for all pages. `stage/domain/scene` has its rules.
 //!
-//! The worker looks at the scene twice per second, which also renews the orders of its breakpoints. It ends a
-//! scene whose page is closed or whose time is over. The purchases then run to their end like any others.
+//! The worker polls the scene twice per second, which also renews its breakpoints. It ends a scene that has
+//! timed out or whose page is closed. The purchases then run to completion like any others.
 
 mod purchases;
 
@@ -25,11 +25,11 @@ use crate::stage::domain::pages::{Owner, Pages};
 use crate::stage::domain::scene::{Action, Challenge, KeptVotes, Scene, Setup, Vote, refused};
 use crate::state::AppState;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long the response to an action waits for its step, and how often it asks.
+const POLL_EVERY: Duration = Duration::from_millis(500);
+/// How long an action waits for its step to finish, and the polling interval.
 const STEP_WITHIN: Duration = Duration::from_secs(1);
 const STEP_POLL: Duration = Duration::from_millis(20);
-/// When a buyer may try the event of the scene again.
+/// The `Retry-After` time for buyers of the scene's event.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A scene ends after this time without an action.
 const IDLE_MAX: Duration = Duration::from_secs(5 * 60);
@@ -47,7 +47,7 @@ pub(crate) struct SceneView {
 #[derive(Default)]
 pub(crate) struct Scenes {
     view: watch::Sender<SceneView>,
-    /// Locked during calls to the services, so that older orders do not follow newer ones.
+    /// Locked during calls to the services, so that stale breakpoint settings cannot overwrite newer ones.
     running: Mutex<Option<Running>>,
     kept: parking_lot::Mutex<Option<KeptVotes>>,
 }
@@ -62,9 +62,9 @@ struct Running {
 }
 
 impl Scenes {
-    /// Looks at the scene until the front door stops.
+    /// Polls the scene until the front door stops.
     pub(crate) async fn run(&self, state: &AppState, pages: &Pages) {
-        repeat(LOOK_EVERY, state.shutdown.clone(), move || self.look(state, pages)).await;
+        repeat(POLL_EVERY, state.shutdown.clone(), move || self.poll(state, pages)).await;
         self.end(state).await;
     }
 
@@ -72,8 +72,8 @@ impl Scenes {
         self.view.borrow().clone()
     }
 
-    /// Refuses a cart with the event of a scene that has no result yet. It would take the seat that the scene
-    /// is about, or wait behind a breakpoint.
+    /// Rejects a cart with an unfinished scene's event. Its buyer would take the scene's seat, or be blocked
+    /// by a purchase that is paused at a breakpoint.
     pub(crate) fn admit(&self, cart: &Cart) -> Result<(), Problem> {
         let view = self.view.borrow();
         let Some(Scene { event_id, result: None, .. }) = &view.scene else { return Ok(()) };
@@ -88,7 +88,7 @@ impl Scenes {
             .with("event_id", event_id))
     }
 
-    /// Starts a scene on a new event, in place of the one before.
+    /// Starts a scene on a new event, replacing the previous scene.
     pub(crate) async fn start(
         &self,
         state: &AppState,
@@ -102,7 +102,7 @@ impl Scenes {
         let event_id = EventId::parse(format!("scene-{:016x}", rand::random::<u64>())).expect("a valid id");
         let mut scene = Scene::new(event_id, setup, has_vote, Utc::now());
         let mut purchases = Purchases::of(&scene);
-        // First, so that a shop without faults creates no event.
+        // Set the breakpoints first, so that no event is created if fault injection is disabled.
         purchases.advance(state, &mut scene).await?;
         let price = json!({ "amount_minor": 4900, "currency": "EUR" });
         let event = json!({
@@ -136,7 +136,8 @@ impl Scenes {
         };
         scene.act(action, Instant::now())?;
         *acted_at = Instant::now();
-        // The action is accepted. If an instance refuses the orders now, the worker sends them again.
+        // The action is already accepted. If an instance rejects the breakpoints now, the worker resends
+        // them.
         while purchases.advance(state, scene).await.is_ok()
             && scene.is_moving()
             && acted_at.elapsed() < STEP_WITHIN
@@ -171,7 +172,7 @@ impl Scenes {
         }
     }
 
-    async fn look(&self, state: &AppState, pages: &Pages) -> Result<(), Infallible> {
+    async fn poll(&self, state: &AppState, pages: &Pages) -> Result<(), Infallible> {
         let mut running = self.running.lock().await;
         // A scene with a result stays on the pages, and needs no more work.
         running.take_if(|running| running.scene.result.is_some());
@@ -204,14 +205,14 @@ impl Scenes {
             let before = view.scene.clone();
             change(&mut view.scene);
             if view.scene != before {
-                // From the clock, so that it also grows across a restart of the front door.
+                // Use the clock, so that the revision also increases across restarts.
                 view.revision = Utc::now().timestamp_millis().max(view.revision + 1);
             }
         });
     }
 }
 
-/// Refuses a scene with a transaction that the shop cannot run. Its first step would never finish.
+/// Rejects a transaction scene that the shop cannot run. Its first step would never finish.
 async fn check_transaction(state: &AppState, challenge: Challenge) -> Result<(), Problem> {
     if challenge != Challenge::SellTwice {
         return Err(refused("only inventory has this protection; choose the challenge sell-twice"));

@@ -17,22 +17,22 @@ use ticketing_types::header::{BREAKPOINTS, IDEMPOTENCY_KEY};
 use ticketing_types::stepping::{GuardedRow, Report, TIME_MAX};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::domain::audit::{Statements, judge};
+use crate::domain::audit::{Statements, evaluate};
 use crate::records;
 use crate::stage::domain::scene::{Challenge, Scene};
 use crate::state::AppState;
 
-/// How long an instance may take. All calls of one look together must take less than the lease of the orders.
+/// The timeout per call. All calls of one poll must together take less than the breakpoints' lease.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Purchases([Purchase; 2]);
 
 struct Purchase {
-    /// The name of its orders.
+    /// The name under which its breakpoints are set.
     name: String,
     headers: HeaderMap,
     body: Value,
-    /// The request in progress, which returns its answer and the time of it.
+    /// The in-flight request, which returns its outcome and when that arrived.
     request: Option<AbortOnDropHandle<(String, Instant)>>,
 }
 
@@ -41,7 +41,7 @@ impl Purchases {
     pub(super) fn of(scene: &Scene) -> Self {
         let random = || format!("{:032x}", rand::random::<u128>());
         let value = |text: &str| HeaderValue::from_str(text).expect("hexadecimal digits");
-        // Each buyer has their own keys. So this is one purchase only if both requests are Ana's.
+        // Keys are scoped per buyer, so the two requests are one purchase only if both are Ana's.
         let key = random();
         Self(scene.setup.challenge.buyers().map(|buyer| {
             let name = random();
@@ -64,7 +64,7 @@ impl Purchases {
             if scene.columns[at].answer.is_some() {
                 continue;
             }
-            let steps = purchase.order(state, |service| scene.orders(at, service)).await?;
+            let steps = purchase.set_breakpoints(state, |service| scene.orders(at, service)).await?;
             let column = &mut scene.columns[at];
             for (step, at) in steps {
                 column.reach(step, at);
@@ -97,7 +97,7 @@ impl Purchases {
         };
         let guarded = call.timeout(TIMEOUT).send::<GuardedRow>().await.ok().map(|answer| answer.body);
         if scene.setup.has_lock() {
-            scene.see_lock(holder(state, guarded.as_ref()).await);
+            scene.record_lock(holder(state, guarded.as_ref()).await);
         }
         scene.row = guarded.map(|guarded| guarded.row);
         if scene.needs_audit() {
@@ -106,15 +106,15 @@ impl Purchases {
                 tokio::time::timeout(TIMEOUT, records::read(&state.services, &scene.event_id)).await
             {
                 scene.statements = Statements::of(&records).map(|all| all.statements);
-                scene.see_audit(&judge(&scene.event_id, &records, Utc::now()));
+                scene.record_audit(&evaluate(&scene.event_id, &records, Utc::now()));
             }
         }
     }
 
-    /// Lets both purchases run to their end. An instance that misses this releases them when its orders
-    /// expire.
+    /// Lets both purchases run to completion. An instance that misses this call releases them when its
+    /// breakpoints expire.
     pub(super) async fn release(self, state: &AppState) {
-        join_all(self.0.iter().map(|purchase| purchase.order(state, |_| Orders::default()))).await;
+        join_all(self.0.iter().map(|purchase| purchase.set_breakpoints(state, |_| Orders::default()))).await;
     }
 }
 
@@ -125,8 +125,7 @@ impl Purchase {
         let body = self.body.clone();
         self.request = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let call = checkout.post("/v1/purchases").context(headers).json(&body).timeout(TIME_MAX);
-            // The presenter may talk for longer than a request waits for a lock. Then it is sent again, as
-            // any client would.
+            // The presenter may talk for longer than the lock wait timeout, so retry as any client would.
             let answer = match call.retry_for::<IgnoredAny>(TIME_MAX).await {
                 Ok(answer) if answer.status == StatusCode::CREATED => "ticket".to_owned(),
                 Ok(_) => "pending".to_owned(),
@@ -136,15 +135,15 @@ impl Purchase {
         })));
     }
 
-    /// Sends the orders to all instances, because any of them may get the request. Returns the steps that
-    /// they report, and when each has ended.
-    async fn order(
+    /// Sets the breakpoints on all instances, because any of them may get the request. Returns the steps that
+    /// they report, and when each ended.
+    async fn set_breakpoints(
         &self,
         state: &AppState,
         orders: impl Fn(&str) -> Orders,
     ) -> Result<Vec<(Report, Instant)>, Problem> {
         let mut calls = Vec::new();
-        // Billing only passes the name on.
+        // Billing has no breakpoints, and only forwards their name.
         for service in state.services.iter().filter(|service| service.name != "billing") {
             let mut request = Outgoing::new(Method::PUT, format!("/v1/breakpoints/{}", self.name));
             request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -159,7 +158,7 @@ impl Purchase {
             }
         }
         let mut steps = Vec::new();
-        // An instance that does not respond gets the orders with the next look.
+        // An instance that does not respond gets the breakpoints with the next poll.
         for (response, now) in join_all(calls).await.into_iter().flatten() {
             if !response.status().is_success() {
                 return Err(Problem::decode(response.status(), response.headers(), response.body()));
@@ -173,7 +172,8 @@ impl Purchase {
     }
 }
 
-/// Asks the leader for the holder of the row's lock. `None` without an answer.
+/// Asks the leader who holds the row's lock. Returns `None` if that is unknown, and `Some(None)` if it is
+/// free.
 async fn holder(state: &AppState, row: Option<&GuardedRow>) -> Option<Option<Holder>> {
     let request = Outgoing::get(format!("/v1/locks/{}", row?.lock));
     let response = state.leader()?.send(&request, TIMEOUT).await.ok()?;
