@@ -1,5 +1,5 @@
-//! Makes cargo compile this crate again when a page is added. It only notices changes of the files that it
-//! knows.
+//! Makes cargo rebuild this crate when a lab page is added. By default it tracks only the files already
+//! included.
 
 #![allow(clippy::print_stdout, reason = "cargo reads the output of a build script")]
 

@@ -13,7 +13,7 @@ pub(crate) struct Exercise {
     pub(crate) faults: Faults,
     pub(crate) title: Text,
     pub(crate) task: Text,
-    /// What the repair needs from the helper file.
+    /// The helper calls that the fix needs.
     pub(crate) calls: &'static [Usage],
     pub(crate) starter: Code,
     pub(crate) solution: Code,

@@ -23,7 +23,7 @@ impl Lang {
         if language.eq_ignore_ascii_case("es") { Self::Es } else { Self::En }
     }
 
-    /// Returns the beginning of a command, so that a learner who chose English keeps it in a Spanish locale.
+    /// Prefixes a command with `LAB_LANG=en` if the learner chose English in a Spanish locale.
     pub fn keep_in(self, program: String) -> String {
         match (self, Self::of_locale()) {
             (Self::En, Self::Es) => format!("LAB_LANG=en {program}"),

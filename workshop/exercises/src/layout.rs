@@ -6,7 +6,7 @@ use comfy_table::{ContentArrangement, Table};
 use textwrap::core::display_width;
 use textwrap::{Options, WordSplitter};
 
-/// The columns of a paragraph in a wide terminal, or in a file.
+/// The paragraph width in a wide terminal or a file.
 pub const TEXT_WIDTH: usize = 80;
 const USUAL_ROWS: usize = 24;
 /// The spaces after each column of a table. Those after the last one are not printed.
@@ -17,17 +17,17 @@ fn size() -> Option<(u16, u16)> {
     console::Term::stdout().size_checked()
 }
 
-/// Returns the rows of the terminal.
+/// Returns the terminal's height, or 24 without a terminal.
 pub fn rows() -> usize {
     size().map_or(USUAL_ROWS, |(rows, _)| rows.into())
 }
 
-/// Returns the columns of the terminal.
+/// Returns the terminal's width, or [`TEXT_WIDTH`] without a terminal.
 pub fn columns() -> usize {
     size().map_or(TEXT_WIDTH, |(_, columns)| columns.into())
 }
 
-/// Returns the columns of a paragraph.
+/// Returns the width at which paragraphs wrap.
 pub fn width() -> usize {
     columns().min(TEXT_WIDTH)
 }
@@ -37,12 +37,12 @@ pub fn is_low() -> bool {
     rows() < USUAL_ROWS
 }
 
-/// Breaks sentences into lines.
+/// Word-wraps a text to [`width`].
 pub fn paragraph(text: &str) -> String {
     textwrap::fill(text, options(width()))
 }
 
-/// Breaks only the lines that are wider than the terminal. The rest of an indented line is indented further.
+/// Wraps only the lines that are wider than the terminal. An indented line gets a hanging indent.
 pub fn fit(text: &str) -> String {
     let fit_line = |line: &str| {
         if display_width(line) <= columns() {
@@ -99,6 +99,6 @@ pub fn has_room_for(text: &str) -> bool {
 }
 
 fn options<'a>(width: usize) -> Options<'a> {
-    // The name of a file or a flag stays in one line.
+    // Do not split file names and flags at their hyphens.
     Options::new(width).word_splitter(WordSplitter::NoHyphenation)
 }

@@ -1,13 +1,14 @@
 //! The exercises of the workshop, and the judge that checks a learner's program in any language.
 //!
-//! Two copies of the program call a small shop over HTTP. The judge decides in which order their calls
-//! happen, and looks for the shortest order with a wrong outcome. It does so in several worlds, which differ
-//! in seats and purchases.
+//! The judge is a small model checker. Two processes of the program, called *copies*, call a model shop over
+//! HTTP. The judge controls how their calls interleave, and looks for the shortest interleaving with a wrong
+//! outcome. It does so for several initial states, called *worlds*, which differ in seats and purchases. The
+//! texts for learners call an interleaving an *order*, and a loop iteration a *turn*.
 //!
 //! Starting a process costs far more than anything else. But a copy sees only the replies to its own calls,
-//! so it acts the same in all orders that give it the same replies. The judge starts it once for these
-//! replies, remembers its calls, and combines the calls of both copies in memory. Before it shows a failure,
-//! it plays that order with two new processes.
+//! so it behaves the same in all interleavings that give it the same replies. The judge runs it once for
+//! these replies, memoizes its calls, and interleaves both copies' calls in memory. Before it reports a
+//! failure, it reproduces it with two fresh processes.
 //!
 //! | module | what it has |
 //! |---|---|

@@ -60,7 +60,7 @@ impl Part {
         tr!(lang, "{program} {arguments}", "{program} {arguments} --lang es")
     }
 
-    /// Returns the lines that name the next part, and that of the short plan if it is another one.
+    /// Returns the lines that name the next part, and the short plan's next part if that differs.
     pub fn what_follows(self, program: &str, lang: Lang) -> String {
         let next_in = |plan: &[Self]| plan.iter().copied().skip_while(|part| *part != self).nth(1);
         let whole = next_in(WHOLE);
@@ -116,10 +116,10 @@ pub(crate) fn exercise_command(lang: Lang, arguments: impl std::fmt::Display) ->
     tr!(lang, "{program} exercise {arguments}", "{program} exercise {arguments} --lang es")
 }
 
-/// Returns the word that starts this program in any folder: its name, or its path if the learner or cargo has
-/// used one.
+/// Returns a command that starts this program from any folder: its name, its absolute path if it was started
+/// by a path, or the Compose command.
 ///
-/// The first call decides, so that a later change of the current folder does not change a relative path.
+/// The first call caches the result, because changing the working directory would break a relative path.
 pub fn program() -> String {
     static PROGRAM: LazyLock<String> = LazyLock::new(find_program);
     PROGRAM.clone()

@@ -1,8 +1,8 @@
-//! The second half of lab 3: what the distance between the members costs.
+//! The second half of lab 3: the cost of network latency between the members.
 //!
-//! A fault delays the messages between the members, and nothing else. The same buyers come at two distances,
-//! with the locks and without them. The purchase without locks is the control, and is not printed: if it is
-//! slower, too, then the computer is busy, and the lab names no answer.
+//! A fault delays only the messages between the members. The same sale runs at two latencies, with and
+//! without locks. The purchase without locks is the control, and is not printed: if it also slows down, the
+//! machine is busy, and the lab gives no answer.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,9 +11,9 @@ use buyers::{Plan, Shop};
 use ticketing_types::Strategy;
 
 use crate::guess::Effect;
-use crate::harness::{Bench, TRIES};
+use crate::harness::{ATTEMPTS_MAX, Harness};
 use crate::terminal::time;
-use crate::words::{UNKNOWN, Word, words};
+use crate::words::{Text, UNKNOWN, words};
 use crate::{RightGuess, missed, second_half};
 
 /// The round trips between the members: in one building, and on two continents.
@@ -23,7 +23,7 @@ const FAR: Duration = Duration::from_millis(80);
 const STRATEGIES: [Strategy; 2] = [Strategy::Raft, Strategy::Atomic];
 /// The buyers of a sale, who come one by one. There is a seat for each.
 const BUYERS: u32 = 5;
-/// The first pass opens connections, which would make the nearest members look slow.
+/// The minimum number of passes. The first opens connections, which would make nearby members look slow.
 const PASSES_MIN: u32 = 3;
 /// With this many added round trips, the lab needs no further pass.
 const CLEARLY_THREE: Range<f64> = 2.8..3.3;
@@ -51,33 +51,33 @@ words! {
 /// A time is `None` if a buyer got no ticket.
 type Times = [[Option<Duration>; 2]; 2];
 
-pub(crate) async fn far_nodes(bench: &Bench) -> anyhow::Result<Effect> {
-    if !can_delay(&bench.shop).await? {
-        bench.conclude(&bench.say(LEFT_OUT)).await?;
+pub(crate) async fn far_nodes(harness: &Harness) -> anyhow::Result<Effect> {
+    if !can_delay(&harness.shop).await? {
+        harness.conclude(&harness.say(LEFT_OUT)).await?;
         return Ok(Effect::Seen);
     }
-    let quiz = second_half::ask(bench, 3, TITLE).await?;
-    let times = measure(bench).await?;
+    let quiz = second_half::ask(harness, 3, TITLE).await?;
+    let times = measure(harness).await?;
     let right = right_guess(&times, ABOUT_THREE);
-    quiz.answer_with(&rows(bench, &times), right).await
+    quiz.answer_with(&rows(harness, &times), right).await
 }
 
-/// Whether the shop has the fault. An older one does not.
+/// Whether the shop has the fault point for member latency. Older versions lack it.
 async fn can_delay(shop: &Shop) -> anyhow::Result<bool> {
     let faults = shop.faults().await?;
     Ok(faults["points"].as_array().into_iter().flatten().any(|point| point["point"] == Shop::ROUND_TRIP))
 }
 
-async fn measure(bench: &Bench) -> anyhow::Result<Times> {
+async fn measure(harness: &Harness) -> anyhow::Result<Times> {
     // With an owner, the shop itself ends the delay if the lab is killed.
-    let owner = bench.shop.cut_owner().await.ok();
+    let owner = harness.shop.cut_owner().await.ok();
     let mut times = Times::default();
-    for pass in 1..=TRIES {
+    for pass in 1..=ATTEMPTS_MAX {
         for (round_trip, row) in [NEAR, FAR].into_iter().zip(&mut times) {
-            bench.delay_nodes(round_trip, owner.as_ref()).await?;
+            harness.delay_nodes(round_trip, owner.as_ref()).await?;
             for (strategy, best) in STRATEGIES.into_iter().zip(row) {
-                // Other work on the computer only adds time, so the best figure is the least disturbed.
-                let fastest = fastest_purchase(bench, strategy).await?;
+                // Background load only adds time, so the minimum is the least noisy measurement.
+                let fastest = fastest_purchase(harness, strategy).await?;
                 *best = fastest.into_iter().chain(*best).min();
             }
         }
@@ -85,30 +85,29 @@ async fn measure(bench: &Bench) -> anyhow::Result<Times> {
             break;
         }
     }
-    bench.end_delay().await?;
+    harness.end_delay().await?;
     Ok(times)
 }
 
-async fn fastest_purchase(bench: &Bench, strategy: Strategy) -> anyhow::Result<Option<Duration>> {
+async fn fastest_purchase(harness: &Harness, strategy: Strategy) -> anyhow::Result<Option<Duration>> {
     // All three services take a lock, or none does, whatever the shop's default is.
     let charge_strategy = Some(strategy.default_charge_strategy());
-    let plan = Plan { charge_strategy, ..bench.sale(strategy, BUYERS).await? };
+    let plan = Plan { charge_strategy, ..harness.sale(strategy, BUYERS).await? };
     let mut times = Vec::new();
     for buyer in 0..BUYERS {
-        let (answer, took) = bench.buy(&plan.burst_order(buyer)).await;
+        let (answer, took) = harness.buy(&plan.burst_order(buyer)).await;
         if !answer.is_completed() {
             return Ok(None);
         }
-        // With whole milliseconds, the printed difference is that of the printed times.
+        // Truncate to milliseconds, so that the printed difference matches the printed times.
         times.push(Duration::from_millis(took.as_millis().try_into()?));
     }
-    // The shop takes the money after its answers. The audit waits for that, which keeps the sales apart.
-    bench.audit(&plan).await?;
+    // Payments are captured after the response. The audit waits for that, so that sales do not overlap.
+    harness.audit(&plan).await?;
     Ok(times.into_iter().min())
 }
 
-/// Requires that distance has added this many round trips to a purchase with the locks, and none to the
-/// control.
+/// Checks that latency added the `expected` number of round trips with locks, and none to the control.
 fn right_guess([near, far]: &Times, expected: Range<f64>) -> RightGuess {
     let added_round_trips = |column: usize| {
         let added = far[column]?.as_secs_f64() - near[column]?.as_secs_f64();
@@ -121,15 +120,15 @@ fn right_guess([near, far]: &Times, expected: Range<f64>) -> RightGuess {
     Ok(ONE_FOR_EACH_LOCK)
 }
 
-fn rows(bench: &Bench, times: &Times) -> Vec<Vec<String>> {
+fn rows(harness: &Harness, times: &Times) -> Vec<Vec<String>> {
     let row = |name, round_trip: Duration, purchase: Option<Duration>| {
-        let purchase = purchase.map_or(bench.say(UNKNOWN), time);
-        vec![bench.say(name), format!("{} ms", round_trip.as_millis()), purchase]
+        let purchase = purchase.map_or(harness.say(UNKNOWN), time);
+        vec![harness.say(name), format!("{} ms", round_trip.as_millis()), purchase]
     };
     let [[near, _], [far, _]] = *times;
     let difference = far.zip(near).and_then(|(far, near)| far.checked_sub(near));
     vec![
-        vec![bench.say(NODES_IN), bench.say(ROUND_TRIP), bench.say(PURCHASE)],
+        vec![harness.say(NODES_IN), harness.say(ROUND_TRIP), harness.say(PURCHASE)],
         row(BUILDING, NEAR, near),
         row(CONTINENTS, FAR, far),
         row(DIFFERENCE, FAR.saturating_sub(NEAR), difference),
@@ -168,8 +167,10 @@ mod tests {
     fn both_pages_have_the_second_question_within_the_limits_of_a_poll() {
         for lang in [Lang::En, Lang::Es] {
             let page = Page::second_half(3, lang);
-            assert!(page.question.ends_with('?') && page.question.len() <= 500, "{}", page.question);
-            assert!(page.guesses.len() == 4 && page.guesses[ONE_FOR_EACH_LOCK - 1].contains("240 ms"));
+            assert!(page.question.ends_with('?'), "{}", page.question);
+            assert!(page.question.len() <= 500, "{}", page.question);
+            assert_eq!(page.guesses.len(), 4);
+            assert!(page.guesses[ONE_FOR_EACH_LOCK - 1].contains("240 ms"));
             assert!((1..=700).contains(&page.why.len()), "{}", page.why);
         }
     }

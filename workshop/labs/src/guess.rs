@@ -5,7 +5,7 @@
 use console::style;
 use exercises::Lang;
 
-use crate::harness::Bench;
+use crate::harness::Harness;
 use crate::page::Page;
 use crate::pager::LAST_ROWS;
 use crate::projector::{Findings, Part};
@@ -21,7 +21,7 @@ pub(crate) enum Effect {
 
 /// A question that the learner has seen, and whose answer is pending.
 pub(crate) struct Quiz<'a> {
-    pub(crate) bench: &'a Bench,
+    pub(crate) harness: &'a Harness,
     pub(crate) title: String,
     pub(crate) page: Page,
     pub(crate) guess: Option<usize>,
@@ -41,20 +41,20 @@ impl Quiz<'_> {
         right: RightGuess,
     ) -> anyhow::Result<Effect> {
         let findings = Findings { table: rows.to_vec().into(), ..Findings::default() };
-        self.bench.show(&findings, &self.title, &self.page, Part::Result(right)).await?;
-        self.bench.table(rows).await?;
+        self.harness.show(&findings, &self.title, &self.page, Part::Result(right)).await?;
+        self.harness.table(rows).await?;
         self.explain(right).await
     }
 
     /// Shows a part of the lab on the shop's page.
     pub(crate) async fn show(&self, part: Part) -> anyhow::Result<()> {
-        Ok(self.bench.show(&self.bench.findings, &self.title, &self.page, part).await?)
+        Ok(self.harness.show(&self.harness.findings, &self.title, &self.page, part).await?)
     }
 
     /// Asks until the answer names a guess, or is empty. Does not ask if there already is a guess.
     pub(crate) async fn ask(&mut self) -> anyhow::Result<()> {
         while self.guess.is_none() {
-            let answer = self.bench.pager.ask(&prompt(&self.page, self.bench.lang)).await?;
+            let answer = self.harness.pager.ask(&prompt(&self.page, self.harness.lang)).await?;
             if answer.is_empty() {
                 break;
             }
@@ -65,11 +65,11 @@ impl Quiz<'_> {
 
     /// Prints the right answer and its explanation.
     pub(crate) async fn explain(&self, right: RightGuess) -> anyhow::Result<Effect> {
-        let verdict = verdict(&self.page, self.guess, right, self.bench.lang);
-        self.bench.pager.print(&style(paragraph(&verdict)).bold().to_string()).await?;
-        // The explanation describes a lock that works.
+        let verdict = verdict(&self.page, self.guess, right, self.harness.lang);
+        self.harness.pager.print(&style(paragraph(&verdict)).bold().to_string()).await?;
+        // Skip the explanation if the lock failed, because it describes a working lock.
         if right != Err(missed::LOCK_FAILED) {
-            self.bench.pager.print_above(&paragraph(&self.page.why), LAST_ROWS).await?;
+            self.harness.pager.print_above(&paragraph(&self.page.why), LAST_ROWS).await?;
         }
         Ok(if right.is_ok() { Effect::Seen } else { Effect::NotSeen })
     }

@@ -1,4 +1,5 @@
-//! [`Bench`]: the shop of a lab, and what labs do with it: sell, audit, isolate members, print tables.
+//! [`Harness`]: a lab's access to its shop and terminal. It sells, audits, partitions members and prints
+//! tables.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use ticketing_types::{ChargeStrategy, FaultSpec, Strategy};
 use crate::page::Page;
 use crate::pager::{LAST_ROWS, Pager};
 use crate::projector::{self, Findings, Part};
-use crate::words::{self, Word};
+use crate::words::{self, Text};
 use crate::{LabArgs, OwnShop, StartShop, terminal};
 
 /// Seats and buyers of a round.
@@ -26,19 +27,19 @@ const SEATS: u32 = 10;
 const BUYERS: u32 = 100;
 /// Protects the money on all sides of a comparison, so that only inventory's lock differs.
 pub(crate) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
-/// Some effects need luck. An experiment that has not shown its effect runs up to this many times.
-pub(crate) const TRIES: u32 = 5;
+/// The maximum number of attempts for an experiment whose effect depends on timing.
+pub(crate) const ATTEMPTS_MAX: u32 = 5;
 /// Timeout of a purchase.
 const TIMEOUT: Duration = Duration::from_secs(40);
-/// How long the shop may take to say whether it has `/explore`.
+/// The timeout for checking whether the shop serves `/explore`.
 const LINK_WITHIN: Duration = Duration::from_secs(2);
 /// How long an open page may take to receive the result, before the shop of the lab stops.
-const LAST_LOOK: Duration = Duration::from_millis(500);
+const SHUTDOWN_DELAY: Duration = Duration::from_millis(500);
 /// How long to wait until all purchases have ended, or until the lock cluster has a leader again.
-pub(crate) const REST: Duration = Duration::from_secs(30);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// The shop of a lab.
-pub(crate) struct Bench {
+/// The shop, terminal and cleanup state of one lab run.
+pub(crate) struct Harness {
     pub(crate) lang: Lang,
     pub(crate) shop: Shop,
     pub(crate) lock_token: Option<Secret>,
@@ -50,14 +51,14 @@ pub(crate) struct Bench {
     pub(crate) own: Option<(Box<dyn OwnShop>, TempDir)>,
     has_isolated: AtomicBool,
     has_delayed: AtomicBool,
-    /// For all programs that the lab starts.
+    /// Ties the programs that the lab starts to its lifetime.
     pub(crate) tether: Tether,
 }
 
-impl Bench {
+impl Harness {
     /// Connects to the shop of `--target`. Without one, or if the lab needs its own, starts a shop.
     pub(crate) async fn open(args: &LabArgs, needs_own: bool, start_shop: StartShop) -> anyhow::Result<Self> {
-        let say = |word: Word| word[args.lang as usize];
+        let say = |word: Text| word[args.lang as usize];
         let pager = Pager::new(args);
         let mut own = None;
         let target = args.target.as_deref().map(input::shop_url).transpose().map_err(anyhow::Error::msg)?;
@@ -79,7 +80,7 @@ impl Bench {
         let shop = Shop::new(&url)?.authorized(authorization.clone());
         let stage = Shop::new(target.as_ref().unwrap_or(&url))?.authorized(authorization).without_retries();
         let has_isolated = AtomicBool::new(false);
-        let bench = Self {
+        let harness = Self {
             lang: args.lang,
             shop,
             lock_token: args.lock_token.clone(),
@@ -92,13 +93,13 @@ impl Bench {
             tether: Tether::new()?,
         };
         let url = input::without_password(&url);
-        let faults = bench.shop.without_retries().faults().await;
+        let faults = harness.shop.without_retries().faults().await;
         let faults = faults.with_context(|| format!("{url}: {}", say(words::NO_SHOP)))?;
         ensure!(faults["enabled"] == true, "{url}: {}", say(words::NO_FAULTS));
-        Ok(bench)
+        Ok(harness)
     }
 
-    /// Ends the faults of the members, and stops a shop that was started for this lab.
+    /// Removes the faults injected into the lock cluster, and stops the shop if this lab started it.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
         if self.has_isolated.load(Relaxed) {
             self.reconnect().await?;
@@ -108,7 +109,7 @@ impl Bench {
         }
         match self.own {
             Some((shop, _dir)) => {
-                tokio::time::sleep(LAST_LOOK).await;
+                tokio::time::sleep(SHUTDOWN_DELAY).await;
                 shop.stop().await
             }
             None => Ok(()),
@@ -140,8 +141,7 @@ impl Bench {
         }
     }
 
-    /// Lets 100 buyers want 10 seats at the same moment. The front door runs the round, so that its page
-    /// shows it.
+    /// Runs a round of 100 concurrent buyers for 10 seats. The front door runs it, so that its page shows it.
     pub(crate) async fn round(&self, strategy: Strategy) -> anyhow::Result<RoundReport> {
         let request = json!({
             "strategy": strategy, "charge_strategy": SAME_CHARGE_STRATEGY,
@@ -159,33 +159,33 @@ impl Bench {
         })
     }
 
-    /// Creates an event. The plan has the orders of its buyers.
+    /// Creates an event, and returns the plan that generates its buyers' orders.
     pub(crate) async fn sale(&self, strategy: Strategy, seats: u32) -> anyhow::Result<Plan> {
         let plan = Plan { capacity: seats, storm: None, ..Plan::new(RunId::fresh(), strategy) };
         self.shop.prepare(&plan).await?;
         Ok(plan)
     }
 
-    /// Sends an order, and measures how long the answer takes.
+    /// Sends an order, and measures its latency.
     pub(crate) async fn buy(&self, order: &Order) -> (Answer, Duration) {
         let sent = Instant::now();
         let answer = self.shop.buy(order, TIMEOUT).await;
         (answer, sent.elapsed())
     }
 
-    /// Sends an order until its outcome is known.
-    pub(crate) async fn buy_to_the_end(&self, order: &Order) -> Answer {
-        buy_to_the_end(&self.shop, order, HeaderMap::new()).await
+    /// Retries an order until it gets a final response or times out.
+    pub(crate) async fn buy_with_retries(&self, order: &Order) -> Answer {
+        buy_with_retries(&self.shop, order, HeaderMap::new()).await
     }
 
     /// Waits until all purchases of the event have ended, and audits it.
     pub(crate) async fn audit(&self, plan: &Plan) -> anyhow::Result<AuditReport> {
-        let (audits, at_rest) = self.shop.audit_at_rest(&plan.event_ids(), REST).await;
-        ensure!(at_rest, "some purchases have not ended within {} s", REST.as_secs());
+        let (audits, at_rest) = self.shop.audit_at_rest(&plan.event_ids(), WAIT_MAX).await;
+        ensure!(at_rest, "some purchases have not ended within {} s", WAIT_MAX.as_secs());
         audits.and_then(|mut audits| audits.pop()).context("the audit could not be read")
     }
 
-    /// Cuts a member off from the others, until [`Bench::reconnect`] or [`Bench::close`].
+    /// Partitions a member from the others, until [`Harness::reconnect`] or [`Harness::close`].
     pub(crate) async fn isolate(&self, node: u64) -> anyhow::Result<()> {
         self.has_isolated.store(true, Relaxed);
         Ok(self.shop.cut_off(node, None).await?)
@@ -196,10 +196,10 @@ impl Bench {
         for node in 1..=3 {
             self.shop.without_retries().reconnect(node).await?;
         }
-        ready::wait(self.shop.base(), REST).await
+        ready::wait(self.shop.base(), WAIT_MAX).await
     }
 
-    /// Makes each round trip between the members longer, until [`Bench::end_delay`] or [`Bench::close`].
+    /// Makes each round trip between the members longer, until [`Harness::end_delay`] or [`Harness::close`].
     pub(crate) async fn delay_nodes(&self, by: Duration, owner: Option<&CutOwner>) -> anyhow::Result<()> {
         self.has_delayed.store(true, Relaxed);
         Ok(self.shop.delay_members(by, owner).await?)
@@ -211,17 +211,17 @@ impl Bench {
         Ok(())
     }
 
-    /// Returns a word in the language of the lab.
-    pub(crate) fn say(&self, word: Word) -> String {
+    /// Returns a text in the lab's language.
+    pub(crate) fn say(&self, word: Text) -> String {
         word[self.lang as usize].to_owned()
     }
 
-    /// `18 of 10`.
+    /// Formats a ratio, such as `18 of 10`.
     pub(crate) fn of(&self, part: impl ToString, whole: impl ToString) -> String {
         [part.to_string(), self.say(words::OF), whole.to_string()].join(" ")
     }
 
-    /// What a buyer got.
+    /// Describes a purchase's outcome for a table cell.
     pub(crate) fn outcome(&self, answer: &Answer) -> String {
         if answer.is_completed() {
             self.say(words::TICKET)
@@ -235,7 +235,7 @@ impl Bench {
     }
 
     /// Prints a paragraph.
-    pub(crate) async fn tell(&self, text: Word) -> anyhow::Result<()> {
+    pub(crate) async fn tell(&self, text: Text) -> anyhow::Result<()> {
         self.pager.print(&terminal::wrap(&self.say(text))).await
     }
 
@@ -244,16 +244,16 @@ impl Bench {
         self.pager.print_above(&terminal::wrap(text), LAST_ROWS).await
     }
 
-    /// Prints a table. The first row has the heads.
+    /// Prints a table whose first row is the header.
     pub(crate) async fn table(&self, rows: &[Vec<String>]) -> anyhow::Result<()> {
         self.findings.table.get_or_init(|| rows.to_vec());
         self.pager.print(&terminal::table(rows)).await
     }
 }
 
-/// Sends an order with these further headers, and again while the answer is "in progress", as a buyer's page
-/// does.
-pub(crate) async fn buy_to_the_end(shop: &Shop, order: &Order, headers: HeaderMap) -> Answer {
+/// Sends an order with extra headers. Like a buyer's page, it retries until the outcome is final, for up to
+/// [`TIMEOUT`].
+pub(crate) async fn buy_with_retries(shop: &Shop, order: &Order, headers: HeaderMap) -> Answer {
     let until = Instant::now() + TIMEOUT;
     loop {
         let request = shop.purchase(order, TIMEOUT).headers(headers.clone());
@@ -269,9 +269,9 @@ pub(crate) fn fault(point: &str, effect: &str) -> anyhow::Result<FaultSpec> {
     format!("{point}={effect}").parse().map_err(anyhow::Error::msg)
 }
 
-/// Waits until the condition is true. Returns `false` if it is not within [`REST`].
+/// Polls until the condition is true. Returns `false` after [`WAIT_MAX`].
 pub(crate) async fn wait_until(condition: impl AsyncFn() -> anyhow::Result<bool>) -> anyhow::Result<bool> {
-    let until = Instant::now() + REST;
+    let until = Instant::now() + WAIT_MAX;
     while !condition().await? {
         if Instant::now() > until {
             return Ok(false);

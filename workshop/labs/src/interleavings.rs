@@ -1,11 +1,11 @@
-//! The race of lab 1 without luck: two buyers want one seat. Each reads how many seats are free, and then
-//! writes one less. There are six orders of these four steps.
+//! A deterministic model of lab 1's race: two buyers want one seat. Each reads the number of free seats, and
+//! then writes one less. These four steps have six interleavings.
 
 use exercises::Lang;
 
 use crate::words::{READS, SOLD_OUT, WRITES};
 
-/// Returns every order: its steps, and how many tickets it sells.
+/// Returns every interleaving's steps, and how many tickets it sells.
 pub(crate) fn all(lang: Lang) -> Vec<(Vec<String>, usize)> {
     // Bit n is set if step n belongs to Ana. Two of the four steps do.
     (0_u8..16).filter(|order| order.count_ones() == 2).map(|order| sell(order, lang)).collect()

@@ -1,7 +1,7 @@
 //! Reads the lines that the learner types.
 //!
-//! The terminal stays in its normal mode, so no exit of the program can leave it in a bad state. A wait for a
-//! line can be cancelled: the next wait then gets that line.
+//! The terminal is never put in raw mode, so no exit can leave it in a bad state. Reading is cancel-safe: the
+//! next read gets the pending line.
 
 use std::io::{BufRead as _, Read as _, stdin};
 use std::pin::Pin;
@@ -51,7 +51,7 @@ pub(crate) async fn forget_enter() {
 }
 
 async fn read() -> Option<String> {
-    // A separate thread reads, because it does not delay the end of the program after Ctrl-C.
+    // Read on a detached thread, so that a blocked read does not delay the exit after Ctrl-C.
     let (sender, line) = oneshot::channel();
     thread::spawn(|| {
         let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! The course of one lab: it opens the shop, takes the guess, runs the experiment, and explains the result.
+//! Runs one lab: opens the shop, takes the guess, runs the experiment, and explains the result.
 
 use anyhow::{anyhow, bail};
 use exercises::{Lang, plan};
@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::guess::{Effect, Quiz};
-use crate::harness::Bench;
+use crate::harness::Harness;
 use crate::page::Page;
 use crate::pager::Stopped;
 use crate::projector::Part;
@@ -15,13 +15,13 @@ use crate::{
     LabArgs, StartShop, cluster, distance, failover, isolation, locks, money, paused, race, slow_work, words,
 };
 
-/// Leaves out the lab's number, which a room would take for a step of the workshop's list.
+/// Returns the title without the lab's number, which an audience would mistake for a workshop step number.
 pub(crate) fn title(page: &Page, lang: Lang) -> String {
     format!("{}: {}", words::LAB[lang as usize], page.title)
 }
 
-/// Runs a lab whose question is on the screen. Without a guess, it asks for one when the phones have the
-/// question, too.
+/// Runs a lab whose question is already on the screen. If `guess` is `None`, it prompts for one after sending
+/// the question to the phones.
 pub(crate) async fn run(
     number: usize,
     guess: Option<usize>,
@@ -31,33 +31,33 @@ pub(crate) async fn run(
 ) -> anyhow::Result<Effect> {
     let lang = args.lang;
     let shows_log = number == 4;
-    let bench = Bench::open(args, number == 10, start_shop).await?;
+    let harness = Harness::open(args, number == 10, start_shop).await?;
     let tasks = TaskTracker::new();
     let lab = async {
         if plan::is_in_compose() {
             // `docker compose run` publishes no port, so a link would lead nowhere.
         } else if shows_log || !args.is_in_workshop {
             // In its own line, the link fits into 80 columns.
-            let invitation = bench.say(if shows_log { words::WATCH_LOG } else { words::WATCH });
-            bench.pager.note(&format!("{invitation}\n  {}", bench.link().await));
+            let invitation = harness.say(if shows_log { words::WATCH_LOG } else { words::WATCH });
+            harness.pager.note(&format!("{invitation}\n  {}", harness.link().await));
         }
         let page = Page::read(number, lang);
-        let mut quiz = Quiz { bench: &bench, title: title(&page, lang), page, guess };
+        let mut quiz = Quiz { harness: &harness, title: title(&page, lang), page, guess };
         quiz.show(Part::Question).await?;
         quiz.ask().await?;
         quiz.show(Part::Experiment { shows_log }).await?;
         let effect = match (play(number, &quiz, args, &tasks).await?, number) {
-            (Effect::Seen, 3) => distance::far_nodes(&bench).await?,
-            (Effect::Seen, 4) => failover::redis_or_raft(&bench).await?,
-            (Effect::Seen, 7) => slow_work::lock_saves_calls(&bench).await?,
-            (Effect::Seen, 9) => locks::one_for_everything(&bench).await?,
+            (Effect::Seen, 3) => distance::far_nodes(&harness).await?,
+            (Effect::Seen, 4) => failover::redis_or_raft(&harness).await?,
+            (Effect::Seen, 7) => slow_work::lock_saves_calls(&harness).await?,
+            (Effect::Seen, 9) => locks::one_for_everything(&harness).await?,
             (effect, _) => effect,
         };
         outln!();
         anyhow::Ok(effect)
     };
     let effect = stop.run_until_cancelled(lab).await;
-    if let Err(error) = bench.close().await {
+    if let Err(error) = harness.close().await {
         errln!("{error:#}");
     }
     tasks.close();
@@ -69,21 +69,21 @@ pub(crate) async fn run(
 ///
 /// A lab that prints more after its answer gets the quiz, and answers it itself.
 async fn play(number: usize, quiz: &Quiz<'_>, args: &LabArgs, tasks: &TaskTracker) -> anyhow::Result<Effect> {
-    let bench = quiz.bench;
+    let harness = quiz.harness;
     match number {
-        1 => race::no_lock(bench, quiz).await,
-        2 => quiz.answer(race::mutex(bench).await?).await,
-        3 => quiz.answer(race::distributed_lock(bench).await?).await,
-        4 => cluster::leader_lost(bench, quiz).await,
-        5 => paused::lock_expired(bench, quiz).await,
-        6 => quiz.answer(money::reply_lost(bench).await?).await,
-        7 => quiz.answer(cluster::no_lock_needed(bench).await?).await,
-        8 => quiz.answer(race::released_early(bench).await?).await,
-        9 => quiz.answer(locks::opposite_order(bench).await?).await,
-        10 => quiz.answer(money::crash(bench).await?).await,
-        11 => locks::holder_killed(bench, quiz).await,
-        12 => quiz.answer(money::double_click(bench).await?).await,
-        13 => isolation::transactions(bench, quiz, args, tasks).await,
+        1 => race::no_lock(harness, quiz).await,
+        2 => quiz.answer(race::mutex(harness).await?).await,
+        3 => quiz.answer(race::distributed_lock(harness).await?).await,
+        4 => cluster::leader_lost(harness, quiz).await,
+        5 => paused::lock_expired(harness, quiz).await,
+        6 => quiz.answer(money::reply_lost(harness).await?).await,
+        7 => quiz.answer(cluster::no_lock_needed(harness).await?).await,
+        8 => quiz.answer(race::released_early(harness).await?).await,
+        9 => quiz.answer(locks::opposite_order(harness).await?).await,
+        10 => quiz.answer(money::crash(harness).await?).await,
+        11 => locks::holder_killed(harness, quiz).await,
+        12 => quiz.answer(money::double_click(harness).await?).await,
+        13 => isolation::transactions(harness, quiz, args, tasks).await,
         _ => bail!("lab {number} has a page and no experiment"),
     }
 }

@@ -8,7 +8,7 @@
 //! | module | what it has |
 //! |---|---|
 //! | `workshop` | the guide |
-//! | `lab` | the course of one lab |
+//! | `lab` | runs one lab |
 //! | `guess` | takes the guess, and answers it |
 //! | `missed` | why a lab has not shown its effect |
 //! | `sql_shop` | the shop that the learner repairs in the worksheet |
@@ -67,7 +67,7 @@ use page::Page;
 pub const COULD_NOT_RUN: u8 = 3;
 
 /// The number of the guess that an experiment has confirmed, or why it has [`missed`] its effect.
-type RightGuess = Result<usize, words::Word>;
+type RightGuess = Result<usize, words::Text>;
 
 /// Flags of `last-ticket lab`.
 #[derive(Debug, Clone, clap::Args)]
@@ -167,7 +167,7 @@ pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
 
 async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow::Result<ExitCode> {
     let lang = args.lang;
-    let say = |word: words::Word| word[lang as usize];
+    let say = |word: words::Text| word[lang as usize];
     let known = number.parse().ok().filter(|number| plan::labs().contains(number));
     let number = known.with_context(|| {
         let program = program();
@@ -204,7 +204,7 @@ fn offered(guess: &str, page: &Page, lang: Lang) -> anyhow::Result<usize> {
     ))
 }
 
-/// Returns the beginning of a command that starts this program in the way in which it was started.
+/// Returns the command prefix that starts this program the way the user did.
 fn program() -> String {
     if is_run_by_cargo() { service_kit::profile::cargo("run") + " --" } else { plan::program() }
 }

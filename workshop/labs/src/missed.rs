@@ -1,12 +1,13 @@
-//! Why an experiment has not shown what its page describes. The learner reads this instead of the answer.
+//! The reasons why an experiment did not show its expected effect. The learner sees one instead of the
+//! answer.
 
 use exercises::{Lang, tr};
 
-use crate::words::{Word, words};
+use crate::words::{Text, words};
 
 /// Returns the text that takes the place of the right answer.
-pub(crate) fn explain(reason: Word, lang: Lang) -> String {
-    // Another run cannot disprove this failure.
+pub(crate) fn explain(reason: Text, lang: Lang) -> String {
+    // Do not suggest a rerun, which could not disprove this failure.
     if reason == LOCK_LOST {
         return reason[lang as usize].to_owned();
     }
@@ -19,7 +20,7 @@ pub(crate) fn explain(reason: Word, lang: Lang) -> String {
 }
 
 /// Fails with this reason unless the result is as expected.
-pub(crate) fn unless(is_as_expected: bool, reason: Word) -> Result<(), Word> {
+pub(crate) fn unless(is_as_expected: bool, reason: Text) -> Result<(), Text> {
     if is_as_expected { Ok(()) } else { Err(reason) }
 }
 

@@ -14,27 +14,27 @@ use tokio::process::{Child, Command};
 
 use crate::OwnShop;
 use crate::RightGuess;
-use crate::harness::{Bench, fault};
+use crate::harness::{Harness, fault};
 use crate::missed;
 use crate::terminal::time;
 use crate::words::*;
 
 /// Lab 12: a buyer clicks twice. Checkout's lock makes one purchase of the two requests.
-pub(crate) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let mut rows = vec![vec![String::new(), bench.say(CHARGES), bench.say(TICKETS)]];
+pub(crate) async fn double_click(harness: &Harness) -> anyhow::Result<RightGuess> {
+    let mut rows = vec![vec![String::new(), harness.say(CHARGES), harness.say(TICKETS)]];
     let mut results = Vec::new();
     // The database's check in the charge strategy `raft` would hide a broken lock.
     for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::RaftUnfenced)] {
-        let plan = bench.sale(Strategy::Raft, 10).await?;
+        let plan = harness.sale(Strategy::Raft, 10).await?;
         // Both sides wait between the read and the write, so that one buyer is enough to show the race.
         let slow = fault("checkout.critical-section", "delay=1s")?;
         let order = Order { charge_strategy: Some(strategy), fault: Some(slow), ..plan.burst_order(0) };
-        tokio::join!(bench.buy(&order), bench.buy(&order));
-        let audit = bench.audit(&plan).await?;
-        rows.push(vec![bench.say(name), statement(bench, &audit).await?, audit.sold.to_string()]);
+        tokio::join!(harness.buy(&order), harness.buy(&order));
+        let audit = harness.audit(&plan).await?;
+        rows.push(vec![harness.say(name), statement(harness, &audit).await?, audit.sold.to_string()]);
         results.push((charges(&audit), audit.sold));
     }
-    bench.table(&rows).await?;
+    harness.table(&rows).await?;
     Ok(match results[..] {
         [(2, 2), (1, 1)] => Ok(2),
         [_, (_, 2..)] => Err(missed::LOCK_FAILED),
@@ -43,18 +43,18 @@ pub(crate) async fn double_click(bench: &Bench) -> anyhow::Result<RightGuess> {
 }
 
 /// Lab 6: the card is charged and the reply is lost. Only the idempotency key prevents a second charge.
-pub(crate) async fn reply_lost(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let mut rows = vec![vec![String::new(), bench.say(ANSWER), bench.say(CHARGES)]];
+pub(crate) async fn reply_lost(harness: &Harness) -> anyhow::Result<RightGuess> {
+    let mut rows = vec![vec![String::new(), harness.say(ANSWER), harness.say(CHARGES)]];
     let mut results = Vec::new();
     for (name, key) in [(FRESH_KEY, PaymentKey::Fresh), (STABLE_KEY, PaymentKey::Stable)] {
-        let plan = bench.sale(Strategy::Raft, 1).await?;
+        let plan = harness.sale(Strategy::Raft, 1).await?;
         let order = Order { card: Card::CardLostReply, payment_key: Some(key), ..plan.burst_order(0) };
-        let (answer, _) = bench.buy(&order).await;
-        let audit = bench.audit(&plan).await?;
+        let (answer, _) = harness.buy(&order).await;
+        let audit = harness.audit(&plan).await?;
         results.push(charges(&audit));
-        rows.push(vec![bench.say(name), bench.outcome(&answer), statement(bench, &audit).await?]);
+        rows.push(vec![harness.say(name), harness.outcome(&answer), statement(harness, &audit).await?]);
     }
-    bench.table(&rows).await?;
+    harness.table(&rows).await?;
     Ok((results == [2, 1]).then_some(2).ok_or(missed::OTHER_CHARGES))
 }
 
@@ -63,36 +63,36 @@ fn charges(audit: &AuditReport) -> i64 {
     audit.charged.min(1) + audit.double_charged
 }
 
-/// `2 × 49.00 EUR`.
-async fn statement(bench: &Bench, audit: &AuditReport) -> anyhow::Result<String> {
-    Ok(format!("{} × {}", charges(audit), bench.shop.event(&audit.event_id).await?.price))
+/// Formats the buyer's charges, such as `2 × 49.00 EUR`.
+async fn statement(harness: &Harness, audit: &AuditReport) -> anyhow::Result<String> {
+    Ok(format!("{} × {}", charges(audit), harness.shop.event(&audit.event_id).await?.price))
 }
 
 /// Lab 10: checkout dies after the card was authorized. Another instance finishes the purchase.
-pub(crate) async fn crash(bench: &Bench) -> anyhow::Result<RightGuess> {
-    let (shop, _) = bench.own.as_ref().context("this lab needs its own shop")?;
-    let plan = bench.sale(Strategy::Raft, 10).await?;
-    let (mut checkout, url) = start_checkout(shop.as_ref(), &bench.tether).await?;
+pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
+    let (shop, _) = harness.own.as_ref().context("this lab needs its own shop")?;
+    let plan = harness.sale(Strategy::Raft, 10).await?;
+    let (mut checkout, url) = start_checkout(shop.as_ref(), &harness.tether).await?;
     let fault = fault("checkout.after-authorize", "exit")?;
     let order = Order { fault: Some(fault), ..plan.burst_order(0) };
     let answer = Shop::new(&url)?.buy(&order, plan.request_timeout).await;
     let died = Instant::now();
     checkout.wait().await?;
-    let crashed = bench.shop.audit(&plan.event_id(0)).await?;
-    let continued = bench.audit(&plan).await?;
+    let crashed = harness.shop.audit(&plan.event_id(0)).await?;
+    let continued = harness.audit(&plan).await?;
     let took = died.elapsed();
-    let (again, _) = bench.buy(&plan.burst_order(0)).await;
-    let last = bench.audit(&plan).await?;
+    let (again, _) = harness.buy(&plan.burst_order(0)).await;
+    let last = harness.audit(&plan).await?;
 
     let row = |name, answer, audit: &AuditReport| {
         vec![name, answer, audit.sold.to_string(), charges(audit).to_string()]
     };
-    bench
+    harness
         .table(&[
-            vec![String::new(), bench.say(ANSWER), bench.say(TICKETS), bench.say(CHARGES)],
-            row(bench.say(CRASHED), bench.outcome(&answer), &crashed),
-            row(format!("{} {}", time(took), bench.say(CONTINUED)), String::new(), &continued),
-            row(bench.say(TRIES_AGAIN), bench.outcome(&again), &last),
+            vec![String::new(), harness.say(ANSWER), harness.say(TICKETS), harness.say(CHARGES)],
+            row(harness.say(CRASHED), harness.outcome(&answer), &crashed),
+            row(format!("{} {}", time(took), harness.say(CONTINUED)), String::new(), &continued),
+            row(harness.say(TRIES_AGAIN), harness.outcome(&again), &last),
         ])
         .await?;
     let counts = (crashed.sold, continued.sold, last.sold, last.charged, last.double_charged);

@@ -18,7 +18,7 @@ static PAGES: [Dir<'_>; 2] = [include_dir!("$CARGO_MANIFEST_DIR/en"), include_di
 pub(crate) struct Page {
     pub(crate) title: &'static str,
     pub(crate) question: String,
-    /// Without their letters. The page has them as `- A. exactly 10`.
+    /// The options without their letters. The page lists them as `- A. exactly 10`.
     pub(crate) guesses: Vec<&'static str>,
     pub(crate) why: String,
     pub(crate) commands: String,
@@ -76,8 +76,7 @@ fn guesses_in(text: &str) -> Vec<&str> {
     text.lines().filter_map(|line| Some(line.strip_prefix("- ")?.split_once(". ")?.1)).collect()
 }
 
-/// Returns the worksheet for a reader outside of the repository's pages. `test` is her command for the shop
-/// of its first part.
+/// Returns the worksheet as standalone text. `test` is the learner's command for testing the SQL shop.
 pub(crate) fn worksheet(test: &str, lang: Lang) -> String {
     let race = if plan::is_in_compose() {
         format!("\n{} loadtest race http://host.docker.internal:", plan::program())
@@ -86,7 +85,7 @@ pub(crate) fn worksheet(test: &str, lang: Lang) -> String {
     };
     let text = text_of("worksheet.md", lang).replace("\nloadtest race ", &race);
     let text = text.replace(sql_shop::PLAIN_COMMAND, test);
-    // The marks of its code blocks are for the checks of the documentation.
+    // Drop the code fences, whose annotations are only for the documentation checks.
     text.split_inclusive('\n').filter(|line| !line.starts_with("```")).collect()
 }
 
@@ -131,7 +130,8 @@ mod tests {
                 assert!(!page.title.starts_with(char::is_numeric), "{name}: only the steps have numbers");
                 assert!(page.question.ends_with('?'), "{name}: the question is {:?}", page.question);
                 assert!((2..=6).contains(&page.guesses.len()), "{name}: the guesses are {:?}", page.guesses);
-                assert!(page.question.len() <= 500 && page.why.len() <= 800, "{name}: too long for a poll");
+                assert!(page.question.len() <= 500, "{name}: too long for a poll");
+                assert!(page.why.len() <= 800, "{name}: too long for a poll");
                 let ends = page.why.split_whitespace().filter(|word| word.ends_with(['.', '?', '!']));
                 assert!((1..=5).contains(&ends.count()), "{name}: one to five sentences: {}", page.why);
                 assert!(page.commands.contains(&functions()), "{name}: no commands");
@@ -153,7 +153,8 @@ mod tests {
         }
         for number in plan::labs() {
             let [english, spanish] = [Lang::En, Lang::Es].map(|lang| Page::read(number, lang));
-            assert_eq!((english.commands, english.sql), (spanish.commands, spanish.sql));
+            assert_eq!(english.commands, spanish.commands);
+            assert_eq!(english.sql, spanish.sql);
         }
     }
 }

@@ -10,14 +10,14 @@ use exercises::Lang;
 use exercises::layout::{self, fit, paragraph};
 use kit_output::outln;
 
-use crate::words::{self, Word};
+use crate::words::{self, Text};
 use crate::{LabArgs, keyboard};
 
 /// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two
 /// for the keys.
 pub(crate) const LAST_ROWS: usize = 5;
 
-/// The error of a lab that the learner has stopped.
+/// The error returned when the learner stops a lab.
 #[derive(Debug)]
 pub(crate) struct Stopped(pub(crate) Lang);
 
@@ -57,7 +57,7 @@ impl Pager {
         Ok(())
     }
 
-    /// Prints a paragraph that must still be visible when this many rows have followed it.
+    /// Prints a paragraph that must stay visible after `rows` more rows are printed.
     pub(crate) async fn print_above(&self, text: &str, rows: usize) -> anyhow::Result<()> {
         self.make_room(1 + height(text) + rows).await?;
         if self.unread.load(Relaxed) == 0 {
@@ -72,14 +72,13 @@ impl Pager {
         Ok(())
     }
 
-    /// Waits for the Enter key, if a person runs the lab. Fails with [`Stopped`] if the learner leaves the
-    /// workshop.
-    pub(crate) async fn pause(&self, prompt: Word) -> anyhow::Result<()> {
+    /// Waits for Enter in an interactive run. Fails with [`Stopped`] if the learner quits the workshop.
+    pub(crate) async fn pause(&self, prompt: Text) -> anyhow::Result<()> {
         self.make_room(height(&self.prompt(prompt))).await?;
         self.wait(prompt).await
     }
 
-    /// Like [`Pager::pause`], but returns the learner's answer. It is empty if no person runs the lab.
+    /// Like [`Pager::pause`], but returns the learner's answer, which is empty in a non-interactive run.
     pub(crate) async fn ask(&self, prompt: &str) -> anyhow::Result<String> {
         self.read_line(&format!("{prompt}{}", if self.is_in_workshop { " >" } else { "" })).await
     }
@@ -89,8 +88,8 @@ impl Pager {
         if unread > 0 && unread + rows > layout::rows() { self.wait(words::MORE).await } else { Ok(()) }
     }
 
-    /// An Enter that was pressed during the experiment does not count.
-    async fn wait(&self, prompt: Word) -> anyhow::Result<()> {
+    /// Waits for Enter, ignoring any that was pressed during the experiment.
+    async fn wait(&self, prompt: Text) -> anyhow::Result<()> {
         if self.is_interactive {
             keyboard::forget_enter().await;
         }
@@ -109,7 +108,7 @@ impl Pager {
         Ok(line.unwrap_or_default())
     }
 
-    fn prompt(&self, prompt: Word) -> String {
+    fn prompt(&self, prompt: Text) -> String {
         let gap = if layout::is_low() { "" } else { "\n" };
         format!("{gap}{}", console::style(paragraph(prompt[self.lang as usize])).cyan())
     }

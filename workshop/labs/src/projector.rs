@@ -12,7 +12,7 @@ use crate::page::Page;
 use crate::words::RIGHT_ON_PAGE;
 use crate::{RightGuess, missed};
 
-/// The fields that a shop without polls refuses.
+/// The fields that an older shop without polls rejects.
 const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
 
 /// What the page shows of a lab.
@@ -95,7 +95,7 @@ pub(crate) fn scene(
         let answer = &answers[buyer];
         let answer =
             if answer.is_completed() { "ticket" } else { answer.slug.as_deref().unwrap_or("pending") };
-        // The second buyer has got the lock while the first was inside the critical section.
+        // The first buyer's lock expired, since the second acquired it during her critical section.
         let keep_alive = if buyer == 0 { "expired" } else { "normal" };
         Some(json!({
             "started": numbers.len(), "steps": own, "numbers": numbers, "sql": sql, "next_sql": sql,

@@ -3,11 +3,11 @@
 use console::style;
 
 use crate::guess::{Effect, Quiz, question};
-use crate::harness::Bench;
+use crate::harness::Harness;
 use crate::missed;
 use crate::page::Page;
 use crate::projector::Part;
-use crate::words::{Word, words};
+use crate::words::{Text, words};
 
 words! {
     START: "Press Enter for the second half.", "Pulsa Enter para ver la segunda parte.";
@@ -15,29 +15,29 @@ words! {
 }
 
 /// Waits until the learner has read the first half, and prints the title of the second.
-pub(crate) async fn heading(bench: &Bench, title: Word) -> anyhow::Result<()> {
-    bench.pager.pause(START).await?;
-    bench.pager.print(&style(bench.say(title)).bold().to_string()).await
+pub(crate) async fn heading(harness: &Harness, title: Text) -> anyhow::Result<()> {
+    harness.pager.pause(START).await?;
+    harness.pager.print(&style(harness.say(title)).bold().to_string()).await
 }
 
 /// Begins a second half that has its own question, and takes the guess.
-pub(crate) async fn ask(bench: &Bench, lab: usize, title: Word) -> anyhow::Result<Quiz<'_>> {
-    heading(bench, title).await?;
-    let page = Page::second_half(lab, bench.lang);
-    let mut quiz = Quiz { bench, title: bench.say(title), page, guess: None };
+pub(crate) async fn ask(harness: &Harness, lab: usize, title: Text) -> anyhow::Result<Quiz<'_>> {
+    heading(harness, title).await?;
+    let page = Page::second_half(lab, harness.lang);
+    let mut quiz = Quiz { harness, title: harness.say(title), page, guess: None };
     quiz.show(Part::Question).await?;
-    bench.pager.print_above(question(&quiz.page).trim_end(), 2).await?;
-    if bench.pager.is_interactive {
-        bench.pager.note("");
+    harness.pager.print_above(question(&quiz.page).trim_end(), 2).await?;
+    if harness.pager.is_interactive {
+        harness.pager.note("");
     }
     quiz.ask().await?;
     quiz.show(Part::Experiment { shows_log: false }).await?;
-    bench.tell(MEASURING).await?;
+    harness.tell(MEASURING).await?;
     Ok(quiz)
 }
 
 /// Ends a second half whose result differs from what its explanation describes.
-pub(crate) async fn not_seen(bench: &Bench, reason: Word) -> anyhow::Result<Effect> {
-    bench.conclude(&missed::explain(reason, bench.lang)).await?;
+pub(crate) async fn not_seen(harness: &Harness, reason: Text) -> anyhow::Result<Effect> {
+    harness.conclude(&missed::explain(reason, harness.lang)).await?;
     Ok(Effect::NotSeen)
 }

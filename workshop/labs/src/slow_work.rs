@@ -8,10 +8,10 @@ use serde_json::Value;
 use ticketing_types::Strategy;
 
 use crate::guess::Effect;
-use crate::harness::{Bench, SAME_CHARGE_STRATEGY, TRIES, fault};
+use crate::harness::{ATTEMPTS_MAX, Harness, SAME_CHARGE_STRATEGY, fault};
 use crate::missed;
 use crate::second_half;
-use crate::words::{SOLD, UNKNOWN, Word, words};
+use crate::words::{SOLD, Text, UNKNOWN, words};
 
 const POINT: &str = "inventory.critical-section";
 const WORK: &str = "delay=50ms";
@@ -20,7 +20,7 @@ const BUYERS: u32 = 20;
 
 /// The name of each sale, its strategy, and how many buyers come at once. Each differs from the one before it
 /// in one thing.
-const SALES: [(Word, Strategy, u32); 3] = [
+const SALES: [(Text, Strategy, u32); 3] = [
     (WITH_LOCK, Strategy::Raft, BUYERS),
     (WITH_RETRY, Strategy::Optimistic, BUYERS),
     (ONE_BY_ONE, Strategy::Optimistic, 1),
@@ -69,36 +69,36 @@ impl Sale {
     }
 }
 
-pub(crate) async fn lock_saves_calls(bench: &Bench) -> anyhow::Result<Effect> {
-    let quiz = second_half::ask(bench, 7, TITLE).await?;
-    let mut rows = vec![vec![String::new(), bench.say(SOLD), bench.say(CALLS)]];
+pub(crate) async fn lock_saves_calls(harness: &Harness) -> anyhow::Result<Effect> {
+    let quiz = second_half::ask(harness, 7, TITLE).await?;
+    let mut rows = vec![vec![String::new(), harness.say(SOLD), harness.say(CALLS)]];
     let mut is_seen = true;
     let mut right = None;
     for (name, strategy, at_once) in SALES {
         let repeats_calls = !strategy.takes_lock() && at_once > 1;
-        let mut sale = sell(bench, strategy, at_once).await?;
+        let mut sale = sell(harness, strategy, at_once).await?;
         // On a busy computer, a request can time out. Extra calls are never retried, because that could
         // hide a broken lock.
-        for _ in 1..TRIES {
+        for _ in 1..ATTEMPTS_MAX {
             if !sale.shows(repeats_calls) && !sale.shows(true) {
-                sale = sell(bench, strategy, at_once).await?;
+                sale = sell(harness, strategy, at_once).await?;
             }
         }
         is_seen &= sale.shows(repeats_calls);
         if repeats_calls {
             right = sale.calls.map(guess_for_calls);
         }
-        let calls = sale.calls.map_or(bench.say(UNKNOWN), |calls| calls.to_string());
-        rows.push(vec![bench.say(name), sale.sold.to_string(), calls]);
+        let calls = sale.calls.map_or(harness.say(UNKNOWN), |calls| calls.to_string());
+        rows.push(vec![harness.say(name), sale.sold.to_string(), calls]);
     }
     let right = right.filter(|_| is_seen).ok_or(missed::OTHER_CALLS);
     let effect = quiz.answer_with(&rows, right).await?;
     if effect == Effect::Seen {
         // This is the last lab that compares protections.
-        bench.pager.pause(TO_ADVICE).await?;
-        bench.tell(ALWAYS).await?;
-        bench.tell(ROW_LOCK).await?;
-        bench.conclude(&bench.say(DISTRIBUTED_LOCK)).await?;
+        harness.pager.pause(TO_ADVICE).await?;
+        harness.tell(ALWAYS).await?;
+        harness.tell(ROW_LOCK).await?;
+        harness.conclude(&harness.say(DISTRIBUTED_LOCK)).await?;
     }
     Ok(effect)
 }
@@ -112,24 +112,24 @@ fn guess_for_calls(calls: u64) -> usize {
     }
 }
 
-async fn sell(bench: &Bench, strategy: Strategy, at_once: u32) -> anyhow::Result<Sale> {
-    let mut plan = bench.sale(strategy, BUYERS).await?;
+async fn sell(harness: &Harness, strategy: Strategy, at_once: u32) -> anyhow::Result<Sale> {
+    let mut plan = harness.sale(strategy, BUYERS).await?;
     plan.charge_strategy = Some(SAME_CHARGE_STRATEGY);
     plan.fault = Some(fault(POINT, WORK)?);
-    let before = bench.shop.faults().await?;
-    let buy = async |buyer| drop(bench.buy_to_the_end(&plan.burst_order(buyer)).await);
+    let before = harness.shop.faults().await?;
+    let buy = async |buyer| drop(harness.buy_with_retries(&plan.burst_order(buyer)).await);
     stream::iter(0..BUYERS).for_each_concurrent(at_once as usize, &buy).await;
-    let sold = bench.audit(&plan).await?.sold;
-    Ok(Sale { sold, calls: calls_between(&before, &bench.shop.faults().await?) })
+    let sold = harness.audit(&plan).await?.sold;
+    Ok(Sale { sold, calls: calls_between(&before, &harness.shop.faults().await?) })
 }
 
-/// Returns how often the work ran between two answers of `GET /v1/faults`.
+/// Returns how often the work ran between two responses to `GET /v1/faults`.
 fn calls_between(before: &Value, after: &Value) -> Option<u64> {
     let count = |faults: &Value| {
         let point = faults["points"].as_array()?.iter().find(|point| point["point"] == POINT)?;
         point["fired"].as_u64()
     };
-    // The sum lacks the instances that did not answer.
+    // The sums omit unreachable instances, so they are comparable only if those are the same.
     if before["unreachable"] != after["unreachable"] {
         return None;
     }
@@ -154,6 +154,7 @@ mod tests {
         assert_eq!(calls_between(&faults(7, &[]), &faults(27, &["inventory-2"])), None);
         assert_eq!(calls_between(&faults(7, &[]), &faults(3, &[])), None);
         let unknown = Sale { sold: BUYERS.into(), calls: None };
-        assert!(!unknown.shows(true) && !unknown.shows(false));
+        assert!(!unknown.shows(true));
+        assert!(!unknown.shows(false));
     }
 }

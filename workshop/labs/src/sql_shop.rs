@@ -11,10 +11,10 @@
 use exercises::{HINTS, Lang, plan, tr, translate};
 
 use crate::terminal::paragraph;
-use crate::words::Word;
+use crate::words::Text;
 
 pub(crate) const FILE: &str = "sql-shop.py";
-/// How the file and the worksheet's pages write the test. The learner's copies have her [`command`] instead.
+/// The test command as written in the file and the worksheet. The learner's copies get [`command`] instead.
 pub(crate) const PLAIN_COMMAND: &str = "python3 sql-shop.py loadtest race";
 
 const REPAIR: &str = r#"
@@ -22,7 +22,7 @@ const REPAIR: &str = r#"
     if db.execute(take).rowcount == 0:
         return None"#;
 
-const HINT_TEXTS: [Word; HINTS] = [
+const HINT_TEXTS: [Text; HINTS] = [
     [
         "Ana and Ben have both read that 1 seat is free. What does each of them write?",
         "Ana y Ben leyeron los dos que queda 1 asiento. ¿Qué escribe cada uno?",
@@ -46,7 +46,7 @@ pub(crate) fn starter(command: &str, lang: Lang) -> String {
     translate(include_str!("../sql-shop.py"), lang).replace(PLAIN_COMMAND, command)
 }
 
-/// Returns the command that tests the file. `path` begins in the folder in which the workshop was started.
+/// Returns the command that tests the file. `path` is relative to where the workshop was started.
 pub(crate) fn command(path: &str) -> String {
     if plan::is_in_compose() {
         format!("{} {PLAIN_COMMAND}", plan::program())
@@ -55,7 +55,7 @@ pub(crate) fn command(path: &str) -> String {
     }
 }
 
-/// Returns the words that start `loadtest` in the way in which this program was started, outside of Compose.
+/// Returns the command that starts `loadtest` the same way as this program, outside Compose.
 pub(crate) fn loadtest() -> String {
     if crate::is_run_by_cargo() {
         return service_kit::profile::cargo("run") + " --bin loadtest --";

@@ -5,7 +5,7 @@ use std::time::Duration;
 use exercises::layout;
 pub(crate) use exercises::layout::paragraph;
 
-/// The first row has the heads.
+/// Formats a table whose first row is the header.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
     indent(layout::table(service_kit::table(rows[0].clone()).add_rows(&rows[1..])))
 }
@@ -16,7 +16,7 @@ pub(crate) fn indent(table: String) -> String {
     if layout::has_room_for(&indented) { indented } else { table }
 }
 
-/// `2.4 s`, `24 ms`, or `0.3 ms`.
+/// Formats a duration as `2.4 s`, `24 ms` or `0.3 ms`.
 pub(crate) fn time(time: Duration) -> String {
     match time.as_millis() {
         0..10 => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
@@ -25,7 +25,7 @@ pub(crate) fn time(time: Duration) -> String {
     }
 }
 
-/// Breaks a text into lines, and indents the rest of each item of a list.
+/// Text-wraps a text, with a hanging indent for list items.
 pub(crate) fn wrap(text: &str) -> String {
     let wrap_line = |line: &str| {
         let indent = match line.split_once(". ") {

@@ -1,15 +1,15 @@
-//! The words that the labs print, in English and Spanish.
+//! The texts that the labs print, in English and Spanish.
 
 /// English and Spanish, in the order of [`exercises::Lang`].
-pub(crate) type Word = [&'static str; 2];
+pub(crate) type Text = [&'static str; 2];
 
 macro_rules! words {
-    ($($name:ident: $en:literal, $es:literal;)+) => { $(pub(crate) const $name: Word = [$en, $es];)+ };
+    ($($name:ident: $en:literal, $es:literal;)+) => { $(pub(crate) const $name: Text = [$en, $es];)+ };
 }
 pub(crate) use words;
 
 words! {
-    // around a lab
+    // Before and after a lab
     LAB: "Lab", "Laboratorio";
     START: "Start with:", "Para empezar:";
     YOUR_GUESS: "Your guess?", "¿Qué crees?";
@@ -45,7 +45,7 @@ words! {
     NO_LOCK_NODES: "this lab calls the lock cluster, and needs its token in LOCK_CLIENT_TOKEN if it has one",
         "este laboratorio llama al clúster de bloqueo, y necesita su token en LOCK_CLIENT_TOKEN si lo tiene";
     STOPPED: "it was stopped", "se detuvo";
-    // heads of tables
+    // Table headers
     OF: "of", "de";
     SEATS: "seats", "asientos";
     SOLD: "sold", "vendidos";
@@ -64,7 +64,7 @@ words! {
     TERM: "term", "mandato";
     LAST_ENTRY: "last entry", "última entrada";
     COMMITTED: "committed up to", "confirmado hasta";
-    // rows of tables
+    // Row labels
     CUT_OFF: "(isolated)", "(aislado)";
     LEADER: "(leader)", "(líder)";
     NO_LOCK: "without a lock", "sin bloqueo";
@@ -96,7 +96,7 @@ words! {
     CONTINUED: "later", "después";
     TRIES_AGAIN: "Ana tries again", "Ana lo intenta otra vez";
     SESSION: "session of", "sesión de";
-    // answers and steps
+    // Outcomes and steps
     TICKET: "ticket", "boleto";
     SOLD_OUT: "sold out", "agotado";
     NO_ANSWER: "no answer", "sin respuesta";
@@ -114,7 +114,7 @@ words! {
     OLD_TOKEN: "→ refused: old token", "→ rechazada: token antiguo";
     OLD_VERSION: "→ refused: old version", "→ rechazada: versión antigua";
     NO_STEP: "unknown: no step was reported", "desconocido: paso sin informe";
-    // sentences of single labs
+    // Texts of individual labs
     STEPS: "The steps that the shop reported", "Los pasos según la tienda";
     TO_CHECKS: "Press Enter to add these two checks.", "Pulsa Enter para añadir estos dos controles.";
     TWO_CHECKS: "Now the database checks each write: it compares the token and the version with those in \

@@ -1,14 +1,14 @@
-//! Names the cause of a failure where its table does not show it. For example, the table has keys only as
-//! numbers.
+//! Explains a failure's cause where its table of steps does not show it. For example, the table shows keys
+//! only as numbers.
 
 use super::table::copy_name;
 use crate::judge::{Failure, FoundBy};
 use crate::lang::{Lang, tr};
 use crate::model::call::{Call, Name, Reply};
 use crate::model::interleaving::{Loss, Step};
-use crate::model::shop::Wrong;
+use crate::model::shop::Violation;
 use crate::model::world::Copies;
-use crate::model::{BOTH, Who};
+use crate::model::{BOTH, CopyId};
 
 pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
     if failure.found_by == FoundBy::Clock {
@@ -29,7 +29,8 @@ pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
         .or_else(|| keys(failure, lang))
 }
 
-/// Looks for the message of `shop.mjs` in both languages, and for the warning of Python.
+/// Whether the output has `shop.mjs`'s message about a missing `await`, in either language, or Python's
+/// warning.
 pub(super) fn reports_missing_await(output: &str) -> bool {
     ["this call needs \"await\"", "le falta \"await\"", "' was never awaited"]
         .iter()
@@ -38,12 +39,12 @@ pub(super) fn reports_missing_await(output: &str) -> bool {
 
 fn clock(failure: &Failure, lang: Lang) -> String {
     match failure.wrong {
-        Wrong::NotCharged { .. } => tr!(
+        Violation::NotCharged { .. } => tr!(
             lang,
             "Two purchases get the same key if they read the clock at the same moment.",
             "Dos compras reciben la misma clave si leen el reloj en el mismo instante."
         ),
-        Wrong::ChargedTwice { .. } => tr!(
+        Violation::ChargedTwice { .. } => tr!(
             lang,
             "One request can come at 23:59:59 and the next at 00:00:00. Their keys or lock names then \
              differ, even if you round the time to a day. Make them from the purchase alone.",
@@ -62,7 +63,7 @@ fn clock(failure: &Failure, lang: Lang) -> String {
 }
 
 fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
-    if !matches!(failure.wrong, Wrong::KeptLock { .. }) {
+    if !matches!(failure.wrong, Violation::KeptLock { .. }) {
         return None;
     }
     Some(tr!(
@@ -77,19 +78,19 @@ fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
 fn outage(failure: &Failure, lang: Lang) -> Option<String> {
     Some(match failure.wrong {
         _ if failure.found_by != FoundBy::Outage => return None,
-        Wrong::ChargedTwice { .. } if steps_of(failure, 1).next().is_some() => tr!(
+        Violation::ChargedTwice { .. } if steps_of(failure, 1).next().is_some() => tr!(
             lang,
             "The program gave up, so Ana clicked again. The new run needs the same key: make it from the \
              purchase.",
             "El programa se rindió y Ana hizo otro clic. Hace falta la misma clave: créala a partir de la \
              compra."
         ),
-        Wrong::ChargedTwice { .. } => tr!(
+        Violation::ChargedTwice { .. } => tr!(
             lang,
             "No reply does not mean \"failed\". Keep the same key, however many tries it takes.",
             "Sin respuesta no significa «falló». Usa la misma clave en todos los intentos."
         ),
-        Wrong::NotCharged { .. } => tr!(
+        Violation::NotCharged { .. } => tr!(
             lang,
             "No reply does not mean \"paid\". Retry until a reply comes, or stop and record nothing.",
             "Sin respuesta no significa «pagado». Reintenta hasta recibirla, o termina sin registrar nada."
@@ -127,7 +128,7 @@ fn carts(failure: &Failure, lang: Lang) -> Option<String> {
 }
 
 fn several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
-    let has_several = |who: Who, of: &str| {
+    let has_several = |who: CopyId, of: &str| {
         let sold = steps_of(failure, who).map(|step| match step {
             Step::Call(Call::Write { event, tickets, .. }, Reply::Done) if *event == of => *tickets,
             _ => 0,
@@ -167,26 +168,26 @@ fn random_lock(failure: &Failure, lang: Lang) -> Option<String> {
 
 fn keys(failure: &Failure, lang: Lang) -> Option<String> {
     Some(match failure.wrong {
-        Wrong::ChargedTwice { purchase } if arrived_keys(failure, purchase).contains(&None) => tr!(
+        Violation::ChargedTwice { purchase } if arrived_keys(failure, purchase).contains(&None) => tr!(
             lang,
             "A charge arrived without a key. If you meant to send one, check that it has a value, and that \
              it is in the parameter `key`.",
             "Un cobro llegó sin clave. Si querías enviar una, comprueba que tiene un valor y que va en el \
              parámetro `key`."
         ),
-        Wrong::ChargedTwice { .. } => tr!(
+        Violation::ChargedTwice { .. } => tr!(
             lang,
             "The key has changed between the charges: it is made from the clock, or from another value that \
              changes.",
             "La clave cambió entre los cobros: se crea con el reloj, o con otro valor que cambia."
         ),
-        Wrong::NotCharged { purchase } if arrived_keys(failure, purchase).is_empty() => tr!(
+        Violation::NotCharged { purchase } if arrived_keys(failure, purchase).is_empty() => tr!(
             lang,
             "No charge for this purchase has arrived at the shop.",
             "Ningún cobro de esta compra llegó a la tienda."
         ),
-        // A charge has arrived and had no effect, so the other purchase had used its key.
-        Wrong::NotCharged { .. } => tr!(
+        // A charge arrived but had no effect, so the other purchase had already used its key.
+        Violation::NotCharged { .. } => tr!(
             lang,
             "Both purchases have the same key. A constant, the buyer's name or the clock can be equal for \
              both.",
@@ -209,6 +210,6 @@ fn arrived_keys(failure: &Failure, purchase: usize) -> Vec<Option<&Name>> {
     keys.collect()
 }
 
-fn steps_of(failure: &Failure, who: Who) -> impl Iterator<Item = &Step> {
+fn steps_of(failure: &Failure, who: CopyId) -> impl Iterator<Item = &Step> {
     failure.steps.iter().filter(move |(by, _)| *by == who).map(|(_, step)| step)
 }

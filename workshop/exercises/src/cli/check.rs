@@ -74,7 +74,7 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
             UNKNOWN
         }
         Err(error) => {
-            let reason = match (OldRuntime::behind(&error, program).await, &error) {
+            let reason = match (OldRuntime::causing(&error, program).await, &error) {
                 // The command may start a program that does not use the helper, so its output still matters.
                 (Some(old), Error::Run { world, who, output, .. }) => {
                     format!("{}\n\n{}", old.in_command(lang), report.output(*world, *who, output))
@@ -104,7 +104,7 @@ pub(super) async fn verdict(exercise: &Exercise, program: &Program, lang: Lang) 
     }
 }
 
-/// Turns the spinner. Without a terminal, prints a line from time to time.
+/// Animates the spinner. Without a terminal, prints a progress line every 3 seconds.
 async fn show(progress: &ProgressBar) -> Infallible {
     loop {
         if progress.is_hidden() {

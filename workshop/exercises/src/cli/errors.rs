@@ -1,11 +1,11 @@
-//! Puts into words why there is no verdict.
+//! Formats the errors that prevent a verdict.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 
 use super::report::Report;
 use super::runtime::Runtime;
-use super::table::{Narrator, copy_name};
+use super::table::{StepFormatter, copy_name};
 use super::{causes, limits, line_ends, old_helper};
 use crate::judge::Error;
 use crate::lang::tr;
@@ -13,14 +13,14 @@ use crate::model::call::{Call, Next};
 use crate::model::interleaving::{CALLS_MAX, REPEATS_MAX};
 use crate::model::world::World;
 use crate::plan::exercise_command;
-use crate::program::Problem;
+use crate::program::RunError;
 use crate::program::process::OUTPUT_BYTES_MAX;
 
-/// Steps that an error shows. An endless loop has many more.
+/// The maximum number of steps shown with an error. An endless loop has many more.
 const SHOWN_STEPS_MAX: usize = 16;
 
 impl Report<'_> {
-    /// Returns the verdict for a limit of the judge.
+    /// Formats the "unknown" verdict, for when the judge reached one of its limits.
     pub(super) fn unknown(&self, error: &Error) -> String {
         let reason = self.error(error);
         tr!(self.lang, "unknown: {reason}", "desconocido: {reason}")
@@ -28,8 +28,7 @@ impl Report<'_> {
 
     pub(super) fn error(&self, error: &Error) -> String {
         match (line_ends::advice(self.program, self.lang), error) {
-            // The file exists. What was not found is the interpreter in its first line, with a CR in its
-            // name.
+            // The script exists. What is missing is its shebang's interpreter, whose name now ends in a CR.
             (Some(advice), Error::Start(error)) if error.kind() == io::ErrorKind::NotFound => advice,
             (Some(advice), _) => {
                 let symptom = self.symptom(error);
@@ -89,7 +88,7 @@ impl Report<'_> {
                     vec![tr!(lang, "the program of {copy} {problem}", "el programa de {copy} {problem}")];
                 if !steps.is_empty() {
                     let shown = &steps[..steps.len().min(SHOWN_STEPS_MAX)];
-                    let table = Narrator::new(*world, lang, &[]).table(shown, &[]);
+                    let table = StepFormatter::new(*world, lang, &[]).table(shown, &[]);
                     let more = if shown.len() < steps.len() { "\n…" } else { "" };
                     parts.push(tr!(
                         lang,
@@ -103,15 +102,15 @@ impl Report<'_> {
         }
     }
 
-    fn problem(&self, world: World, problem: &Problem, earlier: &[&Call], output: &str) -> String {
+    fn problem(&self, world: World, problem: &RunError, earlier: &[&Call], output: &str) -> String {
         let lang = self.lang;
         match problem {
-            Problem::Crashed(_) | Problem::Disconnected if causes::reports_missing_await(output) => tr!(
+            RunError::Crashed(_) | RunError::Disconnected if causes::reports_missing_await(output) => tr!(
                 lang,
                 "did not wait for a call: an `await` is missing.\nIts output below names the line.",
                 "no esperó una llamada: falta un `await`.\nSu salida, más abajo, indica la línea."
             ),
-            Problem::Crashed(_) if old_helper::is_blamed_by(output) => {
+            RunError::Crashed(_) if old_helper::is_blamed_by(output) => {
                 let init = exercise_command(lang, "init --language python");
                 tr!(
                     lang,
@@ -121,7 +120,7 @@ impl Report<'_> {
                      Cambia el nombre de tu shop.py y ejecuta en su carpeta: {init}"
                 )
             }
-            Problem::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
+            RunError::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
                 (Some(code), _) => tr!(
                     lang,
                     "ended with status {code}.\nIt must always end with 0, with or without a ticket.",
@@ -131,11 +130,11 @@ impl Report<'_> {
                     tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")
                 }
             },
-            Problem::Silent => limits::silent(self.program, lang),
-            Problem::Slow => limits::slow(self.program, lang),
-            Problem::Pauses => limits::pauses(lang),
-            Problem::LongLoop => limits::long_loop(lang),
-            Problem::Flood => {
+            RunError::Silent => limits::silent(self.program, lang),
+            RunError::Slow => limits::slow(self.program, lang),
+            RunError::Pauses => limits::pauses(lang),
+            RunError::LongLoop => limits::long_loop(lang),
+            RunError::Flood => {
                 let size = OUTPUT_BYTES_MAX >> 20;
                 tr!(
                     lang,
@@ -143,7 +142,7 @@ impl Report<'_> {
                     "imprimió más de {size} MiB. Imprime menos."
                 )
             }
-            Problem::Endless => tr!(
+            RunError::Endless => tr!(
                 lang,
                 "retries for ever, or more often than the judge follows.\n\
                  The limit is {REPEATS_MAX} equal calls with the same reply, and {CALLS_MAX} calls in all.",
@@ -151,14 +150,14 @@ impl Report<'_> {
                  El límite es de {REPEATS_MAX} llamadas iguales con la misma respuesta, y {CALLS_MAX} en \
                  total."
             ),
-            Problem::Disconnected => tr!(
+            RunError::Disconnected => tr!(
                 lang,
                 "closed a connection before the reply.\n\
                  Wait for each reply, without a timeout, and look for a missing `await`.",
                 "cerró una conexión antes de la respuesta.\n\
                  Espera cada respuesta, sin límite de tiempo, y mira si falta un `await`."
             ),
-            Problem::TwoCalls => tr!(
+            RunError::TwoCalls => tr!(
                 lang,
                 "made two calls at once.\n\
                  Wait for each reply before the next call: look for a missing `await`, and use no threads or \
@@ -167,15 +166,15 @@ impl Report<'_> {
                  Espera cada respuesta antes de la siguiente llamada: mira si falta un `await`, y no uses \
                  hilos ni tareas en segundo plano."
             ),
-            Problem::BadCall { request, reason, caller } => {
+            RunError::BadCall { request, reason, caller } => {
                 self.wrong_call(request, reason, caller.as_deref())
             }
-            Problem::Differs { before, now } => self.difference(world, earlier, before, now),
-            Problem::Io(error) => tr!(lang, "cannot be observed: {error}", "no se puede observar: {error}"),
+            RunError::Differs { before, now } => self.difference(world, earlier, before, now),
+            RunError::Io(error) => tr!(lang, "cannot be observed: {error}", "no se puede observar: {error}"),
         }
     }
 
-    /// Names the cause by the part of the call that differs.
+    /// Explains nondeterminism, guessing its cause from the part of the call that differs between runs.
     fn difference(&self, world: World, earlier: &[&Call], before: &Next, now: &Next) -> String {
         let lang = self.lang;
         let calls = match (before, now) {
@@ -233,9 +232,9 @@ impl Report<'_> {
                  ni el orden de un conjunto."
             ),
         };
-        let mut narrator = Narrator::new(world, lang, &[]);
+        let mut formatter = StepFormatter::new(world, lang, &[]);
         let [before, now] = [before, now].map(|next| match next {
-            Next::Call(call) => narrator.call(call),
+            Next::Call(call) => formatter.call(call),
             Next::End => tr!(lang, "no further call", "ninguna llamada más"),
         });
         tr!(

@@ -25,7 +25,7 @@ pub(super) fn silent(program: &Program, lang: Lang) -> String {
 }
 
 pub(super) fn slow(program: &Program, lang: Lang) -> String {
-    let time = format_duration(program.patience());
+    let time = format_duration(program.loop_timeout());
     let advice = clock_advice(lang);
     tr!(
         lang,

@@ -1,4 +1,4 @@
-//! Notices a script that was saved with the line ends of Windows (CRLF).
+//! Detects a script saved with Windows line endings (CRLF).
 //!
 //! A shell reads the CR as a part of the last word of each line. The errors that follow do not show this
 //! character.
@@ -25,17 +25,16 @@ pub(super) fn advice(program: &Program, lang: Lang) -> Option<String> {
 
 fn script_with_crlf(program: &Program) -> Option<&Path> {
     let words: Vec<_> = [&program.name].into_iter().chain(&program.args).map(Path::new).collect();
-    // Python and Node accept CRLF. So only a file that is started itself counts, or the first one after a
-    // shell.
-    let started = beginning(words[0]).filter(|text| !text.contains('\0'));
+    // Python and Node accept CRLF. So check only a directly executed file, or the first file after a shell.
+    let started = read_head(words[0]).filter(|text| !text.contains('\0'));
     if started.is_some_and(|text| text.contains("\r\n")) {
         return Some(words[0]);
     }
     let shell = words.iter().position(|word| SHELLS.iter().any(|shell| word.ends_with(shell)))?;
-    let (script, text) = words[shell + 1..].iter().find_map(|&word| Some((word, beginning(word)?)))?;
+    let (script, text) = words[shell + 1..].iter().find_map(|&word| Some((word, read_head(word)?)))?;
     text.contains("\r\n").then_some(script)
 }
 
-fn beginning(path: &Path) -> Option<String> {
-    Some(String::from_utf8_lossy(&watch::beginning(path)?).into_owned())
+fn read_head(path: &Path) -> Option<String> {
+    Some(String::from_utf8_lossy(&watch::read_head(path)?).into_owned())
 }

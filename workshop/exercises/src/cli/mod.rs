@@ -93,7 +93,7 @@ pub struct ExerciseArgs {
 
 /// Runs the command. Returns the exit status: 0 solved, 1 not yet, 3 could not run, 4 unknown.
 ///
-/// Call it from `main` only: it handles the signals of the process, and ends all children that start while it
+/// Call it from `main` only: it installs signal handlers, and kills all child processes started while it
 /// judges.
 pub async fn run(args: ExerciseArgs) -> ExitCode {
     ExitCode::from(dispatch(&args).await.unwrap_or_else(|reason| could_not_run(args.lang, &reason)))
@@ -224,7 +224,7 @@ fn say(text: &str) {
     outln!("{text}");
 }
 
-/// Prints to standard error. All that can differ between two runs goes here.
+/// Prints to standard error. Anything that can vary between runs goes here.
 fn note(text: &str) {
     errln!("{text}");
 }

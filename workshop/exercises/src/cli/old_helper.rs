@@ -5,7 +5,7 @@
 use std::fs;
 
 use super::Language;
-use super::watch::beginning;
+use super::watch::read_head;
 use crate::catalogue::HELPER;
 use crate::lang::{Lang, tr, translate};
 
@@ -27,10 +27,10 @@ const EARLIER: &[[u64; 2]] = &[
     [0x69b3_a97d_4fe3_a2a3, 0x273f_3da6_210d_fdbb], // shop.mjs
 ];
 
-/// Returns a line for the learner if it has replaced the file in the current folder.
+/// Updates an old helper in the current folder. Returns a message for the learner if it did.
 pub(super) fn update(language: Language, lang: Lang) -> Option<String> {
     let file = language.file("shop");
-    let found = checksum(&String::from_utf8(beginning(file.as_ref())?).ok()?);
+    let found = checksum(&String::from_utf8(read_head(file.as_ref())?).ok()?);
     let is_old = |lang: &Lang| EARLIER.iter().any(|sums| sums[*lang as usize] == found);
     let new = translate(HELPER[language as usize], [Lang::En, Lang::Es].into_iter().find(is_old)?);
     // If the folder is read-only or the disk is full, the old file stays whole and still works.
@@ -46,7 +46,7 @@ pub(super) fn update(language: Language, lang: Lang) -> Option<String> {
 
 /// Returns whether the current folder has the helper of this release, as `init` writes it.
 pub(super) fn is_current(language: Language) -> bool {
-    let Some(found) = beginning(language.file("shop").as_ref()) else { return false };
+    let Some(found) = read_head(language.file("shop").as_ref()) else { return false };
     let found = checksum(&String::from_utf8_lossy(&found));
     [Lang::En, Lang::Es]
         .into_iter()
@@ -59,8 +59,8 @@ pub(super) fn is_blamed_by(output: &str) -> bool {
     output.contains("with shop.lock(") && errors.iter().any(|error| output.contains(error))
 }
 
-/// FNV-1a of the lines, whatever their line ends are. The hasher of the standard library may change between
-/// releases.
+/// Hashes the text with FNV-1a, ignoring the style of line endings. The standard library's hasher may change
+/// between releases.
 fn checksum(text: &str) -> u64 {
     let bytes = text.lines().flat_map(|line| line.bytes().chain([b'\n']));
     bytes.fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))

@@ -1,6 +1,6 @@
-//! Puts a verdict into words: what went wrong, and what was tried.
+//! Formats a verdict: what went wrong, and what was tried.
 
-use super::table::{BUYERS, Narrator, copy_name};
+use super::table::{BUYERS, StepFormatter, copy_name};
 use super::{causes, line_ends};
 use crate::catalogue::Exercise;
 use crate::judge::{Coverage, Failure, FoundBy, Verdict};
@@ -8,9 +8,9 @@ use crate::lang::{Lang, plural, tr};
 use crate::layout::{self, paragraph};
 use crate::model::interleaving::LOSSES_MAX;
 use crate::model::search::Loops;
-use crate::model::shop::Wrong;
+use crate::model::shop::Violation;
 use crate::model::world::{Copies, World};
-use crate::model::{Faults, Goal, Who};
+use crate::model::{CopyId, Faults, Goal};
 use crate::plan::{self, Part, exercise_command};
 use crate::program::Program;
 
@@ -84,7 +84,7 @@ impl Report<'_> {
         printed.map(|(who, output)| self.output(failure.world, *who, output)).collect()
     }
 
-    pub(super) fn output(&self, world: World, who: Who, output: &str) -> String {
+    pub(super) fn output(&self, world: World, who: CopyId, output: &str) -> String {
         if output.is_empty() {
             return tr!(self.lang, "It printed nothing.", "No imprimió nada.");
         }
@@ -115,7 +115,9 @@ impl Report<'_> {
                 "Una clave o el nombre de un bloqueo se crea con el reloj"
             ),
             FoundBy::Outage => tr!(lang, "In a long outage", "En una caída larga"),
-            _ if *world != World::all(world.goal)[0] && !matches!(failure.wrong, Wrong::KeptLock { .. }) => {
+            _ if *world != World::all(world.goal)[0]
+                && !matches!(failure.wrong, Violation::KeptLock { .. }) =>
+            {
                 let world = self.world(*world);
                 tr!(
                     lang,
@@ -140,7 +142,7 @@ impl Report<'_> {
                 )
             }
         };
-        let table = Narrator::new(*world, lang, random_names).table(steps, waiting);
+        let table = StepFormatter::new(*world, lang, random_names).table(steps, waiting);
         let skipped = match failure.has_skipped_turns {
             true => tr!(
                 lang,
@@ -152,14 +154,14 @@ impl Report<'_> {
         format!("{wrong}. {introduction}:\n{table}{skipped}")
     }
 
-    fn wrong(&self, world: World, wrong: Wrong) -> String {
+    fn wrong(&self, world: World, wrong: Violation) -> String {
         let lang = self.lang;
-        let about = |who: Who, text: String| match world.copies {
+        let about = |who: CopyId, text: String| match world.copies {
             Copies::DoubleClick => format!("{} {text}", BUYERS[0]),
             _ => format!("{} {text}", copy_name(world, lang, who)),
         };
         match wrong {
-            Wrong::Oversold { tickets, seats } => {
+            Violation::Oversold { tickets, seats } => {
                 let t = plural(tickets);
                 let s = plural(seats);
                 tr!(
@@ -168,22 +170,24 @@ impl Report<'_> {
                     "{tickets} boleto{t} para {seats} asiento{s}"
                 )
             }
-            Wrong::Unsold { tickets: 0, .. } => tr!(lang, "no ticket was sold", "no se vendió ningún boleto"),
-            Wrong::Unsold { tickets, seats } => tr!(
+            Violation::Unsold { tickets: 0, .. } => {
+                tr!(lang, "no ticket was sold", "no se vendió ningún boleto")
+            }
+            Violation::Unsold { tickets, seats } => tr!(
                 lang,
                 "only {tickets} ticket for {seats} seats and 2 buyers",
                 "solo {tickets} boleto para {seats} asientos y 2 compradores"
             ),
-            Wrong::Miscounted { stored, free } => tr!(
+            Violation::Miscounted { stored, free } => tr!(
                 lang,
                 "the stock ends at {stored}, and should be {free}",
                 "el inventario termina en {stored} y debería ser {free}"
             ),
-            Wrong::SeveralTickets { buyer, tickets } => about(
+            Violation::SeveralTickets { buyer, tickets } => about(
                 buyer,
                 tr!(lang, "got {tickets} tickets for one event", "recibió {tickets} boletos para un evento"),
             ),
-            Wrong::Cart { buyer } => about(
+            Violation::Cart { buyer } => about(
                 buyer,
                 tr!(
                     lang,
@@ -191,20 +195,20 @@ impl Report<'_> {
                     "debe recibir un boleto por evento, o ninguno"
                 ),
             ),
-            Wrong::ChargedTwice { purchase } => {
+            Violation::ChargedTwice { purchase } => {
                 about(purchase, tr!(lang, "was charged twice", "pagó dos veces"))
             }
-            Wrong::NotCharged { purchase } => {
+            Violation::NotCharged { purchase } => {
                 about(purchase, tr!(lang, "was never charged", "no tiene ningún cobro"))
             }
-            Wrong::NotRecorded { purchase } => about(
+            Violation::NotRecorded { purchase } => about(
                 purchase,
                 tr!(lang, "was charged, but no payment is recorded", "pagó, pero el pago no está registrado"),
             ),
-            Wrong::KeptLock { who } => {
+            Violation::KeptLock { who } => {
                 about(who, tr!(lang, "ended and still holds a lock", "terminó y aún tiene un bloqueo"))
             }
-            Wrong::Deadlock => tr!(lang, "a deadlock", "un interbloqueo (deadlock)"),
+            Violation::Deadlock => tr!(lang, "a deadlock", "un interbloqueo (deadlock)"),
         }
     }
 

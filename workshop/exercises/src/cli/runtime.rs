@@ -11,7 +11,7 @@ use super::Language;
 use crate::judge::Error;
 use crate::lang::{Lang, tr};
 use crate::plan::exercise_command;
-use crate::program::{Problem, Program};
+use crate::program::{Program, RunError};
 
 /// An installed Python, Node.js or Rust that cannot run the starters.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct OldRuntime {
 pub(super) struct Runtime {
     language: Language,
     name: &'static str,
-    /// The names of its program, without a version at their end.
+    /// Its executable names, without a version suffix.
     programs: &'static [&'static str],
     /// What `--version` prints before the number.
     prefix: &'static str,
@@ -72,10 +72,10 @@ impl OldRuntime {
             .await
     }
 
-    /// Returns the runtime of a program that has crashed before its first call, if it cannot load the helper
-    /// of this folder.
-    pub(super) async fn behind(error: &Error, program: &Program) -> Option<Self> {
-        let Error::Run { problem: Problem::Crashed(_), steps, .. } = error else { return None };
+    /// Returns the runtime if its age explains `error`: the program crashed before its first call, and the
+    /// runtime is too old for this folder's helper.
+    pub(super) async fn causing(error: &Error, program: &Program) -> Option<Self> {
+        let Error::Run { problem: RunError::Crashed(_), steps, .. } = error else { return None };
         let helper = Runtime::started_by(program)?.language.file("shop");
         if steps.is_empty() && Path::new(&helper).exists() { Self::of(program).await } else { None }
     }
@@ -96,7 +96,7 @@ impl OldRuntime {
         self.explain(&how, lang)
     }
 
-    /// The same for `last-ticket exercise`.
+    /// Like [`Self::in_workshop`], but for `last-ticket exercise`.
     pub(super) fn in_command(&self, lang: Lang) -> String {
         self.explain(&exercise_command(lang, format!("init --language {}", self.other_language())), lang)
     }

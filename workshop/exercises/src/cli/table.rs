@@ -1,4 +1,4 @@
-//! Shows an order as a table, with a column for each copy.
+//! Renders an interleaving as a table, with a column for each copy.
 //!
 //! Keys and random lock names are shown as numbers, so that the same order looks the same in each run.
 
@@ -9,12 +9,12 @@ use crate::layout;
 use crate::model::call::{Call, Name, Reply};
 use crate::model::interleaving::{Loss, Step};
 use crate::model::world::{Copies, World};
-use crate::model::{Goal, Who};
+use crate::model::{CopyId, Goal};
 
 pub(super) const BUYERS: [&str; 2] = ["Ana", "Ben"];
 
-/// Finds the words for the steps of one order.
-pub(super) struct Narrator<'a> {
+/// Describes the steps of one interleaving in the learner's language.
+pub(super) struct StepFormatter<'a> {
     world: World,
     lang: Lang,
     random_names: &'a [Name],
@@ -24,7 +24,7 @@ pub(super) struct Narrator<'a> {
     charged_keys: Vec<Name>,
 }
 
-impl<'a> Narrator<'a> {
+impl<'a> StepFormatter<'a> {
     pub(super) fn new(world: World, lang: Lang, random_names: &'a [Name]) -> Self {
         let numbered = Vec::new();
         let charged_keys = Vec::new();
@@ -39,7 +39,7 @@ impl<'a> Narrator<'a> {
         }
     }
 
-    pub(super) fn table(mut self, steps: &[(Who, Step)], waiting: &[(Who, Call)]) -> String {
+    pub(super) fn table(mut self, steps: &[(CopyId, Step)], waiting: &[(CopyId, Call)]) -> String {
         let done = steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
         let calls: Vec<_> = done.chain(waiting.iter().map(|(_, call)| call)).collect();
         let locks: Vec<_> = calls.iter().flat_map(|call| call.lock_names()).collect();
@@ -94,7 +94,7 @@ impl<'a> Narrator<'a> {
     }
 
     /// Replaces the retries of an outage, and the calls between them, with one row.
-    fn fold_outage(&self, steps: &[(Who, Step)], cells: &mut Vec<(Who, String)>) {
+    fn fold_outage(&self, steps: &[(CopyId, Step)], cells: &mut Vec<(CopyId, String)>) {
         let mut lost = steps.iter().enumerate().filter(|(_, (_, step))| matches!(step, Step::Lost(..)));
         let Some((first, (who, charge))) = lost.next() else { return };
         let retries: Vec<_> =
@@ -107,7 +107,7 @@ impl<'a> Narrator<'a> {
         }
     }
 
-    fn step(&mut self, who: Who, step: &Step) -> String {
+    fn step(&mut self, who: CopyId, step: &Step) -> String {
         let lang = self.lang;
         match step {
             Step::Call(call, reply) => self.call(call) + &self.effect(call) + &self.reply(*reply),
@@ -193,7 +193,7 @@ impl<'a> Narrator<'a> {
     }
 }
 
-pub(super) fn copy_name(world: World, lang: Lang, who: Who) -> String {
+pub(super) fn copy_name(world: World, lang: Lang, who: CopyId) -> String {
     let number = who + 1;
     match world.copies {
         Copies::TwoBuyers => BUYERS[who].into(),

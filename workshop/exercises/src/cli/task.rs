@@ -21,16 +21,16 @@ pub struct Task {
     program: Program,
 }
 
-/// What the judge has found, with the text for the learner.
+/// The judge's result, with the text for the learner.
 #[derive(Debug)]
 pub enum Judgement {
-    /// No order that was tried goes wrong.
+    /// Every interleaving that was tried has a correct outcome.
     Solved(String),
-    /// An order goes wrong.
+    /// An interleaving has a wrong outcome.
     NotYet(String),
-    /// The program could not be run to its end.
+    /// The program could not be run to completion. The text says "could not run".
     Unknown(String),
-    /// The judge has reached one of its limits before it has seen the end.
+    /// The judge reached one of its limits. The text says "unknown".
     Undecided(String),
 }
 
@@ -79,12 +79,12 @@ impl Task {
         starters::write(self.language, self.lang, |_| {})
     }
 
-    /// Returns the present state of the learner's files, to notice the next save.
+    /// Returns a snapshot of the learner's files, for detecting the next save.
     pub fn sources(&self) -> Sources<'_> {
         Sources::of(&self.program)
     }
 
-    /// Judges the program. When the future ends or is dropped, it ends all child processes that started
+    /// Judges the program. When the future completes or is dropped, it kills all child processes started
     /// meanwhile.
     pub async fn judge(&self) -> Judgement {
         self.judge_with_cause().await.0
@@ -94,7 +94,7 @@ impl Task {
     pub async fn judge_with_cause(&self) -> (Judgement, Option<OldRuntime>) {
         let verdict = check::verdict(self.exercise, &self.program, self.lang).await;
         if let Err(error) = &verdict
-            && let Some(old) = OldRuntime::behind(error, &self.program).await
+            && let Some(old) = OldRuntime::causing(error, &self.program).await
         {
             let text = super::no_verdict(self.lang, &old.in_workshop(self.lang));
             return (Judgement::Unknown(text), Some(old));

@@ -1,8 +1,7 @@
-//! Notices that the learner has saved a file.
+//! Detects when the learner saves a file.
 //!
-//! Looks at the files several times a second, because a folder that a container or a virtual machine shares
-//! may deliver no file events. Only source files count, so that a log or a compiler's output does not start
-//! the judge again.
+//! It polls, because a folder shared with a container or virtual machine may deliver no file events. Only
+//! source files count, so that a log or compiler output does not restart the judge.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,14 +19,14 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const SAVE_TIME: Duration = Duration::from_millis(100);
 const DEPTH_MAX: usize = 4;
 const FILES_MAX: usize = 5_000;
-/// Two saves can have the same time and size, because some shared folders count whole seconds. So the content
-/// of the first files is compared, too. The limits keep this cheap in a large project.
+/// Two saves can have the same mtime and size, because some shared folders have one-second timestamps. So the
+/// first files' contents are compared too. These limits keep that cheap in a large project.
 const READ_FILES_MAX: usize = 50;
 const READ_BYTES_MAX: u64 = 1 << 16;
 const EXTENSIONS: &str =
     "c cc cjs clj cpp cs dart erl ex exs go h hs java js kt lua mjs ml php pl py rb rs scala sh swift ts zig";
 
-/// The files that the command names and the source files in this folder, at one moment.
+/// A snapshot of the files named in the command, and of the source files in this folder.
 pub struct Sources<'a> {
     program: &'a Program,
     modified: BTreeMap<PathBuf, (SystemTime, u64, Option<Vec<u8>>)>,
@@ -47,7 +46,7 @@ impl<'a> Sources<'a> {
         let sources = folder.flatten().take(FILES_MAX).map(DirEntry::into_path).filter(is_source);
         let modified = named.chain(sources).enumerate().filter_map(|(number, path)| {
             let file = path.metadata().ok().filter(|file| file.is_file())?;
-            let content = if number < READ_FILES_MAX { beginning(&path) } else { None };
+            let content = if number < READ_FILES_MAX { read_head(&path) } else { None };
             Some((path, (file.modified().ok()?, file.len(), content)))
         });
         Self { program, modified: modified.collect() }
@@ -60,7 +59,7 @@ impl<'a> Sources<'a> {
         hasher.finish()
     }
 
-    /// Returns whether a file was saved, created or removed since that moment.
+    /// Returns whether a file was saved, created or removed since this snapshot.
     pub fn have_changed(&self) -> bool {
         Self::of(self.program).modified != self.modified
     }
@@ -76,7 +75,7 @@ impl<'a> Sources<'a> {
 }
 
 /// Returns the first bytes of a file.
-pub(super) fn beginning(path: &Path) -> Option<Vec<u8>> {
+pub(super) fn read_head(path: &Path) -> Option<Vec<u8>> {
     // Opening a pipe could wait for ever.
     if !path.is_file() {
         return None;

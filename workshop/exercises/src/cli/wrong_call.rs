@@ -5,14 +5,14 @@
 
 use super::Language;
 use super::report::Report;
-use super::watch::beginning;
+use super::watch::read_head;
 use crate::lang::{Lang, tr};
 use crate::plan::exercise_command;
 use crate::program::http::{BODY_BYTES_MAX, BadCall, Caller, ROUTES};
 use crate::usage;
 
 impl Report<'_> {
-    /// Continues the words "the program of Ana".
+    /// Describes the invalid call. The text completes a sentence that begins "the program of Ana".
     pub(super) fn wrong_call(&self, request: &str, reason: &BadCall, caller: Option<&Caller>) -> String {
         let lang = self.lang;
         let reason = explain(reason, lang);
@@ -43,7 +43,7 @@ impl Report<'_> {
 }
 
 fn code_at(caller: &Caller) -> Option<String> {
-    let source = beginning(&caller.file)?;
+    let source = read_head(&caller.file)?;
     let index = caller.line.checked_sub(1)?;
     String::from_utf8_lossy(&source).lines().nth(index).map(|code| code.trim().to_owned())
 }

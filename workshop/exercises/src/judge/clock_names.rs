@@ -1,4 +1,4 @@
-//! Looks for keys and lock names that are made from the clock, by running copies at a later time.
+//! Detects keys and lock names derived from the clock, by rerunning the copies at a later time.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -6,30 +6,29 @@ use futures::future;
 
 use super::concurrent::Pace;
 use super::runs::next_second;
-use super::timestamps::has_period;
+use super::timestamps::contains_timestamp;
 use super::{Error, Failure, Judge, REPEATED_ORDERS, Tried, Verdict};
 use crate::model::call::{Call, Name};
 use crate::model::world::World;
 use crate::model::{BOTH, Faults};
 use crate::program::clock;
 
-/// The delay of each reply in repeated orders. A program that does not wait for replies sends its next call
-/// in this time.
+/// The delay before each reply in a replay. It exposes a program that sends its next call without waiting.
 const REPLY_DELAY: Duration = Duration::from_millis(40);
 
-/// What has become of the keys and lock names in later runs.
+/// How the keys and lock names changed in the later runs.
 #[derive(Default)]
 pub(super) struct Names {
-    /// Earlier names, for which the later runs have others.
+    /// Names from earlier runs that differ in the later ones.
     pub(super) changed: Vec<Name>,
-    /// Those that have a time of the real clock.
+    /// Names that contain a current wall-clock timestamp.
     with_time: Vec<Name>,
-    /// Those that only the judge has changed. Their digits may be a constant, or a date.
+    /// Names that differ only because the judge rewrote them. Their digits may be a constant or a date.
     unclear: Vec<Name>,
 }
 
 impl Judge<'_> {
-    /// Plays orders of each world again, slowly.
+    /// Replays sample interleavings of each world, with delayed replies.
     pub(super) async fn repeat(&self, tried: &[Tried]) -> Result<Names, Error> {
         let per_world = REPEATED_ORDERS.div_ceil(tried.len());
         let orders = tried.iter().flat_map(|tried| tried.samples.iter().cycle().take(per_world));
@@ -39,7 +38,7 @@ impl Judge<'_> {
             let copy = copy?;
             names.changed.extend(copy.random_names());
             for name in copy.timed_names {
-                if has_period(name.as_str(), UNIX_EPOCH.elapsed().unwrap_or_default()) {
+                if contains_timestamp(name.as_str(), UNIX_EPOCH.elapsed().unwrap_or_default()) {
                     names.with_time.push(name);
                 } else if self.behaviour.has_call(|call| call.names().contains(&name)) {
                     names.unclear.push(name);
@@ -49,16 +48,16 @@ impl Judge<'_> {
         Ok(names)
     }
 
-    /// Runs two purchases in the same second of the real clock. Where replies can be lost, the second
-    /// purchase then retries in the next second. A key from the clock is equal where it must differ, or
-    /// differs where it must be equal.
+    /// Runs two purchases within one wall-clock second. If replies can be lost, the second purchase then
+    /// retries in the next second. A clock-derived key is thus equal where it must differ, or differs where
+    /// it must be equal.
     ///
-    /// On the judge's clock, the search and the outage show this.
+    /// This is skipped on the virtual clock, where the search and the outage already expose such keys.
     pub(super) async fn pay_twice_in_one_second(&self) -> Result<Option<Failure>, Error> {
         if self.controls_clock() {
             return Ok(None);
         }
-        // A name from the clock looks stable in quick runs. From here on, it is another one.
+        // A clock-derived name looks stable across quick runs. After this wait, it has changed.
         next_second().await;
         let goal = self.exercise.goal;
         if !goal.is_payment()
@@ -69,8 +68,7 @@ impl Judge<'_> {
         self.run_together(World::two_purchases(goal), Pace::RealTime).await
     }
 
-    /// Returns a name on which the verdict depends, and of which the judge does not know how the real clock
-    /// changes it.
+    /// Returns a name that makes the verdict unreliable, because it may depend on the wall clock.
     pub(super) fn doubtful<'a>(&self, verdict: &Verdict, names: &'a Names) -> Option<&'a Name> {
         match &verdict.failure {
             Some(failure) => {

@@ -1,45 +1,45 @@
-//! Runs both copies at the same time, in an order that the search has not prepared.
+//! Runs both copies concurrently, in an interleaving that does not come from the search.
 //!
-//! This costs two starts however long the order is, and both copies see the same clock.
+//! This costs two process starts regardless of its length, and both copies see the same clock.
 
 use std::time::UNIX_EPOCH;
 
-use super::runs::{blame, next_second};
+use super::runs::{next_second, run_error};
 use super::timestamps::differ_only_in_time;
 use super::{Error, Failure, FoundBy, Judge, failure};
 use crate::model::call::{Call, Next, Reply};
-use crate::model::interleaving::{CALLS_MAX, Loss, Order, REPEATS_MAX};
-use crate::model::shop::Wrong;
+use crate::model::interleaving::{CALLS_MAX, Interleaving, Loss, REPEATS_MAX};
+use crate::model::shop::Violation;
 use crate::model::world::World;
-use crate::model::{BOTH, Who, other};
-use crate::program::{Problem, Running};
+use crate::model::{BOTH, CopyId, other};
+use crate::program::{RunError, RunningCopy};
 
 /// Which copy makes the next call.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pace {
-    /// The copies alternate. Two loops that retry then have the same conflict in each turn.
+    /// The copies alternate in lockstep, so two retry loops hit the same conflict in every iteration.
     InStep,
-    /// The copy that is ready first, so that a sleep of one does not move the other into the next second.
-    /// Where replies can be lost, the later charge is retried in the next second.
+    /// Whichever copy is ready goes first, so that one copy's sleep does not push the other into the next
+    /// second. If replies can be lost, the later charge is retried in the next second.
     RealTime,
 }
 
 impl Judge<'_> {
     /// Returns the failure that one order at this pace shows, if any.
     pub(super) async fn run_together(&self, world: World, pace: Pace) -> Result<Option<Failure>, Error> {
-        let mut order = Order::new(world, self.exercise.faults);
+        let mut order = Interleaving::new(world, self.exercise.faults);
         let mut copies = self.start_both(&order).await?;
         let mut who = 0;
         let mut can_move = [true; 2];
-        while can_move.contains(&true) && order.shop.wrong_now().is_none() {
-            // Such a loop waits, and `waits.rs` finds out whether it gives up.
+        while can_move.contains(&true) && order.shop.violation_now().is_none() {
+            // Such a loop is polling, and `waits.rs` finds out whether it gives up.
             if BOTH.into_iter().any(|who| order.repeats(who) > REPEATS_MAX) {
                 return Ok(None);
             }
             if order.seen_by(who).count() > CALLS_MAX {
-                return Err(blame(&mut copies[who], &order, order.steps.len(), Problem::Endless));
+                return Err(run_error(&mut copies[who], &order, order.steps.len(), RunError::Endless));
             }
-            let is_free = |who: Who| can_move[who] && !order.is_polling(who);
+            let is_free = |who: CopyId| can_move[who] && !order.is_polling(who);
             let next;
             (who, next) = match &mut copies[..] {
                 [first, second] if pace == Pace::RealTime && BOTH.into_iter().all(is_free) => {
@@ -53,15 +53,15 @@ impl Judge<'_> {
             match async { serve(&mut copies[who], next?, &mut order, pace).await }.await {
                 Ok(Served::Moved) => can_move = BOTH.map(|who| !order.has_ended(who)),
                 Ok(Served::Waits) => can_move[who] = false,
-                Err(problem) => return Err(blame(&mut copies[who], &order, order.steps.len(), problem)),
+                Err(problem) => return Err(run_error(&mut copies[who], &order, order.steps.len(), problem)),
             }
             if can_move[other(who)] {
                 who = other(who);
             }
         }
         let have_ended = BOTH.into_iter().all(|who| order.has_ended(who));
-        let at_end = if have_ended { order.wrong_at_end() } else { Some(Wrong::Deadlock) };
-        let Some(wrong) = order.shop.wrong_now().or(at_end) else { return Ok(None) };
+        let at_end = if have_ended { order.violation_at_end() } else { Some(Violation::Deadlock) };
+        let Some(wrong) = order.shop.violation_now().or(at_end) else { return Ok(None) };
         let found_by = if pace == Pace::InStep { FoundBy::InStep } else { FoundBy::Clock };
         Ok(Some(failure(order, wrong, copies, found_by).await))
     }
@@ -74,7 +74,12 @@ enum Served {
 }
 
 /// Adds what a copy does next to the order, and answers it.
-async fn serve(copy: &mut Running, next: Next, order: &mut Order, pace: Pace) -> Result<Served, Problem> {
+async fn serve(
+    copy: &mut RunningCopy,
+    next: Next,
+    order: &mut Interleaving,
+    pace: Pace,
+) -> Result<Served, RunError> {
     let who = copy.who;
     let has_charged = BOTH.map(|who| order.seen_by(who).any(|(call, _)| matches!(call, Call::Charge { .. })));
     let is_later_charge = has_charged[other(who)] && !has_charged[who];
@@ -95,8 +100,8 @@ async fn serve(copy: &mut Running, next: Next, order: &mut Order, pace: Pace) ->
     Ok(Served::Moved)
 }
 
-/// Gives a charge the key of the other copy, if only the time in the keys makes them differ.
-fn at_the_same_moment(next: Next, order: &Order, who: Who) -> Next {
+/// Replaces a charge's key with the other copy's, if they differ only in their timestamps.
+fn at_the_same_moment(next: Next, order: &Interleaving, who: CopyId) -> Next {
     let Next::Call(Call::Charge { key: Some(own) }) = &next else { return next };
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     let same = order.seen_by(other(who)).find(|(call, _)| match call {

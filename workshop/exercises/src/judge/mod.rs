@@ -1,17 +1,18 @@
-//! Finds the verdict: searches, runs the program to answer the questions of the search, and searches again.
+//! The judge's main loop: it searches the interleavings, runs the program where the search needs an unknown
+//! call, and searches again.
 //!
-//! Runs happen in parallel, but their results are used in the sequence of the questions. So the verdict does
-//! not depend on which process is faster.
+//! Runs happen in parallel, but their results are applied in the sequence in which the search requested them.
+//! So the verdict does not depend on which process is faster.
 //!
-//! Loops multiply the orders, so the cheap ones come first: loops that are not interrupted, then both copies
-//! in step, then loops that are interrupted in their first and last turns, and in others as far as
+//! Loops multiply the interleavings, so the cheap ones come first: uninterrupted loops, then both copies in
+//! lockstep, then loops interrupted in their first and last iterations, and in others as far as
 //! [`LOOP_RUNS_MAX`] allows.
 //!
-//! The search assumes that the replies alone decide what a copy does. Before a program passes, a few more
-//! runs test this: they look for keys and names from the clock, for random decisions, and for two calls at
-//! once. Where replies can be lost, a long outage comes last.
+//! The search assumes that a copy is deterministic, given its replies. Before a program passes, a few more
+//! runs test this: they look for clock-derived keys and names, random decisions, and concurrent calls. If
+//! replies can be lost, a long outage comes last.
 //!
-//! A program passes only if all of this was completed. A limit of time, calls, runs or states is an
+//! A program passes only if all of this completes. Reaching a limit on time, calls, runs or states is an
 //! [`Error`].
 
 mod clock_names;
@@ -31,35 +32,36 @@ use tokio::sync::Semaphore;
 use crate::catalogue::Exercise;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Call, Name, Next};
-use crate::model::interleaving::{Order, Step};
+use crate::model::interleaving::{Interleaving, Step};
 use crate::model::search::{FIRST_TURNS, Findings, INTERRUPTED_TURNS_MAX, Loops, Stop, add_wait, search};
-use crate::model::shop::Wrong;
+use crate::model::shop::Violation;
 use crate::model::world::World;
-use crate::model::{Faults, Who};
+use crate::model::{CopyId, Faults};
 use crate::program::clock::Moment;
 use crate::program::sleeps::Lengths;
-use crate::program::{Problem, Program, Running};
+use crate::program::{Program, RunError, RunningCopy};
 use concurrent::Pace;
-use runs::blame;
+use runs::run_error;
 
-/// Runs of the program for the search in one world, and for the first and last turns of loops in all worlds.
+/// The budget of program runs for one world's search. The same budget applies to interrupting the first and
+/// last loop iterations, for all worlds together.
 pub(crate) const RUNS_MAX: usize = 2_000;
-/// After so many runs for loops, their other turns are left out.
+/// After this many runs for loops, no further iterations are interrupted.
 const LOOP_RUNS_MAX: usize = 500;
-/// The tries of an outage or of a wait. A loop that outlasts them counts as one that never gives up.
+/// How many attempts an outage or a wait lasts. A loop that outlasts them counts as never giving up.
 const TRIES_MAX: usize = 1_000;
-/// The same for a program whose sleeps take real time. It is more than 100, and than three nested loops of
-/// five.
+/// Like [`TRIES_MAX`], for a program whose sleeps take real time. It outlasts a loop of 100 attempts, and
+/// three nested loops of five.
 pub(crate) const REAL_TIME_TRIES_MAX: usize = 150;
-/// More than there are processors, because programs sleep.
+/// This exceeds the usual CPU count, because programs sleep.
 const PARALLEL_RUNS_MAX: usize = 32;
-/// Orders that are run again before a program passes, to notice random decisions.
+/// How many interleavings are replayed before a program passes, to detect random decisions.
 const REPEATED_ORDERS: usize = 4;
 
 pub(crate) struct Verdict {
     pub(crate) tried: Vec<Tried>,
     pub(crate) failure: Option<Failure>,
-    /// How long an outage or a wait has lasted at most.
+    /// The maximum length of an outage or a wait, in attempts.
     pub(crate) tries_max: usize,
 }
 
@@ -69,16 +71,16 @@ pub(crate) struct Tried {
     pub(crate) orders: u64,
     pub(crate) coverage: Coverage,
     pub(crate) gives_up: bool,
-    /// The longest orders that end well.
-    samples: Vec<Order>,
-    kept_lock: Option<(Order, Wrong)>,
+    /// The longest interleavings with a correct outcome.
+    samples: Vec<Interleaving>,
+    kept_lock: Option<(Interleaving, Violation)>,
 }
 
-/// Whether a bound has left orders out.
+/// Whether the search was exhaustive.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Coverage {
     AllOrders,
-    /// The middle turns of a loop were not interrupted.
+    /// A loop's middle iterations were not interrupted.
     FirstTurns,
 }
 
@@ -86,21 +88,21 @@ pub(crate) enum Coverage {
 pub(crate) enum FoundBy {
     Search(Loops),
     InStep,
-    /// The order went well before, when the clock showed other times.
+    /// The failure appears only at certain clock readings.
     Clock,
     Outage,
 }
 
 pub(crate) struct Failure {
-    pub(crate) wrong: Wrong,
+    pub(crate) wrong: Violation,
     pub(crate) world: World,
-    pub(crate) steps: Vec<(Who, Step)>,
+    pub(crate) steps: Vec<(CopyId, Step)>,
     pub(crate) found_by: FoundBy,
-    /// The calls of a deadlock.
-    pub(crate) waiting: Vec<(Who, Call)>,
+    /// The blocked calls, in a deadlock.
+    pub(crate) waiting: Vec<(CopyId, Call)>,
     pub(crate) random_names: Vec<Name>,
-    pub(crate) outputs: Vec<(Who, String)>,
-    /// Whether `steps` lacks turns of a long loop.
+    pub(crate) outputs: Vec<(CopyId, String)>,
+    /// Whether `steps` omits iterations of a long loop.
     pub(crate) has_skipped_turns: bool,
 }
 
@@ -109,9 +111,9 @@ pub(crate) enum Error {
     Start(io::Error),
     Run {
         world: World,
-        who: Who,
-        problem: Problem,
-        steps: Vec<(Who, Step)>,
+        who: CopyId,
+        problem: RunError,
+        steps: Vec<(CopyId, Step)>,
         output: String,
     },
     TooLarge,
@@ -122,7 +124,7 @@ pub(crate) enum Error {
 impl Error {
     /// Returns whether the judge has reached one of its limits, so that the program may well be right.
     pub(crate) fn is_a_limit(&self) -> bool {
-        use Problem::{Endless, Flood, LongLoop, Pauses, Silent, Slow};
+        use RunError::{Endless, Flood, LongLoop, Pauses, Silent, Slow};
         match self {
             Self::Start(_) => false,
             Self::Run { problem, .. } => {
@@ -139,17 +141,17 @@ pub(crate) struct Judge<'a> {
     /// Counts the runs.
     progress: &'a ProgressBar,
     behaviour: Behaviour,
-    /// Limits the copies before their first call, so that they do not slow each other down until the timeout.
+    /// Limits how many copies start at once, so that CPU contention does not time out their first call.
     starting: Semaphore,
     /// Whether the program's helper has replaced its clock and its sleeps.
     controls_clock: AtomicBool,
     sleep_lengths: Lengths,
     /// When each copy starts.
     moments: [Moment; 2],
-    /// The turns of each long loop that the search does not see.
+    /// How many iterations of each long loop are hidden from the search.
     skipped_turns: usize,
-    /// Where the latest search has left a loop.
-    waits: Vec<(Order, Who)>,
+    /// The points at which the latest search stopped following a loop.
+    waits: Vec<(Interleaving, CopyId)>,
 }
 
 impl<'a> Judge<'a> {
@@ -178,7 +180,7 @@ impl<'a> Judge<'a> {
         if verdict.failure.is_some() {
             return Ok(verdict);
         }
-        // 2. The second copy starts later. That matters if the clock has given both the same name.
+        // 2. The second copy starts later. That matters if both derived the same name from the clock.
         self.moments = [Moment::Later; 2];
         let names = self.repeat(&verdict.tried).await?;
         self.moments = [Moment::First, Moment::Later];
@@ -218,7 +220,7 @@ impl<'a> Judge<'a> {
             let samples = complete.into_iter().rev().take(REPEATED_ORDERS).collect();
             tried.push(Tried { world, orders, coverage, gives_up, samples, kept_lock });
             let failure = match stop {
-                Some(stop) => Some(self.show(stop, Loops::Whole).await?),
+                Some(stop) => Some(self.reproduce(stop, Loops::Whole).await?),
                 None if has_repeats => self.run_together(world, Pace::InStep).await?,
                 None => None,
             };
@@ -231,12 +233,12 @@ impl<'a> Judge<'a> {
         if failure.is_none()
             && let Some((order, wrong)) = kept_locks.min_by_key(|(order, _)| order.steps.len())
         {
-            failure = Some(self.show(Stop::Wrong(order, wrong), Loops::Whole).await?);
+            failure = Some(self.reproduce(Stop::Violation(order, wrong), Loops::Whole).await?);
         }
         Ok(Verdict { tried, failure, tries_max: self.tries_max() })
     }
 
-    /// Searches again in each world in which orders of a loop were left out.
+    /// Searches again, this time interrupting loops, in each world whose search was not exhaustive.
     async fn interrupt_loops(&mut self, tried: &mut [Tried]) -> Result<Option<Failure>, Error> {
         let mut runs = 0;
         for (first_turns, runs_max) in [(FIRST_TURNS, RUNS_MAX), (INTERRUPTED_TURNS_MAX, LOOP_RUNS_MAX)] {
@@ -248,9 +250,9 @@ impl<'a> Judge<'a> {
                 tried.gives_up |= findings.gives_up;
                 tried.kept_lock = tried.kept_lock.take().or(findings.kept_lock);
                 tried.coverage = match findings.stop {
-                    // The verdict promises only the first pass.
+                    // Only the first pass is required for a verdict. The second is best effort.
                     Some(Stop::TooLarge) if first_turns > FIRST_TURNS => Coverage::FirstTurns,
-                    Some(stop) => return self.show(stop, loops).await.map(Some),
+                    Some(stop) => return self.reproduce(stop, loops).await.map(Some),
                     None if findings.has_repeats => Coverage::FirstTurns,
                     None => Coverage::AllOrders,
                 };
@@ -260,16 +262,16 @@ impl<'a> Judge<'a> {
         Ok(None)
     }
 
-    /// Plays the order that has stopped a search with new copies.
-    async fn show(&self, stop: Stop, loops: Loops) -> Result<Failure, Error> {
+    /// Reproduces the interleaving that stopped a search, with fresh processes.
+    async fn reproduce(&self, stop: Stop, loops: Loops) -> Result<Failure, Error> {
         match stop {
-            Stop::Wrong(order, wrong) => {
+            Stop::Violation(order, wrong) => {
                 let copies = self.confirm(&order).await?;
                 Ok(failure(order, wrong, copies, FoundBy::Search(loops)).await)
             }
             Stop::Endless(order, who) => {
                 let mut copy = self.replay(&order, who, None).await?;
-                Err(blame(&mut copy, &order, order.steps.len(), Problem::Endless))
+                Err(run_error(&mut copy, &order, order.steps.len(), RunError::Endless))
             }
             Stop::TooLarge => Err(Error::TooLarge),
         }
@@ -282,8 +284,9 @@ impl<'a> Judge<'a> {
         runs_left: &mut usize,
     ) -> Result<Findings, Error> {
         loop {
-            let mut findings = search(Order::new(world, self.exercise.faults), loops, &mut self.behaviour);
-            // Among interrupted loops, the search for a shorter failure could use up the runs.
+            let mut findings =
+                search(Interleaving::new(world, self.exercise.faults), loops, &mut self.behaviour);
+            // With interrupted loops, accept the first failure: seeking a shorter one could exhaust the runs.
             if findings.questions.is_empty() || (loops != Loops::Whole && findings.stop.is_some()) {
                 for (order, who) in findings.waits.drain(..) {
                     add_wait(&mut self.waits, order, who);
@@ -303,18 +306,23 @@ impl<'a> Judge<'a> {
     }
 }
 
-async fn failure(order: Order, wrong: Wrong, mut copies: Vec<Running>, found_by: FoundBy) -> Failure {
+async fn failure(
+    order: Interleaving,
+    wrong: Violation,
+    mut copies: Vec<RunningCopy>,
+    found_by: FoundBy,
+) -> Failure {
     let mut waiting = Vec::new();
-    if wrong == Wrong::Deadlock {
+    if wrong == Violation::Deadlock {
         for copy in &mut copies {
             if let Ok(Next::Call(call)) = copy.next().await {
                 waiting.push((copy.who, call));
             }
         }
     }
-    let random_names = copies.iter().flat_map(Running::random_names).collect();
+    let random_names = copies.iter().flat_map(RunningCopy::random_names).collect();
     let outputs = copies.iter_mut().map(|copy| (copy.who, copy.output())).collect();
-    let has_skipped_turns = copies.iter().any(Running::has_skipped_turns);
+    let has_skipped_turns = copies.iter().any(RunningCopy::has_skipped_turns);
     Failure {
         wrong,
         world: order.world(),

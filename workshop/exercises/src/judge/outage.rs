@@ -1,49 +1,50 @@
-//! Plays an outage of the card gateway that lasts longer than a program usually retries.
+//! Simulates a payment gateway outage that outlasts a typical retry loop.
 //!
-//! The search cannot try so many losses, and one run is enough. The program sees the same timeouts whether
-//! its requests or their replies are lost. So its calls go to two shops: every charge arrives at the first,
-//! and no charge of the outage arrives at the second. Any mix of losses has a number of charges between these
-//! two.
+//! The search cannot try that many losses, but one run is enough. The program sees the same timeouts whether
+//! its requests or their replies are lost. So its calls go to two model shops: the first receives every
+//! charge, and the second none during the outage. For any mix of losses, the number of charges lies between
+//! these two.
 //!
 //! A program may give up and leave the payment open. Then the buyer clicks again, and that copy must complete
 //! it.
 
 use std::time::{Duration, Instant};
 
-use super::runs::{blame, next_second};
+use super::runs::{next_second, run_error};
 use super::{Coverage, Error, Failure, FoundBy, Judge, Tried, failure};
 use crate::model::call::{Call, Next, Reply};
-use crate::model::interleaving::{CALLS_MAX, LOSSES_MAX, Loss, Order, REPEATS_MAX};
-use crate::model::shop::Wrong;
+use crate::model::interleaving::{CALLS_MAX, Interleaving, LOSSES_MAX, Loss, REPEATS_MAX};
+use crate::model::shop::Violation;
 use crate::model::world::World;
 use crate::model::{BOTH, Faults};
-use crate::program::{Problem, Running};
+use crate::program::{RunError, RunningCopy};
 
 const LOSSES: [Loss; 2] = [Loss::Reply, Loss::Request];
 
 struct Outage {
     /// One for each of [`LOSSES`].
-    orders: [Order; 2],
+    orders: [Interleaving; 2],
     tries_max: usize,
     lost: usize,
-    /// The real time that a copy gets to come through the outage.
-    patience: Duration,
+    /// The real-time limit for a copy to get through the outage.
+    loop_timeout: Duration,
     is_over: bool,
     gave_up: bool,
-    /// Whether the copy has paused in real time until the last try of the outage.
+    /// Whether the copy was still sleeping in real time at the outage's last attempt.
     pauses: bool,
 }
 
 impl Judge<'_> {
     /// Returns what was tried, and the failure that an outage shows, if any.
     pub(super) async fn try_outages(&self) -> Result<(Tried, Option<Failure>), Error> {
-        let mut longest = Outage::new(self.tries_max(), self.program.patience());
+        let mut longest = Outage::new(self.tries_max(), self.program.loop_timeout());
         let mut failure = self.play_outage(&mut longest).await?;
         let mut orders = LOSSES.len() as u64;
-        // A reply to the last try takes another path through the program. The search has tried the first
-        // tries.
+        // Also test success on the very last attempt, which takes a different code path. The search covered
+        // the first attempts.
         if failure.is_none() && longest.gave_up && longest.lost > usize::from(LOSSES_MAX + 1) {
-            failure = self.play_outage(&mut Outage::new(longest.lost - 1, self.program.patience())).await?;
+            failure =
+                self.play_outage(&mut Outage::new(longest.lost - 1, self.program.loop_timeout())).await?;
             orders *= 2;
         }
         let world = World::OUTAGE;
@@ -64,7 +65,7 @@ impl Judge<'_> {
                 }
                 Ok(None) if outage.is_over && outage.pauses && outage.tries_max == self.tries_max() => {
                     let order = &outage.orders[0];
-                    return Err(blame(&mut copies[who], order, order.steps.len(), Problem::Pauses));
+                    return Err(run_error(&mut copies[who], order, order.steps.len(), RunError::Pauses));
                 }
                 Ok(None) if outage.is_over => break,
                 Ok(None) => {
@@ -74,7 +75,7 @@ impl Judge<'_> {
                 }
                 Err(problem) => {
                     let order = &outage.orders[0];
-                    return Err(blame(&mut copies[who], order, order.steps.len(), problem));
+                    return Err(run_error(&mut copies[who], order, order.steps.len(), problem));
                 }
             }
             // The second click comes later, also on the real clock.
@@ -87,28 +88,29 @@ impl Judge<'_> {
 }
 
 impl Outage {
-    fn new(tries_max: usize, patience: Duration) -> Self {
-        let orders = LOSSES.map(|_| Order::new(World::OUTAGE, Faults::Losses));
-        Self { orders, tries_max, lost: 0, patience, is_over: false, gave_up: false, pauses: false }
+    fn new(tries_max: usize, loop_timeout: Duration) -> Self {
+        let orders = LOSSES.map(|_| Interleaving::new(World::OUTAGE, Faults::Losses));
+        Self { orders, tries_max, lost: 0, loop_timeout, is_over: false, gave_up: false, pauses: false }
     }
 
     /// Answers the calls of a copy until it ends. Returns the first wrong outcome.
-    async fn serve(&mut self, copy: &mut Running) -> Result<Option<(Order, Wrong)>, Problem> {
+    async fn serve(&mut self, copy: &mut RunningCopy) -> Result<Option<(Interleaving, Violation)>, RunError> {
         let who = copy.who;
         let started = Instant::now();
         let mut since_loss: Vec<Call> = Vec::new();
         loop {
-            if !self.is_over && started.elapsed() > self.patience {
-                return Err(Problem::Slow);
+            if !self.is_over && started.elapsed() > self.loop_timeout {
+                return Err(RunError::Slow);
             }
             let call = match copy.next().await {
                 Ok(Next::Call(call)) => call,
                 Ok(_) => break,
-                // A pause that doubles is soon longer than the timeout.
-                Err(Problem::Silent) if !self.is_over => continue,
+                // Exponential backoff soon exceeds the timeout.
+                Err(RunError::Silent) if !self.is_over => continue,
                 // An exception is a usual way to give up.
-                Err(Problem::Crashed(_)) if !self.is_over && self.lost > LOSSES_MAX.into() => {
-                    // The program has not chosen this end, so it is not blamed for its locks.
+                Err(RunError::Crashed(_)) if !self.is_over && self.lost > LOSSES_MAX.into() => {
+                    // If its backoff overflowed, the program did not choose to exit, so its locks are not
+                    // held against it.
                     if copy.may_overflow() {
                         for order in &mut self.orders {
                             order.end(who);
@@ -128,23 +130,23 @@ impl Outage {
             } else {
                 self.orders.each_mut().map(|order| order.call(who, &call))[0]
             };
-            let Some(reply) = reply else { return Ok(self.find(|_| Some(Wrong::Deadlock))) };
-            if let Some(found) = self.find(|order| order.shop.wrong_now()) {
+            let Some(reply) = reply else { return Ok(self.find(|_| Some(Violation::Deadlock))) };
+            if let Some(found) = self.find(|order| order.shop.violation_now()) {
                 return Ok(Some(found));
             }
             let repeats = since_loss.iter().filter(|earlier| earlier.is_like(&call)).count();
             if repeats >= REPEATS_MAX || since_loss.len() >= CALLS_MAX {
-                return Err(Problem::Endless);
+                return Err(RunError::Endless);
             }
             since_loss.push(call);
             copy.answer(reply)?;
         }
         let is_open = !self.is_over && !self.orders[0].seen_by(who).any(|(call, _)| *call == Call::Record);
-        let found = if is_open { None } else { self.find(Order::wrong_at_end) };
+        let found = if is_open { None } else { self.find(Interleaving::violation_at_end) };
         Ok(found.or_else(|| self.orders[0].end_with_lock(who)))
     }
 
-    /// Decides whether a charge is still in the outage, and counts it.
+    /// Returns whether the outage drops this charge, and counts it if so.
     fn loses_charge(&mut self) -> bool {
         if self.lost == self.tries_max {
             self.is_over = true;
@@ -156,7 +158,7 @@ impl Outage {
         true
     }
 
-    fn find(&self, check: impl Fn(&Order) -> Option<Wrong>) -> Option<(Order, Wrong)> {
+    fn find(&self, check: impl Fn(&Interleaving) -> Option<Violation>) -> Option<(Interleaving, Violation)> {
         self.orders.iter().find_map(|order| check(order).map(|wrong| (order.clone(), wrong)))
     }
 }

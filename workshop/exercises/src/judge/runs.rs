@@ -1,38 +1,38 @@
-//! Starts copies of the program, and gives them the replies of an order.
+//! Starts copies of the program, and replays interleavings to them.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::{Error, Judge};
-use crate::model::Who;
+use crate::model::CopyId;
 use crate::model::call::Next;
-use crate::model::interleaving::{CALLS_MAX, Order, REPEATS_MAX};
-use crate::program::{Problem, Running};
+use crate::model::interleaving::{CALLS_MAX, Interleaving, REPEATS_MAX};
+use crate::program::{RunError, RunningCopy};
 
 impl Judge<'_> {
-    /// Answers a question of the search. The copy then continues, which answers later questions without a new
-    /// start.
+    /// Finds out what a copy does after `order`. It then runs on alone, which reveals its later calls without
+    /// another process start.
     pub(super) async fn observe(
         &self,
-        mut order: Order,
-        who: Who,
-    ) -> Result<(Order, Who, Option<Next>), Error> {
+        mut order: Interleaving,
+        who: CopyId,
+    ) -> Result<(Interleaving, CopyId, Option<Next>), Error> {
         let mut copy = self.replay(&order, who, None).await?;
         let last = run_alone(&mut copy, &mut order).await;
-        self.controls_clock.fetch_or(copy.uses_our_clock(), Ordering::Relaxed);
+        self.controls_clock.fetch_or(copy.uses_virtual_clock(), Ordering::Relaxed);
         match last {
             Ok(last) => Ok((order, who, last)),
-            Err(problem) => Err(blame(&mut copy, &order, order.steps.len(), problem)),
+            Err(problem) => Err(run_error(&mut copy, &order, order.steps.len(), problem)),
         }
     }
 
-    /// Plays an order with both copies at once.
-    pub(super) async fn confirm(&self, order: &Order) -> Result<Vec<Running>, Error> {
+    /// Replays an interleaving with both copies at once.
+    pub(super) async fn confirm(&self, order: &Interleaving) -> Result<Vec<RunningCopy>, Error> {
         let mut copies = self.start_both(order).await?;
         match self.play(order, &mut copies, None).await {
-            // The timeout of a client has passed while the other copy worked. A copy that runs alone never
+            // One copy's HTTP client timed out while the other ran. Replay them separately, so that neither
             // waits.
-            Err(Error::Run { problem: Problem::Disconnected, .. }) => {
+            Err(Error::Run { problem: RunError::Disconnected, .. }) => {
                 drop(copies);
                 Ok(vec![self.replay(order, 0, None).await?, self.replay(order, 1, None).await?])
             }
@@ -40,40 +40,41 @@ impl Judge<'_> {
         }
     }
 
-    /// Plays the part of one copy in an order, with `delay` before each reply.
+    /// Replays one copy's part of an interleaving, with `delay` before each reply.
     pub(super) async fn replay(
         &self,
-        order: &Order,
-        who: Who,
+        order: &Interleaving,
+        who: CopyId,
         delay: Option<Duration>,
-    ) -> Result<Running, Error> {
+    ) -> Result<RunningCopy, Error> {
         let mut copy = self.start(order, who).await?;
         self.play(order, std::slice::from_mut(&mut copy), delay).await?;
         Ok(copy)
     }
 
-    pub(super) async fn start_both(&self, order: &Order) -> Result<Vec<Running>, Error> {
+    pub(super) async fn start_both(&self, order: &Interleaving) -> Result<Vec<RunningCopy>, Error> {
         let (first, second) = tokio::join!(self.start(order, 0), self.start(order, 1));
         Ok(vec![first?, second?])
     }
 
-    pub(super) async fn start(&self, order: &Order, who: Who) -> Result<Running, Error> {
+    pub(super) async fn start(&self, order: &Interleaving, who: CopyId) -> Result<RunningCopy, Error> {
         let _permit = self.starting.acquire().await;
         let moment = self.moments[who];
         let lengths = self.sleep_lengths.clone();
-        let mut copy = Running::start(self.program, order.world(), who, moment, self.skipped_turns, lengths)
-            .await
-            .map_err(Error::Start)?;
+        let mut copy =
+            RunningCopy::start(self.program, order.world(), who, moment, self.skipped_turns, lengths)
+                .await
+                .map_err(Error::Start)?;
         self.progress.inc(1);
-        copy.next().await.map_err(|problem| blame(&mut copy, order, 0, problem))?;
+        copy.next().await.map_err(|problem| run_error(&mut copy, order, 0, problem))?;
         Ok(copy)
     }
 
     /// Gives the copies their replies in this order, and checks that they act as before.
     async fn play(
         &self,
-        order: &Order,
-        copies: &mut [Running],
+        order: &Interleaving,
+        copies: &mut [RunningCopy],
         delay: Option<Duration>,
     ) -> Result<(), Error> {
         for (done, (who, step)) in order.steps.iter().enumerate() {
@@ -86,30 +87,30 @@ impl Judge<'_> {
                 }
                 copy.answer(reply)
             };
-            exchange.await.map_err(|problem| blame(copy, order, done, problem))?;
+            exchange.await.map_err(|problem| run_error(copy, order, done, problem))?;
         }
         for copy in copies {
             if let Some(next) = self.behaviour.next_in(order, copy.who) {
                 let result = copy.expect(next, &self.behaviour).await;
-                result.map_err(|problem| blame(copy, order, order.steps.len(), problem))?;
+                result.map_err(|problem| run_error(copy, order, order.steps.len(), problem))?;
             }
         }
         Ok(())
     }
 }
 
-/// Continues an order with the calls of one copy until it ends or waits, and returns what it did last.
-/// Returns `None` at a wrong outcome.
-async fn run_alone(copy: &mut Running, order: &mut Order) -> Result<Option<Next>, Problem> {
+/// Extends `order` with one copy's calls until it exits or blocks, and returns what it did last. Returns
+/// `None` after a violation.
+async fn run_alone(copy: &mut RunningCopy, order: &mut Interleaving) -> Result<Option<Next>, RunError> {
     let who = copy.who;
-    while order.shop.wrong_now().is_none() {
+    while order.shop.violation_now().is_none() {
         let Next::Call(call) = copy.next().await? else {
             order.end(who);
             return Ok(Some(Next::End));
         };
         let waits = order.repeats(who) >= REPEATS_MAX;
         if order.seen_by(who).count() >= CALLS_MAX || (waits && order.is_alone(who)) {
-            return Err(Problem::Endless);
+            return Err(RunError::Endless);
         }
         if !waits && let Some(reply) = order.call(who, &call) {
             copy.answer(reply)?;
@@ -120,13 +121,18 @@ async fn run_alone(copy: &mut Running, order: &mut Order) -> Result<Option<Next>
     Ok(None)
 }
 
-/// Returns the error for a problem of a copy after the first `done` steps of an order.
-pub(super) fn blame(copy: &mut Running, order: &Order, done: usize, problem: Problem) -> Error {
+/// Builds the error for a copy that failed after the first `done` steps of `order`.
+pub(super) fn run_error(
+    copy: &mut RunningCopy,
+    order: &Interleaving,
+    done: usize,
+    problem: RunError,
+) -> Error {
     let steps = order.steps[..done].to_vec();
     Error::Run { world: order.world(), who: copy.who, problem, steps, output: copy.output() }
 }
 
-/// Waits until the wall clock shows another second, also a coarse clock that is a few milliseconds behind.
+/// Waits for the next wall-clock second, with a margin for coarse clocks that lag by a few milliseconds.
 pub(super) async fn next_second() {
     let passed_ms = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_millis();
     tokio::time::sleep(Duration::from_millis((1_020 - passed_ms).into())).await;

@@ -1,4 +1,4 @@
-//! Recognises the time in the keys of a program that reads the real clock.
+//! Recognises timestamps in the keys of a program that reads the real clock.
 //!
 //! Two purchases can read the clock in the same millisecond, but the judge cannot make two processes do so.
 //! It looks for the current Unix time in their keys instead.
@@ -7,15 +7,16 @@ use std::time::Duration;
 
 /// How far from now a number may be to count as a time. A random id is almost never so close.
 const DISTANCE_SECONDS_MAX: u64 = 60;
-/// The most digits that a floating-point number has after the seconds. Further digits have another source.
+/// The maximum number of fractional digits in a floating-point timestamp. Further digits have another source.
 const FRACTION_DIGITS_MAX: usize = 7;
 
-/// The periods in seconds by which programs divide the time.
+/// Common periods, in seconds, to which programs round the time.
 const PERIODS: [u64; 14] = [1, 2, 3, 5, 10, 15, 20, 30, 60, 300, 600, 900, 1_800, 3_600];
 const DAY_SECONDS: u64 = 86_400;
 
-/// Returns whether a name has the present Unix time in seconds or a longer period, divided or rounded.
-pub(super) fn has_period(name: &str, now: Duration) -> bool {
+/// Returns whether a name contains roughly the current Unix time, in seconds, or divided by or rounded to a
+/// common period.
+pub(super) fn contains_timestamp(name: &str, now: Duration) -> bool {
     let is_now = |number: u64| {
         let is_near = |period| number.saturating_mul(period).abs_diff(now.as_secs()) <= 2 * DAY_SECONDS;
         PERIODS.into_iter().chain([DAY_SECONDS]).any(is_near)
@@ -28,7 +29,7 @@ pub(super) fn differ_only_in_time(first: &str, second: &str, now: Duration) -> b
     around_time(first, now).is_some_and(|rest| around_time(second, now) == Some(rest))
 }
 
-/// Returns the text before and after the first time in a key.
+/// Returns the text before and after the first timestamp in a key.
 fn around_time(key: &str, now: Duration) -> Option<(&str, &str)> {
     let is_now = |seconds: u64| seconds.abs_diff(now.as_secs()) <= DISTANCE_SECONDS_MAX;
     let mut numbers = key.split(|letter: char| !letter.is_ascii_digit() && letter != '.');

@@ -1,22 +1,22 @@
 //! Finds out whether a loop that waits for the other copy gives up later.
 //!
-//! The search takes a loop for endless after [`REPEATS_MAX`](crate::model::interleaving::REPEATS_MAX) turns. Here it
-//! runs for many more. If it ends, the judge searches again, and skips so many turns that the search reaches
-//! that end.
+//! The search treats a loop as endless after [`REPEATS_MAX`](crate::model::interleaving::REPEATS_MAX)
+//! iterations. Here it runs for many more. If it ends, the judge searches again, skipping enough iterations
+//! to reach that end.
 
 use futures::future;
 
-use super::runs::blame;
+use super::runs::run_error;
 use super::{Error, Failure, Judge, Verdict};
-use crate::model::Who;
+use crate::model::CopyId;
 use crate::model::behaviour::Behaviour;
-use crate::model::interleaving::Order;
-use crate::model::shop::Wrong;
-use crate::program::Problem;
+use crate::model::interleaving::Interleaving;
+use crate::model::shop::Violation;
+use crate::program::RunError;
 
-/// Each further search is for a loop that is longer than those before.
+/// The maximum number of searches. Each additional one handles a longer loop than the last.
 const SEARCHES_MAX: usize = 4;
-/// Turns that are skipped in addition, so that the loop ends well before the search would leave it.
+/// Extra iterations to skip, so that the loop ends well before the search stops following it.
 const SPARE_TURNS: usize = 5;
 
 impl Judge<'_> {
@@ -28,7 +28,7 @@ impl Judge<'_> {
             let verdict = self.search_all_worlds().await?;
             searches += 1;
             // Two loops that wait for each other are no deadlock if one of them gives up.
-            if matches!(verdict.failure, Some(Failure { wrong, .. }) if wrong != Wrong::Deadlock) {
+            if matches!(verdict.failure, Some(Failure { wrong, .. }) if wrong != Violation::Deadlock) {
                 return Ok(verdict);
             }
             let is_last = searches == SEARCHES_MAX;
@@ -40,16 +40,23 @@ impl Judge<'_> {
         }
     }
 
-    /// Lets a copy wait after this order. Returns its further turns, or `None` if it does not give up.
-    async fn turns_until_end(&self, order: &Order, who: Who, is_last: bool) -> Result<Option<usize>, Error> {
+    /// Keeps a copy polling after `order`. Returns how many more iterations it runs, or `None` if it does not
+    /// give up.
+    async fn turns_until_end(
+        &self,
+        order: &Interleaving,
+        who: CopyId,
+        is_last: bool,
+    ) -> Result<Option<usize>, Error> {
         let mut copy = self.replay(order, who, None).await?;
-        let waited = tokio::time::timeout(self.program.patience(), copy.keep_waiting(self.tries_max())).await;
+        let waited =
+            tokio::time::timeout(self.program.loop_timeout(), copy.keep_waiting(self.tries_max())).await;
         let problem = match waited {
-            Ok(Ok(Some(_))) if is_last => Problem::LongLoop,
+            Ok(Ok(Some(_))) if is_last => RunError::LongLoop,
             Ok(Ok(turns)) => return Ok(turns),
             Ok(Err(problem)) => problem,
-            Err(_elapsed) => Problem::Slow,
+            Err(_elapsed) => RunError::Slow,
         };
-        Err(blame(&mut copy, order, order.steps.len(), problem))
+        Err(run_error(&mut copy, order, order.steps.len(), problem))
     }
 }

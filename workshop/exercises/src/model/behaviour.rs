@@ -1,25 +1,24 @@
-//! What the judge knows about a program: for each copy, a tree with replies on its edges and calls in its
-//! nodes.
+//! A program's observed behaviour: for each copy, a tree whose nodes are calls and whose edges are replies.
 //!
-//! A copy learns of its world only through its variables and its replies. So worlds that give it the same
-//! variables share its tree.
+//! A copy sees its world only through its environment variables and replies. So worlds that give it the same
+//! variables share a tree.
 
 use std::collections::{BTreeSet, HashMap};
 
-use super::Who;
+use super::CopyId;
 use super::call::{Call, Name, Next, Reply};
-use super::interleaving::Order;
+use super::interleaving::Interleaving;
 use super::world::World;
 
-/// A node of the tree. Stands for one copy and all replies that it has received.
+/// Identifies a tree node: a copy's variables and all replies that it has received.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum View {
+pub(super) enum NodeId {
     Start { buyer: usize, purchase: usize, cart: &'static [&'static str] },
     Later(usize),
 }
 
-impl View {
-    pub(super) fn start(world: World, who: Who) -> Self {
+impl NodeId {
+    pub(super) fn start(world: World, who: CopyId) -> Self {
         Self::Start { buyer: world.buyer(who), purchase: world.purchase(who), cart: world.cart(who) }
     }
 }
@@ -29,29 +28,29 @@ pub(crate) struct Behaviour([Tree; 2]);
 
 #[derive(Default)]
 struct Tree {
-    edges: HashMap<(View, Reply), View>,
-    next: HashMap<View, Next>,
+    edges: HashMap<(NodeId, Reply), NodeId>,
+    next: HashMap<NodeId, Next>,
 }
 
 impl Behaviour {
     /// Remembers the calls of a copy in `order`, and what it did after them, if that was observed.
-    pub(crate) fn learn(&mut self, order: &Order, who: Who, last: Option<Next>) {
-        let mut view = View::start(order.world(), who);
+    pub(crate) fn learn(&mut self, order: &Interleaving, who: CopyId, last: Option<Next>) {
+        let mut node = NodeId::start(order.world(), who);
         for (call, reply) in order.seen_by(who) {
-            self.0[who].next.entry(view).or_insert_with(|| Next::Call(call.clone()));
-            view = self.after(who, view, reply);
+            self.0[who].next.entry(node).or_insert_with(|| Next::Call(call.clone()));
+            node = self.after(who, node, reply);
         }
-        self.0[who].next.extend(last.map(|last| (view, last)));
+        self.0[who].next.extend(last.map(|last| (node, last)));
     }
 
-    pub(crate) fn forget(&mut self, who: Who) {
+    pub(crate) fn forget(&mut self, who: CopyId) {
         self.0[who] = Tree::default();
     }
 
     /// Returns what a copy does at the end of `order`, if that is known.
-    pub(crate) fn next_in(&self, order: &Order, who: Who) -> Option<&Next> {
-        let follow = |view, (_, reply)| self.0[who].edges.get(&(view, reply)).copied();
-        self.next(who, order.seen_by(who).try_fold(View::start(order.world(), who), follow)?)
+    pub(crate) fn next_in(&self, order: &Interleaving, who: CopyId) -> Option<&Next> {
+        let follow = |node, (_, reply)| self.0[who].edges.get(&(node, reply)).copied();
+        self.next(who, order.seen_by(who).try_fold(NodeId::start(order.world(), who), follow)?)
     }
 
     /// Returns whether any known call of the program passes this test.
@@ -66,14 +65,14 @@ impl Behaviour {
         first.intersection(&second).map(|&name| name.clone()).collect()
     }
 
-    pub(super) fn next(&self, who: Who, view: View) -> Option<&Next> {
-        self.0[who].next.get(&view)
+    pub(super) fn next(&self, who: CopyId, node: NodeId) -> Option<&Next> {
+        self.0[who].next.get(&node)
     }
 
-    pub(super) fn after(&mut self, who: Who, view: View, reply: Reply) -> View {
+    pub(super) fn after(&mut self, who: CopyId, node: NodeId, reply: Reply) -> NodeId {
         let edges = &mut self.0[who].edges;
-        let unused = View::Later(edges.len());
-        *edges.entry((view, reply)).or_insert(unused)
+        let unused = NodeId::Later(edges.len());
+        *edges.entry((node, reply)).or_insert(unused)
     }
 }
 

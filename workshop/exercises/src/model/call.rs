@@ -29,7 +29,7 @@ impl Call {
         }
     }
 
-    /// Returns all texts that the program has chosen.
+    /// Returns the names that the program chose: lock names or an idempotency key.
     pub(crate) fn names(&self) -> &[Name] {
         match self {
             Self::Charge { key } => key.as_slice(),
@@ -46,7 +46,7 @@ impl Call {
         }
     }
 
-    /// Compares without tokens and versions, which can grow in each turn of a loop.
+    /// Compares two calls, ignoring tokens and versions, which can grow in each loop iteration.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Read { event: a, .. }, Self::Read { event: b, .. }) => a == b,
@@ -74,7 +74,7 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
-    /// Compares without tokens and versions.
+    /// Compares two replies, ignoring tokens and versions.
     pub(crate) fn is_like(self, other: Self) -> bool {
         match (self, other) {
             (Self::Granted { .. }, Self::Granted { .. }) => true,

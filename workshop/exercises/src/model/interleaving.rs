@@ -1,26 +1,26 @@
-//! An order: the steps that have happened so far, and the state that they have led to.
+//! An interleaving of the two copies' calls (an *order*): the steps so far, and the resulting state.
 
 use super::call::{Call, Name, Reply};
 use super::locks::Locks;
-use super::shop::{Shop, Wrong};
+use super::shop::{Shop, Violation};
 use super::world::World;
-use super::{BOTH, Faults, Who, other};
+use super::{BOTH, CopyId, Faults, other};
 
-/// Requests and replies that are lost in one order of the search. With two, a single retry is not enough.
+/// The most requests and replies that the search drops per interleaving. With two, one retry is not enough.
 pub(crate) const LOSSES_MAX: u8 = 2;
 /// A copy that gets the same reply to the same call this often counts as waiting in the search.
 pub(crate) const REPEATS_MAX: usize = 25;
-/// Calls of one copy in one order.
+/// The maximum number of calls per copy in one interleaving.
 pub(crate) const CALLS_MAX: usize = 200;
 
 #[derive(Clone)]
-pub(crate) struct Order {
-    pub(crate) steps: Vec<(Who, Step)>,
+pub(crate) struct Interleaving {
+    pub(crate) steps: Vec<(CopyId, Step)>,
     pub(crate) shop: Shop,
     locks: Locks,
     faults: Faults,
     faults_used: u8,
-    paused: Option<Who>,
+    paused: Option<CopyId>,
     /// Whether the copies have run at the same time, or one has lost its locks.
     had_conflict: bool,
     copies: [Progress; 2],
@@ -41,19 +41,19 @@ pub(crate) enum Loss {
     Request,
 }
 
-/// With the replies that each copy has received, this decides how an order can continue.
+/// The state that, together with each copy's replies, determines how an interleaving can continue.
 #[derive(PartialEq, Eq, Hash)]
-pub(super) struct Situation {
+pub(super) struct StateKey {
     shop: Shop,
     held: [Vec<Name>; 2],
     faults_used: u8,
-    paused: Option<Who>,
+    paused: Option<CopyId>,
     had_conflict: bool,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Progress {
-    /// How often the copy has had its latest call with its latest reply.
+    /// How often the copy's latest call and reply have occurred as a pair.
     repeats: usize,
     is_polling: bool,
     has_ended: bool,
@@ -70,7 +70,7 @@ impl Step {
     }
 }
 
-impl Order {
+impl Interleaving {
     pub(crate) fn new(world: World, faults: Faults) -> Self {
         Self {
             steps: Vec::new(),
@@ -85,7 +85,7 @@ impl Order {
     }
 
     /// Adds a call. Returns `None`, and adds nothing, if it must wait for a lock.
-    pub(crate) fn call(&mut self, who: Who, call: &Call) -> Option<Reply> {
+    pub(crate) fn call(&mut self, who: CopyId, call: &Call) -> Option<Reply> {
         let reply = self.shop.execute(&mut self.locks, who, call)?;
         if self.is_paused(who) || matches!((call, reply), (Call::Write { .. }, Reply::Done)) {
             self.paused = None;
@@ -101,7 +101,7 @@ impl Order {
     }
 
     /// Adds a call to which the copy gets [`Reply::Timeout`].
-    pub(crate) fn lose(&mut self, who: Who, call: &Call, loss: Loss) {
+    pub(crate) fn lose(&mut self, who: CopyId, call: &Call, loss: Loss) {
         if loss == Loss::Reply {
             self.shop.execute(&mut self.locks, who, call);
         }
@@ -110,13 +110,13 @@ impl Order {
         self.steps.push((who, Step::Lost(call.clone(), loss)));
     }
 
-    pub(super) fn can_pause(&self, who: Who) -> bool {
+    pub(super) fn can_pause(&self, who: CopyId) -> bool {
         matches!(self.faults, Faults::LongPause | Faults::AnyPause)
             && self.faults_used == 0
             && self.holds_locks(who)
     }
 
-    pub(super) fn pause(&mut self, who: Who) {
+    pub(super) fn pause(&mut self, who: CopyId) {
         self.locks.end_session(who);
         self.faults_used += 1;
         self.had_conflict = true;
@@ -125,7 +125,7 @@ impl Order {
     }
 
     /// Notes that a copy has ended, and lets its locks expire.
-    pub(crate) fn end(&mut self, who: Who) {
+    pub(crate) fn end(&mut self, who: CopyId) {
         if !self.copies[who].has_ended {
             self.copies[who].has_ended = true;
             self.locks.end_session(who);
@@ -133,68 +133,68 @@ impl Order {
     }
 
     /// Adds the end of a copy as a separate step.
-    pub(crate) fn end_as_step(&mut self, who: Who) {
+    pub(crate) fn end_as_step(&mut self, who: CopyId) {
         self.end(who);
         self.copies[who].is_polling = false;
         self.steps.push((who, Step::End));
     }
 
     /// Returns the failure if a copy that ends now still holds a lock.
-    pub(crate) fn end_with_lock(&self, who: Who) -> Option<(Self, Wrong)> {
+    pub(crate) fn end_with_lock(&self, who: CopyId) -> Option<(Self, Violation)> {
         if !self.holds_locks(who) {
             return None;
         }
         let mut order = self.clone();
         order.end_as_step(who);
-        Some((order, Wrong::KeptLock { who }))
+        Some((order, Violation::KeptLock { who }))
     }
 
     /// Checks what must be true when both copies have ended.
-    pub(crate) fn wrong_at_end(&self) -> Option<Wrong> {
-        self.shop.wrong_at_end(self.had_conflict)
+    pub(crate) fn violation_at_end(&self) -> Option<Violation> {
+        self.shop.violation_at_end(self.had_conflict)
     }
 
     pub(crate) fn world(&self) -> World {
         self.shop.world
     }
 
-    pub(crate) fn holds_locks(&self, who: Who) -> bool {
+    pub(crate) fn holds_locks(&self, who: CopyId) -> bool {
         !self.locks.held_by(who).is_empty()
     }
 
     /// Returns the calls of one copy with their replies.
-    pub(crate) fn seen_by(&self, who: Who) -> impl Iterator<Item = (&Call, Reply)> {
+    pub(crate) fn seen_by(&self, who: CopyId) -> impl Iterator<Item = (&Call, Reply)> {
         self.steps.iter().filter(move |(by, _)| *by == who).filter_map(|(_, step)| step.exchange())
     }
 
-    pub(crate) fn has_ended(&self, who: Who) -> bool {
+    pub(crate) fn has_ended(&self, who: CopyId) -> bool {
         self.copies[who].has_ended
     }
 
     /// Returns whether the other copy has ended or has not begun, so that there is nothing to wait for.
-    pub(crate) fn is_alone(&self, who: Who) -> bool {
+    pub(crate) fn is_alone(&self, who: CopyId) -> bool {
         self.has_ended(other(who)) || self.seen_by(other(who)).next().is_none()
     }
 
-    pub(crate) fn repeats(&self, who: Who) -> usize {
+    pub(crate) fn repeats(&self, who: CopyId) -> usize {
         self.copies[who].repeats
     }
 
-    pub(crate) fn is_polling(&self, who: Who) -> bool {
+    pub(crate) fn is_polling(&self, who: CopyId) -> bool {
         self.copies[who].is_polling
     }
 
-    pub(super) fn is_paused(&self, who: Who) -> bool {
+    pub(super) fn is_paused(&self, who: CopyId) -> bool {
         self.paused == Some(who)
     }
 
-    pub(super) fn situation(&self) -> Situation {
+    pub(super) fn state_key(&self) -> StateKey {
         let held = BOTH.map(|who| self.locks.held_by(who));
         let Self { faults_used, paused, had_conflict, .. } = *self;
-        Situation { shop: self.shop.clone(), held, faults_used, paused, had_conflict }
+        StateKey { shop: self.shop.clone(), held, faults_used, paused, had_conflict }
     }
 
-    fn count_repeats(&mut self, who: Who, call: &Call, reply: Reply) {
+    fn count_repeats(&mut self, who: CopyId, call: &Call, reply: Reply) {
         let repeats =
             1 + self.seen_by(who).filter(|seen| seen.0.is_like(call) && seen.1.is_like(reply)).count();
         let copy = &mut self.copies[who];

@@ -1,7 +1,7 @@
 //! The locks of the two copies, decided by the state machine of the real lock cluster.
 //!
-//! Time stands still: a session ends only when its copy ends or is paused. No request is queued. The search
-//! holds a call back until its lock is free, and the program cannot tell this from a wait in the queue.
+//! The clock never advances: a session ends only when its copy exits or is paused. No request is queued. The
+//! search delays a call until its lock is free, which the program cannot distinguish from queueing.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use lock_core::{
 };
 use uuid::Uuid;
 
-use super::Who;
+use super::CopyId;
 use super::call::Name;
 
-/// Clones share their state until one of them changes it.
+/// The lock state. Clones are copy-on-write.
 #[derive(Clone, Default)]
 pub(super) struct Locks {
     state: Arc<State>,
@@ -33,7 +33,7 @@ impl Clone for State {
 
 impl Locks {
     /// Takes all locks together and returns their token, or takes none.
-    pub(super) fn acquire(&mut self, who: Who, names: &[Name]) -> Option<u64> {
+    pub(super) fn acquire(&mut self, who: CopyId, names: &[Name]) -> Option<u64> {
         let session_id = session(who);
         let ttl = TtlMs::new(TTL_MS_MAX).expect("the limit is in range");
         self.apply(Command::OpenSession { session_id, ttl, label: Label::default() });
@@ -52,26 +52,26 @@ impl Locks {
     }
 
     /// Releases a lock, and those that were granted with it. Does nothing if the copy does not hold it.
-    pub(super) fn release(&mut self, who: Who, name: &Name) {
+    pub(super) fn release(&mut self, who: CopyId, name: &Name) {
         if let Some(acquire_id) = self.acquisition(who, name) {
             self.apply(Command::Release { session_id: session(who), acquire_id });
         }
     }
 
-    pub(super) fn end_session(&mut self, who: Who) {
+    pub(super) fn end_session(&mut self, who: CopyId) {
         self.apply(Command::CloseSession { session_id: session(who) });
     }
 
-    pub(super) fn holds(&self, who: Who, name: &Name) -> bool {
+    pub(super) fn holds(&self, who: CopyId, name: &Name) -> bool {
         self.acquisition(who, name).is_some()
     }
 
-    pub(super) fn held_by(&self, who: Who) -> Vec<Name> {
+    pub(super) fn held_by(&self, who: CopyId) -> Vec<Name> {
         let locks = self.state.0.locks("", usize::MAX);
         locks.into_iter().map(|lock| lock.name).filter(|name| self.holds(who, name)).collect()
     }
 
-    fn acquisition(&self, who: Who, name: &Name) -> Option<AcquireId> {
+    fn acquisition(&self, who: CopyId, name: &Name) -> Option<AcquireId> {
         let holder = self.state.0.lock(name.as_str())?.holder?;
         (holder.session_id == session(who)).then_some(holder.acquire_id)
     }
@@ -81,6 +81,6 @@ impl Locks {
     }
 }
 
-fn session(who: Who) -> SessionId {
+fn session(who: CopyId) -> SessionId {
     SessionId::new(Uuid::from_u128(who as u128))
 }

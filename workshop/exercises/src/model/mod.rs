@@ -1,5 +1,4 @@
-//! The shop of the exercises, and the search for an order that breaks it. Has no clock, no randomness and no
-//! I/O.
+//! The model shop, and the search for an interleaving that breaks it. It has no clock, randomness or I/O.
 
 pub(crate) mod behaviour;
 pub(crate) mod call;
@@ -10,11 +9,11 @@ pub(crate) mod shop;
 pub(crate) mod world;
 
 /// One of the two copies of the learner's program, as an index.
-pub(crate) type Who = usize;
+pub(crate) type CopyId = usize;
 
-pub(crate) const BOTH: [Who; 2] = [0, 1];
+pub(crate) const BOTH: [CopyId; 2] = [0, 1];
 
-pub(crate) const fn other(who: Who) -> Who {
+pub(crate) const fn other(who: CopyId) -> CopyId {
     1 - who
 }
 
@@ -25,7 +24,7 @@ pub(crate) enum Goal {
     Seat,
     /// Two buyers want a seat for each of two events, or none.
     TwoEvents,
-    /// A purchase is paid once, also if both copies pay for it.
+    /// A purchase is paid once, even if both copies pay for it.
     SamePurchase,
     /// Each copy pays for its own purchase.
     OwnPurchase,
@@ -42,7 +41,7 @@ impl Goal {
     }
 }
 
-/// What can go wrong in one order.
+/// The faults that the judge may inject into one interleaving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Faults {
     None,

@@ -1,73 +1,75 @@
-//! Tries the orders of the known calls, the shortest first.
+//! A breadth-first search over the interleavings of the known calls, so the shortest failure is found first.
 //!
-//! Orders with the same replies to each copy and the same state of the shop have the same future. They are
-//! counted, and only the first is continued. Where the next call of a copy is not known, the search leaves a
-//! question for the judge. Its result is final when it has no questions.
+//! Interleavings with the same replies to each copy and the same shop state are equivalent. They are all
+//! counted, but only the first is extended. Where a copy's next call is unknown, the search records a
+//! *question*, which the judge answers by running the program. A result without questions is final.
 //!
-//! A copy that polls would have infinitely many orders. So its loop is one move, which is possible only if
-//! the loop ends. Otherwise the copy waits, as it would for a lock. A loop that ends by itself, such as one
-//! with three attempts, has a finite but often large number of orders. [`Loops`] says whether the search
-//! tries them.
+//! A polling copy would have infinitely many interleavings. So its whole loop is one move, enabled only if
+//! the loop ends. Otherwise the copy blocks, as it would on a lock. A bounded loop, such as one with three
+//! attempts, has a finite but often large number of interleavings. [`Loops`] says whether the search tries
+//! them.
 //!
-//! A copy that ends with locks is wrong. The search notes this and continues, because a race is the more
-//! important lesson. The locks then expire some time after the last call. Only a call that does not wait for
-//! a lock can notice that time. So the end is a separate move only in programs that have such a call.
+//! Exiting with a lock held is a violation. The search records it and continues, because a race is the more
+//! important lesson. The locks then expire some time after the last call, and only a non-blocking lock call
+//! can observe when. So the exit is a separate move only in programs that have such a call.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::behaviour::{Behaviour, View};
+use super::behaviour::{Behaviour, NodeId};
 use super::call::{Call, Next, Reply};
-use super::interleaving::{Loss, Order, REPEATS_MAX, Situation};
-use super::shop::Wrong;
-use super::{BOTH, Who, other};
+use super::interleaving::{Interleaving, Loss, REPEATS_MAX, StateKey};
+use super::shop::Violation;
+use super::{BOTH, CopyId, other};
 
-/// Different states in one search.
+/// The maximum number of distinct states in one search.
 pub(crate) const STATES_MAX: usize = 100_000;
-/// The other copy must have interrupted a loop in its first and last turns before a program passes.
+/// A program passes only after the other copy has interrupted this many first and last iterations of its
+/// loops.
 pub(crate) const FIRST_TURNS: usize = 3;
 const LAST_TURNS: usize = 2;
-/// First turns in which it does so if there are few orders. It is well below [`REPEATS_MAX`], so that a copy
-/// does not count as endless only because it was interrupted in each turn.
+/// How many first iterations are interrupted if the budget allows. It is well below [`REPEATS_MAX`], so that
+/// a loop does not count as endless merely because every iteration was interrupted.
 pub(crate) const INTERRUPTED_TURNS_MAX: usize = 12;
 
-/// What the search does with a loop that ends by itself.
+/// How the search treats a bounded loop.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loops {
-    /// After its first turns, the rest is one move.
+    /// After the first iterations, the rest of the loop is one move.
     Whole,
-    /// Each call in so many first turns is a move, and each in the [`LAST_TURNS`].
+    /// Each call is a separate move in this many first iterations, and in the last [`LAST_TURNS`].
     Interrupted(usize),
 }
 
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// What does this copy do after this order?
-    pub(crate) questions: Vec<(Order, Who)>,
+    /// The interleavings after which a copy's next action is unknown.
+    pub(crate) questions: Vec<(Interleaving, CopyId)>,
     pub(crate) stop: Option<Stop>,
-    /// One order for each state in which both copies have ended well.
-    pub(crate) complete: Vec<Order>,
-    /// The complete orders, and those that are as long as the one that stopped the search.
+    /// One interleaving for each correct final state.
+    pub(crate) complete: Vec<Interleaving>,
+    /// The number of interleavings tried: the complete ones, plus those as long as the one that stopped the
+    /// search.
     pub(crate) orders: u64,
     /// Whether a copy has repeated a call so often that the search has left out some orders.
     pub(crate) has_repeats: bool,
     /// Whether a buyer has given up in a conflict, although a seat was free.
     pub(crate) gives_up: bool,
     /// The first order in which a copy ends with a lock.
-    pub(crate) kept_lock: Option<(Order, Wrong)>,
+    pub(crate) kept_lock: Option<(Interleaving, Violation)>,
     /// Orders after which a copy counts as waiting, although it might give up later.
-    pub(crate) waits: Vec<(Order, Who)>,
+    pub(crate) waits: Vec<(Interleaving, CopyId)>,
 }
 
 /// Why a search ended early.
 pub(crate) enum Stop {
-    Wrong(Order, Wrong),
-    Endless(Order, Who),
+    Violation(Interleaving, Violation),
+    Endless(Interleaving, CopyId),
     TooLarge,
 }
 
-pub(crate) fn search(start: Order, loops: Loops, behaviour: &mut Behaviour) -> Findings {
-    let views = BOTH.map(|who| View::start(start.world(), who));
+pub(crate) fn search(start: Interleaving, loops: Loops, behaviour: &mut Behaviour) -> Findings {
+    let nodes = BOTH.map(|who| NodeId::start(start.world(), who));
     let mut search = Search {
         ends_are_moves: behaviour.has_call(|call| matches!(call, Call::Lock { wait: false, .. })),
         loops,
@@ -76,14 +78,14 @@ pub(crate) fn search(start: Order, loops: Loops, behaviour: &mut Behaviour) -> F
         asked: HashSet::new(),
         findings: Findings::default(),
     };
-    search.add(State { order: start, views, orders: 1 });
+    search.add(State { order: start, nodes, orders: 1 });
     let stop = search.run();
     Findings { stop, ..search.findings }
 }
 
-/// Adds an order in which a copy waits, unless the list has one in which it waits with the same call.
-pub(crate) fn add_wait(waits: &mut Vec<(Order, Who)>, order: Order, who: Who) {
-    let is_known = |(known, by): &(Order, Who)| {
+/// Records where a copy is left polling, unless it is already listed with a similar call.
+pub(crate) fn add_wait(waits: &mut Vec<(Interleaving, CopyId)>, order: Interleaving, who: CopyId) {
+    let is_known = |(known, by): &(Interleaving, CopyId)| {
         let calls = known.seen_by(*by).last().zip(order.seen_by(who).last());
         *by == who && calls.is_some_and(|(known, new)| known.0.is_like(new.0))
     };
@@ -97,21 +99,21 @@ struct Search<'a> {
     ends_are_moves: bool,
     loops: Loops,
     by_length: BTreeMap<usize, Level>,
-    asked: HashSet<(Who, View)>,
+    asked: HashSet<(CopyId, NodeId)>,
     findings: Findings,
 }
 
-/// The states after the same number of steps, in the sequence in which they were found.
+/// One level of the search: the states after the same number of steps, in order of discovery.
 #[derive(Default)]
 struct Level {
     states: Vec<State>,
-    index: HashMap<([View; 2], Situation), usize>,
+    index: HashMap<([NodeId; 2], StateKey), usize>,
 }
 
 #[derive(Clone)]
 struct State {
-    order: Order,
-    views: [View; 2],
+    order: Interleaving,
+    nodes: [NodeId; 2],
     /// The number of orders that lead here.
     orders: u64,
 }
@@ -128,7 +130,7 @@ impl Search<'_> {
                 states.iter().map(|state| state.orders).fold(self.findings.orders, u64::saturating_add);
             // This check comes first for the whole level, because it needs no further run of the program.
             let wrong = |State { order, .. }: &State| {
-                order.shop.wrong_now().map(|wrong| Stop::Wrong(order.clone(), wrong))
+                order.shop.violation_now().map(|wrong| Stop::Violation(order.clone(), wrong))
             };
             let stop = states
                 .iter()
@@ -155,7 +157,7 @@ impl Search<'_> {
             }
         }
         let level = self.by_length.entry(state.order.steps.len()).or_default();
-        match level.index.entry((state.views, state.order.situation())) {
+        match level.index.entry((state.nodes, state.order.state_key())) {
             Entry::Occupied(entry) => {
                 let first = &mut level.states[*entry.get()];
                 first.orders = first.orders.saturating_add(state.orders);
@@ -188,16 +190,16 @@ impl Search<'_> {
     }
 
     fn ask_if_unknown(&mut self, state: &State) -> bool {
-        let unknown = BOTH.map(|who| self.behaviour.next(who, state.views[who]).is_none());
+        let unknown = BOTH.map(|who| self.behaviour.next(who, state.nodes[who]).is_none());
         for who in BOTH {
-            if unknown[who] && self.asked.insert((who, state.views[who])) {
+            if unknown[who] && self.asked.insert((who, state.nodes[who])) {
                 self.findings.questions.push((state.order.clone(), who));
             }
         }
         unknown.contains(&true)
     }
 
-    fn add_faults(&mut self, state: &State, who: Who) {
+    fn add_faults(&mut self, state: &State, who: CopyId) {
         if state.order.can_pause(who) && !self.is_at_end(state, who) {
             let mut paused = state.clone();
             paused.order.pause(who);
@@ -207,7 +209,7 @@ impl Search<'_> {
             for loss in [Loss::Reply, Loss::Request] {
                 let mut lost = state.clone();
                 lost.order.lose(who, &call, loss);
-                lost.views[who] = self.behaviour.after(who, lost.views[who], Reply::Timeout);
+                lost.nodes[who] = self.behaviour.after(who, lost.nodes[who], Reply::Timeout);
                 self.add(lost);
             }
         }
@@ -220,9 +222,10 @@ impl Search<'_> {
         if let Some(&who) = waiting.iter().find(|&&who| !wants_lock(who)) {
             return Some(Stop::Endless(state.order, who));
         }
-        let wrong = if waiting.is_empty() { state.order.wrong_at_end() } else { Some(Wrong::Deadlock) };
+        let wrong =
+            if waiting.is_empty() { state.order.violation_at_end() } else { Some(Violation::Deadlock) };
         if let Some(wrong) = wrong {
-            return Some(Stop::Wrong(state.order, wrong));
+            return Some(Stop::Violation(state.order, wrong));
         }
         self.findings.orders = self.findings.orders.saturating_add(state.orders);
         self.findings.gives_up |= state.order.shop.unsold(2).is_some();
@@ -232,7 +235,7 @@ impl Search<'_> {
 
     /// Executes the next call of a copy, or its whole loop if it polls. Returns `None` if it waits or has
     /// ended.
-    fn advance(&mut self, from: &State, who: Who) -> Option<State> {
+    fn advance(&mut self, from: &State, who: CopyId) -> Option<State> {
         let mut state = from.clone();
         self.step(&mut state, who)?;
         if !state.order.is_polling(who) {
@@ -241,8 +244,8 @@ impl Search<'_> {
         if let Loops::Interrupted(first_turns) = self.loops
             && let Some(end) = self.finish_loop(state.clone(), who, false)
         {
-            // If the rest of the loop is not known yet, the state at its end leads to that question.
-            if self.behaviour.next(who, end.views[who]).is_none() {
+            // If the rest of the loop is unknown, jump to the last known state, which raises that question.
+            if self.behaviour.next(who, end.nodes[who]).is_none() {
                 return Some(end);
             }
             let middle = first_turns + 1..=end.order.repeats(who).saturating_sub(LAST_TURNS);
@@ -255,19 +258,19 @@ impl Search<'_> {
             return Some(state);
         }
         self.findings.has_repeats = true;
-        let other_waits = self.step_with_news(from, other(who)).is_none();
+        let other_waits = self.step_if_progress(from, other(who)).is_none();
         self.finish_loop(state, who, other_waits)
     }
 
     /// Executes the calls of a copy for as long as it polls. Returns `None` if its loop does not end.
-    fn finish_loop(&mut self, mut state: State, who: Who, other_waits: bool) -> Option<State> {
-        while state.order.is_polling(who) && state.order.shop.wrong_now().is_none() {
+    fn finish_loop(&mut self, mut state: State, who: CopyId, other_waits: bool) -> Option<State> {
+        while state.order.is_polling(who) && state.order.shop.violation_now().is_none() {
             // A loop may release a lock and take it again. With fair scheduling, a waiting copy gets it in
             // between.
-            if other_waits && let Some(state) = self.step_with_news(&state, other(who)) {
+            if other_waits && let Some(state) = self.step_if_progress(&state, other(who)) {
                 return Some(state);
             }
-            let repeats_a_call = match self.behaviour.next(who, state.views[who]) {
+            let repeats_a_call = match self.behaviour.next(who, state.nodes[who]) {
                 Some(Next::Call(call)) => state.order.seen_by(who).any(|(seen, _)| seen.is_like(call)),
                 Some(Next::End) | None => false,
             };
@@ -283,29 +286,29 @@ impl Search<'_> {
     }
 
     /// Executes the next call of a copy, unless the copy is paused, waits, or would only poll.
-    fn step_with_news(&mut self, from: &State, who: Who) -> Option<State> {
+    fn step_if_progress(&mut self, from: &State, who: CopyId) -> Option<State> {
         let mut state = from.clone();
         self.step(&mut state, who)?;
         (!from.order.is_paused(who) && !state.order.is_polling(who)).then_some(state)
     }
 
-    fn step(&mut self, state: &mut State, who: Who) -> Option<()> {
+    fn step(&mut self, state: &mut State, who: CopyId) -> Option<()> {
         if self.is_at_end(state, who) && !state.order.has_ended(who) {
             state.order.end_as_step(who);
             return Some(());
         }
         let call = self.next_call(state, who)?;
         let reply = state.order.call(who, &call)?;
-        state.views[who] = self.behaviour.after(who, state.views[who], reply);
+        state.nodes[who] = self.behaviour.after(who, state.nodes[who], reply);
         Some(())
     }
 
-    fn is_at_end(&self, state: &State, who: Who) -> bool {
-        self.behaviour.next(who, state.views[who]) == Some(&Next::End)
+    fn is_at_end(&self, state: &State, who: CopyId) -> bool {
+        self.behaviour.next(who, state.nodes[who]) == Some(&Next::End)
     }
 
-    fn next_call(&self, state: &State, who: Who) -> Option<Call> {
-        match self.behaviour.next(who, state.views[who])? {
+    fn next_call(&self, state: &State, who: CopyId) -> Option<Call> {
+        match self.behaviour.next(who, state.nodes[who])? {
             Next::Call(call) => Some(call.clone()),
             Next::End => None,
         }

@@ -1,15 +1,15 @@
-//! The records of the shop: what each call does to them, and which outcomes are wrong.
+//! The model shop: each call's effect on its records, and the invariants that they must satisfy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::call::{Call, Name, Reply};
 use super::locks::Locks;
 use super::world::World;
-use super::{BOTH, Who};
+use super::{BOTH, CopyId};
 
 /// A wrong outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wrong {
+pub(crate) enum Violation {
     Oversold {
         tickets: i32,
         seats: i32,
@@ -43,7 +43,7 @@ pub(crate) enum Wrong {
     Deadlock,
     /// A copy has ended, and still holds a lock.
     KeptLock {
-        who: Who,
+        who: CopyId,
     },
 }
 
@@ -51,7 +51,7 @@ pub(crate) enum Wrong {
 pub(crate) struct Shop {
     pub(super) world: World,
     stock: BTreeMap<&'static str, Stock>,
-    /// By purchase, as is `recorded`.
+    /// Indexed by purchase, like `recorded`.
     charges: [u32; 2],
     recorded: [bool; 2],
     keys: BTreeSet<Name>,
@@ -79,7 +79,7 @@ impl Shop {
     }
 
     /// Executes a call. Returns `None` if it must wait for a lock.
-    pub(super) fn execute(&mut self, locks: &mut Locks, who: Who, call: &Call) -> Option<Reply> {
+    pub(super) fn execute(&mut self, locks: &mut Locks, who: CopyId, call: &Call) -> Option<Reply> {
         let purchase = self.world.purchase(who);
         Some(match *call {
             Call::Read { event, token } => {
@@ -133,16 +133,19 @@ impl Shop {
     }
 
     /// Checks what must be true after each call.
-    pub(crate) fn wrong_now(&self) -> Option<Wrong> {
+    pub(crate) fn violation_now(&self) -> Option<Violation> {
         if let Some(stock) = self.stock.values().find(|stock| stock.sold() > stock.capacity) {
-            return Some(Wrong::Oversold { tickets: stock.sold(), seats: stock.capacity });
+            return Some(Violation::Oversold { tickets: stock.sold(), seats: stock.capacity });
         }
-        self.charges.iter().position(|&charges| charges > 1).map(|purchase| Wrong::ChargedTwice { purchase })
+        self.charges
+            .iter()
+            .position(|&charges| charges > 1)
+            .map(|purchase| Violation::ChargedTwice { purchase })
     }
 
     /// Checks what must be true when both copies have ended. After a conflict, one buyer may give up, but not
     /// both.
-    pub(super) fn wrong_at_end(&self, had_conflict: bool) -> Option<Wrong> {
+    pub(super) fn violation_at_end(&self, had_conflict: bool) -> Option<Violation> {
         if self.world.goal.is_payment() {
             BOTH.into_iter().find_map(|who| self.wrong_payment(self.world.purchase(who)))
         } else {
@@ -150,27 +153,27 @@ impl Shop {
         }
     }
 
-    /// Checks that this many buyers have their tickets, as far as there were seats.
-    pub(super) fn unsold(&self, buyers: i32) -> Option<Wrong> {
+    /// Returns a violation if fewer than `buyers` buyers got tickets although seats remained.
+    pub(super) fn unsold(&self, buyers: i32) -> Option<Violation> {
         let shared = self.world.cart(0).iter().filter(|event| self.world.cart(1).contains(event));
         let scarcest = shared.map(|event| &self.stock[event]).min_by_key(|stock| stock.capacity)?;
         let tickets = scarcest.sold();
         let seats = scarcest.capacity;
         (!self.world.goal.is_payment() && tickets < seats.min(buyers))
-            .then_some(Wrong::Unsold { tickets, seats })
+            .then_some(Violation::Unsold { tickets, seats })
     }
 
-    fn wrong_payment(&self, purchase: usize) -> Option<Wrong> {
+    fn wrong_payment(&self, purchase: usize) -> Option<Violation> {
         if self.charges[purchase] == 0 {
-            return Some(Wrong::NotCharged { purchase });
+            return Some(Violation::NotCharged { purchase });
         }
-        (!self.recorded[purchase]).then_some(Wrong::NotRecorded { purchase })
+        (!self.recorded[purchase]).then_some(Violation::NotRecorded { purchase })
     }
 
-    fn wrong_sale(&self) -> Option<Wrong> {
+    fn wrong_sale(&self) -> Option<Violation> {
         for buyer in BOTH {
             if let Some(tickets @ 2..) = self.stock.values().map(|stock| stock.tickets[buyer]).max() {
-                return Some(Wrong::SeveralTickets { buyer, tickets });
+                return Some(Violation::SeveralTickets { buyer, tickets });
             }
             let cart = self.world.cart(buyer);
             let has_of_each = |tickets| {
@@ -179,12 +182,12 @@ impl Shop {
                 })
             };
             if !has_of_each(0) && !has_of_each(1) {
-                return Some(Wrong::Cart { buyer });
+                return Some(Violation::Cart { buyer });
             }
         }
         self.stock.values().find_map(|stock| {
             let free = stock.capacity - stock.sold();
-            (stock.seats != free).then_some(Wrong::Miscounted { stored: stock.seats, free })
+            (stock.seats != free).then_some(Violation::Miscounted { stored: stock.seats, free })
         })
     }
 

@@ -1,10 +1,9 @@
-//! The states of the shop in which the two copies start. The judge tries the orders in each world of an
-//! exercise.
+//! Worlds: the initial states in which the two copies start. The judge searches each world of an exercise.
 //!
-//! The first world is that of the task. In it, many wrong programs are right by accident: with one seat,
-//! writing 0 is as good as subtracting 1. Each further world removes one such accident.
+//! The first world is the one that the task describes. There, many wrong programs pass by accident: with one
+//! seat, writing 0 is as good as subtracting 1. Each further world rules out one such accident.
 
-use super::{Goal, Who};
+use super::{CopyId, Goal};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct World {
@@ -12,21 +11,20 @@ pub(crate) struct World {
     pub(crate) copies: Copies,
     /// The free seats of each event.
     pub(crate) seats: &'static [i32],
-    /// Whether earlier sales have raised the versions and the tokens, so that one cannot stand in for the
-    /// other.
+    /// Whether earlier sales advanced the versions and tokens, which catches a program that confuses the two.
     pub(super) has_history: bool,
 }
 
-/// For which purchases the two copies run.
+/// Which purchases the two copies make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Copies {
-    /// One of Ana and one of Ben.
+    /// One for Ana and one for Ben.
     TwoBuyers,
-    /// One of Ana and one of Ben, whose carts share only one event.
+    /// One for Ana and one for Ben, whose carts share only one event.
     OverlappingCarts,
-    /// Both for the same purchase of Ana.
+    /// Both make the same purchase for Ana.
     DoubleClick,
-    /// Two different purchases of Ana.
+    /// Two different purchases for Ana.
     TwoPurchases,
 }
 
@@ -62,15 +60,15 @@ impl World {
     }
 
     /// Returns the buyer for whom a copy works: 0 is Ana, 1 is Ben.
-    pub(crate) fn buyer(self, who: Who) -> usize {
+    pub(crate) fn buyer(self, who: CopyId) -> usize {
         if matches!(self.copies, Copies::TwoBuyers | Copies::OverlappingCarts) { who } else { 0 }
     }
 
     /// Returns the events for which a copy wants a ticket.
-    pub(crate) fn cart(self, who: Who) -> &'static [&'static str] {
+    pub(crate) fn cart(self, who: CopyId) -> &'static [&'static str] {
         match (self.goal, self.copies, who) {
             (Goal::TwoEvents, _, 0) => &["rock", "jazz"],
-            // Rock is first in one cart and last in the other, also if both are sorted. So a lock on only the
+            // Rock is first in one cart and last in the other, even if both are sorted. So a lock on only the
             // first or only the last event does not protect it.
             (Goal::TwoEvents, Copies::OverlappingCarts, _) => &["salsa", "rock"],
             (Goal::TwoEvents, ..) => &["jazz", "rock"],
@@ -79,11 +77,11 @@ impl World {
     }
 
     /// Returns the purchase for which a copy works, as an index.
-    pub(crate) fn purchase(self, who: Who) -> usize {
+    pub(crate) fn purchase(self, who: CopyId) -> usize {
         if self.copies == Copies::DoubleClick { 0 } else { who }
     }
 
-    /// Returns the version with which the stock of the event with this index starts.
+    /// Returns the initial stock version of the event with this index.
     pub(super) fn first_version(self, event: usize) -> u64 {
         if self.has_history { [7, 19, 1][event] } else { 1 }
     }

@@ -1,25 +1,25 @@
-//! The clock that the judge gives to a copy.
+//! The virtual clock that the judge gives to a copy.
 //!
 //! `shop.py`, `shop.mjs` and `shop.rs` replace the clock of their language. It starts at `SHOP_CLOCK_MS`, and
 //! each reply moves it forward by its header `Elapsed-Ms`. A sleep is the request `POST /sleep/MILLISECONDS`,
 //! which gets such a reply at once (see [`super::sleeps`]). A helper that does this sends `Slept-Ms`, the sum
 //! of the sleeps, with each call.
 //!
-//! A loop can also decide by its own jitter, as in "stop if the next pause would pass the deadline". So at
-//! the first reply with an error, the helpers seed `random` and `Math.random` with `SHOP_SEED`. Until then,
-//! chance stays real, so that the judge notices a program that shuffles its locks.
+//! A loop can also depend on its own jitter, as in "stop if the next sleep would pass the deadline". So at
+//! the first error reply, the helpers seed `random` and `Math.random` with `SHOP_SEED`. Until then they are
+//! unseeded, so that the judge notices a program that shuffles its locks.
 //!
-//! Other programs read the real clock. The judge cannot move that, so it changes the names that may contain a
-//! time.
+//! Other programs read the real clock. The judge cannot advance that, so it rewrites names that may contain a
+//! timestamp.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use crate::model::call::Name;
 
 const START_MS: u64 = 2_000_000_000_000;
-/// 400 days, 1 hour, 1 minute and 11.111 seconds: each part of a date is another one, in each time zone.
+/// 400 days, 1 hour, 1 minute and 11.111 seconds, which changes every date and time field in any time zone.
 const LATER_MS: u64 = 400 * 86_400_000 + 3_671_111;
-/// The last doubling of the time that a repeated call takes. It then takes 12 days.
+/// How often a repeated call's virtual duration can double. It then takes 12 days.
 pub(super) const DOUBLINGS_MAX: usize = 30;
 
 /// When a copy starts.
@@ -35,7 +35,7 @@ impl Moment {
     }
 }
 
-/// Returns how long a call takes that the copy has made so often before, with the same reply.
+/// Returns the virtual duration of a call that already occurred `earlier` times with the same reply.
 ///
 /// The time doubles, so a loop reaches a deadline of a second in 10 turns, and one of an hour in 22.
 pub(super) fn elapsed_ms(earlier: usize) -> u64 {
@@ -47,7 +47,7 @@ pub(crate) fn may_contain_time(name: &Name) -> bool {
     name.as_str().as_bytes().windows(2).any(|pair| pair.iter().all(u8::is_ascii_digit))
 }
 
-/// Returns a name that stands for this one at a later time.
+/// Returns a substitute for the name that the program might choose at a later time.
 pub(crate) fn later(name: &Name) -> Name {
     let mut hasher = DefaultHasher::new();
     name.hash(&mut hasher);

@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use super::Problem;
+use super::RunError;
 use super::sleeps::Sleeps;
 use crate::model::Goal;
 use crate::model::call::{Call, Name, Reply};
@@ -31,7 +31,7 @@ pub(crate) const BODY_BYTES_MAX: usize = 16_384;
 pub(crate) const ROUTES: &str =
     "GET /stock, POST /stock, POST /lock, GET /lock, POST /unlock, GET /payment, POST /payment, POST /charge";
 
-/// Why a request is not a call.
+/// Why a request is invalid.
 pub(crate) enum BadCall {
     Route,
     Body,
@@ -42,7 +42,7 @@ pub(crate) enum BadCall {
     Unexpected(String),
 }
 
-/// The place of a call in the learner's program. Our helpers send it as `Called-At: FILE:LINE`.
+/// A call's source location in the learner's program. Our helpers send it as `Called-At: FILE:LINE`.
 pub(crate) struct Caller {
     pub(crate) file: PathBuf,
     pub(crate) line: usize,
@@ -57,8 +57,8 @@ impl Caller {
 }
 
 /// A request that waits for its reply.
-pub(super) struct Held {
-    pub(super) call: Result<Call, Problem>,
+pub(super) struct PendingCall {
+    pub(super) call: Result<Call, RunError>,
     /// The sum of the program's sleeps, if it uses the judge's clock.
     pub(super) slept_ms: Option<u64>,
     /// The real time since the previous reply, if a helper has sent the call.
@@ -69,20 +69,20 @@ pub(super) struct Held {
 
 pub(super) struct Server {
     pub(super) url: String,
-    pub(super) calls: mpsc::Receiver<Held>,
+    pub(super) calls: mpsc::Receiver<PendingCall>,
     _task: AbortOnDropHandle<io::Result<()>>,
 }
 
 struct Shared {
     goal: Goal,
-    judge: mpsc::Sender<Held>,
+    judge: mpsc::Sender<PendingCall>,
     sleeps: Mutex<Sleeps>,
 }
 
 impl Server {
     pub(super) async fn start(goal: Goal, sleeps: Sleeps) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        // With a random path, a request of another program to this port cannot change the verdict.
+        // A random path keeps other programs' stray requests from affecting the verdict.
         let path = format!("/{}", Uuid::new_v4().simple());
         let url = format!("http://{}{path}", listener.local_addr()?);
         let (judge, calls) = mpsc::channel(1);
@@ -106,9 +106,13 @@ async fn hold(State(shared): State<Arc<Shared>>, request: Request) -> Result<imp
     let paused_ms = request.headers().get("paused-ms").and_then(|value| parse(value.to_str().ok()?));
     let caller = Caller::of(&request).map(Box::new);
     let call = read(shared.goal, request).await;
-    let call = call.map_err(|reason| Problem::BadCall { request: line, reason, caller });
+    let call = call.map_err(|reason| RunError::BadCall { request: line, reason, caller });
     let (reply_to, reply) = oneshot::channel();
-    shared.judge.send(Held { call, slept_ms, paused_ms, reply_to }).await.map_err(|_| StatusCode::GONE)?;
+    shared
+        .judge
+        .send(PendingCall { call, slept_ms, paused_ms, reply_to })
+        .await
+        .map_err(|_| StatusCode::GONE)?;
     let (reply, elapsed_ms) = reply.await.map_err(|_| StatusCode::GONE)?;
     let missed_ms = if paused_ms.is_some() { 0 } else { elapsed_ms };
     shared.sleeps.lock().expect("no holder panics").add_reply(reply, missed_ms);
@@ -225,8 +229,7 @@ impl Parameters {
     fn names(&mut self) -> Result<Vec<Name>, BadCall> {
         let mut names: Vec<_> =
             std::iter::from_fn(|| self.take_next("name", name).transpose()).collect::<Result<_, _>>()?;
-        // They are granted together, so their sequence has no meaning. It is random if they come from a hash
-        // set.
+        // The locks are granted together, so sort them. Their order is random if they come from a hash set.
         names.sort();
         let last = names.last().ok_or(BadCall::Missing("name"))?.to_string();
         Ok(LockNames::new(names).map_err(|_| BadCall::Invalid("name", last))?.as_slice().to_vec())

@@ -15,27 +15,28 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use crate::model::Who;
+use crate::model::CopyId;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Call, Name, Next, Reply};
 use crate::model::world::World;
 use clock::Moment;
-use http::{BadCall, Caller, Held, Server};
+use http::{BadCall, Caller, PendingCall, Server};
 use process::Process;
 use renaming::Renaming;
 use sleeps::{Lengths, Sleeps};
 use turns::Turns;
 
-/// How long a copy that acts differently gets to send a second call, which would explain the difference.
+/// How long to wait for a concurrent second call, which would explain why a copy diverged from an earlier
+/// run.
 const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
-/// A week. A pause that doubles without a cap overflows its number some time after this.
+/// A week. Uncapped exponential backoff overflows some time after sleeping this long.
 const OVERFLOW_SLEPT_MS: u64 = 7 * 86_400_000;
 
-/// From this time between a reply and the next call, a copy counts as pausing. The helper measures it,
-/// because on a busy machine the judge itself can be late in each turn.
+/// The shortest gap between a reply and the next call that counts as a real sleep. The helper measures it,
+/// because on a busy machine the judge itself can be late in every iteration.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The same without a helper, as the judge measures it. The program may start a process, such as curl, for
-/// each call.
+/// Like [`PAUSE_MIN`], but measured by the judge, for a program without a helper. It is longer because the
+/// program may start a process, such as curl, for each call.
 const PAUSE_WITHOUT_HELPER_MIN: Duration = Duration::from_millis(40);
 
 /// The learner's command.
@@ -45,13 +46,13 @@ pub(crate) struct Program {
     pub(crate) args: Vec<OsString>,
     /// How long a copy may take until its next call or its end.
     pub(crate) timeout: Duration,
-    /// Stands for the state of the source files. It is set anew for each verdict.
+    /// A hash of the source files' state, recomputed for each verdict.
     pub(crate) sources_stamp: u64,
 }
 
 impl Program {
     /// Returns how long the judge follows one loop in real time.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn loop_timeout(&self) -> Duration {
         self.timeout * 3
     }
 
@@ -59,20 +60,19 @@ impl Program {
     pub(crate) async fn output(&self) -> Option<String> {
         let mut process = Process::start(self, &[]).ok()?;
         tokio::time::timeout(self.timeout, process.wait()).await.ok()?.ok()?;
-        Some(process.end_of_output())
+        Some(process.output_tail())
     }
 }
 
 /// What a copy did that makes a verdict impossible.
-pub(crate) enum Problem {
+pub(crate) enum RunError {
     Crashed(ExitStatus),
     Silent,
     Flood,
     Endless,
-    /// Its loop has used up [`Program::patience`].
+    /// Its loop has used up [`Program::loop_timeout`].
     Slow,
-    /// Its loop has outlasted the judge's tries with pauses in real time, so it may have a deadline on the
-    /// real clock.
+    /// Its loop slept in real time and outlasted the judge's attempts, so it may have a wall-clock deadline.
     Pauses,
     /// Its loop ends, but the judge cannot shorten it for the search.
     LongLoop,
@@ -92,14 +92,14 @@ pub(crate) enum Problem {
     Io(io::Error),
 }
 
-/// A copy that runs. Dropping it ends its processes.
-pub(crate) struct Running {
-    pub(crate) who: Who,
+/// A running copy of the program. Dropping it kills its processes.
+pub(crate) struct RunningCopy {
+    pub(crate) who: CopyId,
     process: Process,
     server: Server,
     timeout: Duration,
     renaming: Renaming,
-    /// What the copy has done since the last reply, with its own names.
+    /// The copy's pending call or exit, before renaming.
     next: Option<Next>,
     reply_to: Option<oneshot::Sender<(Reply, u64)>>,
     moment: Moment,
@@ -109,15 +109,15 @@ pub(crate) struct Running {
     answered_at: Instant,
     /// The real time between the latest call and the reply before it.
     pause: Duration,
-    /// The keys and lock names that may contain a time of the real clock.
+    /// The keys and lock names that may contain a wall-clock timestamp.
     pub(crate) timed_names: Vec<Name>,
 }
 
-impl Running {
+impl RunningCopy {
     pub(crate) async fn start(
         program: &Program,
         world: World,
-        who: Who,
+        who: CopyId,
         moment: Moment,
         skipped_turns: usize,
         lengths: Lengths,
@@ -152,70 +152,69 @@ impl Running {
         })
     }
 
-    /// Waits for the next call or the end. Returns the same until the call is answered.
-    pub(crate) async fn next(&mut self) -> Result<Next, Problem> {
+    /// Waits for the copy's next call or exit. Returns the same call until it is answered.
+    pub(crate) async fn next(&mut self) -> Result<Next, RunError> {
         let next = self.receive().await?;
         Ok(self.renaming.apply(next))
     }
 
     /// Checks that the copy does what it did in an earlier run, apart from random names.
-    pub(crate) async fn expect(&mut self, before: &Next, known: &Behaviour) -> Result<(), Problem> {
+    pub(crate) async fn expect(&mut self, before: &Next, known: &Behaviour) -> Result<(), RunError> {
         let now = self.receive().await?;
         if self.renaming.unify(&now, before, known) {
             return Ok(());
         }
         self.hold(SECOND_CALL_WAIT).await?;
-        Err(Problem::Differs { before: Box::new(before.clone()), now: Box::new(now) })
+        Err(RunError::Differs { before: Box::new(before.clone()), now: Box::new(now) })
     }
 
     /// Delays the reply to a call, and checks that the copy waits for it.
-    pub(crate) async fn hold(&mut self, time: Duration) -> Result<(), Problem> {
+    pub(crate) async fn hold(&mut self, time: Duration) -> Result<(), RunError> {
         let Some(reply_to) = &self.reply_to else { return Ok(()) };
         match tokio::time::timeout(time, self.server.calls.recv()).await {
-            Ok(_) if reply_to.is_closed() => Err(Problem::Disconnected),
-            Ok(_) => Err(Problem::TwoCalls),
+            Ok(_) if reply_to.is_closed() => Err(RunError::Disconnected),
+            Ok(_) => Err(RunError::TwoCalls),
             Err(_elapsed) => Ok(()),
         }
     }
 
-    pub(crate) fn answer(&mut self, reply: Reply) -> Result<(), Problem> {
+    pub(crate) fn answer(&mut self, reply: Reply) -> Result<(), RunError> {
         let (Some(Next::Call(call)), Some(reply_to)) = (self.next.take(), self.reply_to.take()) else {
             unreachable!("only a call is answered")
         };
         let has_second_call = !self.server.calls.is_empty();
         self.answered_at = Instant::now();
         let elapsed_ms = self.turns.add(call, reply, self.pause);
-        reply_to.send((reply, elapsed_ms)).map_err(|_| Problem::Disconnected)?;
-        if has_second_call { Err(Problem::TwoCalls) } else { Ok(()) }
+        reply_to.send((reply, elapsed_ms)).map_err(|_| RunError::Disconnected)?;
+        if has_second_call { Err(RunError::TwoCalls) } else { Ok(()) }
     }
 
-    /// Repeats the latest turn of a loop up to `turns` times. Returns after how many it ended, or `None` if
-    /// it did not.
-    pub(crate) async fn keep_waiting(&mut self, turns: usize) -> Result<Option<usize>, Problem> {
+    /// Repeats a loop's latest iteration up to `turns` times. Returns the count at which the loop ended, or
+    /// `None` if it did not.
+    pub(crate) async fn keep_waiting(&mut self, turns: usize) -> Result<Option<usize>, RunError> {
         if !self.turns.skip(turns) {
-            return Err(Problem::Endless);
+            return Err(RunError::Endless);
         }
         match self.receive().await {
-            Err(Problem::Crashed(_)) if self.may_overflow() => Ok(None),
-            Ok(_) if self.turns.skipped() == turns && self.pauses_in_real_time() => Err(Problem::Pauses),
-            Ok(_) | Err(Problem::LongLoop | Problem::Crashed(_)) => {
+            Err(RunError::Crashed(_)) if self.may_overflow() => Ok(None),
+            Ok(_) if self.turns.skipped() == turns && self.pauses_in_real_time() => Err(RunError::Pauses),
+            Ok(_) | Err(RunError::LongLoop | RunError::Crashed(_)) => {
                 Ok(Some(self.turns.skipped()).filter(|&skipped| skipped < turns))
             }
             Err(problem) => Err(problem),
         }
     }
 
-    pub(crate) fn uses_our_clock(&self) -> bool {
+    pub(crate) fn uses_virtual_clock(&self) -> bool {
         self.slept_ms.is_some()
     }
 
-    /// Returns whether even the quickest of the latest turns of its loop had a pause. A busy machine delays
-    /// only some.
+    /// Returns whether every recent loop iteration included a real sleep. A busy machine delays only some.
     pub(crate) fn pauses_in_real_time(&self) -> bool {
         self.turns.shortest_pause() >= if self.has_helper { PAUSE_MIN } else { PAUSE_WITHOUT_HELPER_MIN }
     }
 
-    /// Returns whether the copy has slept for so long that a crash says nothing about its real use.
+    /// Returns whether the copy slept for so long that a crash may be just a backoff overflow.
     pub(crate) fn may_overflow(&self) -> bool {
         self.slept_ms.is_some_and(|slept_ms| slept_ms > OVERFLOW_SLEPT_MS)
     }
@@ -224,8 +223,7 @@ impl Running {
         self.turns.skipped() > 0
     }
 
-    /// Returns the names of earlier runs for which this run has chosen others, and those that the judge has
-    /// changed.
+    /// Returns the names from earlier runs that differ in this run, and those that the judge rewrote.
     pub(crate) fn random_names(&self) -> impl Iterator<Item = Name> {
         self.renaming
             .changed()
@@ -233,10 +231,10 @@ impl Running {
     }
 
     pub(crate) fn output(&mut self) -> String {
-        self.process.end_of_output()
+        self.process.output_tail()
     }
 
-    async fn receive(&mut self) -> Result<Next, Problem> {
+    async fn receive(&mut self) -> Result<Next, RunError> {
         loop {
             let next = self.receive_one().await?;
             match self.turns.reply_to(&next)? {
@@ -246,30 +244,30 @@ impl Running {
         }
     }
 
-    async fn receive_one(&mut self) -> Result<Next, Problem> {
+    async fn receive_one(&mut self) -> Result<Next, RunError> {
         if let Some(next) = &self.next {
             return Ok(next.clone());
         }
         let next = tokio::select! {
             biased;
-            Some(Held { call, slept_ms, paused_ms, reply_to }) = self.server.calls.recv() => {
+            Some(PendingCall { call, slept_ms, paused_ms, reply_to }) = self.server.calls.recv() => {
                 self.reply_to = Some(reply_to);
                 self.slept_ms = slept_ms;
                 self.has_helper = paused_ms.is_some();
                 self.pause = paused_ms.map_or(self.answered_at.elapsed(), Duration::from_millis);
-                Next::Call(self.at_its_moment(call?))
+                Next::Call(self.rewrite_timed_names(call?))
             }
             ended = self.process.wait() => ended.map(|()| Next::End)?,
-            () = tokio::time::sleep(self.timeout) => return Err(Problem::Silent),
+            () = tokio::time::sleep(self.timeout) => return Err(RunError::Silent),
         };
         Ok(self.next.insert(next).clone())
     }
 
-    /// Gives a later copy that reads the real clock other names wherever they may contain a time.
-    fn at_its_moment(&mut self, mut call: Call) -> Call {
+    /// Simulates a later start for a copy on the real clock, by rewriting names that may contain a timestamp.
+    fn rewrite_timed_names(&mut self, mut call: Call) -> Call {
         for name in call.names_mut() {
             let is_timed =
-                self.moment == Moment::Later && !self.uses_our_clock() && clock::may_contain_time(name);
+                self.moment == Moment::Later && !self.uses_virtual_clock() && clock::may_contain_time(name);
             // A program in Rust can begin to use our clock between `lock` and `unlock`.
             if is_timed || self.timed_names.contains(name) {
                 self.timed_names.push(std::mem::replace(name, clock::later(name)));

@@ -1,15 +1,16 @@
-//! Ends processes that have left the process group of their copy, as `setsid` and `timeout` do.
+//! Kills processes that left their copy's process group, as `setsid` and `timeout` do.
 //!
-//! On Linux, the judge becomes the parent of such a process when its own parent ends. Elsewhere this module
-//! does nothing.
+//! On Linux, the judge is a subreaper, so it adopts such a process when its parent exits. Elsewhere this
+//! module does nothing.
 
 use std::fs;
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
-/// When dropped, ends each child that this process has started or adopted in the meantime.
+/// When dropped, kills every child that this process started or adopted in the meantime.
 pub(crate) struct Orphans {
-    /// A shell can pass children on, for example the `tee` of `> >(tee log)`.
+    /// Pre-existing children, which are spared. A shell can pass some on, such as the `tee` in
+    /// `> >(tee log)`.
     earlier: Vec<Pid>,
 }
 
@@ -23,7 +24,7 @@ impl Orphans {
 
 impl Drop for Orphans {
     fn drop(&mut self) {
-        // The end of an orphan makes orphans of its children.
+        // Killing an orphan orphans its children, so repeat until none are left.
         loop {
             let mut killed = children();
             killed

@@ -1,4 +1,4 @@
-//! A process of the learner's program, in its own process group, and the end of its output.
+//! Runs the learner's program in its own process group, and captures its output.
 
 use std::io;
 use std::process::Stdio;
@@ -8,9 +8,9 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
 
-use super::{Problem, Program};
+use super::{Program, RunError};
 
-/// Standard output and standard error of one run, together.
+/// The limit on one run's standard output and standard error combined.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 1 << 20;
 const SHOWN_BYTES_MAX: usize = 2_000;
 const SHOWN_LINES_MAX: usize = 20;
@@ -39,8 +39,8 @@ impl Process {
         }
         // Otherwise the output of a Python program that hangs stays in its buffer.
         command.env("PYTHONUNBUFFERED", "1");
-        // Cargo notices only files that are newer than its last build, and variables that the code uses, as
-        // shop.rs does.
+        // Force a rebuild even if a source file was replaced by an older one. Cargo misses that, but tracks
+        // this variable because shop.rs reads it.
         command.env("SOURCES_STAMP", program.sources_stamp.to_string());
         command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let child = command.process_group(0).kill_on_drop(true).spawn()?;
@@ -48,27 +48,27 @@ impl Process {
         Ok(Self { child, group, pipe, output: Vec::new() })
     }
 
-    /// Collects the output until the process ends. Can be cancelled without loss.
-    pub(super) async fn wait(&mut self) -> Result<(), Problem> {
+    /// Collects the output until the process exits. Cancel-safe.
+    pub(super) async fn wait(&mut self) -> Result<(), RunError> {
         let mut status = None;
         while status.is_none() && !self.floods() {
             tokio::select! {
                 Ok(1..) = self.pipe.read_buf(&mut self.output) => {}
-                ended = self.child.wait() => status = Some(ended.map_err(Problem::Io)?),
+                ended = self.child.wait() => status = Some(ended.map_err(RunError::Io)?),
             }
         }
         self.kill_group();
         self.read_available();
         match status {
-            None => Err(Problem::Flood),
-            Some(_) if self.floods() => Err(Problem::Flood),
+            None => Err(RunError::Flood),
+            Some(_) if self.floods() => Err(RunError::Flood),
             Some(status) if status.success() => Ok(()),
-            Some(status) => Err(Problem::Crashed(status)),
+            Some(status) => Err(RunError::Crashed(status)),
         }
     }
 
     /// Returns the last lines, without characters that would control the terminal.
-    pub(super) fn end_of_output(&mut self) -> String {
+    pub(super) fn output_tail(&mut self) -> String {
         self.read_available();
         let text = String::from_utf8_lossy(&self.output[self.output.len().saturating_sub(SHOWN_BYTES_MAX)..]);
         let text = text.replace(|c: char| c.is_control() && c != '\n' && c != '\t', "");
@@ -76,7 +76,7 @@ impl Process {
         lines[lines.len().saturating_sub(SHOWN_LINES_MAX)..].join("\n")
     }
 
-    /// Does not wait for the end of the pipe, because a child of the process may keep it open.
+    /// Reads buffered output without waiting for EOF, because a child process may keep the pipe open.
     fn read_available(&mut self) {
         let mut buffer = [0; 8192];
         while !self.floods()
@@ -91,7 +91,7 @@ impl Process {
     }
 
     fn kill_group(&mut self) {
-        // Only once: afterwards, the id can belong to another group.
+        // Kill only once, because the group id may be reused afterwards.
         if let Some(group) = self.group.take() {
             let _ = kill_process_group(group, Signal::KILL);
         }

@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use crate::model::behaviour::Behaviour;
 use crate::model::call::{Name, Next};
 
-/// From the name in this run to the earlier name.
+/// Maps each name in this run to its counterpart in the earlier run.
 #[derive(Default)]
 pub(super) struct Renaming(BTreeMap<Name, Name>);
 
 impl Renaming {
-    /// Pairs the names that appear for the first time. Returns whether both are then the same.
+    /// Pairs up names that appear for the first time. Returns whether `now` equals `before` after renaming.
     pub(super) fn unify(&mut self, now: &Next, before: &Next, known: &Behaviour) -> bool {
         if let (Next::Call(mut now), Next::Call(mut before)) = (now.clone(), before.clone()) {
             for (now, before) in now.names_mut().iter().zip(&*before.names_mut()) {
                 let are_new = !self.0.contains_key(now) && !self.0.values().any(|name| name == before);
-                // A lock that an earlier run has used is not a random id: the program has chosen another
+                // A lock name known from an earlier run is not a random id: the program chose a different
                 // lock.
                 if are_new && (now == before || !known.has_call(|call| call.lock_names().contains(now))) {
                     self.0.insert(now.clone(), before.clone());

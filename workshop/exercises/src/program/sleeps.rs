@@ -1,8 +1,8 @@
-//! Decides how far a sleep moves the judge's clock.
+//! Decides how far a sleep advances the virtual clock.
 //!
-//! A random pause (jitter) must not change the turn in which a loop reaches its deadline, because the search
-//! expects the same calls after the same replies. So the first run that sleeps after some replies sets the
-//! length, and each later run gets that length at the same place.
+//! Jitter must not change the iteration in which a loop reaches its deadline, because the search expects the
+//! same calls after the same replies. So the first run to reach a sleep fixes its length, and later runs with
+//! the same history reuse it.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::model::call::Reply;
 
-/// The milliseconds of each sleep in one verdict, by the hash of what the copy has seen before it.
+/// Sleep lengths in milliseconds, keyed by a hash of the copy's history. Shared by all runs for one verdict.
 #[derive(Clone, Default)]
 pub(crate) struct Lengths(Arc<Mutex<HashMap<u64, u64>>>);
 
@@ -18,8 +18,7 @@ pub(crate) struct Lengths(Arc<Mutex<HashMap<u64, u64>>>);
 pub(super) struct Sleeps {
     lengths: Lengths,
     seen: DefaultHasher,
-    /// The time of calls that the program has sent with its own HTTP client. Their replies have not moved its
-    /// clock.
+    /// Virtual time spent in calls that bypassed the helper, and so did not advance the program's clock.
     missed_ms: u64,
 }
 

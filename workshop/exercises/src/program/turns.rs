@@ -1,12 +1,12 @@
-//! Remembers the calls of one run, and answers turns of a long loop without the search.
+//! Records one run's calls, and fast-forwards through the iterations (*turns*) of a long loop.
 //!
-//! The search follows a loop for [`REPEATS_MAX`] turns. If a loop gives up after 100, the judge answers 80 of
-//! its middle turns here, each like the turn before. The search then sees a loop of 20 turns, and tries what
-//! comes after it.
+//! The search follows a loop for [`REPEATS_MAX`] turns. If a loop gives up after 100, this module answers 80
+//! of its middle turns by repeating the previous replies. The search then sees a loop of 20 turns, and
+//! explores what follows it.
 
 use std::time::Duration;
 
-use super::Problem;
+use super::RunError;
 use super::clock::{DOUBLINGS_MAX, elapsed_ms};
 use crate::model::call::{Call, Next, Reply};
 use crate::model::interleaving::REPEATS_MAX;
@@ -46,8 +46,8 @@ impl Turns {
         elapsed_ms(earlier)
     }
 
-    /// Begins to repeat the latest turn so often. Returns `false` if it has no turn that leaves the shop as
-    /// it is.
+    /// Starts repeating the latest turn `turns` times. Returns `false` if there is no such turn, or if it has
+    /// side effects on the shop.
     pub(super) fn skip(&mut self, turns: usize) -> bool {
         let Some(((call, reply), before)) = self.history.split_last() else { return false };
         let Some(start) = before.iter().rposition(|seen| is_like(seen, call, *reply)) else { return false };
@@ -61,7 +61,7 @@ impl Turns {
     }
 
     /// Returns the reply to a call that is skipped, or `None` if the search must see what the copy does next.
-    pub(super) fn reply_to(&mut self, next: &Next) -> Result<Option<Reply>, Problem> {
+    pub(super) fn reply_to(&mut self, next: &Next) -> Result<Option<Reply>, RunError> {
         if self.calls_done == self.calls_max {
             return Ok(None);
         }
@@ -72,15 +72,15 @@ impl Turns {
             return Ok(Some(*reply));
         }
         self.calls_max = self.calls_done;
-        // After a part of a turn, the copy may believe in a lock that the shop has not granted.
-        if place == 0 { Ok(None) } else { Err(Problem::LongLoop) }
+        // If the copy diverges mid-turn, it may believe that it holds a lock that the shop never granted.
+        if place == 0 { Ok(None) } else { Err(RunError::LongLoop) }
     }
 
     /// Returns the shortest pause of the latest loop. The pause of a turn is the longest time before one of
     /// its calls.
     pub(super) fn shortest_pause(&self) -> Duration {
         let Some((call, reply)) = self.history.last() else { return Duration::ZERO };
-        // Many loops begin with quick tries.
+        // Ignore the first third, because many loops begin with immediate retries.
         let steps: Vec<_> = self.history.iter().zip(&self.pauses).skip(self.history.len() / 3).collect();
         let turns = steps.split_inclusive(|(seen, _)| is_like(seen, call, *reply)).skip(1);
         turns.filter_map(|turn| turn.iter().map(|&(_, &pause)| pause).max()).min().unwrap_or_default()

@@ -1,5 +1,5 @@
-//! Wrong fixes fail with the shortest order, and other right solutions pass. The programs are in
-//! `attempts.py`.
+//! Wrong fixes fail with the shortest interleaving, and alternative correct solutions pass. The programs are
+//! in `attempts.py`.
 
 use crate::support::Folder;
 

@@ -17,7 +17,7 @@ fn a_crash_shows_the_end_of_the_output() {
 }
 
 #[test]
-fn a_program_that_hangs_is_ended() {
+fn a_hanging_program_is_killed() {
     Folder::new().run("1 --timeout 100ms -- sleep 600").shows(4, "hangs: no call and no end for 100ms");
 }
 
@@ -40,7 +40,7 @@ fn endless_retries_are_ended() {
 }
 
 #[test]
-fn a_program_that_acts_differently_gets_no_verdict() {
+fn a_nondeterministic_program_gets_no_verdict() {
     let Some(folder) = Folder::with_curl() else { return };
     let other_call =
         r#"if mkdir call-$BUYER; then curl "$SHOP_URL/stock"; else curl "$SHOP_URL/payment"; fi"#;

@@ -1,13 +1,14 @@
-//! The message names the cause of a failure, also if the calls of a program depend on more than its replies.
+//! The message names a failure's cause, even if the program is nondeterministic.
 
 use crate::support::{Folder, LANGS, Run, for_each_in_parallel};
 
-/// Whether the judge has a verdict depends on the moment at which the clock shows the next second. The cause
-/// does not.
+/// Checks that the clock is named as the cause. The exit status varies with when the next second begins.
 #[track_caller]
 fn blames_the_clock(run: &Run, word: &str) {
     let said = format!("{}{}", run.out, run.err);
-    assert!([1, 3].contains(&run.status) && said.contains(word) && !said.contains("loop"), "{run:?}");
+    assert!([1, 3].contains(&run.status), "{run:?}");
+    assert!(said.contains(word), "{run:?}");
+    assert!(!said.contains("loop"), "{run:?}");
 }
 
 #[thorough::only]
@@ -57,7 +58,7 @@ fn a_key_or_a_lock_from_the_clock_does_not_pass() {
 
 #[thorough::only]
 #[test]
-fn a_fine_clock_alone_does_not_tell_two_purchases_apart() {
+fn a_precise_timestamp_alone_is_not_a_unique_key() {
     let Some(folder) = Folder::with_python() else { return };
     let cases = [
         ("pay-{ms}", 1, "same key"),

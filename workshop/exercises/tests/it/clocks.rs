@@ -50,7 +50,7 @@ fn check(folder: &Folder, command: &str, cases: Vec<Case>) {
     });
 }
 
-/// Has `timed.py` with a `shop.py` that leaves the real clock in place.
+/// Returns a folder with `timed.py`, and a `shop.py` that leaves the real clock in place.
 fn with_real_clock() -> Option<Folder> {
     let folder = Folder::with_python()?;
     folder.write("timed.py", include_str!("../mutants/timed.py"));
@@ -98,7 +98,7 @@ fn the_judge_controls_the_clock_of_rust() {
     Run::of(cargo.current_dir(folder.path("."))).shows(0, "");
     // This program starts fastest, so it gets all kinds.
     let mut cases = cases(2, usize::MAX);
-    // No seed reaches this jitter, so only the remembered lengths make the runs equal.
+    // This jitter cannot be seeded, so only the memoized sleep lengths make the runs deterministic.
     cases.push((5, "waits stops jitter monotonic 60".into(), 0, "solved"));
     check(&folder, "target/debug/01-race", cases);
 }

@@ -27,7 +27,8 @@ fn texts_and_starters_exist_in_both_languages() {
         run("3 --hint-step 3").shows(0, hint);
         run("init").shows(0, "07-two-locks.py");
         assert!(folder.read("03-paused-holder.py").contains(title));
-        assert!(folder.read("shop.py").contains(comment) && !folder.read("shop.py").contains(foreign));
+        assert!(folder.read("shop.py").contains(comment));
+        assert!(!folder.read("shop.py").contains(foreign));
     }
 }
 

@@ -1,8 +1,8 @@
-//! What is special in JavaScript: a package.json, promises, and errors that the language would hide.
+//! JavaScript specifics: package.json, promises, and errors that the language would hide.
 
 use crate::support::{Folder, Run};
 
-/// Judges a program whose second line is the first of `code`.
+/// Judges `code`, which starts on line 2, after the helper's import.
 fn judge(folder: &Folder, arguments: &str, code: &str) -> Run {
     folder.write("mine.mjs", &format!("import * as shop from './shop.mjs';\n{code}"));
     folder.run(&format!("{arguments} -- node mine.mjs"))
@@ -17,7 +17,8 @@ fn the_starters_run_beside_a_package_of_either_type() {
         folder.run("1 --lang es -- node 01-race.mjs").shows(1, "2 boletos para 1 asiento");
     }
     let helper = folder.read("shop.mjs");
-    assert!(helper.contains(" * Espera el bloqueo") && !helper.contains(" the "), "{helper}");
+    assert!(helper.contains(" * Espera el bloqueo"), "{helper}");
+    assert!(!helper.contains(" the "), "{helper}");
 }
 
 #[thorough::only]

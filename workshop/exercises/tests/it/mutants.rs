@@ -1,5 +1,5 @@
-//! The judge agrees with a plain model on generated right and wrong programs. `tests/mutants` has the
-//! generator and the model.
+//! Differential tests: the judge agrees with a simple model on generated correct and incorrect programs.
+//! `tests/mutants` has the generator and the model.
 //!
 //! Exempt are programs that loop without a call: the judge can only wait for their timeout, which
 //! `bad_programs` tests.
@@ -10,8 +10,7 @@ use std::sync::Mutex;
 use crate::support::{Folder, Run, for_each_in_parallel, python};
 
 const SEED: &str = "1";
-/// For each exercise and each kind of verdict, see `generate.py`. The variable `MUTANTS` sets another number;
-/// 1000 tries all.
+/// Cases per exercise and kind of verdict; see `generate.py`. `MUTANTS` overrides it, and 1000 tries all.
 const CASES_MAX: &str = if thorough::enabled!() { "5" } else { "1" };
 
 fn agrees(number: usize) {

@@ -7,7 +7,7 @@ use exercises::{Lang, Task};
 /// For each language: the name of its folders and notes, and that of its main pages.
 const LANGS: [(Lang, &str, &str); 2] = [(Lang::En, "en", "README.md"), (Lang::Es, "es", "LEEME.md")];
 
-/// The least minutes that a plan must give to each lab, from lab 1 on, and to its other parts.
+/// The minimum minutes that a plan must allow for each lab, starting at lab 1, and for its other parts.
 const LAB_MINUTES: &[usize] = &[4, 3, 9, 14, 10, 5, 8, 6, 10, 10, 12, 3, 8];
 const EXERCISE_MINUTES: usize = 7;
 const WORKSHEET_MINUTES: usize = 15;
@@ -20,7 +20,7 @@ fn read(page: &str) -> String {
     std::fs::read_to_string(format!("{}/../{page}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-/// Returns the tables of a page without their heads.
+/// Returns a page's tables without their header rows.
 fn tables(page: &str) -> Vec<Table> {
     let text = read(page);
     let lines: Vec<_> = text.lines().collect();

@@ -1,4 +1,4 @@
-//! A Python, Node.js or Rust that is too old. Scripts stand for them, and print the versions of real ones.
+//! Detection of an outdated Python, Node.js or Rust. Stub scripts print real runtimes' version strings.
 
 use crate::support::{Folder, Run};
 
@@ -6,7 +6,8 @@ use crate::support::{Folder, Run};
 fn with_runtime(name: &str, version: &str, otherwise: &str) -> Folder {
     let folder = Folder::new();
     let script = format!("#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; else {otherwise}; fi");
-    // A file that this process writes can stay open in the child of another test, and then does not start.
+    // Write it from a shell. Otherwise another test's child could inherit the open file, and executing it
+    // would fail.
     let mut install = testkit::blocking_command("sh");
     install.args(["-c", r#"echo "$0" >"$1" && chmod +x "$1""#, &script]).arg(folder.path(name));
     assert!(install.status().unwrap().success());

@@ -65,7 +65,7 @@ fn javascript_starters_fail_and_solutions_pass_and_lead_back_into_the_plan() {
     });
 }
 
-/// Returns the variables with which cargo finds the compiler, and does not find the user's settings.
+/// Returns an environment in which cargo finds the compiler, but not the user's settings.
 pub(crate) fn for_cargo(folder: &Folder) -> Vec<(&'static str, std::ffi::OsString)> {
     let mut variables = testkit::inherited(&["HOME", "RUSTUP_HOME", "RUSTUP_TOOLCHAIN"]);
     variables.push(("CARGO_HOME", folder.path(".cargo-home").into()));
@@ -122,7 +122,7 @@ fn an_older_rust_file_that_replaces_the_program_is_compiled() {
 #[test]
 fn the_example_with_curl_passes_also_if_a_proxy_is_set() {
     let Some(folder) = Folder::with_curl() else { return };
-    // It never answers.
+    // This proxy never responds.
     let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let proxy = format!("http://{}", proxy.local_addr().unwrap());
     for (lang, solved) in [("en", "solved"), ("es", "resuelto")].into_iter().take(LANGS) {

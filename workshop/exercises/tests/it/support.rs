@@ -1,4 +1,4 @@
-//! A learner's folder, and the judge in it.
+//! Test support: a temporary learner's folder in which the judge runs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use tempfile::TempDir;
 use testkit::Tool;
 
-/// How many of the two languages of the messages a slow test tries.
+/// How many of the two message languages a slow test covers.
 pub(crate) const LANGS: usize = if thorough::enabled!() { 2 } else { 1 };
 
 pub(crate) struct Folder(TempDir);
@@ -25,8 +25,8 @@ impl Folder {
         Self(TempDir::new().unwrap())
     }
 
-    /// Has the Python starters, `attempts.py`, and a `shop.py` that loads quickly. Skips the test if Python
-    /// is missing.
+    /// Creates a folder with the Python starters, `attempts.py`, and a fast-loading `shop.py`. Skips the test
+    /// if Python is missing.
     pub(crate) fn with_python() -> Option<Self> {
         let folder = Self::with_python_starters()?;
         folder.write("shop.py", include_str!("../mutants/shop.py"));
@@ -36,7 +36,7 @@ impl Folder {
         Some(folder)
     }
 
-    /// Has the files that a learner gets for Python. Skips the test if Python is missing.
+    /// Creates a folder with the Python starters. Skips the test if Python is missing.
     pub(crate) fn with_python_starters() -> Option<Self> {
         testkit::python()?;
         let folder = Self::new();
@@ -44,7 +44,7 @@ impl Folder {
         Some(folder)
     }
 
-    /// Has the JavaScript starters, with their comments in this language. Skips the test if Node is missing.
+    /// Creates a folder with the JavaScript starters, commented in `lang`. Skips the test if Node is missing.
     pub(crate) fn with_node(lang: &str) -> Option<Self> {
         Tool::NODE.find()?;
         let folder = Self::new();
@@ -100,11 +100,12 @@ impl Run {
     #[track_caller]
     pub(crate) fn shows(&self, status: i32, text: &str) -> &Self {
         let said = if status < 2 { &self.out } else { &self.err };
-        assert!(self.status == status && said.contains(text), "expected {status} and {text:?}: {self:?}");
+        assert_eq!(self.status, status, "expected {status} and {text:?}: {self:?}");
+        assert!(said.contains(text), "expected {status} and {text:?}: {self:?}");
         self
     }
 
-    /// Checks the reason and the length of the order.
+    /// Checks the failure's reason and its number of steps.
     #[track_caller]
     pub(crate) fn fails(&self, reason: &str, steps: usize) {
         self.shows(1, &format!("not yet: {reason}"));

@@ -1,4 +1,4 @@
-//! Programs that are right only in the world of their task do not pass. The programs are in `attempts.py`.
+//! Programs that are correct only for the task's initial state do not pass. They are in `attempts.py`.
 
 use crate::support::Folder;
 
@@ -23,7 +23,7 @@ fn a_lost_update_shows_with_more_seats() {
 
 #[thorough::only]
 #[test]
-fn numbers_that_are_equal_only_in_a_new_shop_are_not_interchangeable() {
+fn a_program_must_not_rely_on_the_initial_token_or_version() {
     check(&[
         (3, "sends_the_token_as_version", 1, "must also work for 100 seats"),
         (1, "trusts_the_first_version", 1, "1 ticket for 0 seats"),
@@ -98,10 +98,9 @@ fn the_verdict_says_what_was_tried_and_mentions_repeated_calls_only_if_there_are
     ] {
         let judge = |attempt| folder.run(&format!("1 --lang {lang} -- python3 attempts.py {attempt}"));
         let straight = judge("locked gala sell").shows(0, "").out.replace('\n', " ");
-        assert!(
-            straight.contains(cases) && !straight.contains(word) && !straight.contains("Not"),
-            "{straight}"
-        );
+        assert!(straight.contains(cases), "{straight}");
+        assert!(!straight.contains(word), "{straight}");
+        assert!(!straight.contains("Not"), "{straight}");
         assert!(!judge("sell").shows(1, "").out.contains(word));
         judge("polls 5").shows(1, word);
     }

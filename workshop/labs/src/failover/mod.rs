@@ -23,17 +23,17 @@ use self::sale::{Lock, Sale, Service, sell};
 use self::shop::SeparateShop;
 use self::words::*;
 use crate::guess::Effect;
-use crate::harness::{Bench, TRIES};
+use crate::harness::{ATTEMPTS_MAX, Harness};
 use crate::missed;
 use crate::second_half::{heading, not_seen};
-use crate::words::{TICKETS, UNKNOWN, Word};
+use crate::words::{TICKETS, Text, UNKNOWN};
 
-/// A lock lives much longer than a sale may take. So a second holder is never the result of an expired lock.
+/// The TTL far exceeds [`SALE_MAX`], so lock expiry can never explain a second holder.
 const LOCK_TTL: Duration = Duration::from_secs(300);
 const SALE_MAX: Duration = Duration::from_secs(100);
 
 /// The sales, and the results that the explanation describes.
-const SALES: [(Word, Sale); 5] = [
+const SALES: [(Text, Sale); 5] = [
     (REDIS_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
     (REDIS_CUT, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(2) }),
     (RAFT_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
@@ -46,28 +46,30 @@ enum Run {
     RedisDoesNotStart(anyhow::Error),
 }
 
-/// Without a Redis that works, it says what it has left out. The first half then decides the result of the
-/// lab.
-pub(crate) async fn redis_or_raft(bench: &Bench) -> anyhow::Result<Effect> {
-    let Some(program) = redis_pair::installed() else { return leave_out(bench, &bench.say(GET_REDIS)).await };
-    heading(bench, TITLE).await?;
-    bench.tell(STEPS).await?;
-    let mut run = sell_all(bench, &program).await;
-    // On a busy computer, a request can time out. A result that is known is never repeated.
-    for _ in 1..TRIES {
+/// Runs the comparison. Without a working Redis it is skipped with a note, and the first half decides the
+/// lab's result.
+pub(crate) async fn redis_or_raft(harness: &Harness) -> anyhow::Result<Effect> {
+    let Some(program) = redis_pair::installed() else {
+        return leave_out(harness, &harness.say(GET_REDIS)).await;
+    };
+    heading(harness, TITLE).await?;
+    harness.tell(STEPS).await?;
+    let mut run = sell_all(harness, &program).await;
+    // On a busy machine, a request can time out. Only inconclusive runs are retried.
+    for _ in 1..ATTEMPTS_MAX {
         match &run {
             Ok(Run::Sold(sales)) if is_final(sales) => break,
             Ok(Run::RedisDoesNotStart(_)) => break,
-            _ => run = sell_all(bench, &program).await,
+            _ => run = sell_all(harness, &program).await,
         }
     }
     let sales = match run? {
         Run::Sold(sales) => sales,
         Run::RedisDoesNotStart(why) => {
-            return leave_out(bench, &format!("{} {why:#}", bench.say(NO_START))).await;
+            return leave_out(harness, &format!("{} {why:#}", harness.say(NO_START))).await;
         }
     };
-    report(bench, &sales).await
+    report(harness, &sales).await
 }
 
 /// Whether the sales need no retry. A retry of an unknown sale must not hide that Raft has lost a lock.
@@ -75,43 +77,43 @@ fn is_final(sales: &[Sale; 5]) -> bool {
     sales.iter().all(Sale::is_known) || judge(sales) == Err(missed::LOCK_LOST)
 }
 
-fn judge(sales: &[Sale; 5]) -> Result<(), Word> {
+fn judge(sales: &[Sale; 5]) -> Result<(), Text> {
     let [_, _, raft_intact, ..] = sales;
     missed::unless(!raft_intact.has_two_holders(), missed::LOCK_LOST)?;
     missed::unless(*sales == SALES.map(|(_, sale)| sale), missed::OTHER_FAILOVER)
 }
 
 /// Prints the sales without a check, and then the one with it.
-async fn report(bench: &Bench, sales: &[Sale; 5]) -> anyhow::Result<Effect> {
-    let mut rows = rows(sales, |word| bench.say(word));
+async fn report(harness: &Harness, sales: &[Sale; 5]) -> anyhow::Result<Effect> {
+    let mut rows = rows(sales, |word| harness.say(word));
     if let Err(reason) = judge(sales) {
-        bench.table(&rows).await?;
-        return not_seen(bench, reason).await;
+        harness.table(&rows).await?;
+        return not_seen(harness, reason).await;
     }
     let checked = rows.remove(SALES.len());
-    bench.pager.pause(TO_RESULT).await?;
-    bench.table(&rows).await?;
-    bench.tell(WHY).await?;
-    bench.tell(WHY_RAFT).await?;
-    bench.tell(WHY_ERROR).await?;
+    harness.pager.pause(TO_RESULT).await?;
+    harness.table(&rows).await?;
+    harness.tell(WHY).await?;
+    harness.tell(WHY_RAFT).await?;
+    harness.tell(WHY_ERROR).await?;
 
-    bench.pager.pause(TO_CHECK).await?;
-    bench.tell(CHECK).await?;
-    bench.table(&[rows[0].clone(), checked]).await?;
-    bench.conclude(&bench.say(WHY_CHECK)).await?;
+    harness.pager.pause(TO_CHECK).await?;
+    harness.tell(CHECK).await?;
+    harness.table(&[rows[0].clone(), checked]).await?;
+    harness.conclude(&harness.say(WHY_CHECK)).await?;
     Ok(Effect::Seen)
 }
 
-async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
+async fn sell_all(harness: &Harness, program: &Path) -> anyhow::Result<Run> {
     let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     let folder = folder.context("cannot create a temporary folder")?;
     let password = uuid::Uuid::new_v4().to_string();
-    let setup = Setup { program, folder: folder.path(), password, tether: &bench.tether };
+    let setup = Setup { program, folder: folder.path(), password, tether: &harness.tether };
     let pair = match RedisPair::start(&setup).await {
         Ok(pair) => pair,
         Err(why) => return Ok(Run::RedisDoesNotStart(why)),
     };
-    let shop = SeparateShop::start(folder.path(), &setup.primary_url()?, &bench.tether).await?;
+    let shop = SeparateShop::start(folder.path(), &setup.primary_url()?, &harness.tether).await?;
     let with_redis = async |mut pair: RedisPair, strategy, loses_link| {
         let sale = sell(&shop, Service::Redis { pair: &mut pair, strategy, loses_link }).await?;
         pair.stop().await.map(|()| sale)
@@ -137,12 +139,12 @@ async fn sell_all(bench: &Bench, program: &Path) -> anyhow::Result<Run> {
     Ok(Run::Sold([intact, cut, raft_intact, raft_cut, checked]))
 }
 
-async fn leave_out(bench: &Bench, reason: &str) -> anyhow::Result<Effect> {
-    bench.conclude(&format!("{} {reason}", bench.say(LEFT_OUT))).await?;
+async fn leave_out(harness: &Harness, reason: &str) -> anyhow::Result<Effect> {
+    harness.conclude(&format!("{} {reason}", harness.say(LEFT_OUT))).await?;
     Ok(Effect::Seen)
 }
 
-fn rows(sales: &[Sale], say: impl Fn(Word) -> String) -> Vec<Vec<String>> {
+fn rows(sales: &[Sale], say: impl Fn(Text) -> String) -> Vec<Vec<String>> {
     let lock = |lock| match lock {
         Lock::Granted => say(GRANTED),
         Lock::Taken => say(TAKEN),

@@ -36,7 +36,7 @@ pub(super) fn installed() -> Option<PathBuf> {
 pub(super) struct Setup<'a> {
     pub(super) program: &'a Path,
     pub(super) folder: &'a Path,
-    /// Other users of this computer can reach the primary through the link.
+    /// Needed because other users of this machine can reach the primary through the link's TCP port.
     pub(super) password: String,
     pub(super) tether: &'a Tether,
 }
@@ -54,7 +54,7 @@ impl Setup<'_> {
     }
 }
 
-/// Dropping it kills both servers.
+/// A running primary and its replica. Dropping it kills both.
 pub(super) struct RedisPair {
     folder: PathBuf,
     primary: Server,
@@ -77,7 +77,7 @@ impl RedisPair {
         Ok(pair)
     }
 
-    /// Waits until the replica has all that the primary has now.
+    /// Waits until the replica has caught up with the primary.
     pub(super) async fn wait_for_replica(&self) -> anyhow::Result<()> {
         // WAIT covers the writes up to the last one on the same connection.
         let has_copy = async || {
@@ -101,7 +101,7 @@ impl RedisPair {
         if left_ms > time.as_millis() as i64 { Ok(holder) } else { Ok(None) }
     }
 
-    /// Kills the primary, and gives its role and its address to the replica.
+    /// Kills the primary, promotes the replica, and moves it to the primary's socket path.
     pub(super) async fn fail_over(&mut self) -> anyhow::Result<()> {
         self.primary.process.kill().await?;
         self.replica.call::<()>(&["replicaof", "no", "one"]).await?;
@@ -142,8 +142,8 @@ impl Server {
         let Setup { program, folder, password, tether } = setup;
         let config = folder.join(name).with_extension("conf");
         let log = folder.join(name).with_extension("log");
-        // A file, because other users can read a command line. A first copy without a disk would begin after
-        // 5 seconds.
+        // Use a file, because other users could read the password on a command line. Diskless sync is off
+        // because it would delay the initial sync by 5 seconds.
         let settings = format!(
             "port 0\nunixsocket {name}\nrequirepass {password}\nmasterauth {password}\n\
              save \"\"\ndbfilename {name}.rdb\nrepl-diskless-sync no\n"

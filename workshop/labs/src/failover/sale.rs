@@ -13,7 +13,7 @@ use ticketing_types::{ProblemKind, Strategy};
 use super::SALE_MAX;
 use super::redis_pair::RedisPair;
 use super::shop::{SeparateShop, has_lock};
-use crate::harness::{REST, wait_until};
+use crate::harness::{WAIT_MAX, wait_until};
 
 /// What the lock service did with a buyer's request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(super) enum Lock {
 pub(super) struct Sale {
     pub(super) ana: Lock,
     pub(super) ben: Lock,
-    /// `None` if a request has no clear answer.
+    /// `None` if a request's outcome is unknown.
     pub(super) tickets: Option<usize>,
 }
 
@@ -66,7 +66,7 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
 
     // 2. Ana asks for the lock, once. If she gets it, she reads the stock and waits.
     let ana = shop.ask(&plan, 0, Duration::ZERO).await?;
-    ana.wait(REST).await?;
+    ana.wait(WAIT_MAX).await?;
     let ana_has_ended = ana.has_ended();
     let holder = service.lasting_holder(shop, &lock).await?;
 
@@ -156,12 +156,12 @@ impl Service<'_> {
         }
     }
 
-    /// Returns the holder that the old leader names, if its lock cannot expire during this sale.
+    /// Returns the holder according to the old leader, if its lock cannot expire during this sale.
     async fn lasting_holder(&self, shop: &SeparateShop, lock: &str) -> anyhow::Result<Option<String>> {
         match self {
             Self::Redis { pair, .. } => pair.holder_for(lock, SALE_MAX).await,
             Self::RaftIntact => Ok(shop.raft_lock(lock).await?.token),
-            // Without a majority, a member does not even answer a read.
+            // Without a quorum, a member cannot even serve a read.
             Self::RaftCut { .. } => Ok(None),
         }
     }

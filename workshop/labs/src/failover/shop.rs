@@ -1,8 +1,8 @@
 //! The shop of this experiment, and its two buyers.
 //!
-//! It is a separate process without the learner's variables, so it knows no Redis and no database but those
-//! of the lab. Ana and Ben each call their own instance of inventory: inside one instance, Ben would wait
-//! behind Ana without asking the lock service.
+//! The shop is a separate process with a cleared environment, so it uses only the lab's Redis and databases.
+//! Ana and Ben each call their own inventory instance: within one instance, Ben would queue behind Ana
+//! without asking the lock service.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -27,7 +27,7 @@ const FREE_PORTS: &str = "--port=0 --checkout-ports=0,0 --inventory-ports=0,0 --
                           --gateway-port=0 --lock-client-ports=0,0,0 --lock-peer-ports=0,0,0";
 const TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Dropping it kills the shop.
+/// A shop in a child process. Dropping it kills the process.
 pub(super) struct SeparateShop {
     process: Child,
     pub(super) door: Shop,
@@ -62,8 +62,8 @@ impl SeparateShop {
         Ok(plan)
     }
 
-    /// Lets buyer 0 or 1 ask for the seat. The request is retried for this long if the lock service cannot
-    /// answer.
+    /// Starts the request of buyer 0 or 1. It is retried for `retry_for` while the lock service is
+    /// unavailable.
     pub(super) async fn ask(&self, plan: &Plan, buyer: u32, retry_for: Duration) -> anyhow::Result<Buyer> {
         let urls = self.door.instances("inventory").await?;
         let url =
@@ -117,7 +117,7 @@ pub(super) struct RaftLock {
 /// writes. It ends with the number of its tickets, or with the reason why it has none.
 pub(super) type Buyer = Stepper<Result<usize, CallError>>;
 
-/// Whether the request has got the lock, and has read that the seat is free.
+/// Whether the request acquired the lock, read that the seat is free, and is still paused there.
 pub(super) async fn has_lock(buyer: &Buyer) -> anyhow::Result<bool> {
     let step = buyer.step().await?;
     Ok(!buyer.has_ended() && matches!(step, Some(Step::ReadStock { available: 1, .. })))

@@ -1,6 +1,6 @@
 //! What the second half of lab 4 prints, in English and Spanish.
 
-use crate::words::{Word, words};
+use crate::words::{Text, words};
 
 words! {
     TITLE: "Second half: Raft or Redis?", "Segunda parte: ¿Raft o Redis?";

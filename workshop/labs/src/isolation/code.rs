@@ -2,7 +2,7 @@
 
 use sqlx_postgres::PgConnection;
 
-use crate::words::Word;
+use crate::words::Text;
 
 /// PostgreSQL's isolation levels. The first is its default.
 pub(super) const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
@@ -26,13 +26,12 @@ const LOCK_AND_INSERT_IF_FREE: &str = "insert into ticket (event_id) select even
 pub(super) const UNIQUE: &str = "alter table ticket add unique (event_id, seat)";
 const CHECK: &str = "alter table event add check (available >= 0)";
 
-/// One row of a table of the lab.
+/// One way to sell a seat, shown as one row in the lab's tables.
 pub(super) struct Code {
-    pub(super) name: Word,
+    pub(super) name: Text,
     pub(super) constraint: Option<&'static str>,
     steps: Steps,
-    /// The tickets under each of the [`LEVELS`], as the lab's texts explain them. Each run on PostgreSQL
-    /// checks them.
+    /// The expected number of tickets at each of the [`LEVELS`]. Every run on PostgreSQL checks them.
     pub(super) known: [i64; 3],
 }
 
@@ -50,7 +49,7 @@ enum Steps {
 const COUNTER: Steps = Steps::Counter(READ);
 const COUNTING: Steps = Steps::Count { locks_event: false };
 
-/// The tables of the page: usual code, its repairs in the order of our advice, and repairs that can fail.
+/// The page's three tables: typical code, its fixes in recommended order, and fixes that can fail.
 #[rustfmt::skip]
 pub(super) static CODES: [[Code; 3]; 3] = [
     [
@@ -70,7 +69,7 @@ pub(super) static CODES: [[Code; 3]; 3] = [
     ],
 ];
 
-const fn code(name: Word, steps: Steps, constraint: Option<&'static str>, known: [i64; 3]) -> Code {
+const fn code(name: Text, steps: Steps, constraint: Option<&'static str>, known: [i64; 3]) -> Code {
     Code { name, constraint, steps, known }
 }
 

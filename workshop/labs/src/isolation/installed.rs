@@ -1,9 +1,9 @@
-//! [`OwnServer`]: a temporary PostgreSQL server, made with the programs that are installed on this computer.
+//! [`OwnServer`]: a temporary PostgreSQL server, run from the locally installed binaries.
 //!
 //! It has no TCP port, only a socket in a private folder, so it needs no password. A shell starts it, and
-//! waits for the end of a pipe. The kernel closes that pipe however the lab ends, and the shell then stops
-//! the server and deletes the folder. A `Tether` would not do: a server that gets `kill -9` leaves its folder
-//! and its shared memory behind.
+//! waits for EOF on a pipe. The kernel closes that pipe however the lab exits, and the shell then stops the
+//! server and deletes the folder. A `Tether` would not do: after `kill -9`, a server leaves its folder and
+//! shared memory behind.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
@@ -19,7 +19,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-/// Prints `ready` if the server runs, and closes its output in any case.
+/// The supervising shell script. It prints `ready` if the server starts, and closes stdout either way.
 const WATCH: &str = r#"bin=$1 folder=$2
     trap '"$bin/pg_ctl" stop -D "$folder/data" -m immediate >&2; command -p rm -rf "$folder"' EXIT
     trap exit HUP INT PIPE TERM
@@ -27,7 +27,7 @@ const WATCH: &str = r#"bin=$1 folder=$2
         "$bin/pg_ctl" start -D "$folder/data" -s -w -o "-h '' -k . -p 5432 -F" </dev/null >&2 && printf ready
     exec >/dev/null
     read -r line"#;
-const WITHIN: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct OwnServer {
     watcher: Child,
@@ -38,7 +38,7 @@ impl OwnServer {
     /// Starts a server, and opens three connections to it.
     pub(super) async fn start(bin: &Path) -> anyhow::Result<(Self, [PgConnection; 3])> {
         let mut server = Self::spawn(bin)?;
-        match timeout(WITHIN, server.connect()).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        match timeout(TIMEOUT, server.connect()).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(connections) => Ok((server, connections)),
             Err(error) => {
                 server.stop().await;
@@ -50,7 +50,7 @@ impl OwnServer {
     /// Waits until the server and its folder are gone.
     pub(super) async fn stop(mut self) {
         drop(self.watcher.stdin.take());
-        let _ = timeout(WITHIN, self.watcher.wait()).await;
+        let _ = timeout(TIMEOUT, self.watcher.wait()).await;
     }
 
     fn spawn(bin: &Path) -> anyhow::Result<Self> {
@@ -68,7 +68,7 @@ impl OwnServer {
             chown(folder.path(), Some(user), Some(group))?;
             shell.uid(user).gid(group);
         }
-        // In its own group, Ctrl-C does not interrupt it while it cleans up.
+        // A separate process group keeps Ctrl-C from interrupting the cleanup.
         let watcher = shell.process_group(0).spawn()?;
         Ok(Self { watcher, folder })
     }

@@ -28,7 +28,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::LabArgs;
 use crate::guess::{Effect, Quiz};
-use crate::harness::Bench;
+use crate::harness::Harness;
 use crate::missed;
 use crate::pager::Stopped;
 use installed::OwnServer;
@@ -50,7 +50,7 @@ pub(crate) struct DatabaseArgs {
     database_url: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
 }
 
-/// What the lab has got from PostgreSQL.
+/// The PostgreSQL results, or why there are none.
 enum Postgres {
     Measured(Measured),
     NotInstalled,
@@ -58,7 +58,7 @@ enum Postgres {
 }
 
 pub(crate) async fn transactions(
-    bench: &Bench,
+    harness: &Harness,
     quiz: &Quiz<'_>,
     args: &LabArgs,
     tasks: &TaskTracker,
@@ -68,7 +68,7 @@ pub(crate) async fn transactions(
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
     let url = args.database.database_url.clone();
-    let lang = bench.lang;
+    let lang = harness.lang;
     let sales = tasks.spawn(async move {
         let postgres = match url {
             Some(url) => {
@@ -85,29 +85,29 @@ pub(crate) async fn transactions(
 
     let reason = match postgres {
         Postgres::Measured(measured) => {
-            let results = Results::measured(bench, &measured);
-            results.of_the_question().await?;
+            let results = Results::measured(harness, &measured);
+            results.print_question_result().await?;
             let right = is_as_explained(&measured).then_some(BOTH).ok_or(missed::OTHER_POSTGRES);
             let effect = quiz.answer(right).await?;
             if effect == Effect::Seen {
-                results.of_usual_code().await?;
-                results.of_repairs().await?;
+                results.print_typical_code().await?;
+                results.print_repairs().await?;
             }
             if args.details {
-                results.in_detail(&measured.controls, &refusal).await?;
+                results.print_details(&measured.controls, &refusal).await?;
             }
             return Ok(effect);
         }
-        Postgres::NotInstalled => bench.say(words::NOT_INSTALLED),
-        Postgres::NotStarted(error) => format!("{} {error}", bench.say(words::NOT_STARTED)),
+        Postgres::NotInstalled => harness.say(words::NOT_INSTALLED),
+        Postgres::NotStarted(error) => format!("{} {error}", harness.say(words::NOT_STARTED)),
     };
-    let results = Results::recorded(bench);
-    bench.tell(words::NOT_MEASURED).await?;
-    results.of_the_question().await?;
+    let results = Results::recorded(harness);
+    harness.tell(words::NOT_MEASURED).await?;
+    results.print_question_result().await?;
     let effect = quiz.answer(Ok(BOTH)).await?;
-    results.of_usual_code().await?;
-    results.of_repairs().await?;
-    report::without_postgres(bench, &reason, &refusal).await?;
+    results.print_typical_code().await?;
+    results.print_repairs().await?;
+    report::without_postgres(harness, &reason, &refusal).await?;
     Ok(effect)
 }
 

@@ -25,24 +25,23 @@ const REFUSALS: [&str; 2] = ["40001", "23505"];
 const SALES_WITHIN: Duration = Duration::from_secs(300);
 const SCHEMA_WITHIN: Duration = Duration::from_secs(60);
 
-/// How the sale of one seat to Ana and Ben has ended.
+/// The outcome of Ana and Ben competing for one seat.
 pub(super) struct Sale {
     pub(super) tickets: i64,
-    /// The code of Ben's error. He has then retried his transaction.
+    /// The SQLSTATE of the error that made Ben retry his transaction, if any.
     pub(super) error: Option<String>,
 }
 
 pub(super) struct Measured {
-    /// Such as 17.
+    /// The server's major version, such as 17.
     pub(super) version: u32,
     /// For each of the [`CODES`], a sale under each of the [`LEVELS`].
     pub(super) races: Vec<Vec<Sale>>,
-    /// The sales of the usual code again, with one buyer after the other.
+    /// The control: the typical code again, with the buyers running serially.
     pub(super) controls: Vec<Sale>,
 }
 
-/// Runs all sales. Deletes the schema also after an error or a `stop`, so the caller must not drop this
-/// future.
+/// Runs all sales, then drops the schema, even after an error or a `stop`. Not cancel-safe.
 pub(super) async fn measure(
     [mut observer, ana, ben]: [PgConnection; 3],
     lang: Lang,
@@ -56,7 +55,7 @@ pub(super) async fn measure(
         "the lab needs a database in which you may create a schema",
         "el laboratorio necesita una base de datos en la que puedas crear un esquema"
     ))?;
-    // The connections of the buyers end with this future, so none of their transactions delays the `drop`.
+    // This future owns the buyers' connections, so no open transaction can block `drop schema` later.
     let sales = Sessions { observer: &mut observer, ana, ben }.sell_all(&schema, lang, stop);
     let measured = timeout(SALES_WITHIN, sales).await;
     let drop_schema = format!("drop schema {schema} cascade");
@@ -82,7 +81,7 @@ impl Sessions<'_> {
         lang: Lang,
         stop: &CancellationToken,
     ) -> anyhow::Result<Measured> {
-        // On a busy computer, a short limit would end a transaction that only waits for its turn.
+        // Use long timeouts. On a busy machine, short ones would abort a transaction that is merely waiting.
         let settings = format!(
             "set search_path = {schema}; set lock_timeout = '60s'; set idle_in_transaction_session_timeout = \
              '60s'"
@@ -171,7 +170,7 @@ async fn is_waiting(observer: &mut PgConnection, process: i32) -> sqlx::Result<b
     sqlx::query_scalar(SQL).bind(process).fetch_one(observer).await
 }
 
-/// Returns the code of one of the [`REFUSALS`]. Any other error must not count as a protection.
+/// Returns the error's SQLSTATE if it is one of the [`REFUSALS`]. Other errors must not count as protection.
 fn refusal(error: sqlx::Error) -> sqlx::Result<String> {
     let code = error.as_database_error().and_then(|error| error.code()).map(String::from);
     code.filter(|code| REFUSALS.contains(&code.as_str())).ok_or(error)

@@ -8,8 +8,8 @@ use super::code::{COUNT, INSERT, NEW_EVENT, READ, TABLES, WRITE};
 const EVENT: &str = "gala";
 const SQLITE_BUSY: &str = "5";
 
-/// Ana buys, Ben buys, and then both commit. Returns the tickets, and the message with which SQLite has
-/// refused Ben.
+/// Ana buys, Ben buys, and then both commit. Returns the ticket count, and Ben's `SQLITE_BUSY` message, if
+/// any.
 pub(super) async fn race() -> anyhow::Result<(i64, Option<String>)> {
     let folder = tempfile::tempdir()?;
     let file = SqliteConnectOptions::new().filename(folder.path().join("lab.db"));

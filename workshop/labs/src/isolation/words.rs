@@ -1,6 +1,6 @@
 //! The words of lab 13, in English and Spanish.
 
-use crate::words::{Word, words};
+use crate::words::{Text, words};
 
 words! {
     ORDER: "Ana runs this code, and then Ben does, before her commit. A buyer who reads a free seat gets a \

@@ -39,7 +39,8 @@ pub(super) async fn show(
 ) -> anyhow::Result<Move> {
     let lang = step.progress.lang();
     let task = Task::new(number, language, lang, timeout);
-    // Not at each save: an editor can remove the file for a moment, and a starter must not take its place.
+    // Do not repeat this on each save: an editor may briefly remove the file, and a starter must not replace
+    // it.
     task.write_starters().map_err(anyhow::Error::msg)?;
     let mut help = Help::default();
     loop {
@@ -51,9 +52,9 @@ pub(super) async fn show(
         let (judgement, old_runtime) = tokio::select! {
             result = task.judge_with_cause() => result,
             () = sources.changed() => continue,
-            next = leaving(step.screen, &mut typed) => return Ok(next),
+            next = wait_for_leave_key(step.screen, &mut typed) => return Ok(next),
         };
-        // After a save in its last moment, the judgement would be about a mix of two programs.
+        // If a file was saved just now, the verdict may describe a mix of two versions.
         if sources.have_changed() {
             continue;
         }
@@ -63,13 +64,13 @@ pub(super) async fn show(
                 help = Help::default();
             }
             Judgement::NotYet(_) => step.untick()?,
-            // without a verdict, the tick stays as it is
+            // Without a verdict, the tick is unchanged.
             Judgement::Unknown(_) | Judgement::Undecided(_) => {}
         }
         let judged = Judged { step: &step, task: &task, language, judgement: &judgement, old_runtime };
         tokio::select! {
             () = sources.changed() => {}
-            // The judge has made its table for the old width.
+            // Rerun after a resize, because the judge laid out its table for the old width.
             () = async { while layout::columns() == columns { resized().await } } => {}
             next = judged.answer_keys(typed, &mut help) => match next {
                 Some(next) => return Ok(next),
@@ -98,8 +99,7 @@ struct Judged<'a> {
 }
 
 impl Judged<'_> {
-    /// Gives help on request, until the learner leaves the screen. Returns `None` if the judge shall run
-    /// again.
+    /// Gives help on request, until the learner leaves the screen. Returns `None` to rerun the judge.
     async fn answer_keys(&self, typed: Option<String>, help: &mut Help) -> Option<Move> {
         let screen = self.step.screen;
         let lang = self.step.progress.lang();
@@ -138,7 +138,7 @@ impl Judged<'_> {
         };
         let mut view = View {
             body: paragraphs([&description, &verdict, &solution].into_iter().chain(&hints)),
-            footer: paragraph(&standing(self)),
+            footer: paragraph(&status_line(self)),
             prompt: step.keys(&own_keys(judgement, help.hints_given, step.progress.lang())),
             ..step.view()
         };
@@ -164,10 +164,10 @@ pub(super) fn paragraphs<'a>(texts: impl IntoIterator<Item = &'a String>) -> Str
     texts.collect::<Vec<_>>().join("\n\n")
 }
 
-/// Waits for a key that leaves the screen, so that a program with an endless loop does not hold the learner.
+/// Waits for a key that leaves the screen, so that the learner is not stuck behind an endless loop.
 ///
 /// Keeps the last other key in `typed`, to be answered after the verdict.
-async fn leaving(screen: &Screen, typed: &mut Option<String>) -> Move {
+async fn wait_for_leave_key(screen: &Screen, typed: &mut Option<String>) -> Move {
     loop {
         match screen.input().await {
             Input::Move(next) => return next,
@@ -183,7 +183,7 @@ fn verdict(judgement: &Judgement) -> String {
         Judgement::NotYet(text) => (text, Color::Red),
         Judgement::Unknown(text) | Judgement::Undecided(text) => (text, Color::Yellow),
     };
-    // Tables and the program's own output have two spaces in a row. They must keep their lines.
+    // Two consecutive spaces mark a table or program output, which must not be reflowed.
     let wrap = |line: &str| if line.contains("  ") { layout::fit(line) } else { paragraph(line) };
     coloured(&text.lines().map(wrap).collect::<Vec<_>>().join("\n"), colour)
 }
@@ -194,8 +194,8 @@ pub(super) fn coloured(text: &str, colour: Color) -> String {
     format!("{}{details}", style(label).fg(colour).bold())
 }
 
-/// Says where the learner stands, and what to do. The verdict itself can be on another page.
-fn standing(judged: &Judged<'_>) -> String {
+/// Returns the footer: the exercise's status and what to do next. The verdict itself may be on another page.
+fn status_line(judged: &Judged<'_>) -> String {
     let Judged { step, task, language, judgement, .. } = *judged;
     let lang = step.progress.lang();
     let state = match judgement {

@@ -1,7 +1,6 @@
 //! [`Folder`]: the learner's folder, which has the exercises and the progress file.
 //!
-//! The progress file is the only file that the workshop ever replaces. It has no code, so damage to it loses
-//! none.
+//! The progress file contains no code, so the learner loses none if it is corrupted.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -21,7 +20,7 @@ const OWN_FOLDER: &str = "my-workshop";
 /// A complete file has less than 500 bytes.
 const FILE_BYTES_MAX: u64 = 1 << 16;
 
-/// The current folder of the process, locked against a second workshop.
+/// The working directory, locked against a second workshop.
 pub(super) struct Folder {
     /// Its path, as the learner knows it.
     pub(super) path: PathBuf,
@@ -102,7 +101,7 @@ impl Folder {
         join(&self.relative_path, file)
     }
 
-    /// Replaces the progress file in one step, so that a crash leaves the old or the new one.
+    /// Replaces the progress file atomically, so that a crash leaves either the old or the new one.
     pub(super) fn save(&self, progress: &Progress) -> anyhow::Result<()> {
         let save = || -> io::Result<File> {
             let mut file = NamedTempFile::new_in(".")?;
@@ -128,7 +127,7 @@ impl Folder {
     }
 }
 
-/// The error of the system follows this text.
+/// Returns the context for a write error. The OS error is printed after it.
 fn cannot_write(folder: &Path, lang: Lang) -> String {
     let folder = folder.display();
     tr!(

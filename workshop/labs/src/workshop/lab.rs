@@ -38,12 +38,12 @@ pub(super) async fn show(
             "Escribe la letra de una respuesta y pulsa Enter."
         )
     };
-    let understand = |input| match input {
+    let parse = |input| match input {
         Input::Move(next) => Ok(Break(next)),
         Input::Text(answer) => options::chosen(&answer, &page.guesses).map(Continue).ok_or_else(advice),
         Input::Enter => Err(advice()),
     };
-    let guess = match screen.ask(lang, view, understand).await {
+    let guess = match screen.ask(lang, view, parse).await {
         Continue(guess) => Some(guess),
         Break(next) => return Ok(next),
     };

@@ -1,4 +1,4 @@
-//! `last-ticket workshop`: leads a learner through the labs and the exercises, and remembers the place.
+//! `last-ticket workshop`: guides a learner through the labs and exercises, and saves her progress.
 //!
 //! The workshop shows one screen at a time. Each screen ends with the learner's `Move`, which chooses the
 //! next one.
@@ -33,25 +33,25 @@ use tokio_util::sync::CancellationToken;
 
 use crate::isolation::DatabaseArgs;
 use crate::terminal::paragraph;
-use crate::words::Word;
+use crate::words::Text;
 use crate::{COULD_NOT_RUN, StartShop};
 use folder::Folder;
 pub(crate) use folder::path_of;
 use progress::{Plan, Progress};
 use screen::{Move, Screen, Step};
 
-const SAVED: Word = [
+const SAVED: Text = [
     "Your progress is saved. To continue, run this in the same folder:",
     "Tu avance está guardado. Para continuar, ejecuta esto en la misma carpeta:",
 ];
 /// The workshop does not know whether the learner has repaired the shop, so this text fits both cases.
-const LAST_STEP: Word = [
+const LAST_STEP: Text = [
     "The labs and exercises are done. The last step, the shop with SQL, is done when its test says \"No \
      oversell\". To return to any step, run this in the same folder:",
     "Los laboratorios y ejercicios están hechos. El último paso, la tienda con SQL, termina cuando su prueba \
      dice «Sin sobreventa». Para volver a cualquier paso, ejecuta esto en la misma carpeta:",
 ];
-const AFTER_SHORT_PLAN: Word = [
+const AFTER_SHORT_PLAN: Text = [
     "After the short plan, you can take the whole plan, which keeps your ticks:",
     "Después del plan corto puedes seguir el plan completo, que conserva tus marcas:",
 ];
@@ -82,7 +82,7 @@ pub struct WorkshopArgs {
 }
 
 impl WorkshopArgs {
-    /// Lets the flags replace the earlier choices.
+    /// Overrides the saved choices with the flags.
     fn apply(&self, saved: Progress) -> Progress {
         let lang = self.lang.or(saved.lang);
         let language = self.language.or(saved.language);
@@ -92,7 +92,7 @@ impl WorkshopArgs {
 
 /// Runs the workshop until the learner quits. Returns the exit status: 0, or 3 if it could not run.
 ///
-/// Call it from `main` only: it handles the signals of the process, and can change its current folder.
+/// Call it from `main` only: it installs signal handlers, and may change the working directory.
 pub async fn run(args: WorkshopArgs, start_shop: StartShop) -> ExitCode {
     match open(&args, start_shop).await {
         Ok(()) => ExitCode::SUCCESS,
@@ -119,14 +119,14 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
     }
     let language = welcome::language(&screen, &folder, &mut progress, args.timeout).await;
     let Some(language) = language else { return Ok(()) };
-    lead(&screen, &folder, &mut progress, language, args, start_shop).await?;
+    run_screens(&screen, &folder, &mut progress, language, args, start_shop).await?;
     outln!("\n{}", goodbye(&progress, &workshop_command(&program)));
     Ok(())
 }
 
-/// Returns the last words, with the command that starts the workshop again.
+/// Returns the exit message, with the command that resumes the workshop.
 fn goodbye(progress: &Progress, command: &str) -> String {
-    let offer = |text: Word| format!("{}\n  {command}", paragraph(text[progress.lang() as usize]));
+    let offer = |text: Text| format!("{}\n  {command}", paragraph(text[progress.lang() as usize]));
     let has_open_steps = progress.open().next().is_some();
     match (has_open_steps, progress.plan) {
         (true, _) => offer(SAVED),
@@ -136,7 +136,7 @@ fn goodbye(progress: &Progress, command: &str) -> String {
 }
 
 /// Shows one screen after the other, until the learner quits.
-async fn lead(
+async fn run_screens(
     screen: &Screen,
     folder: &Folder,
     progress: &mut Progress,
@@ -144,15 +144,15 @@ async fn lead(
     args: &WorkshopArgs,
     start_shop: StartShop,
 ) -> anyhow::Result<()> {
-    let mut next = Move::Path;
+    let mut next = Move::StepList;
     loop {
-        // By its name, the learner can also choose a part that her plan lacks.
+        // The learner can also select a part outside her plan, by typing its name.
         let part = if let Move::To(chosen) = next { chosen } else { progress.current() };
         folder.save(progress)?;
         let step = Step { screen, folder, progress, part };
         next = match (next, part) {
             (Move::Quit, _) => return Ok(()),
-            (Move::Path, _) => step_list::show(screen, step.progress).await,
+            (Move::StepList, _) => step_list::show(screen, step.progress).await,
             (_, Part::Lab(number)) => lab::show(step, number, &args.database, start_shop).await?,
             (_, Part::Exercise(number)) => exercise::show(step, number, language, args.timeout).await?,
             (_, Part::Worksheet) => worksheet::show(step).await?,
@@ -161,7 +161,7 @@ async fn lead(
             Move::Forward => progress.at = progress.open_after(part),
             Move::Back => progress.at = progress.before(part),
             Move::To(chosen) => progress.at = chosen,
-            Move::Path | Move::Quit => {}
+            Move::StepList | Move::Quit => {}
         }
     }
 }

@@ -1,5 +1,5 @@
-//! [`Progress`]: what the workshop remembers. As text, it has one fact in each line, so damage costs only
-//! that line:
+//! [`Progress`]: the workshop's saved state. Its file has one fact per line, so corruption loses only that
+//! line:
 //!
 //! ```text
 //! language: python
@@ -34,10 +34,10 @@ pub(super) struct Progress {
     pub(super) done: Vec<Part>,
 }
 
-/// What a progress file had.
+/// A parsed progress file.
 pub(super) struct Saved {
     pub(super) progress: Progress,
-    /// Whether some of it was not understood.
+    /// Whether any of it could not be parsed.
     pub(super) is_damaged: bool,
 }
 
@@ -152,7 +152,8 @@ mod tests {
     fn a_file_is_read_whole_also_after_an_editor_has_saved_it() {
         for text in [FILE.to_owned(), format!("\u{feff}{}", FILE.replace('\n', " \r\n").to_uppercase())] {
             let saved = Progress::parse(&text);
-            assert_eq!((saved.progress.to_string().as_str(), saved.is_damaged), (FILE, false));
+            assert_eq!(saved.progress.to_string(), FILE);
+            assert!(!saved.is_damaged);
         }
     }
 
@@ -162,7 +163,8 @@ mod tests {
             ["done: lab 99", "done: worksheet", "at: exercise 0", "language: cobol", "\0\0", "<<<<<<<"]
         {
             let saved = Progress::parse(&FILE.replace("plan:", &format!("{line}\nplan:")));
-            assert_eq!((saved.progress.to_string().as_str(), saved.is_damaged), (FILE, true), "{line}");
+            assert_eq!(saved.progress.to_string(), FILE, "{line}");
+            assert!(saved.is_damaged, "{line}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! What the screens of the workshop share: the keys, the wait for one, and the step that is shown.
+//! What the workshop's screens share: key bindings, input handling, and the current step.
 
 use console::style;
 use exercises::plan::Part;
@@ -21,7 +21,7 @@ pub(super) enum Move {
     Forward,
     Back,
     To(Part),
-    Path,
+    StepList,
     Quit,
 }
 
@@ -34,7 +34,7 @@ pub(super) enum Input {
 }
 
 impl Input {
-    /// Understands the line on a screen that has only the common keys.
+    /// Interprets the input on a screen that has only the common keys.
     pub(super) fn into_move(self, at_enter: Move, lang: Lang) -> Result<Move, String> {
         match self {
             Self::Move(next) => Ok(next),
@@ -49,7 +49,7 @@ impl Input {
             "" => Self::Enter,
             "s" | "skip" | "n" | "next" | "saltar" | "siguiente" => Self::Move(Move::Forward),
             "<" | "back" | "volver" | "atrás" | "atras" => Self::Move(Move::Back),
-            "l" | "list" | "lista" => Self::Move(Move::Path),
+            "l" | "list" | "lista" => Self::Move(Move::StepList),
             word if keyboard::means_quit(word) => Self::Move(Move::Quit),
             _ => Self::Text(line),
         }
@@ -58,7 +58,7 @@ impl Input {
 
 /// The learner's terminal.
 pub(super) struct Screen {
-    /// Is cancelled by Ctrl-C.
+    /// Cancelled by Ctrl-C.
     pub(super) stop: CancellationToken,
 }
 
@@ -72,12 +72,12 @@ impl Screen {
         line.map_or(Input::Move(Move::Quit), Input::parse)
     }
 
-    /// Shows a view until `understand` accepts a line. Its error is the advice that the learner then sees.
+    /// Shows a view until `parse` accepts a line. Its errors are shown above the prompt.
     pub(super) async fn ask<T>(
         &self,
         lang: Lang,
         view: impl Fn() -> View,
-        understand: impl Fn(Input) -> Result<T, String>,
+        parse: impl Fn(Input) -> Result<T, String>,
     ) -> T {
         let mut turns = 0;
         let mut advice = None;
@@ -94,7 +94,7 @@ impl Screen {
             };
             match input {
                 Input::Text(text) if ["m", "more", "más", "mas"].contains(&text.as_str()) => turns += 1,
-                input => match understand(input) {
+                input => match parse(input) {
                     Ok(answer) => return answer,
                     Err(text) => advice = Some(text),
                 },
@@ -102,7 +102,7 @@ impl Screen {
         }
     }
 
-    /// Asks below the text that is on the screen, until the learner leaves it.
+    /// Prompts without redrawing, until the learner leaves the screen.
     pub(super) async fn ask_below(&self, keys: &str, at_enter: Move, lang: Lang) -> Move {
         loop {
             out!("{}", prompt(keys));
@@ -182,7 +182,7 @@ impl Step<'_> {
     }
 }
 
-/// Answers a line that means nothing on this screen.
+/// Returns the message for unrecognized input.
 pub(super) fn explain_keys(lang: Lang) -> String {
     tr!(
         lang,

@@ -11,10 +11,10 @@ use super::screen::{Input, Move, Screen, kind, title, workshop_title};
 use super::view::{View, heading, keys};
 
 const CURRENT: &str = "→";
-/// The columns of a row: before the title, for the title, and for the longest kind.
+/// The widths of a row's prefix, its title, and the longest kind.
 const COLUMNS: [usize; 3] = [8, 46, 15];
 
-/// Shows the path, and asks for the step to take.
+/// Shows the list, and asks which step to open.
 pub(super) async fn show(screen: &Screen, progress: &Progress) -> Move {
     let lang = progress.lang();
     let current = progress.current();
@@ -31,16 +31,16 @@ pub(super) async fn show(screen: &Screen, progress: &Progress) -> Move {
         )),
         ..View::default()
     };
-    let understand = |input| match input {
+    let parse = |input| match input {
         Input::Text(text) => chosen(&text, progress)
             .map(Move::To)
             .ok_or_else(|| tr!(lang, "The list has no such step.", "La lista no tiene ese paso.")),
         input => input.into_move(Move::To(current), lang),
     };
-    screen.ask(lang, view, understand).await
+    screen.ask(lang, view, parse).await
 }
 
-/// Prints the path for a script or a pipe.
+/// Prints the list when there is no terminal.
 pub(super) fn print(progress: &Progress, is_damaged: bool, program: &str) {
     let lang = progress.lang();
     let next = progress.current().command(&lang.keep_in(program.to_owned()), lang);
@@ -68,7 +68,7 @@ fn chosen(text: &str, progress: &Progress) -> Option<Part> {
     step.or_else(|| part_named(text))
 }
 
-/// Returns a long and a short form.
+/// Returns "N of M done" in a long and a short form.
 fn tally(progress: &Progress) -> [String; 2] {
     let all = progress.parts().iter().filter(|part| **part != Part::Worksheet).count();
     let done = all - progress.open().count();
@@ -87,7 +87,7 @@ fn steps(progress: &Progress) -> String {
         let tick = style(if progress.done.contains(&part) { "✓" } else { "·" }).green();
         let title = title(part, lang);
         let kind = kind(part, lang);
-        // In a narrow terminal, the kinds end at its right edge.
+        // In a narrow terminal, right-align the kinds.
         let room = match layout::width() {
             width if width < COLUMNS.iter().sum() => width.saturating_sub(COLUMNS[0] + kind.len()),
             _ => COLUMNS[1],

@@ -12,7 +12,7 @@ use textwrap::core::display_width;
 
 use crate::pager::height;
 
-/// A terminal that leaves fewer rows for the body scrolls.
+/// The body's minimum height. A terminal with less room scrolls.
 const BODY_ROWS_MIN: usize = 4;
 /// The columns after the keys: ` > `, and the key that the learner types.
 const ANSWER_COLUMNS: usize = 4;
@@ -20,7 +20,7 @@ const ANSWER_COLUMNS: usize = 4;
 #[derive(Default)]
 pub(super) struct View {
     pub(super) heading: String,
-    /// Its long lines are left to the terminal, so that code still runs after the learner has copied it.
+    /// The terminal wraps its long lines, so that copied code gets no extra line breaks.
     pub(super) body: String,
     /// The page that has this text is shown first.
     pub(super) focus: &'static str,
@@ -35,7 +35,7 @@ impl View {
         rows_of(self.body.lines()) <= self.room()
     }
 
-    /// Clears the screen, and shows the page that the learner reaches with this many turns.
+    /// Clears the screen and draws the view. `turns` counts how often the learner has paged forward.
     pub(super) fn draw(&self, turns: usize, lang: Lang) {
         let mut body = if self.fits() { self.body.clone() } else { self.page(turns, lang) };
         if rows_of(body.lines()) < self.room() {
@@ -65,8 +65,8 @@ impl View {
     }
 }
 
-/// Divides a text into pages of at most this many rows. A page that is half full does not begin a paragraph
-/// that it cannot end.
+/// Splits a text into pages of at most `rows` rows. A paragraph that does not fit starts a new page, unless
+/// the current one is less than half full.
 fn pages(text: &str, rows: usize) -> Vec<String> {
     let mut pages: Vec<Vec<&str>> = Vec::new();
     for paragraph in text.split("\n\n") {
@@ -84,13 +84,13 @@ fn pages(text: &str, rows: usize) -> Vec<String> {
     pages.iter().map(|page| page.join("\n")).collect()
 }
 
-/// Returns the rows of these lines, if the terminal breaks the long ones.
+/// Returns how many rows these lines take after the terminal wraps them.
 fn rows_of(lines: impl IntoIterator<Item = impl AsRef<str>>) -> usize {
     let columns = layout::columns();
     lines.into_iter().map(|line| display_width(line.as_ref()).div_ceil(columns).max(1)).sum()
 }
 
-/// Returns a title with a note at the right: the first of these notes that has room.
+/// Returns a title, with the first of `notes` that fits aligned to the right.
 pub(super) fn heading(title: &str, notes: &[String]) -> String {
     let room = layout::width().saturating_sub(display_width(title) + 1);
     let note = notes.iter().find(|note| display_width(note) < room).map_or("", String::as_str);

@@ -1,5 +1,5 @@
-//! The screens before the path: the question for the programming language, and the notes about an old runtime
-//! and a damaged progress file.
+//! The screens before the step list: the choice of programming language, and the warnings about an old
+//! runtime or a damaged progress file.
 
 use std::time::Duration;
 
@@ -62,13 +62,13 @@ async fn warn(screen: &Screen, old: &OldRuntime, lang: Lang) -> Decision {
         )),
         ..View::default()
     };
-    let understand = |input| match input {
+    let parse = |input| match input {
         Input::Move(Move::Quit) => Ok(Decision::Quit),
         Input::Move(_) | Input::Enter => Ok(Decision::Continue),
         Input::Text(key) if key == "o" => Ok(Decision::OtherLanguage),
         Input::Text(_) => Err(explain_keys(lang)),
     };
-    screen.ask(lang, view, understand).await
+    screen.ask(lang, view, parse).await
 }
 
 /// Asks for the programming language, unless the learner has chosen one.
@@ -77,12 +77,12 @@ async fn choose(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Op
     let offered = if plan::is_in_compose() { &LANGUAGES[..2] } else { &LANGUAGES[..] };
     while !offered.iter().any(|(language, _)| progress.language == Some(*language)) {
         let lang = progress.lang();
-        let understand = |input| match input {
+        let parse = |input| match input {
             Input::Move(Move::Quit) => Ok(Choice::Quit),
             Input::Text(answer) => choice_of(&answer, offered).ok_or_else(|| not_offered(lang)),
             Input::Move(_) | Input::Enter => Err(not_offered(lang)),
         };
-        match screen.ask(lang, || greeting(folder, offered, lang), understand).await {
+        match screen.ask(lang, || greeting(folder, offered, lang), parse).await {
             Choice::Code(language) => progress.language = Some(language),
             Choice::Texts(lang) => progress.lang = Some(lang),
             Choice::Quit => return None,
@@ -175,5 +175,5 @@ pub(super) async fn repair(screen: &Screen, folder: &Folder, progress: &Progress
         prompt: keys(&tr!(lang, "Enter continue · q quit", "Enter continuar · q salir")),
         ..View::default()
     };
-    Ok(screen.ask(lang, view, |input| input.into_move(Move::Path, lang)).await)
+    Ok(screen.ask(lang, view, |input| input.into_move(Move::StepList, lang)).await)
 }

@@ -29,7 +29,7 @@ pub(super) async fn show(step: Step<'_>) -> anyhow::Result<Move> {
 
     let (summary, enter_key, at_enter) = ending(&step);
     let keys = tr!(lang, "h hint · ! solution · {enter_key}", "p pista · ! solución · {enter_key}");
-    let understand = |input| match input {
+    let parse = |input| match input {
         Input::Text(key) if HINT_KEYS.contains(&key.as_str()) => Ok(Continue(Help::Hint)),
         Input::Text(key) if SOLUTION_KEYS.contains(&key.as_str()) => Ok(Continue(Help::Solution)),
         input => input.into_move(at_enter, lang).map(Break),
@@ -44,7 +44,7 @@ pub(super) async fn show(step: Step<'_>) -> anyhow::Result<Move> {
             // On several pages, the text that the learner has asked for comes first.
             if view.fits() { view } else { View { body: paragraphs([&help, &task]), ..view } }
         };
-        help = match step.screen.ask(lang, view, understand).await {
+        help = match step.screen.ask(lang, view, parse).await {
             Break(next) => return Ok(next),
             Continue(Help::Solution) => sql_shop::solution(lang),
             Continue(Help::Hint) => {
@@ -89,7 +89,7 @@ fn task(step: &Step<'_>, command: &str, sheet: &str) -> String {
     format!("{}\n  {}\n\n{}", paragraph(&test), style(command).bold(), paragraph(&repair))
 }
 
-/// Returns where the learner stands, the description of the Enter key, and where that key leads.
+/// Returns the progress summary, the Enter key's label, and where that key leads.
 fn ending(step: &Step<'_>) -> (String, String, Move) {
     let lang = step.progress.lang();
     let open = step.progress.open().count();
