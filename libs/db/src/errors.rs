@@ -67,8 +67,8 @@ pub(crate) enum Condition {
     /// Nothing was written, and a retry may succeed.
     #[error("{0}")]
     Transient(String),
-    /// A wait timed out; as with `Transient`, nothing was written. Waiting for a connection yields
-    /// `PoolTimedOut` instead.
+    /// A wait timed out. It is retryable like `Transient`, unless [`commit_error`] wraps it. Waiting for a
+    /// connection yields `PoolTimedOut` instead.
     #[error("{0}")]
     TimedOut(&'static str),
 }

@@ -52,7 +52,7 @@ impl ShopRun {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Verdict {
     NotChecked,
-    /// No check has completed yet. Contains the latest error.
+    /// Every check so far has ended with an error. Contains the latest error.
     Unknown(String),
     Admitted,
     Refused(&'static str),
@@ -66,8 +66,8 @@ pub(crate) struct ClusterIdCheck {
 }
 
 impl ClusterIdCheck {
-    /// Starts the periodic check, and fails if the instance is rejected. A standalone service does not wait
-    /// for an unreachable cluster.
+    /// Starts the periodic check, and fails if the instance is rejected. Waits at most
+    /// [`ADMITTED_WITHIN`]. If the cluster is unreachable, a standalone service starts after the first check.
     pub(crate) async fn start(
         cluster: &ClientConfig,
         db: &Db,

@@ -1,7 +1,7 @@
 //! [`Sink`]: one output of the process, with its queue and the thread that writes it.
 //!
-//! A regular file has no reader that could stall, so it is written directly and loses nothing after `kill
-//! -9`. If both outputs are the same pipe or terminal, they share one queue, which keeps their lines in
+//! A regular file has no reader that could stall, so it is written directly and loses nothing after
+//! `kill -9`. If both outputs are the same pipe or terminal, they share one queue, which keeps their lines in
 //! order.
 
 use std::collections::VecDeque;

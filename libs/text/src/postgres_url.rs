@@ -1,8 +1,8 @@
 //! Parses a `postgres://` URL into libpq keywords, as psql does.
 //!
 //! Such a URL differs from a web URL: it can have several hosts or none, `#` and `+` are ordinary characters,
-//! and a password can contain `?`. See [Connection
-//! URIs](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-URIS).
+//! and a password can contain `?`. See
+//! [Connection URIs](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING-URIS).
 //!
 //! Errors never quote a value: after an unencoded `/` or `@`, any value could be part of the password.
 

@@ -209,8 +209,8 @@ async fn check_permissions(connection: &mut PgConnection) -> sqlx::Result<()> {
     }
 }
 
-/// Adds a hint to an error if the database name is truncated. A long prefix then gives all services the same
-/// database.
+/// Adds a hint to an error if the database name is truncated. With a long prefix, all services can get the
+/// same database.
 fn explain_long_name<T>(result: anyhow::Result<T>, hosts: &HostList) -> anyhow::Result<T> {
     match hosts.database().len() > NAME_LEN_MAX {
         true => result

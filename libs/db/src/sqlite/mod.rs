@@ -232,7 +232,7 @@ async fn lock_for_migration(path: &Path) -> anyhow::Result<std::fs::File> {
 struct Shared {
     writer: Writer,
     files: Arc<Files>,
-    /// An unused connection that stops SQLite from deleting the WAL files when the pools close theirs.
+    /// Stays open and unused, because SQLite deletes the WAL files when the last connection closes.
     anchor: Mutex<SqliteConnection>,
 }
 

@@ -3,8 +3,9 @@
 //! **How it works.** The section takes the lock of `raft`, reads the stock and releases the lock. Then it
 //! writes.
 //!
-//! **What it guarantees.** Nothing. In real code the mistake looks like `let stock = { let _lock =
-//! lock().await; read().await };`, or like a lock around a function that only schedules the write.
+//! **What it guarantees.** Nothing. In real code the mistake looks like
+//! `let stock = { let _lock = lock().await; read().await };`, or like a lock around a function that only
+//! schedules the write.
 //!
 //! **What breaks it.** Two buyers at the same time: the second one reads before the first one has written.
 //!

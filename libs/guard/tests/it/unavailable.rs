@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use crate::stalls::enter_retrying;
 
 pub(crate) const RIVALS: [Strategy; 3] = [Strategy::Redis, Strategy::Etcd, Strategy::Consul];
-/// The lock wait timeout. A request that misses the failure ends with `WaitTimeout`, which fails the test.
+/// The lock wait timeout. A request that does not detect the outage gets `WaitTimeout`, failing the test.
 const WAIT: Duration = Duration::from_secs(30);
 
 pub(crate) fn guards(address: &str) -> Guards {

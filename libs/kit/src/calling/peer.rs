@@ -280,8 +280,8 @@ impl Call<'_> {
     /// Retries until the request succeeds or is rejected. No attempt starts after `limit`. Use it only for
     /// idempotent requests.
     ///
-    /// Once an attempt has an unknown outcome, only a success or a rejection resolves it. A later attempt
-    /// that was not executed says nothing about the earlier one.
+    /// Once an attempt has an unknown outcome, only a success or [`CallError::Refused`] resolves it. A later
+    /// attempt that was not executed says nothing about the earlier one.
     pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
         let mut attempts = Attempts::within(limit);
         let mut unknown = None;

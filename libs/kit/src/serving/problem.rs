@@ -181,7 +181,7 @@ impl Problem {
     pub fn failure(&self) -> Failure {
         let is_unavailable = self.status == StatusCode::SERVICE_UNAVAILABLE;
         let is_marked_unknown = self.extensions.get("outcome").is_some_and(|outcome| outcome == "unknown");
-        // Before version 0.9, only the slug may indicate an unknown outcome.
+        // A service older than version 0.9 may omit that member, and report an unknown outcome by its slug.
         let is_named_unknown = is_unavailable && self.slug.ends_with("-unknown");
         if is_marked_unknown || is_named_unknown {
             return Failure::Unknown;

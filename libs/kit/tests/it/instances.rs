@@ -214,7 +214,8 @@ async fn a_proxy_that_answers_a_check_itself_does_not_make_its_url_wrong() {
         let urls = [0, 1].map(behind_proxy);
         let peer = Peer::checked_by_caller(&http_client(), "demo", &urls, NEVER).unwrap().only_to("demo");
         let checked = if status.is_success() { Status::Serving } else { Status::Unready };
-        // Only the first call probes /healthz, so two passes make each path the latest probe once.
+        // Only the first call probes /healthz. So the latest probe is /healthz in the first pass, and /readyz
+        // in the second.
         for _ in 0..2 {
             check_until(&peer, &[checked; 2]).await;
             assert_eq!(shares(&peer).await, [3, 3], "{path}: {body}");
