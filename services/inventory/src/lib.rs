@@ -1,11 +1,11 @@
 //! Inventory: events with their stock, holds and tickets.
 //!
-//! This service has the race that the project is about. Two buyers want the last ticket. Both read `available
-//! = 1`, and both write `available = 0` and a hold. `domain/last_ticket_race.rs` contains this
+//! This service has the race that the project is about. Two buyers want the last ticket. Both read
+//! `available = 1`, and both write `available = 0` and a hold. `domain/last_ticket_race.rs` contains this
 //! read-then-write. It is the same for every strategy; only the lock around it and the write's check differ.
 //!
 //! Held and sold seats are computed from rows. Only `available` is a stored counter, so only it can suffer a
-//! lost update. Without one, the three add up to the capacity.
+//! lost update. As long as no update is lost, the three add up to the capacity.
 //!
 //! A hold is placed once and ends once: it is confirmed, is released, or expires (`domain/holds.rs`).
 //! Requests are idempotent, because the client chooses the ids.

@@ -41,8 +41,8 @@ impl Request {
         if rows.is_empty() { Err(if_missing) } else { Ok(BeginOutcome::IdInUse) }
     }
 
-    /// Builds a new payment's row. A void can overtake the authorization that it cancels. It then creates the
-    /// row without an amount, so that the late authorization is rejected.
+    /// Builds a new payment's row. A void can overtake the authorization that it cancels. The void then
+    /// creates the row without an amount, so that the late authorization is rejected.
     fn first_row(&self) -> Payment {
         let (status, request) = match &self.operation {
             Operation::Authorize(request) => (Status::Authorizing, Some(request)),

@@ -32,7 +32,7 @@ pub(crate) enum PaymentError {
     GatewayRefused(String),
     #[error(transparent)]
     Guard(#[from] GuardError),
-    /// A database error after which the gateway may have been called, by this request or an earlier attempt.
+    /// A database error when the gateway may already have been called, by this request or an earlier attempt.
     /// `?` converts to this variant, so [`Self::NothingDone`] is never reported by accident.
     #[error(transparent)]
     Database(#[from] sqlx::Error),

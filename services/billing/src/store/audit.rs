@@ -104,8 +104,8 @@ impl PaymentRow {
         let accepted = refunds.clone().filter(|refund| refund.status != RefundStatus::Refused);
         let sum =
             accepted.clone().fold(0_i64, |sum, refund| sum.saturating_add(refund.amount.amount_minor()));
-        // While a refund is pending, it lowers the `refundable_minor` stored with later refunds. So that
-        // column is checked only if no refund was rejected.
+        // While a refund is pending, it lowers the `refundable_minor` stored with later refunds, and a
+        // rejection does not correct those. So that column is checked only if no refund was rejected.
         let least_left = accepted.clone().map(|refund| refund.refundable_minor).min();
         let none_refused = accepted.count() == refunds.len();
         if payment.buyer.is_some() && request(payment).is_none() {

@@ -41,7 +41,7 @@ impl Reconciler {
     }
 
     async fn reconcile(&self) -> Result<(), PaymentError> {
-        // A row from further in the future was written before the clock was set back, so treat it as stale.
+        // A row dated after this range was written before the clock was set back, so treat it as stale.
         let recent = Utc::now() - self.stale_after..Utc::now() + self.stale_after;
         let payments = self.reconcile_payments(&recent).await;
         // Reconcile the refunds even if a payment has failed.

@@ -5,8 +5,8 @@
 //! by a pause.
 //!
 //! A slow count outlasts the scrape that started it, and its pause may end before the next scrape. So its
-//! result is also served if that scrape times out waiting for the next count. A fast count's result is not
-//! served stale: a shop that suddenly stops responding may be down.
+//! result is also served to a later scrape that times out waiting for the next count. A fast count's result
+//! is not served stale: a shop that suddenly stops responding may be down.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -24,7 +24,7 @@ use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{OpenApi, RefOr};
 
 /// Prefixes of the headers that a client expects to affect its request. Matching by prefix also catches typos
-/// such as `Lock-Stratgy`. Browsers and proxies add many other headers, which no client relies on.
+/// after it, as in `Lock-Stratgy`. Browsers and proxies add many other headers, which no client relies on.
 const RELIED_ON: [&str; 8] = ["idempoten", "lock", "strateg", "charge", "payment", "fault", "if-", "prefer"];
 /// Limits on the number of names and the bytes per name. Proxies reject a response with 4 KiB of headers.
 const NAMES_MAX: usize = 10;

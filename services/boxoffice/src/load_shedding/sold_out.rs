@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
-/// The concurrency limit for all sold-out events together. Doubling it doubles other purchases' latency.
+/// The concurrency limit for all sold-out events together. Doubling it doubles the latency of other events'
+/// purchases.
 pub(super) const FORWARDED_MAX: usize = 16;
 /// The maximum queue length. A burst of 1,000 must fit.
 pub(super) const WAITING_MAX: usize = 1024;

@@ -137,7 +137,8 @@ impl Purchase {
     /// Prepares a purchase that was read from the database for its next driver.
     pub(crate) fn resume(mut self) -> Self {
         self.saga = self.saga.resume();
-        // A saga that went back for its missing price also has a stored response without the price.
+        // If an older release saved a sale without its price, the saga confirms the hold again. The stored
+        // response lacks the price too, so it must be rebuilt.
         if self.saga.goes_forward() {
             self.answer_status = None;
             self.answer_body = None;

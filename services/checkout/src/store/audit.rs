@@ -72,8 +72,8 @@ const EVENTS_WITH_SEATS: &str = "
     select distinct e.event_id from purchase_of_event e
     where (select p.amount_minor from purchase p where p.purchase_id = e.purchase_id) is not null";
 
-/// The chunk size. On SQLite, a thousand rows cost more CPU time, and fetching single rows can wake the
-/// database thread each time.
+/// The chunk size. On SQLite, chunks of a thousand rows made the audit use more CPU time, and fetching single
+/// rows can wake the database thread each time.
 const CHUNK_ROWS: usize = 64;
 /// Chunks that are decoded while the next one is fetched.
 const CHUNKS_IN_FLIGHT: usize = 2;

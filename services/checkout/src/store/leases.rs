@@ -30,8 +30,8 @@ impl Store {
     }
 
     /// Records a request to cancel, and takes over the lease. The first cancellation preempts the current
-    /// driver, but a repeated one does not. Returns `None` in that case, or if the purchase is missing,
-    /// rejected or already cancelled.
+    /// driver, but a repeated one needs a released or expired lease. Returns `None` if it cannot take over,
+    /// or if the purchase is missing, rejected or already cancelled.
     pub async fn cancel(&self, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
         const CANCEL: &str = claim!(
             ", cancel_requested = true",

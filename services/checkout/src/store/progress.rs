@@ -75,7 +75,7 @@ impl Store {
 #[derive(Clone, Copy)]
 enum Lease<'a> {
     Keep(&'a Driving),
-    /// No driver may claim the purchase during the backoff.
+    /// Only a cancellation may claim the purchase during the backoff.
     Release {
         backoff: Duration,
     },

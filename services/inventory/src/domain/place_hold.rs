@@ -28,7 +28,7 @@ impl Inventory {
         let request = Arc::new(request);
         match self.place(request.clone()).await {
             Ok(hold) => {
-                // A fault injected here loses the response, but the seats stay held.
+                // A fault injected here affects only the response: the seats stay held.
                 self.faults.at(AFTER_HOLD, &request.context).scope(request.id.as_str()).hit().await?;
                 Ok(Placed::Now(hold))
             }

@@ -1,4 +1,4 @@
-//! Buyers who wait for a PostgreSQL lock queue inside their instance, so they do not exhaust its connections.
+//! Buyers wait for a PostgreSQL lock inside their instance, so they do not exhaust its connection pool.
 
 use std::time::Duration;
 

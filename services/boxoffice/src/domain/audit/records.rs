@@ -11,7 +11,7 @@ use ticketing_types::{PaymentKey, ProblemKind, plural};
 
 use super::findings::Findings;
 
-/// The grace period after a deadline. The recovery worker polls only every few seconds.
+/// The grace period after a deadline, because the recovery worker polls only every few seconds.
 pub(super) const GRACE: TimeDelta = TimeDelta::seconds(30);
 /// How long a purchase may go without progress, including lock waits.
 const STALL_MAX: TimeDelta = TimeDelta::seconds(60);

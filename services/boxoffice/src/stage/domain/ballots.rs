@@ -53,7 +53,7 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
 
     /// Evicts one entry: from the busiest IP address, then the busiest connection, then with the most
     /// frequent value, then the newest. A per-address limit would reject an audience's phones, which often
-    /// share one.
+    /// share one address.
     fn evict_from_busiest_client(&mut self) {
         let mut by_address = HashMap::new();
         let mut by_connection = HashMap::new();

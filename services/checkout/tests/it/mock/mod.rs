@@ -50,7 +50,7 @@ pub(crate) enum Fault {
     HoldCloses,
     /// The call waits until [`MockServices::unblock`].
     Stuck,
-    /// Like `Stuck`, and then the call fails with a lock wait timeout.
+    /// Like `Stuck`, and then nothing is done: the call fails with a lock wait timeout.
     StuckThenBusy,
 }
 
