@@ -288,7 +288,8 @@ fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
         let address = TcpListener::bind((host, port)).and_then(|listener| listener.local_addr());
         let address = address.with_context(|| {
             format!(
-                "the dashboard cannot listen on port {port} of {host}; choose another with --dashboard-port"
+                "the dashboard cannot listen on port {port} of {host}; choose another one with \
+                 --dashboard-port"
             )
         })?;
         config.dashboard_port = Some(address.port());
