@@ -32,7 +32,7 @@ const RESPONSES_BEFORE_PARTITION: u64 = 15;
 const BUYERS_PER_PHASE: usize = BUYERS as usize / 3;
 /// How long to wait until all members follow one leader.
 const ALL_CONNECTED_TIMEOUT: Duration = Duration::from_secs(30);
-pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Paces the buyers, and holds each third of them back until its phase begins.
@@ -108,7 +108,7 @@ async fn replace_leader(
     arrivals: &Arrivals,
     seen: &mut Failover,
 ) -> Option<()> {
-    let (old, old_term) = wait_for_leader(shop, ELECTION_TIMEOUT, Cluster::is_fully_connected).await?;
+    let (old, old_term) = wait_for_leader(shop, LEADER_WAIT_MAX, Cluster::is_fully_connected).await?;
     shop.cut_off(old, Some(owner)).await.ok()?;
     seen.cut = Some(Leader { member: old, term: old_term, at_ms: arrivals.now_ms() });
     arrivals.allowed.add_permits(BUYERS_PER_PHASE);
@@ -139,7 +139,7 @@ pub(crate) async fn wait_for_leader(
 /// Returns the leader that replaces `old`, and its term.
 pub(crate) async fn wait_for_successor(shop: &Shop, old: u64, old_term: u64) -> Option<(u64, u64)> {
     let is_new = |cluster: &Cluster| cluster.term > old_term && cluster.leader != Some(old);
-    wait_for_leader(shop, ELECTION_TIMEOUT, is_new).await
+    wait_for_leader(shop, LEADER_WAIT_MAX, is_new).await
 }
 
 /// Checks that the shop allows partitioning the leader, and that the other members can elect a leader.

@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use self::observations::{Election, Observations, has_acquire_in_term};
 pub use self::observations::{GrantHistory, grant_history};
-use crate::failover::{self, ELECTION_TIMEOUT, unavailable, wait_for_leader, wait_for_successor};
+use crate::failover::{self, LEADER_WAIT_MAX, unavailable, wait_for_leader, wait_for_successor};
 use crate::paused::buy;
 use crate::shop::cluster::{Cluster, CutOwner};
 use crate::stepper::POLL_INTERVAL;
@@ -92,7 +92,7 @@ impl Round<'_> {
 
         // 2. Partition the leader, and wait for its successor.
         let (old, old_term) =
-            wait_for_leader(self.shop, ELECTION_TIMEOUT, Cluster::is_fully_connected).await?;
+            wait_for_leader(self.shop, LEADER_WAIT_MAX, Cluster::is_fully_connected).await?;
         self.shop.cut_off(old, Some(owner)).await.ok()?;
         self.seen.partitioned = Some(old);
         let (leader, term) = wait_for_successor(self.shop, old, old_term).await?;

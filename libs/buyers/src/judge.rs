@@ -101,7 +101,7 @@ fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, 
     let Evidence { plan, burst, .. } = evidence;
     let sum = |number: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(number).sum::<i64>();
     let storm = plan.storm.map(|_| storm_report(evidence));
-    let is_invalidated = retries::invalidate_round(evidence);
+    let is_invalidated = retries::have_invalidated_round(evidence);
     if is_invalidated {
         checks.insert(RETRIES.into(), retries::check(sum(|a| a.charged_by_retries)));
     }

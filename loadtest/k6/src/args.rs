@@ -203,7 +203,7 @@ impl RunArgs {
     }
 
     /// Returns the environment variables that can set options and outputs. As in k6, `-e` values are included
-    /// only with `--include-system-env-vars`.
+    /// unless `--include-system-env-vars` is false.
     pub(crate) fn variables(&self) -> BTreeMap<String, String> {
         let mut variables = BTreeMap::new();
         for (name, text) in std::env::vars_os() {

@@ -120,7 +120,7 @@ fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     if let Some(why) = &outcome.missing_files {
         problems.push(Check::unfinished("handleSummary", why.clone()));
     }
-    let sentences: String = problems.iter().map(|unfinished| format!("{}. ", unfinished.observed)).collect();
+    let sentences: String = problems.iter().map(|problem| format!("{}. ", problem.observed)).collect();
     let mut conclusion = Conclusion::of_script(status, [problems, k6_outcome::checks(outcome)].concat());
     conclusion.reason.insert_str(0, &sentences);
     if !sentences.is_empty() {

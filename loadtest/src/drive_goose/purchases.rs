@@ -43,7 +43,7 @@ impl Purchases {
         }
     }
 
-    /// Stores only the timings of "sold out" responses, to save memory in runs that can last for days.
+    /// Reduces each "sold out" record to its buyer and timings, to save memory in runs that last for days.
     pub(crate) fn compact(self) -> Self {
         Self { keep: Burst::add_briefly, ..self }
     }

@@ -1,6 +1,6 @@
 //! [`Caveats`]: the unserved buyers, injected faults and untested cases that qualify a run's verdict.
 //!
-//! A verdict alone does not reveal that half the buyers were rejected, or that a fault was active. So `sale`
+//! A verdict alone does not reveal that half the buyers went unserved, or that a fault was active. So `sale`
 //! and `compare` both fill in this record. It provides their explanations' sentences on these topics, and
 //! decides which follow-up command can help.
 

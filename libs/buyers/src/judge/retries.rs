@@ -13,7 +13,7 @@ use super::promises::lock_is_enough;
 use crate::Evidence;
 
 /// Whether the round was meant to test the lock, but retries caused all of its wrong charges.
-pub(super) fn invalidate_round(evidence: &Evidence) -> bool {
+pub(super) fn have_invalidated_round(evidence: &Evidence) -> bool {
     let audits = || evidence.audits.iter().flatten();
     let has_retries = audits().any(|audit| audit.charged_by_retries > 0);
     let has_other_damage = audits().any(|audit| {

@@ -31,7 +31,7 @@ impl Cluster {
     }
 }
 
-/// An open stream to the front door that keeps injected faults alive. They end 5 seconds after it is dropped.
+/// An open stream to the front door that keeps its own faults alive. They end 5 seconds after it is dropped.
 #[derive(Debug)]
 pub struct CutOwner {
     name: String,

@@ -35,7 +35,8 @@ pub(super) fn read<'a>(
         |name: &str| name == "K6_OUT" || OUTPUT_PREFIXES.iter().any(|start| name.starts_with(start));
 
     for (name, _) in args::pairs(&args.env).filter(|(name, _)| name.starts_with("K6_")) {
-        // In k6, `-e` comes too late to set a flag, and sets options only with `--include-system-env-vars`.
+        // In k6, `-e` comes too late to set a flag, and with `--include-system-env-vars=false` it sets no
+        // option either.
         if (is_of_flag(&name) && !is_of_output(&name)) || !args.include_system_env_vars {
             warn(format!("-e {name} only reaches the script: set this variable in the environment"));
         }

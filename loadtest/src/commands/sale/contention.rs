@@ -16,7 +16,7 @@ pub(super) fn contested(plan: &Plan, sent: &Burst) -> usize {
     // Ignore replays, and failed requests, which may never have reached inventory.
     let has_competed =
         |it: &Request| !it.answer.replayed && (it.answer.is_completed() || it.answer.is_sold_out());
-    // Requests sent after the last ticket cannot compete. Skipping them discards most of a long sale.
+    // Requests sent after the last ticket cannot compete. In a long sale, these are the majority.
     let tickets = sent.requests().filter(|it| is_sale(it.answer));
     let last_ticket_ms = tickets.map(|it| it.answered_ms()).fold(0.0, f64::max);
     for record in sent.requests().filter(has_competed).filter(|it| it.sent_ms < last_ticket_ms) {

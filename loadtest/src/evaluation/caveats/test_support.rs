@@ -109,7 +109,7 @@ pub(crate) fn count_before(text: &str, words: &str) -> u64 {
 
 /// Asserts that a summary accounts for every buyer in `rounds`, and blames only causes that occurred.
 pub(crate) fn check_summary(conclusion: &Conclusion, rounds: &[&RoundReport], seen: &Surroundings) {
-    let explanation = conclusion.explanation.as_ref().expect("a story");
+    let explanation = conclusion.explanation.as_ref().expect("an explanation");
     let text = prose(explanation);
     let buyers = rounds.iter().map(|it| it.buyers.unsigned_abs()).sum::<u64>();
     let unserved = rounds.iter().map(|it| it.unserved.unsigned_abs()).sum::<u64>();

@@ -33,6 +33,7 @@ pub(super) struct ResponseTally {
     pub(super) have_overlapped: bool,
     /// Normal rejections, such as "sold out".
     rejected: Counts,
+    /// Purchases that did not compete for a seat. These are the ones that a note calls "rejected".
     failed: Counts,
     /// Labels of the purchases that got 429 or 503 and have not been served since, by request hash.
     busy: HashMap<u64, String>,
