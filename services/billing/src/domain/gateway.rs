@@ -1,8 +1,8 @@
 //! The payment gateway client: sends a call with timeouts and a few retries.
 //!
-//! The first attempt times out after one second, because by then the response has usually been lost. But the
-//! gateway may just be slow, and then every short attempt would fail. So after a timeout, each attempt gets
-//! 15 seconds.
+//! The first attempt times out after one second, because a response that has not arrived by then is usually
+//! lost. But the gateway may just be slow, and then every short attempt would fail. So after a timeout, each
+//! attempt gets 15 seconds.
 //!
 //! Meanwhile, the caller's lease keeps other requests from repeating the call. It lasts 6 seconds
 //! (`lease.rs`), which covers the short attempts, and is extended before a long one.
