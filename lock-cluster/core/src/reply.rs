@@ -40,7 +40,7 @@ pub enum Reply {
         /// Number of waits that timed out, excluding those of the expired sessions.
         waits: u64,
     },
-    /// The reply to `RaiseThe reply tokenFloor`. All future tokens are higher than `floor`.
+    /// The reply to `RaiseTokenFloor`. All future tokens are higher than `floor`.
     TokenFloor { floor: FencingToken },
     /// The command was rejected and changed nothing, except that [`Refusal::NotHeld`] may leave a tombstone.
     Refused(Refusal),

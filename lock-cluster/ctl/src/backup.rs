@@ -126,7 +126,7 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
         let _ = fs::remove_file(&new);
     }
     written?;
-    // Sync the directory so that the rename survives a power failure. That needs read access to it.
+    // Sync the directory so that the rename survives a power failure. An unreadable one is skipped.
     if let Some(parent) = path.parent()
         && let Ok(folder) = File::open(parent)
     {

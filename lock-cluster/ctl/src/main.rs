@@ -15,7 +15,8 @@
 //!
 //! # Exit codes
 //!
-//! | code | meaning | |---|---|
+//! | code | meaning |
+//! |---|---|
 //! | 0 | success |
 //! | 1 | rejected, or not found |
 //! | 2 | invalid usage, or a value out of range |

@@ -26,7 +26,7 @@ pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<E
         Some(error) => Err(error),
         None => {
             let checked = cluster.check().await;
-            // The check had to wait for a leader, so the statuses may be stale by now.
+            // The check may have waited for a leader, so the statuses may be stale by now.
             if checked.is_err() || !views(&responses).any(leads) {
                 responses = ask_all(cluster).await;
             }

@@ -23,8 +23,8 @@ impl Trace {
         Self(Arc::new(Mutex::new(Inner { hash: FNV_OFFSET, events: 0, lines: readable.then(Vec::new) })))
     }
 
-    /// Records an event at the current time. Only `numbers` is hashed, so it must distinguish the event from
-    /// any other that could have happened.
+    /// Records an event at the current time. `line` is not hashed, so `numbers` must distinguish the event
+    /// from any other that could have happened.
     pub(crate) fn record(&self, numbers: &[u64], line: impl FnOnce() -> String) {
         let now = true_ns();
         let mut inner = self.inner();

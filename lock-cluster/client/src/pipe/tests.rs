@@ -28,13 +28,13 @@ async fn expect_call(node: &mut FrameReader<impl AsyncRead + Unpin>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_node_is_reported_soon_and_its_connection_is_closed_later() {
-    let (pipe, mut node, liveness) = pipe();
+    let (pipe, mut node, unresponsive) = pipe();
     let begun = Instant::now();
     let listening = async {
         expect_call(&mut node).await;
         assert!(node.expect(REQUEST_BYTES_MAX).await.unwrap().is_empty());
         assert_eq!(begun.elapsed(), CHECK_EVERY);
-        liveness.notified().await;
+        unresponsive.notified().await;
         assert_eq!(begun.elapsed(), 2 * CHECK_EVERY);
         std::future::pending::<()>().await;
     };

@@ -1,4 +1,4 @@
-//! `lockctl backup` never overwrites data that it cannot replace.
+//! `lockctl backup` never overwrites a backup with a higher token, or a file that is not a backup.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};

@@ -13,7 +13,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct ApiError(pub(super) service_kit::Problem);
 
 impl ApiError {
-    /// Adds a `reason` field to the body, if there is one.
+    /// Adds a `reason` field to the body, unless `reason` is `None`.
     pub(crate) fn because(self, reason: Option<&str>) -> Self {
         match reason {
             Some(reason) => Self(self.0.with("reason", reason)),

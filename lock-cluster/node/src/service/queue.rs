@@ -194,7 +194,7 @@ impl Collector {
     }
 
     /// Whether an acquire may be waiting for one of the releases in `commands`. Unapplied acquires are not in
-    /// the state, so if any of them would have to wait for any lock, this conservatively assumes so.
+    /// the state, so one that would have to wait for any lock counts as waiting for these releases.
     fn has_awaited_release(&self, commands: &[Command]) -> bool {
         self.replica.look(|state| {
             let has_waiter = |commands: &[Command]| commands.iter().any(|it| has_to_wait(state, it));

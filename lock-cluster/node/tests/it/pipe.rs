@@ -1,6 +1,6 @@
 //! The binary protocol at the frame level: parity with HTTP, malformed frames, limits and shutdown.
 //!
-//! All tests use [`RawPipe`], which no other file should need.
+//! The tests are in one file because they share [`RawPipe`].
 
 use std::time::Duration;
 

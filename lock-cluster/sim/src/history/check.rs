@@ -1,6 +1,7 @@
 //! Checks the lock service's safety properties in one pass over a history.
 //!
-//! | rule | violated when | |---|---|
+//! | rule | violated when |
+//! |---|---|
 //! | a lock has one holder | a client is granted a lock while another one relies on it |
 //! | fencing tokens increase | a client gets a token that is not higher than one that was received before it asked |
 //! | one grant has one token | two attempts get the same token, or one attempt gets two |

@@ -119,8 +119,8 @@ fn note_panic(scope: Option<&Scope>, panic: &(dyn Any + Send)) {
     let what = panic.downcast_ref::<String>().map(String::as_str);
     let what = what.or_else(|| panic.downcast_ref::<&str>().copied());
     let whose = scope.map_or("the simulation", |scope| &scope.name);
-    let record = format!("{whose} panicked: {}", what.unwrap_or("without a message"));
-    PANICS.with_borrow_mut(|panics| panics.push(record));
+    let message = format!("{whose} panicked: {}", what.unwrap_or("without a message"));
+    PANICS.with_borrow_mut(|panics| panics.push(message));
 }
 
 /// Makes a scope the current one until it is dropped.

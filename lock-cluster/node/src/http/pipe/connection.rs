@@ -264,7 +264,9 @@ mod tests {
             sleep(Duration::from_millis(1)).await;
         };
         tokio::select! {
-            ended = run_calls(requests(&asked), Writes(&writes), pending(), idle, handle) => panic!("{ended:?}"),
+            ended = run_calls(requests(&asked), Writes(&writes), pending(), idle, handle) => {
+                panic!("{ended:?}")
+            }
             () = deciding => {}
         }
         assert_eq!(writes.into_inner(), [50 * 7]);
