@@ -1,5 +1,5 @@
-//! A comparison credits a protection only with what it did. These shops have a broken or missing lock, or
-//! have fault injection disabled.
+//! A comparison credits a protection only with the damage that it prevented. These shops have a broken or
+//! missing lock, or have fault injection disabled.
 
 use std::path::Path;
 

@@ -2,7 +2,7 @@
 //!
 //! Several shops may start on one machine at once. Each binds all its ports first, so its settings never
 //! point at another shop. A flag's ports are reassigned as a group, if at all: the shop tries the defaults,
-//! then the ports that it last used instead, then any free ones.
+//! then the replacements saved by an earlier run, then any free ports.
 
 use std::fs::{self, File, TryLockError};
 use std::net::Ipv4Addr;

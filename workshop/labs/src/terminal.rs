@@ -25,7 +25,7 @@ pub(crate) fn time(time: Duration) -> String {
     }
 }
 
-/// Text-wraps a text, with a hanging indent for list items.
+/// Word-wraps a text, with a hanging indent for list items.
 pub(crate) fn wrap(text: &str) -> String {
     let wrap_line = |line: &str| {
         let indent = match line.split_once(". ") {

@@ -23,8 +23,8 @@ pub(crate) enum Stock {
     Race,
     /// Like `Race`, but for two buyers. With named seats, only one seat is then sold twice.
     SmallRace,
-    /// Sells one ticket too many. The number of successful purchases can still be right, if one has two
-    /// tickets.
+    /// Allows one ticket too many (per seat, with named seats). The number of successful purchases can still
+    /// be right, if one has two tickets.
     OneTooMany,
     /// The two copies of a double click take one seat, even if each gets a ticket.
     LosesUpdates,

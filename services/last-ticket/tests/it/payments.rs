@@ -1,4 +1,5 @@
-//! However the payment gateway or a service responds, a purchase ends with paid tickets or is fully undone.
+//! However the payment gateway or a service responds, a purchase ends with paid tickets, or with no open
+//! hold or payment.
 
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};

@@ -24,8 +24,8 @@ use super::{BOTH, CopyId, other};
 
 /// The maximum number of distinct states in one search.
 pub(crate) const STATES_MAX: usize = 100_000;
-/// A program passes only after the other copy has interrupted this many first and last iterations of its
-/// loops.
+/// A program passes only after the other copy has interrupted its loops in this many first iterations, and in
+/// the last [`LAST_TURNS`].
 pub(crate) const FIRST_TURNS: usize = 3;
 const LAST_TURNS: usize = 2;
 /// How many first iterations are interrupted if the budget allows. It is well below [`REPEATS_MAX`], so that

@@ -41,7 +41,8 @@ pub(super) struct Measured {
     pub(super) controls: Vec<Sale>,
 }
 
-/// Runs all sales, then drops the schema, even after an error or a `stop`. Not cancel-safe.
+/// Runs all sales, then drops the schema, even after an error or a `stop`. Not cancel-safe: dropping this
+/// future leaves the schema behind.
 pub(super) async fn measure(
     [mut observer, ana, ben]: [PgConnection; 3],
     lang: Lang,

@@ -225,7 +225,8 @@ async fn a_database_file_that_cannot_be_written_is_named() {
     sell_one(&dir, &ports).await;
     let mut start = program::command(&dir, &ports);
     if fs::metadata(&dir).unwrap().uid() == 0 {
-        // Root can write to any file, so run as `nobody`, who may lack access to the build folder.
+        // Root can write to any file, so run as `nobody`. Copy the program, because that user may lack access
+        // to the build folder.
         let copy = temp.path().join("last-ticket");
         shell(&format!("cp '{}' . && chmod -R a+rwX .", env!("CARGO_BIN_EXE_last-ticket")), temp.path())
             .await;
