@@ -6,7 +6,7 @@ import { leavesOf, oneLine, parseJson } from './text.js';
 
 /**
  * @import { Response } from 'k6/http'
- * @typedef {'first' | 'repeat' | 'crowd' | 'rush' | 'rest' | 'replay' | 'return'} Step
+ * @typedef {'first' | 'repeat' | 'probe' | 'crowd' | 'rush' | 'rest' | 'replay' | 'return'} Step
  * @typedef {object} Answer
  * @property {{number: number, seat: number}} buyer
  * @property {Step} step the part of the run that has sent the purchase
@@ -61,7 +61,8 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   );
   const text = show(res, 2000);
   const request = res.request.url + res.request.body;
-  const echoes = (text.match(/[\p{L}\d]+/gu) ?? []).filter(
+  // k6 does not support \p{L}, so these ranges approximate the letters.
+  const echoes = (text.match(/[a-z\d\u00c0-\u1fff\u3040-\ud7ff]+/gi) ?? []).filter(
     (word) => request.includes(word) || request.includes(encodeURI(word)),
   );
   const cause = hasRefusedText ? 'sold out' : obstacleOf(res);

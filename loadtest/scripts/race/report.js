@@ -26,7 +26,7 @@ const EXAMPLE_WIDTH = 54;
 const GROUPS_OF_A_KIND_MAX = 5;
 const USER_LIMIT_WARNING =
   'Warning: all buyers sent the same request, so a per-user limit can hide the race. ' +
-  'Use {buyer} to make them different users, or test with at least 2 seats.';
+  'Use {buyer} to make them different users, or use more seats than one user may buy.';
 
 /** @param {Summary} data @param {Shop} shop */
 export function report(data, shop) {

@@ -164,10 +164,16 @@ function leaveOneSeat(shop, start) {
   start.taken = buyersOf(start.answers.filter(isSuccess)) + start.secondTickets;
   if (ROUND === 2 || goal === 0) return;
   const seats = ROUND > 0 ? goal - Math.max(start.buyers, start.taken) : 0;
-  start.crowd = seats + rivalsFor(shop, seats);
+  const spareBuyers = BUYERS - SEATS - RUSH_RESERVE;
+  // Each contested seat is another chance to hit a short race.
+  const hasProbe = shop.hasNamedSeats && HAS_LONE_PURCHASE && seats > 0 && spareBuyers > 1;
+  const hasRivals = hasProbe && clearlyRejectsTakenSeat(shop, TWICE + 1, start.hasKeys);
+  const size = seats + (hasRivals ? Math.min(spareBuyers - 1, RIVALS_PER_SEAT_MAX * seats) : 0);
+  const probes = hasProbe ? 1 : 0;
+  start.crowd = probes + size;
   // Requests for one seat are adjacent, so that they overlap even in a shop with few workers.
-  const crowd = Array.from({ length: start.crowd }, (_, at) =>
-    prepare(shop, newBuyer(TWICE + 1 + at, 2 + Math.floor((at * seats) / start.crowd))),
+  const crowd = Array.from({ length: size }, (_, at) =>
+    prepare(shop, newBuyer(TWICE + 1 + probes + at, 2 + Math.floor((at * seats) / size))),
   );
   const answers = send(crowd, 'crowd', 'all seats but one').flatMap((answer, at) =>
     withRetries([answer], crowd[at], start.hasKeys),
@@ -184,14 +190,14 @@ function leaveOneSeat(shop, start) {
 }
 
 /**
- * Returns how many extra buyers compete for the crowd's named seats. Each contested seat is another chance to
- * hit a short race. Their rejections can be recognised only after a lone purchase has shown a sale.
+ * Requests the first buyer's seat again. Rivals join the crowd only if a 4xx or the user's text identifies
+ * this rejection: "seat taken" can differ from the final "sold out", and would then be mistaken for a sale.
  * @param {Shop} shop
- * @param {number} seats
+ * @param {number} buyer
+ * @param {boolean} hasKeys
  */
-function rivalsFor(shop, seats) {
-  if (!shop.hasNamedSeats || !HAS_LONE_PURCHASE) return 0;
-  return Math.max(0, Math.min(BUYERS - SEATS - RUSH_RESERVE, RIVALS_PER_SEAT_MAX * seats));
+function clearlyRejectsTakenSeat(shop, buyer, hasKeys) {
+  return buy(shop, newBuyer(buyer, SEATS), 'probe', hasKeys).at(-1)?.stated === 'refusal';
 }
 
 /**

@@ -153,7 +153,7 @@ function isAboutSeat(path) {
 /** Splits `.seats[].rowNo` into seats, item, row and no. @param {string} path @returns {string[]} */
 function wordsOf(path) {
   const spaced = path.replaceAll('[]', ' item ').replace(/([a-z])([A-Z])/g, '$1 $2');
-  return spaced.toLowerCase().match(/\p{L}+/gu) ?? [];
+  return spaced.toLowerCase().match(/[a-z\u00c0-\u1fff\u3040-\ud7ff]+/g) ?? [];
 }
 
 /**

@@ -85,6 +85,8 @@ function compare(answer, sale, refusal) {
   if (answer.shape === sale?.shape && !sale.isNamed) return 'sale';
   if (answer.shape === refusal?.shape && !refusal.isNamed) return 'refusal';
   if (isLost(answer)) return 'unknown';
+  // The probe requested a seat that was already sold.
+  if (answer.step === 'probe' && sale) return 'refusal';
   // If the user's text describes one of the two examples, an answer without that text is the opposite.
   if (sale?.isNamed) return 'refusal';
   if (refusal?.isNamed) return 'sale';

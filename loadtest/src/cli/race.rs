@@ -11,8 +11,8 @@ pub(super) const HELP: &str = r#"This buys every seat. Use a test copy of your s
 
 Placeholders in the URL, body, headers and cookies:
   {buyer}  Buyer number, from 1 to at most --twice + --buyers + --seats + 1
-  {seat}   Seat number, from 1. Buyers compete for seat 1. With 5 or more seats
-           and the default --buyers and --twice, they also compete for others
+  {seat}   Seat number, from 1 to --seats. Buyers compete for seat 1, and by
+           default for others if there are 5 or more and a taken seat gets a 4xx
   {key}    The purchase's UUID, also sent as its Idempotency-Key. It replaces
            a fixed value in that header
 

@@ -1,6 +1,7 @@
 //! With `{seat}` and the default number of buyers, several seats are contested.
 
 use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
 
 use super::shop::{CORRECT, Ids, Keys, Shop, ShopSpec};
 use super::verdicts::{generate, race, seeds_or};
@@ -44,6 +45,28 @@ async fn a_generated_shop_keeps_its_verdict_when_more_seats_are_contested() {
         let (expected, _) = race(few, has_count).await;
         let (status, text) = race(ShopSpec { extra_buyers: 20, ..few }, has_count).await;
         assert_eq!(status, expected, "seed {seed}: {few:?}\n{text}");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn seat_taken_with_status_200_is_not_mistaken_for_a_sale() {
+    for_each_at_once(["", " --refused-text full"], async |flags| {
+        let sold = Arc::new(Mutex::new(HashSet::new()));
+        let buy = async move |seat: String| {
+            let mut sold = sold.lock().unwrap();
+            match sold.len() {
+                6 => "The venue is full".to_owned(),
+                count if sold.insert(seat) => format!("Thanks, ticket {}", 100 + count),
+                _ => "Choose another seat".to_owned(),
+            }
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(buy)).into_future());
+        let words = format!("race {address}/buy --seats 6 --twice 0 -d seat={{seat}}{flags}");
+        let (status, text) = loadtest(&words, "/".as_ref()).await;
+        assert_eq!(status, Some(0), "{text}");
     })
     .await;
 }

@@ -1,4 +1,4 @@
-//! Rejections with the same RFC 9457 problem type mean the same, whatever their other fields say.
+//! Rejections with the same RFC 9457 type, title and detail mean the same, whatever their other fields say.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -46,12 +46,12 @@ impl Rejections {
             "status": ([400, 403, 409, 410, 422].choose(random)),
             "type": SPECIFIC_TYPES.choose(random),
             "title": (["No seats left", "Agotado", "售罄"].choose(random)),
-            "detail": "all gone",
+            "detail": "no seat for order 7",
             "final": true,
         });
         let mut in_burst = later.clone();
         match random.random_range(0..3) {
-            0 => in_burst["detail"] = "please try again".into(),
+            0 => in_burst["detail"] = "no seat for order a81f".into(),
             1 => in_burst["final"] = false.into(),
             _ => in_burst["holds"] = json!([{ "seconds": 60 }]),
         }
@@ -123,8 +123,13 @@ async fn a_title_that_only_names_the_status_does_not_identify_a_rejection() {
 
 #[thorough::only]
 #[tokio::test]
-async fn another_status_type_or_title_is_another_rejection() {
-    let changes = [("status", json!(423)), ("type", json!("/errors/captcha")), ("title", json!("No bots"))];
+async fn another_status_type_title_or_detail_is_another_rejection() {
+    let changes = [
+        ("status", json!(423)),
+        ("type", json!("/errors/captcha")),
+        ("title", json!("No bots")),
+        ("detail", json!("no such customer")),
+    ];
     for_each_at_once(seeds().zip(changes.into_iter().cycle()), async |(seed, (field, value))| {
         let mut rejections = Rejections::generate(seed);
         rejections.in_burst[field] = value;

@@ -161,12 +161,6 @@ impl ShopSpec {
         }
     }
 
-    /// The extra buyers in a crowd for this many named seats.
-    fn rivals(self, seats: usize) -> usize {
-        let has_rivals = self.has_named_seats && self.seats >= 5;
-        if has_rivals { self.extra_buyers.saturating_sub(8).min(2 * seats) } else { 0 }
-    }
-
     /// The default of `--twice`.
     fn twice(self) -> usize {
         if self.seats < 6 { (self.seats - 1).min(1) } else { (self.seats - 1) / 2 }
@@ -335,13 +329,20 @@ impl Shop {
     /// Computed lazily by the first request of the crowd or the rush, when the earlier buyers are known.
     fn groups(&self) -> Arc<(usize, Barrier)> {
         let mut groups = self.groups.lock().unwrap();
-        Arc::clone(groups.get_or_insert_with(|| {
-            let buyers: HashSet<_> =
-                self.requests.lock().unwrap().iter().map(|request| request.buyer).collect();
-            let crowd = if self.round() == 2 { 0 } else { self.spec.seats.saturating_sub(buyers.len()) };
-            let crowd = crowd + self.spec.rivals(crowd);
-            Arc::new((crowd, Barrier::new(self.spec.buyers() - crowd)))
-        }))
+        let requests = self.requests.lock().unwrap();
+        let with_crowd = |crowd| Arc::new((crowd, Barrier::new(self.spec.buyers() - crowd)));
+        let groups = groups.get_or_insert_with(|| {
+            let buyers: HashSet<_> = requests.iter().map(|request| request.buyer).collect();
+            with_crowd(if self.round() == 2 { 0 } else { self.spec.seats.saturating_sub(buyers.len()) })
+        });
+        // With named seats, the crowd can have extra buyers. Only the rush requests seat 1.
+        for request in requests.iter().filter(|request| self.spec.has_named_seats && request.seat > 1) {
+            let number = request.buyer.saturating_sub(self.spec.twice());
+            if number > groups.0 && number <= self.spec.buyers() {
+                *groups = with_crowd(number);
+            }
+        }
+        Arc::clone(groups)
     }
 
     fn is_in_rush(&self, buyer: usize, attempt: usize) -> bool {
