@@ -34,9 +34,9 @@ Examples:
 const EXPERIMENTS_HELP: &str = "Experiments to run, comma-separated. `all` is the first six. With \
     --strategies or --no-storm, the default is last-tickets";
 
-const CHARGE_STRATEGY_HELP: &str = "Protection against double charges. double-click and delivered-twice \
-    compare it with none, and raft also with raft-unfenced [default: raft; unique for traffic, or if \
-    nothing else needs the lock cluster]";
+const CHARGE_STRATEGY_HELP: &str = "Protection against double charges, which the experiments double-click \
+    and delivered-twice compare with `none`. The default is `raft`, but `unique` in the traffic experiment \
+    or if nothing else needs the lock cluster";
 
 const PAYMENT_KEY_HELP: &str =
     "Idempotency keys for the payment gateway [default: stable; fresh for delivered-twice]";

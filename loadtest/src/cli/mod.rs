@@ -26,8 +26,8 @@ pub use self::throughput::{Measurement, ThroughputArgs};
 
 const EXIT_HELP: &str = "\
 Exit status:
-  0  no guarantee was violated. This includes expected damage, as with the
-     strategy `none`, and an untested result (see `sale --strict`)
+  0  no guarantee was violated. This includes overselling with an unsafe
+     strategy such as `none`, and a run that proved nothing (`untested`)
   1  an invariant was violated, although the strategy guarantees it
   2  unknown: evidence is missing, such as records, responses or overlapping
      buyers in a burst. With `sale --strict`, also an untested result

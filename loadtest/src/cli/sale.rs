@@ -92,7 +92,8 @@ pub struct SaleArgs {
     #[arg(long, env = "LOADTEST_DETAILS", value_parser = clap::builder::FalseyValueParser::new())]
     pub details: bool,
 
-    /// Exit with 2 instead of 0 if the result or a threshold is untested. Recommended for CI
+    /// Exit with 2 instead of 0 if the result or a threshold is untested. Recommended for CI. To require a
+    /// double-charge test, add --double-clicks and --threshold 'double_charged==0'
     #[arg(long, env = "LOADTEST_STRICT", value_parser = clap::builder::FalseyValueParser::new())]
     pub strict: bool,
 

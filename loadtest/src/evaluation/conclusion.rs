@@ -145,7 +145,7 @@ impl Conclusion {
             status => (status, State::Fail),
         };
         let reason = match verdict {
-            State::Pass => "Every tested protection worked.",
+            State::Pass => "No guarantee was violated.",
             State::Damage => "Damage was expected.",
             State::Fail if status == EXIT_THRESHOLD => "A threshold was missed.",
             State::Fail => "An invariant was violated.",

@@ -103,6 +103,11 @@ impl Advice {
 
     /// Formats the reason and the suggested flags as one message.
     pub(super) fn text(&self) -> String {
+        format!("{} {}", self.introduction(), self.flags())
+    }
+
+    /// Returns the reason, and the words that lead to the flags.
+    pub(super) fn introduction(&self) -> String {
         let change = match self.replaces {
             None => "offer fewer seats",
             Some(Load { is_throttled: false, .. }) => "use this load instead",
@@ -110,7 +115,11 @@ impl Advice {
                 "leave out --throttle-requests, and use this load instead"
             }
         };
+        format!("{}. To test the protection, {change}:", self.why)
+    }
+
+    pub(super) fn flags(&self) -> String {
         let flags: Vec<_> = self.flags.iter().map(|(flag, value)| format!("--{flag} {value}")).collect();
-        format!("{}. To test the protection, {change}: {}", self.why, flags.join(" "))
+        flags.join(" ")
     }
 }

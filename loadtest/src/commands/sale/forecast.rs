@@ -18,7 +18,7 @@ struct Forecast {
 }
 
 /// Returns a warning with better flags if there are too few buyers to reach any event's last seat.
-pub(super) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<String> {
+pub(super) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<Advice> {
     let buyers = Forecast::of(schedule)?;
     let can_buy_twice = load.double_clicks > 0 && !plan.charge_strategy().never_charges_twice();
     let tickets_per_buyer = if can_buy_twice { 2 } else { 1 };
@@ -34,7 +34,7 @@ pub(super) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<St
     );
     let mut advice = Advice::fewer_seats(load, buyers.expected).unwrap_or_else(|| Advice::more_rivals(load));
     advice.why = why;
-    Some(advice.text())
+    Some(advice)
 }
 
 impl Forecast {
@@ -51,8 +51,11 @@ impl Forecast {
         for &(users, ms) in &schedule.steps {
             let purchases_per_user = ms as f64 / 1000.0 / think_time_s;
             expected += (running + users) as f64 / 2.0 * purchases_per_user;
-            // A user buys as soon as it starts, and may buy again while it is being stopped.
-            margin += 2.0 * users.saturating_sub(running) as f64;
+            // A user buys as soon as it starts, which adds half a purchase on average and one at most. It may
+            // buy again while it is being stopped.
+            let started = users.saturating_sub(running) as f64;
+            expected += 0.5 * started;
+            margin += 1.5 * started;
             // A ramp moves in whole users, so it can be one user above the straight line.
             if users != running {
                 margin += purchases_per_user;
@@ -79,13 +82,13 @@ mod tests {
     fn warning(flags: &str) -> Option<String> {
         let args = testkit::parse_flags::<SaleArgs>(format!("sale {flags}").split_whitespace());
         let settings = super::super::settings(&args, None).unwrap();
-        super::warning(&settings.schedule, &settings.plan, settings.load())
+        super::warning(&settings.schedule, &settings.plan, settings.load()).map(|advice| advice.text())
     }
 
     #[test]
     fn the_default_load_gets_a_warning_with_flags_that_sell_out() {
         let text = warning("").unwrap();
-        assert!(text.starts_with("about 1625 buyers cannot sell out 2000 seats"), "{text}");
+        assert!(text.starts_with("about 1650 buyers cannot sell out 2000 seats"), "{text}");
         assert_eq!(warning(text.rsplit_once(": ").unwrap().1), None);
     }
 

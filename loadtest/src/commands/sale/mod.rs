@@ -199,7 +199,8 @@ async fn sell_and_audit(
     if !config.no_autostart
         && let Some(warning) = forecast::warning(&schedule, &plan, load)
     {
-        kit_output::stderr().print(report::wrap(&format!("Warning: {warning}"), 0));
+        let introduction = report::wrap(&format!("Warning: {}", warning.introduction()), 0);
+        errln!("{introduction}  {}", warning.flags());
     }
 
     // 1. Sell, and let the shop audit its events.

@@ -147,13 +147,14 @@ fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> 
 
     let mut lessons = Vec::new();
     if has_race {
-        lessons
-            .push("Without protection, damage is expected: two requests race on the same data.".to_owned());
+        lessons.push(
+            "Damage is expected with an unsafe strategy: two requests race on the same data.".to_owned(),
+        );
     }
     if let [first, others @ ..] = &after_pauses[..] {
         let cell = if others.is_empty() { first } else { "damage" };
         lessons.push(format!(
-            "The {cell} under \"lock alone\" is expected: only the check stops a paused holder."
+            "The {cell} under \"lock alone\" is expected: only a write check stops a paused holder."
         ));
     }
     if let Some(cell) = named(LostReply).find_map(|it| damage_of(it, LostReply.unprotected())) {

@@ -107,7 +107,7 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
             "buy(['gala'], { 'Idempotency-Key': '' })",
             "29 of 30 purchases were rejected: 29 × 400 idempotency-key",
         ),
-        (&format!("http.post('{other_address}/v1/purchases')"), "29 purchases went to another address"),
+        (&format!("http.post('{other_address}/v1/purchases')"), "29 purchases went to an address other"),
     ] {
         let body = format!("export default () => __VU == 1 ? buy(['gala']) : {others};");
         let (status, text, words) = compare(&url, "atomic", &body).await;

@@ -108,7 +108,7 @@ async fn the_lock_alone_may_oversell_only_if_a_fault_pauses_its_holders() {
             format!("{COMPARE} --strategies {strategy} --buyers 4 --capacity 2 --target {}", proxy.url);
         let (status, text) = loadtest(&words, out.path()).await;
         assert_eq!(status, Some(expected), "{strategy}, {service}, {rule}");
-        assert_eq!(says(&text, "only the check stops a paused holder"), expected == 0);
+        assert_eq!(says(&text, "only a write check stops a paused holder"), expected == 0);
     })
     .await;
 }

@@ -18,7 +18,7 @@ async fn the_counts_precede_the_table_and_the_report_charts_no_cost_of_a_single_
     let (_, rest) = text.split_once(lead).expect("the lead");
     let (table, notes) = rest.split_once("\n\n").unwrap();
     assert!(table.contains("20 buyers want 5 seats"));
-    assert!(notes.starts_with("Without protection, damage is expected"));
+    assert!(notes.starts_with("Damage is expected with an unsafe strategy"));
     assert!(!text.contains('\x1b'), "a pipe gets no colors");
 
     let page = page(out.path());

@@ -81,7 +81,7 @@ async fn a_comparison_of_another_size_keeps_its_strategies_and_tests_them() {
         *proxy.refuses_with.lock().unwrap() = None;
         let (_, text) = paste(out.path(), purpose).await;
         assert!(has_row(&text, row), "{purpose}");
-        assert!(last_line(&text).ends_with("Every tested protection worked."));
+        assert!(last_line(&text).ends_with("No guarantee was violated."));
     }
 }
 

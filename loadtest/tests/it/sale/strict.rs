@@ -55,6 +55,7 @@ async fn a_strict_sale_that_sells_out_passes_unless_a_threshold_is_untested() {
         .await;
         assert_eq!(status, Some(expected), "{flags}");
         assert_eq!(report["result"]["verdict"], verdict, "{flags}");
+        assert_eq!(says(&text, "because `double_charged == 0` is untested"), expected == 2, "{text}");
         assert!(!says(&text, "cannot sell out"), "{text}");
     })
     .await;

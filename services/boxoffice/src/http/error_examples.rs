@@ -68,7 +68,7 @@ fn with_fields(kind: ProblemKind) -> service_kit::Problem {
     let problem = kind.problem();
     match kind {
         ProblemKind::InvalidRequest => {
-            service_kit::Problem::invalid("/id", "an id must be 1 to 64 characters from a-z, 0-9 and -")
+            service_kit::Problem::invalid("", "an id must be 1 to 64 characters from a-z, 0-9 and -")
         }
         ProblemKind::SoldOut => problem.with(
             "lines",

@@ -91,7 +91,7 @@ pub(super) fn other_methods() -> Router {
 
 async fn method_not_allowed(request: Request) -> Problem {
     ProblemKind::MethodNotAllowed.problem().detail(format!(
-        "{} is not allowed, because events cannot be changed or deleted. Create a new event with \
+        "{} is not allowed here, and events cannot be changed or deleted. Create a new event with \
          POST /v1/events and another id",
         request.method()
     ))

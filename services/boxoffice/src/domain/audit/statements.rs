@@ -23,7 +23,7 @@ pub(crate) struct Statements {
     pub(crate) statements: Vec<Statement>,
 }
 
-/// One buyer's charges and refunds at the payment gateway.
+/// One buyer's charges and refunds. Amounts cover whole purchases, including seats for other events.
 #[derive(Debug, Clone, PartialEq, Serialize, ToSchema)]
 pub(crate) struct Statement {
     buyer: Buyer,
