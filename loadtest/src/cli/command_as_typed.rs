@@ -8,11 +8,9 @@ use std::path::{Path, PathBuf};
 use std::{env, fmt};
 
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Command, CommandFactory as _, Error};
+use clap::{ArgMatches, Command, Error};
 use service_kit::input::{shop_url, without_password};
 use service_kit::profile;
-
-use super::Args;
 
 /// The flags that choose the shop.
 const SHOP_FLAGS: [&str; 8] = [
@@ -48,21 +46,23 @@ pub(crate) struct CommandLine {
 
 impl Typed {
     /// Builds an invocation of a subcommand, such as `sale`, from the typed flags.
-    pub(crate) fn command_line(&self, command: &'static str) -> CommandLine {
-        let program = Args::command();
-        let known: Vec<_> =
-            program.find_subcommand(command).into_iter().flat_map(Command::get_arguments).collect();
+    pub(super) fn command_line(&self, name: &'static str, definition: &Command) -> CommandLine {
         let flags = self.flags.iter().filter_map(|(id, value)| {
-            let flag = known.iter().find(|flag| flag.get_id() == id)?;
+            let flag = definition.get_arguments().find(|flag| flag.get_id() == id)?;
             let value = flag.get_action().takes_values().then(|| strip_link_secret(id, value));
             Some((flag.get_long()?.to_owned(), value))
         });
-        let line = CommandLine { command, flags: flags.collect(), reports: PathBuf::new() };
+        let line = CommandLine { flags: flags.collect(), ..CommandLine::new(name) };
         line.without(&["dashboard-auth-token"])
     }
 }
 
 impl CommandLine {
+    /// Returns a subcommand without flags.
+    pub(crate) fn new(command: &'static str) -> Self {
+        Self { command, flags: Vec::new(), reports: PathBuf::new() }
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.flags.iter().any(|(flag, _)| flag == name)
     }
@@ -220,7 +220,7 @@ mod tests {
     fn a_suggested_command_keeps_the_typed_flags_quotes_them_and_has_no_secret() {
         let words = "sale -u3 --strategy=none --threshold p95<9 --details --threshold it's --notes=-x \
                      --dashboard-auth-token hunter2 --target http://me:hunter2@shop/#token=hunter2";
-        let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.command_line("sale");
+        let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).command_line();
         let flags = |line: super::CommandLine| line.to_string().split_once(" sale ").unwrap().1.to_owned();
         assert_eq!(
             flags(line.clone().with("strategy", "raft")),

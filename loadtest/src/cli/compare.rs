@@ -3,13 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Parser;
 use clap::builder::{ArgPredicate, TypedValueParser as _};
+use clap::{CommandFactory as _, Parser};
 use service_kit::args::ms;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
+use super::command_as_typed::{CommandLine, Typed};
+use super::flag_or_default::Given;
 use super::parse::{self, strategies};
-use super::{Given, ShopArgs, Typed};
+use super::shop::ShopArgs;
 use crate::experiment::Experiment;
 
 pub(super) const HELP: &str = "\
@@ -238,6 +240,11 @@ pub struct CompareArgs {
 }
 
 impl CompareArgs {
+    /// Returns this command as the user typed it.
+    pub(crate) fn command_line(&self) -> CommandLine {
+        self.typed.command_line("compare", &Self::command())
+    }
+
     /// Returns the delay fault that implements `--widen-ms`.
     pub(crate) fn widening(&self) -> Option<FaultSpec> {
         let effect = Effect::Delay(Duration::from_millis(self.widen_ms));

@@ -2,11 +2,14 @@
 
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
 use goose::config::GooseConfiguration;
 use ticketing_types::{ChargeStrategy, Strategy};
 
-use super::{Given, ShopArgs, Typed, parse};
+use super::command_as_typed::{CommandLine, Typed};
+use super::flag_or_default::Given;
+use super::parse;
+use super::shop::ShopArgs;
 
 pub(super) const HELP: &str = "\
 Examples:
@@ -104,4 +107,11 @@ pub struct SaleArgs {
     /// The options of goose
     #[command(flatten)]
     pub goose: GooseConfiguration,
+}
+
+impl SaleArgs {
+    /// Returns this command as the user typed it.
+    pub(crate) fn command_line(&self) -> CommandLine {
+        self.typed.command_line("sale", &Self::command())
+    }
 }

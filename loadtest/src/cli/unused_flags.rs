@@ -5,7 +5,7 @@
 
 use anyhow::bail;
 
-use super::CompareArgs;
+use super::compare::CompareArgs;
 use crate::experiment::Experiment::{self, *};
 
 /// The flags that only some experiments use.
@@ -28,7 +28,7 @@ impl CompareArgs {
     /// Otherwise a warning is enough: scripts pass the same flags to each of the six experiments, and the
     /// result table shows the sizes that were used.
     pub(crate) fn check_unused_flags(&self) -> anyhow::Result<Vec<String>> {
-        let mut line = self.typed.command_line("compare");
+        let mut line = self.command_line();
         if self.rounds == 1 {
             // Every experiment runs at least one round, so `--rounds 1` is never misleading.
             line = line.without(&["rounds"]);

@@ -61,7 +61,7 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
         experiments,
         timelines,
     };
-    let line = args.typed.command_line("compare").with_reports_in(&args.out);
+    let line = args.command_line().with_reports_in(&args.out);
     let conclusion = comparison.conclude(args.max_p99_ms, &line);
     let written = reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some));
     if written.is_err() {

@@ -258,7 +258,7 @@ async fn sell_and_audit(
     };
     let caveats = audited.caveats(surroundings, profiles.is_debug_shop());
     let mut conclusion =
-        conclusion.with_explanation(audited.explanation(&caveats, args.typed.command_line("sale")), &caveats);
+        conclusion.with_explanation(audited.explanation(&caveats, args.command_line()), &caveats);
     if args.strict {
         strict::apply(&mut conclusion);
     }

@@ -5,7 +5,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::json;
 
-use crate::cli::{Args, Typed};
+use crate::cli::{Args, CommandLine};
 use crate::evaluation::conclusion::Conclusion;
 use crate::evaluation::explanation::Explanation;
 use crate::measurements::surroundings::{Fault, Rule};
@@ -92,7 +92,7 @@ pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
 
 pub(crate) fn explanation_of(experiments: &[ExperimentReport]) -> Explanation {
     let comparison = comparison(experiments);
-    comparison.explanation(&comparison.caveats(), &Typed::default().command_line("compare"))
+    comparison.explanation(&comparison.caveats(), &CommandLine::new("compare"))
 }
 
 /// Joins an explanation's sentences into one line.

@@ -107,7 +107,7 @@ mod tests {
         let mut words = "compare --experiments all,traffic --buyers 9 --rates 5 --out here".to_owned();
         for (delay_ms, folder) in [(20, "here/slow"), (0, "here/slow/fast")] {
             let args = testkit::parse_flags::<CompareArgs>(words.split(' '));
-            let next = with_other_delay(&args.typed.command_line("compare").with_reports_in(&args.out));
+            let next = with_other_delay(&args.command_line().with_reports_in(&args.out));
             words = next.command[next.command.rfind("compare ").unwrap()..].to_owned();
             let next = testkit::parse_flags::<CompareArgs>(words.split(' '));
             assert_eq!(next.check_unused_flags().unwrap(), [""; 0]);

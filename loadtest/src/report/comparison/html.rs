@@ -5,7 +5,7 @@
 use askama::Template;
 
 use super::summary::Summary;
-use crate::cli::{CommandLine, Typed};
+use crate::cli::CommandLine;
 use crate::evaluation::conclusion::{Conclusion, Kind, State};
 use crate::experiment::Experiment;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
@@ -53,10 +53,7 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
 
 /// Returns the command that measures the lock against a conditional update.
 fn cost_command() -> CommandLine {
-    Typed::default()
-        .command_line("throughput")
-        .with("strategies", "raft,atomic")
-        .with("charge-strategy", "unique")
+    CommandLine::new("throughput").with("strategies", "raft,atomic").with("charge-strategy", "unique")
 }
 
 #[cfg(test)]

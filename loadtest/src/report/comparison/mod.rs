@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::colors::Colors;
 use super::host_path::host_path;
 use super::reserved_files::{self, Format, ReportFile};
-use crate::cli::Typed;
+use crate::cli::CommandLine;
 use crate::evaluation::conclusion::Conclusion;
 use crate::measurements::comparison::Comparison;
 
@@ -30,8 +30,7 @@ struct Report<'a> {
 /// Writes `report.json` and `report.html` without evaluating thresholds, and prints their paths to stderr.
 pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
     let files = files(folder);
-    let conclusion =
-        comparison.conclude(None, &Typed::default().command_line("compare").with_reports_in(folder));
+    let conclusion = comparison.conclude(None, &CommandLine::new("compare").with_reports_in(folder));
     reserved_files::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
     for file in &files {
         errln!("wrote {}", host_path(&file.path).display());

@@ -104,7 +104,7 @@ fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
 #[test]
 fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
     let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
-    let line = args.typed.command_line("compare").with_reports_in(&args.out);
+    let line = args.command_line().with_reports_in(&args.out);
     let (mut smooth, mut shortened) = (0, 0);
     for seed in 0..300 {
         let comparison = comparison(seed, &args);

@@ -110,7 +110,7 @@ async fn compare(
     let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
     let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
     let caveats = explanation::caveats(&verdicts, surroundings);
-    let line = args.typed.command_line("compare").with_reports_in(&args.out);
+    let line = args.command_line().with_reports_in(&args.out);
     let conclusion =
         conclusion.with_explanation(explanation::explanation(&verdicts, &caveats, line), &caveats);
     out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&money, 0));

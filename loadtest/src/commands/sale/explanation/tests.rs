@@ -61,7 +61,7 @@ fn sale(random: &mut StdRng, strategy: Strategy) -> (RoundReport, TicketStats) {
 fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
     let words = "sale --users 50 --threshold ticket_p95<9 --report-file r.html \
                  --request-log r.csv --request-format csv";
-    let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).typed.command_line("sale");
+    let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).command_line();
     // The second threshold is not on the command line, as if it came from a script.
     let thresholds =
         &["ticket_p95<9", "oversold==0"].map(|rule| Threshold::try_from(rule.to_owned()).unwrap());
