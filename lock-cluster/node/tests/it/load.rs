@@ -18,7 +18,7 @@ const TTL: Duration = Duration::from_secs(20);
 const NAMES: usize = 4;
 const WORKERS: usize = if thorough::enabled!() { 8 } else { 5 };
 
-/// Sessions that each hold one lock throughout, and workers that contend for a few shared locks.
+/// Sessions that each hold one lock throughout, and workers that contend for the same few locks.
 pub(crate) struct Load {
     holders: Vec<(LockClient, Grant)>,
     workers: Vec<JoinHandle<()>>,
