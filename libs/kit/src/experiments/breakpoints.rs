@@ -1,9 +1,10 @@
 //! Breakpoints: places at which one chosen request waits until it is released, as in a debugger.
 //!
-//! A controller sends named settings ([`Orders`]) to every instance (`PUT /v1/breakpoints/{name}`), and then
-//! a request with the header `Breakpoints: <name>`. The request waits at a breakpoint for as long as the
-//! settings list it. The `PUT` response reports what the waiting request observed, and how long it has
-//! waited. Every [fault point](crate::experiments::faults) is also a breakpoint; the tests use those.
+//! A controller, such as a test, sends named settings, called [`Orders`], to every instance
+//! (`PUT /v1/breakpoints/{name}`), and then a request with the header `Breakpoints: <name>`. The request
+//! waits at a breakpoint for as long as the settings list it. The `PUT` response reports what the waiting
+//! request observed, and how long it has waited. Every [fault point](crate::experiments::faults) is also a
+//! breakpoint; the tests use those.
 //!
 //! Sending the settings is idempotent. They expire after [`LEASE`], so a controller that crashes leaves no
 //! request waiting. Like all [faults](crate::experiments::faults), breakpoints exist only in a process with
@@ -40,12 +41,12 @@ pub struct Orders {
     pub drop_reply_at: Option<String>,
 }
 
+/// The settings under one name, and the progress of the request that uses them.
 #[derive(Debug)]
 struct State {
     orders: Orders,
     valid_until: Instant,
-    /// The last breakpoint at which the request waited, what it observed, and when.
-    reached: Option<(&'static str, Value, Instant)>,
+    last_stop: Option<Stop>,
     has_dropped_reply: bool,
 }
 
@@ -59,6 +60,28 @@ impl State {
     }
 }
 
+/// A request's stop at a breakpoint.
+#[derive(Debug)]
+struct Stop {
+    breakpoint: &'static str,
+    /// What the request had observed by then, such as the stock that it read.
+    observed: Value,
+    since: Instant,
+}
+
+impl Stop {
+    /// Returns what the request observed, with the fields that [`Breakpoints::configure`] describes.
+    fn report(&self, waiting_requests: usize) -> Value {
+        let mut report = self.observed.clone();
+        if let Some(fields) = report.as_object_mut() {
+            let waited_us = self.since.elapsed().as_micros() as u64;
+            fields.insert("waited_us".to_owned(), waited_us.into());
+            fields.insert("waiting".to_owned(), waiting_requests.into());
+        }
+        report
+    }
+}
+
 /// One process's breakpoint settings, by name. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Breakpoints(Arc<Mutex<HashMap<String, watch::Sender<State>>>>);
@@ -68,44 +91,45 @@ impl Breakpoints {
     /// object gains two fields: `waited_us`, which lets a controller order steps across processes without
     /// comparing their clocks, and `waiting`, the number of requests waiting under this name.
     pub(crate) fn configure(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
-        let mut names = self.names();
+        let mut states = self.states();
         let valid_until = Instant::now() + LEASE;
-        names.retain(|_, state| state.borrow().is_valid());
-        if let Some(state) = names.get(&name) {
-            state.send_modify(|state| (state.orders, state.valid_until) = (orders, valid_until));
-            let waiting = state.receiver_count();
+        states.retain(|_, state| state.borrow().is_valid());
+
+        if let Some(state) = states.get(&name) {
+            state.send_modify(|state| {
+                state.orders = orders;
+                state.valid_until = valid_until;
+            });
+            // Each waiting request holds one receiver.
+            let waiting_requests = state.receiver_count();
             let state = state.borrow();
-            let reached = state.reached.clone().filter(|(at, ..)| state.waits_at(at));
-            return Ok(reached.map(|(_, mut seen, since)| {
-                if let Some(members) = seen.as_object_mut() {
-                    members.insert("waited_us".to_owned(), (since.elapsed().as_micros() as u64).into());
-                    members.insert("waiting".to_owned(), waiting.into());
-                }
-                seen
-            }));
+            let current_stop = state.last_stop.as_ref().filter(|stop| state.waits_at(stop.breakpoint));
+            return Ok(current_stop.map(|stop| stop.report(waiting_requests)));
         }
-        if names.len() >= NAMES_MAX {
+
+        if states.len() >= NAMES_MAX {
             let detail = format!("at most {NAMES_MAX} requests can have breakpoints");
             return Err(Problem::busy("overloaded", LEASE).detail(detail));
         }
-        let state = State { orders, valid_until, reached: None, has_dropped_reply: false };
-        names.insert(name, watch::Sender::new(state));
+        let state = State { orders, valid_until, last_stop: None, has_dropped_reply: false };
+        states.insert(name, watch::Sender::new(state));
         Ok(None)
     }
 
     /// Whether any unexpired settings list a breakpoint.
     pub(crate) fn any(&self) -> bool {
-        self.names()
+        self.states()
             .values()
             .map(watch::Sender::borrow)
             .any(|state| state.is_valid() && !state.orders.wait_at.is_empty())
     }
 
+    /// Returns the handle for a request whose header has this name.
     pub(crate) fn find(&self, name: String) -> Controlled {
-        Controlled { state: self.names().get(&name).cloned(), name }
+        Controlled { state: self.states().get(&name).cloned(), name }
     }
 
-    fn names(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<State>>> {
+    fn states(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<State>>> {
         self.0.lock()
     }
 }
@@ -125,16 +149,22 @@ impl Controlled {
     pub async fn wait_at<P>(
         &self,
         breakpoint: &'static str,
-        seen: impl Serialize,
+        observed: impl Serialize,
         mut pause: impl FnMut() -> P,
     ) {
-        let Some(state) = self.state.as_ref().filter(|state| state.borrow().waits_at(breakpoint)) else {
+        let Some(state) = &self.state else { return };
+        if !state.borrow().waits_at(breakpoint) {
             return;
-        };
-        let seen = serde_json::to_value(seen).expect("plain data with string keys");
-        state.send_modify(|state| state.reached = Some((breakpoint, seen, Instant::now())));
+        }
+
+        let observed = serde_json::to_value(observed).expect("plain data with string keys");
+        state.send_modify(|state| {
+            state.last_stop = Some(Stop { breakpoint, observed, since: Instant::now() });
+        });
+
+        // Read the settings again whenever they change or expire.
         let mut changes = state.subscribe();
-        let mut paused = None;
+        let mut pause_guard = None;
         loop {
             let valid_until = {
                 let state = changes.borrow_and_update();
@@ -142,9 +172,9 @@ impl Controlled {
                     return;
                 }
                 if !state.orders.pause {
-                    paused = None;
-                } else if paused.is_none() {
-                    paused = Some(pause());
+                    pause_guard = None;
+                } else if pause_guard.is_none() {
+                    pause_guard = Some(pause());
                 }
                 state.valid_until
             };
@@ -157,11 +187,12 @@ impl Controlled {
     pub(crate) fn drops_reply_at(&self, point: &str) -> bool {
         let Some(state) = &self.state else { return false };
         state.send_if_modified(|state| {
-            let drops = state.orders.drop_reply_at.as_deref() == Some(point) && !state.has_dropped_reply;
-            if drops {
+            let should_drop =
+                state.orders.drop_reply_at.as_deref() == Some(point) && !state.has_dropped_reply;
+            if should_drop {
                 state.has_dropped_reply = true;
             }
-            drops
+            should_drop
         })
     }
 }
@@ -181,19 +212,27 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_named_request_waits_and_it_pauses_only_while_the_orders_say_so() {
-        let (breakpoints, pauses) = (Breakpoints::default(), Arc::new(()));
+        let breakpoints = Breakpoints::default();
+        // Each pause guard is a clone of this `Arc`.
+        let guard = Arc::new(());
         assert_eq!(configure(&breakpoints, "read", false), None);
         let [ana, ben] = ["ana", "ben"].map(|name| breakpoints.find(name.to_owned()));
+
+        // Neither another name nor another breakpoint causes a wait.
         assert!(ben.wait_at("read", 1, || ()).now_or_never().is_some());
         assert!(ana.wait_at("lock", 1, || ()).now_or_never().is_some());
 
-        let mut waiting = pin!(ana.wait_at("read", 7, || pauses.clone()));
+        // Ana's request waits at "read", and reports the 7 that it observed.
+        let mut waiting = pin!(ana.wait_at("read", 7, || guard.clone()));
         assert!(waiting.as_mut().now_or_never().is_none());
         for pause in [false, true, true, false] {
             assert_eq!(configure(&breakpoints, "read", pause), Some(7.into()));
             assert!(waiting.as_mut().now_or_never().is_none());
-            assert_eq!(Arc::strong_count(&pauses), 1 + usize::from(pause));
+            let live_guards = Arc::strong_count(&guard) - 1;
+            assert_eq!(live_guards, if pause { 1 } else { 0 });
         }
+
+        // Moving the breakpoint releases the request.
         assert_eq!(configure(&breakpoints, "write", false), None);
         assert!(waiting.now_or_never().is_some());
     }
@@ -203,7 +242,8 @@ mod tests {
         let breakpoints = Breakpoints::default();
         configure(&breakpoints, "read", false);
         let soon = Instant::now() + Duration::from_millis(50);
-        breakpoints.names()["ana"].send_modify(|state| state.valid_until = soon);
+        breakpoints.states()["ana"].send_modify(|state| state.valid_until = soon);
+
         let ana = breakpoints.find("ana".to_owned());
         timeout_at(soon + LEASE, ana.wait_at("read", 1, || ())).await.expect("it continues");
         assert!(Instant::now() >= soon);

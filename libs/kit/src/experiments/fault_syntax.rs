@@ -1,4 +1,7 @@
 //! Parses faults: `<point>=<effect>[@percent]`, as in the `Fault` header and in `/v1/faults`.
+//!
+//! A *point* is a named place in a service where a fault can be injected. For example,
+//! `billing.after-capture=drop-reply@50` loses about half of billing's responses to captures.
 
 use std::fmt;
 use std::str::FromStr;
@@ -35,25 +38,26 @@ pub enum Effect {
 /// The longest delay or pause.
 const FAULT_WAIT_MAX: Duration = Duration::from_secs(300);
 
-fn duration(text: &str) -> Option<Duration> {
+/// Parses the duration of a delay or pause.
+fn parse_wait(text: &str) -> Option<Duration> {
     crate::input::duration(text).ok().filter(|wait| *wait <= FAULT_WAIT_MAX)
 }
 
 impl FromStr for Effect {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = match text.split_once('=') {
-            Some(("delay", wait)) => duration(wait).map(Self::Delay),
-            Some(("pause", wait)) => duration(wait).map(Self::Pause),
+        let effect = match text.split_once('=') {
+            Some(("delay", wait)) => parse_wait(wait).map(Self::Delay),
+            Some(("pause", wait)) => parse_wait(wait).map(Self::Pause),
             Some(("error", status)) => {
-                status.parse().ok().filter(|s| (400..600).contains(s)).map(Self::Error)
+                status.parse().ok().filter(|status| (400..600).contains(status)).map(Self::Error)
             }
             None if text == "drop-reply" => Some(Self::DropReply),
             None if text == "duplicate" => Some(Self::Duplicate),
             None if text == "exit" => Some(Self::Exit),
             _ => None,
         };
-        known.ok_or_else(|| {
+        effect.ok_or_else(|| {
             "expected an effect such as delay=500ms, pause=6s (both up to 300s), error=503 (400 to 599), \
              drop-reply, duplicate or exit"
                 .to_owned()
@@ -88,9 +92,12 @@ pub struct FaultSpec {
 impl FromStr for FaultSpec {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let form =
+        let syntax_error =
             || "expected <point>=<effect>[@percent], such as billing.after-capture=drop-reply@50".to_owned();
-        if let Ok(effect) = text.rsplit_once('@').map_or(text, |(effect, _)| effect).parse() {
+
+        // An effect without a point gets its own message, with a point that suits the effect.
+        let without_percent = text.rsplit_once('@').map_or(text, |(effect, _)| effect);
+        if let Ok(effect) = without_percent.parse() {
             let point = match effect {
                 Effect::Duplicate => "checkout.payment-request",
                 _ => "inventory.critical-section",
@@ -99,21 +106,26 @@ impl FromStr for FaultSpec {
                 "{text} needs a fault point, as in {point}={text}; GET /v1/faults lists the points"
             ));
         }
-        let (point, rest) = text.split_once('=').ok_or_else(form)?;
-        if point.is_empty()
-            || !point.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'/'))
-        {
-            return Err(form());
+
+        let (point, rest) = text.split_once('=').ok_or_else(syntax_error)?;
+        if !is_point_name(point) {
+            return Err(syntax_error());
         }
         let (effect, percent) = match rest.rsplit_once('@') {
-            Some((effect, percent)) => {
-                let percent = percent.parse().ok().filter(|p| (1..=100).contains(p)).ok_or_else(form)?;
-                (effect, percent)
-            }
+            Some((effect, percent)) => (effect, parse_percent(percent).ok_or_else(syntax_error)?),
             None => (rest, 100),
         };
         Ok(Self { point: point.to_owned(), effect: effect.parse()?, percent })
     }
+}
+
+fn is_point_name(text: &str) -> bool {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'/');
+    !text.is_empty() && text.bytes().all(is_allowed)
+}
+
+fn parse_percent(text: &str) -> Option<u8> {
+    text.parse().ok().filter(|percent| (1..=100).contains(percent))
 }
 
 impl fmt::Display for FaultSpec {
@@ -141,6 +153,7 @@ mod tests {
         ] {
             assert_eq!(text.parse::<FaultSpec>().expect(text).to_string(), text);
         }
+
         let pause = "inventory.critical-section=pause=6s".parse::<FaultSpec>().expect("a pause");
         assert_eq!(pause.effect, Effect::Pause(Duration::from_secs(6)));
     }

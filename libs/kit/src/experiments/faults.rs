@@ -36,6 +36,13 @@ use crate::observing::telemetry::targets::INJECTED_FAULTS;
 use crate::serving::extract::{ApiJson, ApiPath, parse_header};
 use crate::serving::problem::Problem;
 
+/// The seed for a fault from the `Fault` header, which cannot name one.
+const HEADER_SEED: u64 = 0;
+/// How long the effect `exit` waits for buffered output to be written.
+const EXIT_FLUSH_TIMEOUT: Duration = Duration::from_millis(50);
+/// The exit status that a shell reports after SIGKILL, which is signal 9.
+const EXIT_KILLED: i32 = 128 + 9;
+
 /// The fault to inject at a point.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -151,8 +158,8 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestFault {
             if parts.headers.get_all(FAULT).iter().any(|value| !value.is_empty()) {
                 fault.spec = parse_header(&parts.headers, FAULT)?;
             }
-            fault.controlled =
-                parse_header(&parts.headers, BREAKPOINTS)?.map(|name| faults.breakpoints.find(name));
+            let settings_name = parse_header(&parts.headers, BREAKPOINTS)?;
+            fault.controlled = settings_name.map(|name| faults.breakpoints.find(name));
         }
         Ok(fault)
     }
@@ -171,12 +178,9 @@ pub struct Hit<'a, F = fn()> {
 impl Faults {
     /// Declares a process's fault points, all disarmed. `/v1/faults` lists them and rejects other names.
     pub fn new(enabled: bool, points: &[&'static str]) -> Self {
-        let view = |&point| (point, PointView { point, rule: None, hits: 0, fired: 0 });
-        Self {
-            enabled,
-            points: Arc::new(Mutex::new(points.iter().map(view).collect())),
-            breakpoints: Breakpoints::default(),
-        }
+        let disarmed = |&point| (point, PointView { point, rule: None, hits: 0, fired: 0 });
+        let points = points.iter().map(disarmed).collect();
+        Self { enabled, points: Arc::new(Mutex::new(points)), breakpoints: Breakpoints::default() }
     }
 
     /// Returns a disabled registry without fault points.
@@ -219,9 +223,7 @@ impl Faults {
 
     /// Arms a point, or disarms it.
     pub fn set(&self, point: &str, rule: Option<Rule>) -> Result<(), Problem> {
-        if !self.enabled {
-            return Err(disabled());
-        }
+        ensure_enabled(self)?;
         let mut points = self.points();
         let Some(state) = points.get_mut(point) else {
             let known: Vec<_> = points.keys().collect();
@@ -252,11 +254,14 @@ impl Faults {
         let state = points.get_mut(point)?;
         state.hits += 1;
         let hit = state.hits;
-        let requested = requested.filter(|fault| fault.point == point && fires(0, hit, fault.percent));
+
+        let requested =
+            requested.filter(|fault| fault.point == point && fires(HEADER_SEED, hit, fault.percent));
         let armed = state.rule.as_ref().filter(|rule| {
             let in_scope = rule.scope.is_none() || rule.scope.as_deref() == scope;
             in_scope && fires(rule.seed, hit, rule.percent.0)
         });
+
         // The request's own fault takes precedence over the point's rule.
         let effect = match (requested, armed) {
             (Some(fault), _) => fault.effect.clone(),
@@ -310,6 +315,7 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
                 self.request.drop_reply();
             }
         }
+
         let Some(effect) = self.faults.decide(self.point, self.request.spec.as_ref(), self.scope) else {
             return Ok(None);
         };
@@ -318,6 +324,7 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
             { fault.point = self.point, fault.effect = %effect },
             "fault injected"
         );
+
         match &effect {
             Effect::Delay(wait) => tokio::time::sleep(*wait).await,
             Effect::Pause(wait) => {
@@ -326,11 +333,12 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
                 }
                 tokio::time::sleep(*wait).await;
             }
-            Effect::Error(status) => return Err(injected(self.point, *status)),
+            Effect::Error(status) => return Err(injected_error(self.point, *status)),
             Effect::DropReply => self.request.drop_reply(),
+            // The caller sees the returned effect, and sends its request twice.
             Effect::Duplicate => {}
             Effect::Exit => {
-                kit_output::flush(Duration::from_millis(50));
+                kit_output::flush(EXIT_FLUSH_TIMEOUT);
                 kill_this_process()
             }
         }
@@ -343,10 +351,11 @@ impl<'a, F: FnOnce()> Hit<'a, F> {
 pub fn kill_this_process() -> ! {
     let _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL);
     // PID 1 in a container does not receive its own SIGKILL.
-    std::process::exit(128 + 9)
+    std::process::exit(EXIT_KILLED)
 }
 
-fn injected(point: &str, status: u16) -> Problem {
+/// Returns the response for the effect `error=<status>`.
+fn injected_error(point: &str, status: u16) -> Problem {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut problem = Problem::new(status, "injected-fault").detail(format!("fault injected at {point}"));
     // At an `after-` point the work is already done, but the status alone would imply otherwise.
@@ -371,28 +380,34 @@ fn fires(seed: u64, hit: u64, percent: u8) -> bool {
     mixed % 100 < u64::from(percent)
 }
 
-fn disabled() -> Problem {
-    Problem::new(StatusCode::FORBIDDEN, "faults-disabled")
-        .detail("this process was started without --enable-faults")
+fn ensure_enabled(faults: &Faults) -> Result<(), Problem> {
+    if faults.enabled {
+        return Ok(());
+    }
+    Err(Problem::new(StatusCode::FORBIDDEN, "faults-disabled")
+        .detail("this process was started without --enable-faults"))
 }
 
+/// `GET /v1/faults`
 async fn list(State(faults): State<Faults>) -> Result<Json<FaultsView>, Problem> {
-    if faults.enabled { Ok(Json(faults.view())) } else { Err(disabled()) }
+    ensure_enabled(&faults)?;
+    Ok(Json(faults.view()))
 }
 
+/// `PUT /v1/faults/{point}`
 async fn arm(
     State(faults): State<Faults>,
     ApiPath(point): ApiPath<String>,
     rule: Result<ApiJson<Rule>, Problem>,
 ) -> Result<Json<FaultsView>, Problem> {
-    if !faults.enabled {
-        return Err(disabled()); // takes precedence over an invalid body
-    }
+    // "Faults are disabled" takes precedence over an invalid body.
+    ensure_enabled(&faults)?;
     let ApiJson(rule) = rule?;
     faults.arm(&point, rule)?;
     Ok(Json(faults.view()))
 }
 
+/// `DELETE /v1/faults/{point}`
 async fn disarm(
     State(faults): State<Faults>,
     ApiPath(point): ApiPath<String>,
@@ -401,12 +416,14 @@ async fn disarm(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// `PUT /v1/breakpoints/{name}`
 async fn set_breakpoints(
     State(faults): State<Faults>,
     ApiPath(name): ApiPath<String>,
     ApiJson(orders): ApiJson<Orders>,
 ) -> Result<Json<Option<serde_json::Value>>, Problem> {
-    if faults.enabled { faults.breakpoints.configure(name, orders).map(Json) } else { Err(disabled()) }
+    ensure_enabled(&faults)?;
+    faults.breakpoints.configure(name, orders).map(Json)
 }
 
 #[cfg(test)]
@@ -415,8 +432,9 @@ mod tests {
 
     const POINT: &str = "inventory.critical-section";
 
-    fn rule(effect: Effect, percent: u8, seed: u64) -> Rule {
-        Rule { effect, percent: Percent(percent), seed, scope: None }
+    /// Returns a rule that fires at every hit.
+    fn always(effect: Effect) -> Rule {
+        Rule { effect, percent: Percent(100), seed: 0, scope: None }
     }
 
     async fn hit(faults: &Faults, request: &RequestFault) -> Result<Option<Effect>, Problem> {
@@ -427,13 +445,15 @@ mod tests {
     async fn the_same_seed_fires_at_the_same_hits() {
         let run = async |seed| {
             let faults = Faults::new(true, &[POINT]);
-            faults.arm(POINT, rule(Effect::Error(503), 30, seed)).expect("known");
+            let rule = Rule { percent: Percent(30), seed, ..always(Effect::Error(503)) };
+            faults.arm(POINT, rule).expect("known");
             let mut fired = Vec::new();
             for _ in 0..200 {
                 fired.push(hit(&faults, &RequestFault::default()).await.is_err());
             }
             fired
         };
+
         let first = run(7).await;
         assert_eq!(first, run(7).await);
         assert_ne!(first, run(8).await);
@@ -444,7 +464,8 @@ mod tests {
     #[tokio::test]
     async fn a_pause_stops_the_keep_alive_first() {
         let faults = Faults::new(true, &[POINT]);
-        faults.arm(POINT, rule(Effect::Pause(Duration::ZERO), 100, 0)).expect("known");
+        faults.arm(POINT, always(Effect::Pause(Duration::ZERO))).expect("known");
+
         let mut stopped = false;
         let effect = faults.at(POINT, &RequestFault::default()).on_pause(|| stopped = true).hit().await;
         assert_eq!(effect, Ok(Some(Effect::Pause(Duration::ZERO))));
@@ -454,14 +475,17 @@ mod tests {
     #[tokio::test]
     async fn a_scope_limits_a_rule_to_one_event() {
         let faults = Faults::new(true, &[POINT]);
-        let scoped = Rule { scope: Some("ev-1".into()), ..rule(Effect::Error(500), 100, 0) };
+        let scoped = Rule { scope: Some("ev-1".into()), ..always(Effect::Error(500)) };
         faults.arm(POINT, scoped).expect("known");
         let request = RequestFault::default();
+
         assert_eq!(faults.at(POINT, &request).scope("ev-2").hit().await, Ok(None));
         assert_eq!(hit(&faults, &request).await, Ok(None));
         assert!(faults.at(POINT, &request).scope("ev-1").hit().await.is_err());
+
         let view = &faults.view().points[0];
-        assert_eq!((view.hits, view.fired), (3, 1));
+        assert_eq!(view.hits, 3);
+        assert_eq!(view.fired, 1);
     }
 
     #[tokio::test]
@@ -473,8 +497,8 @@ mod tests {
         assert_eq!(hit(&faults, &RequestFault::default()).await, Ok(None));
         assert_eq!(faults.at("inventory.other", &request).hit().await, Ok(None));
 
-        let off = Faults::new(false, &[POINT]);
-        assert_eq!(hit(&off, &request).await, Ok(None));
-        assert_eq!(off.arm(POINT, rule(Effect::Exit, 100, 0)).expect_err("off").slug, "faults-disabled");
+        let disabled = Faults::new(false, &[POINT]);
+        assert_eq!(hit(&disabled, &request).await, Ok(None));
+        assert_eq!(disabled.arm(POINT, always(Effect::Exit)).expect_err("off").slug, "faults-disabled");
     }
 }
