@@ -8,8 +8,8 @@
 
 fn main() {
     let profile = std::env::var("PROFILE").unwrap_or_default();
-    let level = std::env::var("OPT_LEVEL").unwrap_or_default();
-    let name = match (profile.as_str(), level.as_str()) {
+    let opt_level = std::env::var("OPT_LEVEL").unwrap_or_default();
+    let name = match (profile.as_str(), opt_level.as_str()) {
         ("debug", _) => "debug",
         ("release", "3") => "release",
         ("release", "z") => "demo",

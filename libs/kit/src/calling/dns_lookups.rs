@@ -17,32 +17,48 @@ use tokio::time::Instant;
 
 /// How long a lookup is shared, from its start. Short, because a container that restarts can get another
 /// address.
-const SHARED_FOR: Duration = Duration::from_millis(250);
+const LOOKUP_TTL: Duration = Duration::from_millis(250);
 
+/// A lookup that several connections can await. Each gets a clone of the result, hence the `Arc`.
 type Lookup = Shared<BoxFuture<'static, Result<Vec<SocketAddr>, Arc<io::Error>>>>;
 
-/// The recent lookups of one HTTP client, by name, and when each began.
+/// The DNS resolver of one HTTP client.
 #[derive(Default)]
-pub(crate) struct SharedLookups(Mutex<HashMap<String, (Instant, Lookup)>>);
+pub(crate) struct SharedLookups {
+    by_name: Mutex<HashMap<String, RecentLookup>>,
+}
+
+struct RecentLookup {
+    started_at: Instant,
+    lookup: Lookup,
+}
 
 impl SharedLookups {
-    fn join_or_begin(&self, name: &str) -> Lookup {
-        let mut recent = self.0.lock();
-        recent.retain(|_, (began, _)| began.elapsed() < SHARED_FOR);
-        let begin = || (Instant::now(), ask_system(name.to_owned()).boxed().shared());
-        recent.entry(name.to_owned()).or_insert_with(begin).1.clone()
+    /// Returns the recent lookup of `name`, finished or not, or else a new one.
+    fn get_or_start(&self, name: &str) -> Lookup {
+        let mut by_name = self.by_name.lock();
+        by_name.retain(|_, recent| recent.started_at.elapsed() < LOOKUP_TTL);
+
+        let recent = by_name.entry(name.to_owned()).or_insert_with(|| RecentLookup {
+            started_at: Instant::now(),
+            lookup: system_lookup(name.to_owned()).boxed().shared(),
+        });
+        recent.lookup.clone()
     }
 }
 
-async fn ask_system(name: String) -> Result<Vec<SocketAddr>, Arc<io::Error>> {
+async fn system_lookup(name: String) -> Result<Vec<SocketAddr>, Arc<io::Error>> {
     // reqwest replaces the port 0 with that of the URL.
     Ok(tokio::net::lookup_host((name, 0)).await?.collect())
 }
 
 impl Resolve for SharedLookups {
     fn resolve(&self, name: Name) -> Resolving {
-        let lookup = self.join_or_begin(name.as_str());
-        Box::pin(async move { Ok(Box::new(lookup.await?.into_iter()) as Addrs) })
+        let lookup = self.get_or_start(name.as_str());
+        Box::pin(async move {
+            let addresses = lookup.await?;
+            Ok(Box::new(addresses.into_iter()) as Addrs)
+        })
     }
 }
 
@@ -53,12 +69,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_lookup_is_shared_for_its_name_and_for_a_short_time_also_if_it_never_ends() {
         let lookups = SharedLookups::default();
-        let first = lookups.join_or_begin("checkout-1");
-        tokio::time::advance(SHARED_FOR / 2).await;
-        assert!(lookups.join_or_begin("checkout-1").ptr_eq(&first));
-        assert!(!lookups.join_or_begin("checkout-2").ptr_eq(&first));
-        tokio::time::advance(SHARED_FOR / 2).await;
-        assert!(!lookups.join_or_begin("checkout-1").ptr_eq(&first));
+        let first = lookups.get_or_start("checkout-1");
+        tokio::time::advance(LOOKUP_TTL / 2).await;
+        assert!(lookups.get_or_start("checkout-1").ptr_eq(&first));
+        assert!(!lookups.get_or_start("checkout-2").ptr_eq(&first));
+        tokio::time::advance(LOOKUP_TTL / 2).await;
+        assert!(!lookups.get_or_start("checkout-1").ptr_eq(&first));
     }
 
     #[tokio::test]
@@ -67,7 +83,7 @@ mod tests {
         let url = format!("http://localhost:{}/", listener.local_addr().expect("an address").port());
         tokio::select! {
             accepted = listener.accept() => drop(accepted.expect("a connection")),
-            sent = crate::http_client().get(url).send() => panic!("{sent:?}"),
+            result = crate::http_client().get(url).send() => panic!("{result:?}"),
         }
     }
 }

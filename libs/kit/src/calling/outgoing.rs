@@ -11,8 +11,8 @@ use axum::{Router, body::Body};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, header};
 use http_body_util::BodyExt as _;
-use parking_lot::{RwLock, RwLockWriteGuard};
-use tokio::{runtime::Handle, time::timeout};
+use parking_lot::RwLock;
+use tokio::runtime::Handle;
 use tokio_util::{
     sync::CancellationToken,
     task::{AbortOnDropHandle, TaskTracker},
@@ -20,9 +20,10 @@ use tokio_util::{
 use tower::ServiceExt as _;
 
 use crate::calling::http_client::causes;
+use crate::starting::reserved_port;
 
 /// The services of this process, by base URL.
-static SERVICES: RwLock<BTreeMap<String, Service>> = RwLock::new(BTreeMap::new());
+static LOCAL_SERVICES: RwLock<BTreeMap<String, LocalService>> = RwLock::new(BTreeMap::new());
 
 /// A request that can be sent more than once.
 #[derive(Debug, Clone)]
@@ -65,41 +66,59 @@ impl Outgoing {
         &self,
         http: &reqwest::Client,
         base_url: &str,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        let local = SERVICES.read().get(base_url).cloned();
+        let local_service = LOCAL_SERVICES.read().get(base_url).cloned();
         let response = async {
-            match local {
+            match local_service {
                 Some(service) => self.send_in_process(service, base_url).await,
                 // Another program may have the port of a service that has stopped.
-                None if crate::starting::reserved_port::covers(base_url) => {
+                None if reserved_port::is_reserved(base_url) => {
                     Err(NoResponse::NotSent(format!("the service at {base_url} is not running")))
                 }
                 None => self.send_over_network(http, base_url).await,
             }
         };
-        timeout(limit, response).await.unwrap_or(Err(NoResponse::Timeout))
+        tokio::time::timeout(timeout, response).await.unwrap_or(Err(NoResponse::Timeout))
     }
 
-    async fn send_in_process(&self, service: Service, base_url: &str) -> Result<Response<Bytes>, NoResponse> {
+    /// Calls the service's router in a task on the service's runtime.
+    async fn send_in_process(
+        &self,
+        service: LocalService,
+        base_url: &str,
+    ) -> Result<Response<Bytes>, NoResponse> {
+        let request = self.to_local_request(base_url)?;
+        let LocalService { router, runtime, requests, abort } = service;
+        let handling = abort.run_until_cancelled_owned(async move {
+            let Ok(response) = router.oneshot(request).await;
+            let (head, body) = response.into_parts();
+            let body = body.collect().await.ok()?.to_bytes();
+            Some(Response::from_parts(head, body))
+        });
+
+        // A caller that gives up drops the handle, which cancels the request.
+        let task = AbortOnDropHandle::new(requests.spawn_on(handling, &runtime));
+        match task.await {
+            Ok(Some(Some(response))) => Ok(response),
+            // The handler panicked, the service stopped, or an injected fault dropped the response.
+            _ => Err(NoResponse::Lost("the service dropped the request".to_owned())),
+        }
+    }
+
+    /// Builds the request for a router, with the `Host` header that an HTTP client would add.
+    fn to_local_request(&self, base_url: &str) -> Result<Request<Body>, NoResponse> {
         let mut request = Request::new(Body::from(self.body.clone()));
         *request.method_mut() = self.method.clone();
         *request.uri_mut() = self.target.parse().map_err(|error| NoResponse::NotSent(causes(&error)))?;
         *request.headers_mut() = self.headers.clone();
-        let host = HeaderValue::from_str(base_url.trim_start_matches("http://"));
-        request.headers_mut().extend(host.ok().map(|host| (header::HOST, host)));
-        let Service { router, runtime, requests, end } = service;
-        let response = end.run_until_cancelled_owned(async move {
-            let (head, body) =
-                router.oneshot(request).await.unwrap_or_else(|never| match never {}).into_parts();
-            Some(Response::from_parts(head, body.collect().await.ok()?.to_bytes()))
-        });
-        let response = AbortOnDropHandle::new(requests.spawn_on(response, &runtime)).await;
-        // There is no response if the handler panicked, the service stopped, or a fault dropped it.
-        let response = response.ok().flatten().flatten();
-        response.ok_or_else(|| NoResponse::Lost("the service dropped the request".to_owned()))
+        if let Ok(host) = HeaderValue::from_str(base_url.trim_start_matches("http://")) {
+            request.headers_mut().append(header::HOST, host);
+        }
+        Ok(request)
     }
 
+    /// Sends the request through a socket, even if the service runs in this process.
     pub(crate) async fn send_over_network(
         &self,
         http: &reqwest::Client,
@@ -107,62 +126,68 @@ impl Outgoing {
     ) -> Result<Response<Bytes>, NoResponse> {
         let request = http.request(self.method.clone(), format!("{base_url}{}", self.target));
         let request = request.headers(self.headers.clone()).body(self.body.clone());
-        let response = request.send().await.map_err(|error| match error.is_connect() {
-            true => NoResponse::NotSent(causes(&error)),
-            false => NoResponse::Lost(causes(&error)),
+        let response = request.send().await.map_err(|error| {
+            if error.is_connect() {
+                NoResponse::NotSent(causes(&error))
+            } else {
+                NoResponse::Lost(causes(&error))
+            }
         })?;
+
         let status = response.status();
         let headers = response.headers().clone();
-        let mut read =
-            Response::new(response.bytes().await.map_err(|error| NoResponse::Lost(causes(&error)))?);
-        *read.status_mut() = status;
-        *read.headers_mut() = headers;
-        Ok(read)
-    }
-}
+        let body = response.bytes().await.map_err(|error| NoResponse::Lost(causes(&error)))?;
 
-fn services() -> RwLockWriteGuard<'static, BTreeMap<String, Service>> {
-    SERVICES.write()
+        let mut buffered = Response::new(body);
+        *buffered.status_mut() = status;
+        *buffered.headers_mut() = headers;
+        Ok(buffered)
+    }
 }
 
 /// A handle for calling an in-process service.
 #[derive(Debug, Clone)]
-struct Service {
+struct LocalService {
     router: Router,
     runtime: Handle,
+    /// The in-process requests in flight.
     requests: TaskTracker,
-    end: CancellationToken,
+    /// Cancels those requests.
+    abort: CancellationToken,
 }
 
 /// Registers a service for in-process requests. Dropping it cancels those in flight.
 #[derive(Debug)]
-pub(crate) struct LocalRegistration(Service);
+pub(crate) struct LocalRegistration {
+    service: LocalService,
+}
 
 impl LocalRegistration {
     pub(crate) fn open(addr: SocketAddr, router: Router) -> Self {
         let requests = TaskTracker::new();
-        let end = CancellationToken::new();
-        let service = Service { router, runtime: Handle::current(), requests, end };
-        services().insert(format!("http://{addr}"), service.clone());
-        Self(service)
+        let abort = CancellationToken::new();
+        let service = LocalService { router, runtime: Handle::current(), requests, abort };
+        LOCAL_SERVICES.write().insert(format!("http://{addr}"), service.clone());
+        Self { service }
     }
 
     /// Accepts no new requests, and waits for those in progress.
     pub(crate) async fn drain(&self) {
         self.close();
-        self.0.requests.wait().await;
+        self.service.requests.wait().await;
     }
 
     fn close(&self) {
-        // Another service may have the address by now.
-        services().retain(|_, service| !TaskTracker::ptr_eq(&service.requests, &self.0.requests));
-        self.0.requests.close();
+        let requests = &self.service.requests;
+        // The entry is identified by its tracker, because another service may have the address by now.
+        LOCAL_SERVICES.write().retain(|_, service| !TaskTracker::ptr_eq(&service.requests, requests));
+        requests.close();
     }
 }
 
 impl Drop for LocalRegistration {
     fn drop(&mut self) {
         self.close();
-        self.0.end.cancel();
+        self.service.abort.cancel();
     }
 }

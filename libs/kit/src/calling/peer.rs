@@ -30,7 +30,7 @@ use crate::observing::traces;
 use crate::serving::problem::{Failure, Problem};
 
 /// The retry delay if the service did not specify one.
-const RETRY_SOON: Duration = Duration::from_secs(1);
+const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
 
 /// Why a call did not succeed, by what the caller can do next.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -73,13 +73,13 @@ impl CallError {
 /// Forwards the other service's problem. Without one, the response is a 503.
 impl From<CallError> for Problem {
     fn from(error: CallError) -> Self {
-        let text = error.to_string();
+        let detail = error.to_string();
         match error {
             CallError::Refused { problem, .. } | CallError::Busy { problem, .. } => problem,
             CallError::Unreachable { peer, .. } => {
-                Self::busy(format!("{peer}-unavailable"), RETRY_SOON).detail(text)
+                Self::busy(format!("{peer}-unavailable"), RETRY_AFTER_DEFAULT).detail(detail)
             }
-            CallError::Unknown { .. } => Self::outcome_unknown().detail(text),
+            CallError::Unknown { .. } => Self::outcome_unknown().detail(detail),
         }
     }
 }
@@ -94,29 +94,38 @@ pub struct Peer {
 struct Inner {
     name: &'static str,
     instances: Instances,
-    has_checks: bool,
+    health_checks: HealthChecks,
     /// A round-robin counter per call site. With a shared counter, two alternating calls would each reach
     /// only every second instance.
-    turns: Mutex<HashMap<CallSite, usize>>,
+    call_counters: Mutex<HashMap<CallSite, usize>>,
     http: reqwest::Client,
     timeout: Duration,
+}
+
+/// Whether a peer checks its instances' health by itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum HealthChecks {
+    Background,
+    Off,
 }
 
 /// Identifies a kind of call by its source location. The URL path is unsuitable because it contains ids.
 type CallSite = &'static Location<'static>;
 
 impl Inner {
-    fn next_turn(&self, call_site: CallSite) -> usize {
-        let mut turns = self.turns.lock();
+    /// Advances the round-robin counter of this call site.
+    fn next_call_number(&self, call_site: CallSite) -> usize {
+        let mut call_counters = self.call_counters.lock();
         // A random start, so that callers do not all begin with the same instance.
-        let turn = turns.entry(call_site).or_insert_with(|| rand::random::<u16>().into());
-        *turn = turn.wrapping_add(1);
-        *turn
+        let counter = call_counters.entry(call_site).or_insert_with(|| rand::random::<u16>().into());
+        *counter = counter.wrapping_add(1);
+        *counter
     }
 
-    fn keep_checked(&self) {
-        if self.has_checks {
-            self.instances.keep_checked(&self.http);
+    /// Starts the background checks, if this peer has them and they are not running yet.
+    fn start_health_checks(&self) {
+        if self.health_checks == HealthChecks::Background {
+            self.instances.start_health_checks(&self.http);
         }
     }
 }
@@ -142,7 +151,8 @@ impl Peer {
         timeout: Duration,
     ) -> anyhow::Result<Self> {
         let has_choice = base_urls.len() > 1 || base_urls.iter().any(|url| is_dns_url(url));
-        Self::build(http, name, base_urls, timeout, has_choice)
+        let health_checks = if has_choice { HealthChecks::Background } else { HealthChecks::Off };
+        Self::build(http, name, base_urls, timeout, health_checks)
     }
 
     /// Like [`Self::new`], for a caller that runs [`Instances::check`] at its own intervals.
@@ -152,7 +162,7 @@ impl Peer {
         base_urls: &[String],
         timeout: Duration,
     ) -> anyhow::Result<Self> {
-        Self::build(http, name, base_urls, timeout, false)
+        Self::build(http, name, base_urls, timeout, HealthChecks::Off)
     }
 
     fn build(
@@ -160,12 +170,18 @@ impl Peer {
         name: &'static str,
         base_urls: &[String],
         timeout: Duration,
-        has_checks: bool,
+        health_checks: HealthChecks,
     ) -> anyhow::Result<Self> {
         let instances = Instances::new(name, base_urls)?;
-        let inner =
-            Inner { name, instances, has_checks, turns: Mutex::default(), http: http.clone(), timeout };
-        inner.keep_checked();
+        let inner = Inner {
+            name,
+            instances,
+            health_checks,
+            call_counters: Mutex::default(),
+            http: http.clone(),
+            timeout,
+        };
+        inner.start_health_checks();
         Ok(Self { inner: Arc::new(inner) })
     }
 
@@ -173,7 +189,7 @@ impl Peer {
     /// leads to another of our services is skipped, and reported in the log and at `/readyz`.
     #[must_use]
     pub fn only_to(self, service: &'static str) -> Self {
-        self.inner.instances.expect(service);
+        self.inner.instances.expect_service(service);
         self
     }
 
@@ -189,9 +205,9 @@ impl Peer {
 
     /// Checks that an instance of this service responds, ready or not. The error begins with the name of the
     /// service.
-    pub(crate) async fn reach(&self) -> Result<(), String> {
+    pub(crate) async fn ping(&self) -> Result<(), String> {
         let Inner { name, instances, http, .. } = &*self.inner;
-        instances.reach(name, http).await.map_err(|why| format!("{name} ({why})"))
+        instances.ping(name, http).await.map_err(|reason| format!("{name} ({reason})"))
     }
 
     /// Prepares a `GET` request.
@@ -258,23 +274,27 @@ impl Call<'_> {
     /// Sends the request once. Skips instances that refuse the connection.
     pub async fn send<T: DeserializeOwned>(&self) -> Result<Answer<T>, CallError> {
         let Inner { name: peer, instances, http, .. } = self.peer;
-        // The peer may have been made outside of a runtime.
-        self.peer.keep_checked();
+        // The peer may have been created outside of a runtime, where its checks could not start.
+        self.peer.start_health_checks();
         instances.wait_for_search().await;
         instances.identify_once(http).await;
+
         let mut request = self.request.clone();
-        let mut refused = String::new();
-        traces::send(&mut request.headers);
-        for instance in instances.round_robin(self.peer.next_turn(self.call_site)) {
+        traces::propagate(&mut request.headers);
+
+        let call_number = self.peer.next_call_number(self.call_site);
+        let mut last_refusal = String::new();
+        for instance in instances.round_robin(call_number) {
             match instance.send(http, &request, self.timeout).await {
                 Ok(response) => return classify(peer, &response),
-                Err(NoResponse::NotSent(why)) => refused = why,
+                Err(NoResponse::NotSent(reason)) => last_refusal = reason,
+                // The instance may have executed the request, so only the caller can decide to resend it.
                 Err(error) => {
                     return Err(CallError::Unknown { peer, reason: error.to_string(), answer: None });
                 }
             }
         }
-        Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(refused) })
+        Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(last_refusal) })
     }
 
     /// Retries until the request succeeds or is rejected. No attempt starts after `limit`. Use it only for
@@ -284,20 +304,23 @@ impl Call<'_> {
     /// attempt that was not executed says nothing about the earlier one.
     pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
         let mut attempts = Attempts::within(limit);
-        let mut unknown = None;
+        let mut unknown_outcome = None;
         loop {
             let error = match self.send().await {
                 result @ (Ok(_) | Err(CallError::Refused { .. })) => return result,
-                Err(error @ CallError::Unknown { .. }) => unknown.insert(error).clone(),
                 Err(error) => error,
             };
+            if matches!(error, CallError::Unknown { .. }) {
+                unknown_outcome = Some(error.clone());
+            }
             if !attempts.again().await {
-                return Err(unknown.unwrap_or(error));
+                return Err(unknown_outcome.unwrap_or(error));
             }
         }
     }
 }
 
+/// Parses a successful response, or turns an error response into the matching [`CallError`].
 fn classify<T: DeserializeOwned>(
     peer: &'static str,
     response: &Response<Bytes>,
@@ -306,20 +329,22 @@ fn classify<T: DeserializeOwned>(
     let headers = response.headers();
     let body = response.body().as_ref();
     if status.is_success() {
-        let text: &[u8] = if body.is_empty() { b"null" } else { body };
-        // Without a readable body, the exact outcome is unknown.
-        return serde_json::from_slice(text).map(|body| Answer { status, body }).map_err(|error| {
-            CallError::Unknown {
+        let json: &[u8] = if body.is_empty() { b"null" } else { body };
+        return match serde_json::from_slice(json) {
+            Ok(body) => Ok(Answer { status, body }),
+            // Without a readable body, the exact outcome is unknown.
+            Err(error) => Err(CallError::Unknown {
                 peer,
                 reason: format!("{status} with an unreadable body: {error}"),
                 answer: None,
-            }
-        });
+            }),
+        };
     }
+
     let mut problem = Problem::decode(status, headers, body);
     // A proxy may send a date in place of seconds.
     if headers.contains_key(RETRY_AFTER) && problem.retry_after.is_none() {
-        problem = problem.retry_after(RETRY_SOON);
+        problem = problem.retry_after(RETRY_AFTER_DEFAULT);
     }
     Err(match problem.failure() {
         Failure::Refused => CallError::Refused { peer, problem },

@@ -6,31 +6,36 @@ use anyhow::bail;
 
 use crate::http_client;
 
-/// The polling interval.
-const EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Waits until the service with this base URL is ready. The error says what is missing.
-pub async fn wait(url: &str, within: Duration) -> anyhow::Result<()> {
+pub async fn wait(url: &str, timeout: Duration) -> anyhow::Result<()> {
     let http = http_client();
-    let until = Instant::now() + within;
+    let deadline = Instant::now() + timeout;
     loop {
-        let missing = match http.get(format!("{url}/readyz")).timeout(within).send().await {
-            Ok(answer) if answer.status().is_success() => return Ok(()),
-            Ok(answer) => reason(answer.text().await.unwrap_or_default()),
+        let reason = match http.get(format!("{url}/readyz")).timeout(timeout).send().await {
+            Ok(response) if response.status().is_success() => return Ok(()),
+            Ok(response) => failure_details(response.text().await.unwrap_or_default()),
             Err(error) => error.to_string(),
         };
-        if Instant::now() >= until {
-            bail!("not ready within {} s: {missing}", within.as_secs());
+        if Instant::now() >= deadline {
+            bail!("not ready within {} s: {reason}", timeout.as_secs());
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns the details of the failed checks in a `/readyz` response, or the whole body if there are none.
-fn reason(answer: String) -> String {
-    let json: serde_json::Value = serde_json::from_str(&answer).unwrap_or_default();
-    let checks = json["checks"].as_object().into_iter().flatten();
-    let failed: Vec<_> =
-        checks.filter_map(|(name, check)| Some(format!("{name}: {}", check["detail"].as_str()?))).collect();
-    if failed.is_empty() { answer } else { failed.join("; ") }
+fn failure_details(body: String) -> String {
+    let json: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
+    let Some(checks) = json["checks"].as_object() else { return body };
+
+    let mut failures = Vec::new();
+    for (name, check) in checks {
+        // Only a failed check has a detail.
+        if let Some(detail) = check["detail"].as_str() {
+            failures.push(format!("{name}: {detail}"));
+        }
+    }
+    if failures.is_empty() { body } else { failures.join("; ") }
 }

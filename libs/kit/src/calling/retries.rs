@@ -11,13 +11,17 @@ use std::time::{Duration, Instant};
 use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 
 /// The upper bound of the backoff after each failure.
-const BOUNDS: ExponentialBuilder = ExponentialBuilder::new()
+const BACKOFF_BOUNDS: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(20))
     .with_max_delay(Duration::from_millis(500));
+
+/// The time after which [`Attempts::few`] starts no further attempt.
+const FEW_ATTEMPTS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The retry state of one operation.
 #[derive(Debug)]
 pub struct Attempts {
+    /// Yields the longest backoff for each retry, and ends when no retries are left.
     bounds: ExponentialBackoff,
     deadline: Instant,
 }
@@ -25,32 +29,35 @@ pub struct Attempts {
 impl Attempts {
     /// Retries until `wait` has elapsed. Suits operations that fail often, such as contended writes.
     pub fn within(wait: Duration) -> Self {
-        Self { bounds: BOUNDS.without_max_times().build(), deadline: Instant::now() + wait }
+        Self { bounds: BACKOFF_BOUNDS.without_max_times().build(), deadline: Instant::now() + wait }
     }
 
-    /// Allows `tries_max` attempts, for transient failures such as a lost connection. No attempt starts after
-    /// ten seconds.
-    pub fn few(tries_max: u32) -> Self {
-        let bounds = BOUNDS.with_max_times(tries_max.saturating_sub(1) as usize).build();
-        Self { bounds, deadline: Instant::now() + Duration::from_secs(10) }
+    /// Allows `attempts_max` attempts, for transient failures such as a lost connection. No attempt starts
+    /// after ten seconds.
+    pub fn few(attempts_max: u32) -> Self {
+        let retries_max = attempts_max.saturating_sub(1) as usize;
+        let bounds = BACKOFF_BOUNDS.with_max_times(retries_max).build();
+        Self { bounds, deadline: Instant::now() + FEW_ATTEMPTS_TIMEOUT }
     }
 
-    /// Backs off after a failed attempt. Returns `false` if no attempts are left.
+    /// Backs off after a failed attempt. Returns `false` if the attempts or the time have run out.
     #[must_use = "`false` means to give up"]
     pub async fn again(&mut self) -> bool {
         let Some(bound) = self.bounds.next() else { return false };
-        let pause = rand::random_range(Duration::ZERO..=bound);
-        if Instant::now() + pause >= self.deadline {
+        let backoff = rand::random_range(Duration::ZERO..=bound);
+        if Instant::now() + backoff >= self.deadline {
             return false;
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(backoff).await;
         true
     }
 }
 
 /// Returns the backoff after this number of failures: `first`, then twice as long each time, up to `longest`.
 pub fn pause_after(failures: u32, first: Duration, longest: Duration) -> Duration {
-    first.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(longest)
+    let doublings = failures.saturating_sub(1);
+    let factor = 2_u32.saturating_pow(doublings);
+    first.saturating_mul(factor).min(longest)
 }
 
 #[cfg(test)]
@@ -75,8 +82,8 @@ mod tests {
 
     #[test]
     fn the_backoff_doubles_up_to_its_cap() {
-        let pause =
+        let backoff =
             |failures| pause_after(failures, Duration::from_secs(5), Duration::from_secs(300)).as_secs();
-        assert_eq!([1, 2, 3, 6, 7, u32::MAX].map(pause), [5, 10, 20, 160, 300, 300]);
+        assert_eq!([1, 2, 3, 6, 7, u32::MAX].map(backoff), [5, 10, 20, 160, 300, 300]);
     }
 }

@@ -22,18 +22,12 @@ pub struct Machine {
 impl Machine {
     /// Reads the description from the operating system. A value that cannot be read is "unknown", or 0.
     pub fn describe() -> Self {
-        let field = |file: &str, key: &str| {
-            let text = std::fs::read_to_string(file).ok()?;
-            let line = text.lines().find(|line| line.starts_with(key))?;
-            Some(line.split_once(':')?.1.trim().to_owned())
-        };
-        let memory_kib = field("/proc/meminfo", "MemTotal")
-            .and_then(|text| text.split_whitespace().next().and_then(|n| n.parse::<u64>().ok()));
+        let memory_kib = total_memory_kib().unwrap_or(0);
         let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
         Self {
-            cpu: field("/proc/cpuinfo", "model name").unwrap_or_else(|| UNKNOWN.to_owned()),
+            cpu: read_proc_field("/proc/cpuinfo", "model name").unwrap_or_else(|| UNKNOWN.to_owned()),
             cores: std::thread::available_parallelism().map_or(1, usize::from),
-            memory_mib: memory_kib.unwrap_or(0) / 1024,
+            memory_mib: memory_kib / 1024,
             os: format!("{} {}", std::env::consts::OS, kernel).trim().to_owned(),
         }
     }
@@ -52,6 +46,20 @@ impl fmt::Display for Machine {
         }
         f.write_str(&self.os)
     }
+}
+
+/// Reads the number in a line such as `MemTotal: 16384000 kB`.
+fn total_memory_kib() -> Option<u64> {
+    let value = read_proc_field("/proc/meminfo", "MemTotal")?;
+    value.split_whitespace().next()?.parse().ok()
+}
+
+/// Returns the value of the first `key: value` line with this key, from a file in Linux's `/proc`.
+fn read_proc_field(path: &str, key: &str) -> Option<String> {
+    let text = std::fs::read_to_string(path).ok()?;
+    let line = text.lines().find(|line| line.starts_with(key))?;
+    let (_, value) = line.split_once(':')?;
+    Some(value.trim().to_owned())
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-const REPORT_EVERY: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// An overload counts as over after this time without a rejection.
@@ -20,6 +20,7 @@ const OVERLOAD_ENDS_AFTER: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub struct OverloadClock(Mutex<Option<Overload>>);
 
+/// A series of rejections that are less than [`OVERLOAD_ENDS_AFTER`] apart.
 #[derive(Debug, Clone, Copy)]
 struct Overload {
     first_rejection: Instant,
@@ -31,10 +32,14 @@ impl OverloadClock {
     pub fn reject(&self) -> Duration {
         let mut overload = self.0.lock();
         let now = Instant::now();
-        let ongoing = overload.filter(|overload| now - overload.last_rejection < OVERLOAD_ENDS_AFTER);
-        let first_rejection = ongoing.map_or(now, |overload| overload.first_rejection);
+        let first_rejection = match *overload {
+            Some(ongoing) if now - ongoing.last_rejection < OVERLOAD_ENDS_AFTER => ongoing.first_rejection,
+            _ => now,
+        };
         *overload = Some(Overload { first_rejection, last_rejection: now });
-        (now - first_rejection).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX)
+
+        let overload_duration = now - first_rejection;
+        overload_duration.clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX)
     }
 }
 
@@ -49,14 +54,14 @@ pub async fn report_overload(
     shutdown: &CancellationToken,
 ) {
     let mut reported = 0;
-    while shutdown.run_until_cancelled(sleep(REPORT_EVERY)).await.is_some() {
-        let refused = rejected.get() - reported;
-        reported += refused;
-        if refused > 0 {
+    while shutdown.run_until_cancelled(sleep(REPORT_INTERVAL)).await.is_some() {
+        let newly_rejected = rejected.get() - reported;
+        reported += newly_rejected;
+        if newly_rejected > 0 {
             tracing::warn!(
                 service.instance = %instance,
                 waiting = waiting.map(Gauge::get),
-                refused,
+                refused = newly_rejected,
                 "overloaded: requests were rejected with 503, and their clients must retry"
             );
         }

@@ -13,7 +13,7 @@ pub const NAME: &str = env!("BUILD_PROFILE");
 
 const UNKNOWN: &str = "unknown";
 const NAME_LEN_MAX: usize = 40;
-const TIMEOUT: Duration = Duration::from_secs(5);
+const HEALTHZ_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 struct HealthzBody {
@@ -22,11 +22,15 @@ struct HealthzBody {
 
 /// Returns the profile of the service with this base URL, or `unknown` if the service does not name one.
 pub async fn of_service(http: &reqwest::Client, url: &str) -> String {
-    let ask = async { http.get(format!("{url}/healthz")).timeout(TIMEOUT).send().await?.json().await };
-    match ask.await {
-        Ok(HealthzBody { profile }) if is_name(&profile) => profile,
+    match get_healthz(http, url).await {
+        Ok(HealthzBody { profile }) if is_valid_name(&profile) => profile,
         _ => UNKNOWN.to_owned(),
     }
+}
+
+async fn get_healthz(http: &reqwest::Client, url: &str) -> reqwest::Result<HealthzBody> {
+    let response = http.get(format!("{url}/healthz")).timeout(HEALTHZ_TIMEOUT).send().await?;
+    response.json().await
 }
 
 /// Returns the command that uses the profile of this program, such as `cargo build --release` for `build`.
@@ -39,6 +43,7 @@ pub fn cargo(command: &str) -> String {
 }
 
 /// Validates a profile name, because it comes from another program and is printed to a terminal.
-fn is_name(text: &str) -> bool {
-    (1..=NAME_LEN_MAX).contains(&text.len()) && text.chars().all(|c| c.is_alphanumeric() || "-_".contains(c))
+fn is_valid_name(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_alphanumeric() || c == '-' || c == '_';
+    (1..=NAME_LEN_MAX).contains(&text.len()) && text.chars().all(is_allowed)
 }

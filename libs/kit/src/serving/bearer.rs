@@ -21,9 +21,9 @@ pub fn authorization(token: &Secret) -> anyhow::Result<HeaderValue> {
 
 /// Whether the request carries this bearer token. The comparison is constant-time.
 pub fn shows(headers: &HeaderMap, expected: &Secret) -> bool {
-    let given = headers.get(header::AUTHORIZATION);
-    let given = given.and_then(|value| token(value.as_bytes()));
-    given.is_some_and(|given| constant_time_eq(given, expected.expose().as_bytes()))
+    let Some(authorization) = headers.get(header::AUTHORIZATION) else { return false };
+    let Some(given) = parse_token(authorization.as_bytes()) else { return false };
+    constant_time_eq(given, expected.expose().as_bytes())
 }
 
 /// Responds 401 and asks for a bearer token (RFC 9110 §15.5.2).
@@ -35,10 +35,11 @@ pub fn unauthorized(detail: &str) -> Response {
     response
 }
 
-/// The token of `Bearer <token>`; the scheme's case does not matter (RFC 9110 §11.1).
-fn token(value: &[u8]) -> Option<&[u8]> {
-    let (scheme, token) = value.split_at_checked("bearer ".len())?;
-    scheme.eq_ignore_ascii_case(b"bearer ").then_some(token.trim_ascii())
+/// Returns the token in `Bearer <token>`. The scheme is case-insensitive (RFC 9110 §11.1).
+fn parse_token(value: &[u8]) -> Option<&[u8]> {
+    const PREFIX: &[u8] = b"bearer ";
+    let (scheme, token) = value.split_at_checked(PREFIX.len())?;
+    scheme.eq_ignore_ascii_case(PREFIX).then_some(token.trim_ascii())
 }
 
 /// Compares the hashes, so that the time depends neither on the content nor on the length.
@@ -52,10 +53,11 @@ mod tests {
 
     #[test]
     fn only_a_bearer_token_counts() {
-        assert_eq!(token(b"Bearer abc"), Some(&b"abc"[..]));
-        assert_eq!(token(b"bEARER  abc "), Some(&b"abc"[..]));
-        assert_eq!(token(b"Basic abc"), None);
-        assert_eq!(token(b"Bear"), None);
+        assert_eq!(parse_token(b"Bearer abc"), Some(&b"abc"[..]));
+        assert_eq!(parse_token(b"bEARER  abc "), Some(&b"abc"[..]));
+        assert_eq!(parse_token(b"Basic abc"), None);
+        assert_eq!(parse_token(b"Bear"), None);
+
         assert!(constant_time_eq(b"abc", b"abc"));
         assert!(!constant_time_eq(b"ab", b"abc"));
         assert!(!constant_time_eq(b"", b"abc"));

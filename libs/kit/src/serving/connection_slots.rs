@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 /// request may simply not have been read yet. A longer time would let silent connections delay all others.
 const IDLE_MIN: Duration = Duration::from_millis(250);
 /// How often a waiting connection polls for a slot.
-const POLL_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The slots of one port. Clones share them.
 #[derive(Clone, Debug)]
@@ -29,12 +29,18 @@ impl std::panic::RefUnwindSafe for Slots {}
 
 #[derive(Debug)]
 struct Table {
-    max: usize,
+    capacity: usize,
     taken: usize,
-    /// For each idle connection: the token that closes it, and since when it is idle.
     /// The keys only grow, so the first entry has been idle for the longest time.
-    idle: BTreeMap<u64, (CancellationToken, Instant)>,
+    idle: BTreeMap<u64, IdleConnection>,
     next_key: u64,
+}
+
+#[derive(Debug)]
+struct IdleConnection {
+    /// Cancelling this token makes the connection close.
+    evicted: CancellationToken,
+    since: Instant,
 }
 
 /// The slot of one connection, released when dropped. A new connection is idle.
@@ -43,48 +49,50 @@ pub struct Slot {
     slots: Slots,
     /// Its key in [`Table::idle`], or [`BUSY`] while a request is in progress.
     idle_key: AtomicU64,
-    lost: CancellationToken,
+    /// Cancelled when a new connection takes this slot.
+    evicted: CancellationToken,
 }
 
+/// A key that no idle connection has.
 const BUSY: u64 = 0;
 
 impl Slots {
-    /// Slots for `max` connections.
-    pub fn new(max: usize) -> Self {
-        Self(Arc::new(Mutex::new(Table { max, taken: 0, idle: BTreeMap::new(), next_key: BUSY + 1 })))
+    /// Slots for `capacity` connections.
+    pub fn new(capacity: usize) -> Self {
+        Self(Arc::new(Mutex::new(Table { capacity, taken: 0, idle: BTreeMap::new(), next_key: BUSY + 1 })))
     }
 
     /// Takes a slot for a new connection. Returns `None` if all connections have requests in progress.
     pub fn take(&self) -> Option<Slot> {
-        self.take_from_idle(Duration::ZERO)
+        self.take_or_evict(Duration::ZERO)
     }
 
     /// Waits for a slot that is free, or whose connection has been idle for a while.
     pub async fn wait(&self) -> Slot {
         loop {
-            if let Some(slot) = self.take_from_idle(IDLE_MIN) {
+            if let Some(slot) = self.take_or_evict(IDLE_MIN) {
                 return slot;
             }
-            tokio::time::sleep(POLL_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn take_from_idle(&self, idle_min: Duration) -> Option<Slot> {
+    /// Takes a free slot, or evicts the longest-idle connection if it has been idle for at least `idle_min`.
+    fn take_or_evict(&self, idle_min: Duration) -> Option<Slot> {
         let mut table = self.table();
-        if table.taken >= table.max {
+        if table.taken >= table.capacity {
             let oldest = table.idle.first_entry()?;
-            let (_, idle_since) = oldest.get();
-            if idle_since.elapsed() < idle_min {
+            if oldest.get().since.elapsed() < idle_min {
                 return None;
             }
-            let (evicted, _) = oldest.remove();
-            evicted.cancel();
+            oldest.remove().evicted.cancel();
             table.taken -= 1;
         }
+
         table.taken += 1;
-        let lost = CancellationToken::new();
-        let key = table.add_idle(lost.clone());
-        Some(Slot { slots: self.clone(), idle_key: AtomicU64::new(key), lost })
+        let evicted = CancellationToken::new();
+        let key = table.add_idle(evicted.clone());
+        Some(Slot { slots: self.clone(), idle_key: AtomicU64::new(key), evicted })
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
@@ -93,10 +101,11 @@ impl Slots {
 }
 
 impl Table {
-    fn add_idle(&mut self, lost: CancellationToken) -> u64 {
+    /// Records a connection as idle from now on, and returns its key.
+    fn add_idle(&mut self, evicted: CancellationToken) -> u64 {
         let key = self.next_key;
         self.next_key += 1;
-        self.idle.insert(key, (lost, Instant::now()));
+        self.idle.insert(key, IdleConnection { evicted, since: Instant::now() });
         key
     }
 }
@@ -105,7 +114,9 @@ impl Slot {
     /// Marks the connection as busy, so that it cannot be evicted until [`Self::rest`].
     pub fn work(&self) {
         let mut table = self.slots.table();
-        if table.idle.remove(&self.idle_key.load(Ordering::Relaxed)).is_some() {
+        let key = self.idle_key.load(Ordering::Relaxed);
+        // An evicted connection is no longer in the table, and must not get its slot back.
+        if table.idle.remove(&key).is_some() {
             self.idle_key.store(BUSY, Ordering::Relaxed);
         }
     }
@@ -114,14 +125,14 @@ impl Slot {
     pub fn rest(&self) {
         let mut table = self.slots.table();
         if self.idle_key.load(Ordering::Relaxed) == BUSY {
-            let key = table.add_idle(self.lost.clone());
+            let key = table.add_idle(self.evicted.clone());
             self.idle_key.store(key, Ordering::Relaxed);
         }
     }
 
     /// Waits until this connection is evicted. The caller must then close it.
     pub async fn lost(&self) {
-        self.lost.cancelled().await;
+        self.evicted.cancelled().await;
     }
 }
 
@@ -140,8 +151,8 @@ impl Drop for Slot {
 mod tests {
     use super::*;
 
-    fn has_lost(slot: &Slot) -> bool {
-        slot.lost.is_cancelled()
+    fn is_evicted(slot: &Slot) -> bool {
+        slot.evicted.is_cancelled()
     }
 
     #[test]
@@ -150,15 +161,16 @@ mod tests {
         let [first, second, third] = [(); 3].map(|()| slots.take().expect("a slot is free"));
         first.work();
         let fourth = slots.take().expect("the second is idle for the longest time");
-        assert!(has_lost(&second));
-        assert!(!has_lost(&first));
-        assert!(!has_lost(&third));
+        assert!(is_evicted(&second));
+        assert!(!is_evicted(&first));
+        assert!(!is_evicted(&third));
         drop(second);
 
         first.rest();
         let fifth = slots.take().expect("the third is replaced, because the first was busy just now");
-        assert!(has_lost(&third));
-        assert!(!has_lost(&first));
+        assert!(is_evicted(&third));
+        assert!(!is_evicted(&first));
+
         for slot in [&first, &fourth, &fifth] {
             slot.work();
         }
@@ -169,15 +181,21 @@ mod tests {
     async fn a_connection_that_can_wait_does_not_replace_one_that_has_just_arrived() {
         let slots = Slots::new(1);
         let first = slots.wait().await;
-        let set_arrival = |time| slots.table().idle.values_mut().for_each(|(_, since)| *since = time);
+        let set_idle_since = |time| {
+            for connection in slots.table().idle.values_mut() {
+                connection.since = time;
+            }
+        };
+
         // The first connection stays new, however slow the machine is.
-        set_arrival(Instant::now() + Duration::from_secs(3600));
+        set_idle_since(Instant::now() + Duration::from_secs(3600));
         let mut second = Box::pin(slots.wait());
         assert!(futures::poll!(&mut second).is_pending());
-        assert!(!has_lost(&first));
-        set_arrival(Instant::now());
+        assert!(!is_evicted(&first));
+
+        set_idle_since(Instant::now());
         let _second = second.await;
-        assert!(has_lost(&first), "it has sent nothing");
+        assert!(is_evicted(&first), "it has sent nothing");
     }
 
     #[test]
@@ -188,7 +206,8 @@ mod tests {
             let busy = slots.take().expect("a slot is free");
             busy.work();
             let evicting = slots.take().expect("the idle one is replaced");
-            // It has lost its slot already.
+
+            // These calls have no effect on an evicted connection.
             idle.work();
             idle.rest();
             evicting.work();

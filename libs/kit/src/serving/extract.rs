@@ -18,10 +18,9 @@ use axum::{
 };
 use http_body_util::BodyExt as _;
 use serde::de::DeserializeOwned;
-use serde_json::error::Category;
 use serde_path_to_error::Segment;
 
-use crate::serving::problem::{FieldError, Problem};
+use crate::serving::problem::Problem;
 
 /// Longest body, in bytes.
 pub const BODY_LEN_MAX: usize = 64 * 1024;
@@ -54,7 +53,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for ApiJson<T> {
     async fn from_request(request: Request, _state: &S) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         let is_json = is_json(&parts.headers);
-        let bytes = read_body_of(&parts, body).await?;
+        let bytes = read_request_body(&parts, body).await?;
         if !is_json {
             return Err(unsupported_media_type());
         }
@@ -70,38 +69,41 @@ pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     if bytes.trim_ascii_start().starts_with(b"[") {
         return Err(Problem::invalid("", "must be a JSON object"));
     }
+
     let mut json = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut json).map_err(|error| {
-        let pointer = pointer_of(error.path());
-        explain(pointer, error.inner())
+        let pointer = json_pointer(error.path());
+        json_problem(pointer, error.inner())
     })?;
-    json.end().map_err(|error| explain(String::new(), &error))?;
+    // Only whitespace may follow the value.
+    json.end().map_err(|error| json_problem(String::new(), &error))?;
     Ok(value)
 }
 
-fn explain(pointer: String, error: &serde_json::Error) -> Problem {
-    let text = error.to_string();
+/// Turns a JSON error at `pointer` into a 400 response.
+fn json_problem(mut pointer: String, error: &serde_json::Error) -> Problem {
+    if !error.is_data() {
+        return Problem::invalid("", format!("not valid JSON: {error}"));
+    }
+
     // serde_json adds " at line 1 column 17", which only helps if the text is not valid JSON.
-    let (mut pointer, reason) = match error.classify() {
-        Category::Data => {
-            let reason = text.rfind(" at line ").map_or(text.as_str(), |at| &text[..at]);
-            match reason.rsplit_once(", expected ") {
-                Some((found, expected)) => (pointer, format!("{found}, expected {}", in_words(expected))),
-                None => (pointer, reason.to_owned()),
-            }
-        }
-        Category::Eof | Category::Syntax | Category::Io => (String::new(), format!("not valid JSON: {text}")),
+    let message = error.to_string();
+    let message = message.rsplit_once(" at line ").map_or(message.as_str(), |(message, _)| message);
+    let reason = match message.rsplit_once(", expected ") {
+        Some((found, expected)) => format!("{found}, expected {}", describe_type(expected)),
+        None => message.to_owned(),
     };
+
     // serde reports a missing field at the object that lacks it.
     if let Some(field) = reason.strip_prefix("missing field `").and_then(|rest| rest.strip_suffix('`')) {
         pointer.push('/');
         pointer.push_str(field);
     }
-    Problem::invalid_request(vec![FieldError { pointer, reason }])
+    Problem::invalid(pointer, reason)
 }
 
 /// Describes a Rust type, which serde names in its errors, for a client that knows only JSON.
-fn in_words(expected: &str) -> &str {
+fn describe_type(expected: &str) -> &str {
     match expected.trim_start_matches("a nonzero ") {
         "u8" => "a whole number up to 255",
         "u16" => "a whole number from 0 to 65535",
@@ -116,7 +118,8 @@ fn in_words(expected: &str) -> &str {
     }
 }
 
-fn pointer_of(path: &serde_path_to_error::Path) -> String {
+/// Formats a path as a JSON pointer (RFC 6901), in which `~` and `/` are escaped.
+fn json_pointer(path: &serde_path_to_error::Path) -> String {
     use std::fmt::Write as _;
     let mut pointer = String::new();
     for segment in path {
@@ -143,7 +146,10 @@ pub fn parse_header<T: FromStr<Err: Display>>(headers: &HeaderMap, name: &str) -
     let Ok(text) = value.to_str() else {
         return Err(Problem::invalid("", format!("the {name} header must be visible ASCII")));
     };
-    text.trim().parse().map(Some).map_err(|why| Problem::invalid("", format!("invalid {name} header: {why}")))
+    text.trim()
+        .parse()
+        .map(Some)
+        .map_err(|error| Problem::invalid("", format!("invalid {name} header: {error}")))
 }
 
 /// Whether the content type of a request is JSON.
@@ -151,39 +157,46 @@ pub fn is_json(headers: &HeaderMap) -> bool {
     let Some(value) = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()) else {
         return false;
     };
-    let essence = value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    essence == "application/json" || (essence.starts_with("application/") && essence.ends_with("+json"))
+    let media_type = value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    media_type == "application/json"
+        || (media_type.starts_with("application/") && media_type.ends_with("+json"))
 }
 
 /// Reads a body of any type: at most 64 KiB, within ten seconds.
 pub async fn read_body(body: Body) -> Result<Bytes, Problem> {
-    read_in_time(body, BODY_LEN_MAX).await
+    read_with_timeout(body, BODY_LEN_MAX).await
 }
 
-pub(crate) async fn read_body_of(request: &Parts, body: Body) -> Result<Bytes, Problem> {
-    read_in_time(body, request.extensions.get().map_or(BODY_LEN_MAX, |limit: &BodyLimit| limit.0)).await
+/// Like [`read_body`], but honours the request's [`BodyLimit`].
+pub(crate) async fn read_request_body(request: &Parts, body: Body) -> Result<Bytes, Problem> {
+    let len_max = match request.extensions.get() {
+        Some(&BodyLimit(len_max)) => len_max,
+        None => BODY_LEN_MAX,
+    };
+    read_with_timeout(body, len_max).await
 }
 
-async fn read_in_time(body: Body, len_max: usize) -> Result<Bytes, Problem> {
-    tokio::time::timeout(BODY_READ_TIMEOUT, read(body, len_max))
+async fn read_with_timeout(body: Body, len_max: usize) -> Result<Bytes, Problem> {
+    tokio::time::timeout(BODY_READ_TIMEOUT, read_limited(body, len_max))
         .await
         .unwrap_or_else(|_| Err(Problem::invalid("", "timed out reading the request body")))
 }
 
-async fn read(mut body: Body, len_max: usize) -> Result<Bytes, Problem> {
-    let mut kept = Vec::new();
+/// Buffers a body. An oversized one is discarded, up to [`DISCARD_LEN_MAX`], and then rejected.
+async fn read_limited(mut body: Body, len_max: usize) -> Result<Bytes, Problem> {
+    let mut buffer = Vec::new();
     let mut len = 0;
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| Problem::invalid("", "the request body is incomplete"))?;
         let Ok(data) = frame.into_data() else { continue };
         len += data.len();
         if len <= len_max {
-            kept.extend_from_slice(&data);
+            buffer.extend_from_slice(&data);
         } else if len > DISCARD_LEN_MAX {
             break;
         }
     }
-    if len > len_max { Err(too_large(len_max)) } else { Ok(kept.into()) }
+    if len > len_max { Err(too_large(len_max)) } else { Ok(buffer.into()) }
 }
 
 impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath<T> {
@@ -198,23 +211,28 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath
                 return Err(Problem::internal());
             }
         };
+
         // Some errors have the position of the parameter and not its name. Without a position, it is the
         // first one.
-        let (at, reason) = match error.into_kind() {
+        let (position, reason) = match error.into_kind() {
             ErrorKind::InvalidUtf8InPathParam { key } => {
                 return Err(Problem::invalid(format!("/{key}"), "is not valid UTF-8"));
             }
             ErrorKind::ParseError { value, expected_type } => {
-                (0, format!("{value:?} is not {}", in_words(expected_type)))
+                (0, format!("{value:?} is not {}", describe_type(expected_type)))
             }
             ErrorKind::ParseErrorAtIndex { index, value, expected_type } => {
-                (index, format!("{value:?} is not {}", in_words(expected_type)))
+                (index, format!("{value:?} is not {}", describe_type(expected_type)))
             }
             other => (0, other.to_string()),
         };
+
         let params = RawPathParams::from_request_parts(parts, state).await.ok();
-        let name = params.as_ref().and_then(|params| params.iter().nth(at));
-        Err(Problem::invalid(name.map_or(String::new(), |(name, _)| format!("/{name}")), reason))
+        let pointer = match params.as_ref().and_then(|params| params.iter().nth(position)) {
+            Some((name, _)) => format!("/{name}"),
+            None => String::new(),
+        };
+        Err(Problem::invalid(pointer, reason))
     }
 }
 
@@ -226,13 +244,14 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for ApiQuery<T> {
             Ok(Query(value)) => return Ok(Self(value)),
             Err(rejection) => rejection,
         };
+
+        // axum names the parameter in its message:
         // "Failed to deserialize query string: limit: invalid digit found in string"
         let text = rejection.body_text();
         let text = text.strip_prefix("Failed to deserialize query string: ").unwrap_or(&text);
+        let is_parameter_name = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
         Err(match text.split_once(": ") {
-            Some((name, reason)) if name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => {
-                Problem::invalid(format!("/{name}"), reason)
-            }
+            Some((name, reason)) if is_parameter_name(name) => Problem::invalid(format!("/{name}"), reason),
             _ => Problem::invalid("", text),
         })
     }

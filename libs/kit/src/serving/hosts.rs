@@ -8,10 +8,11 @@
 //! An IP address is always accepted: a rebinding page needs a name that its owner controls. Programs other
 //! than browsers send neither `Origin` nor `Sec-Fetch-Site`, and are not affected.
 
+use std::net::IpAddr;
+
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use std::net::IpAddr;
 
 use crate::serving::problem::{self, Problem};
 
@@ -24,7 +25,13 @@ const PUBLIC_URL_ADVICE: &str = "If you use your own tunnel or proxy, restart th
 pub struct Hosts {
     /// Host names to accept besides localhost and IP addresses, comma-separated. *.example.org matches all
     /// subdomains
-    #[arg(long, env = "ALLOWED_HOSTS", value_delimiter = ',', value_name = "NAMES", value_parser = read_name)]
+    #[arg(
+        long,
+        env = "ALLOWED_HOSTS",
+        value_delimiter = ',',
+        value_name = "NAMES",
+        value_parser = parse_entry
+    )]
     allowed_hosts: Vec<String>,
 
     /// Whether the service has the flag `--public-url`, which the error for an unknown name then suggests.
@@ -42,14 +49,16 @@ impl Hosts {
     #[must_use]
     pub fn with_public_url(mut self, url: Option<&str>) -> Self {
         let url = url.and_then(|url| reqwest::Url::parse(url).ok());
-        self.allowed_hosts.extend(url.as_ref().and_then(|url| url.domain()).map(str::to_owned));
+        if let Some(domain) = url.as_ref().and_then(|url| url.domain()) {
+            self.allowed_hosts.push(domain.to_owned());
+        }
         let public_origin = url.map(|url| url.origin().ascii_serialization());
         Self { offers_public_url: true, public_origin, ..self }
     }
 
     /// Returns the allowed names, without `localhost`.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        let names = self.allowed_hosts.iter().map(|typed| host_of(typed));
+        let names = self.allowed_hosts.iter().map(|entry| host_of(entry));
         names.filter(|name| !name.is_empty() && !name.eq_ignore_ascii_case("localhost"))
     }
 
@@ -69,10 +78,12 @@ impl Hosts {
         };
         let host = Authority::try_from(host.as_bytes())
             .map_err(|_| Problem::invalid("", "the Host header is not host:port"))?;
+
         if !self.allows(host.host()) {
-            let advice = self.advice(host.host());
+            let advice = self.unknown_host_advice(host.host());
             return Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown-host").detail(advice));
         }
+
         if !method.is_safe() && is_cross_site(headers, &host, self.public_origin.as_deref()) {
             let advice = if self.offers_public_url {
                 PUBLIC_URL_ADVICE
@@ -86,7 +97,7 @@ impl Hosts {
     }
 
     /// Says how to allow an unknown name.
-    fn advice(&self, name: &str) -> String {
+    fn unknown_host_advice(&self, name: &str) -> String {
         if self.offers_public_url {
             format!("The host name {name} is not allowed. {PUBLIC_URL_ADVICE}")
         } else {
@@ -98,68 +109,76 @@ impl Hosts {
     }
 
     fn allows(&self, host: &str) -> bool {
-        let literal = host.trim_start_matches('[').trim_end_matches(']');
+        // An IPv6 address is written in brackets.
+        let unbracketed = host.trim_start_matches('[').trim_end_matches(']');
         host.eq_ignore_ascii_case("localhost")
-            || literal.parse::<IpAddr>().is_ok()
-            || self.allowed_hosts.iter().any(|allowed| matches(host_of(allowed), host))
+            || unbracketed.parse::<IpAddr>().is_ok()
+            || self.allowed_hosts.iter().any(|allowed| matches_pattern(host_of(allowed), host))
     }
 }
 
 /// Returns the response for a rejected request. A browser that opens an unknown host name gets plain text
 /// instead of JSON.
-pub(crate) fn refusal(why: Problem, headers: &HeaderMap, path: &str) -> Response {
-    let is_page =
+pub(crate) fn rejection_response(problem: Problem, headers: &HeaderMap, path: &str) -> Response {
+    let wants_html =
         headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
-    match &why.detail {
-        Some(detail) if is_page && why.slug == "unknown-host" => (why.status, detail.clone()).into_response(),
-        _ => problem::complete(why.into_response(), path),
+    match &problem.detail {
+        Some(detail) if wants_html && problem.slug == "unknown-host" => {
+            (problem.status, detail.clone()).into_response()
+        }
+        _ => problem::add_instance(problem.into_response(), path),
     }
 }
 
-/// Rejects a pattern that would match nothing, or everything.
-fn read_name(typed: &str) -> Result<String, &'static str> {
-    let name = host_of(typed);
+/// Parses an entry of `--allowed-hosts`. Rejects a pattern that would match nothing, or everything.
+fn parse_entry(entry: &str) -> Result<String, &'static str> {
+    let name = host_of(entry);
     let domain = name.strip_prefix("*.").or_else(|| name.strip_prefix('.'));
-    match domain == Some("") || domain.unwrap_or(name).contains('*') {
-        true => Err("expected full host names, or *.example.org for all subdomains"),
-        false => Ok(typed.to_owned()),
+    let has_empty_domain = domain == Some("");
+    let has_misplaced_wildcard = domain.unwrap_or(name).contains('*');
+    if has_empty_domain || has_misplaced_wildcard {
+        return Err("expected full host names, or *.example.org for all subdomains");
     }
+    Ok(entry.to_owned())
 }
 
 /// `*.a.example` matches all subdomains. `.a.example` also matches the domain itself, as in Django, which
 /// reads the same variable.
-fn matches(allowed: &str, host: &str) -> bool {
+fn matches_pattern(allowed: &str, host: &str) -> bool {
     let allowed = allowed.to_ascii_lowercase();
     let host = host.to_ascii_lowercase();
     match allowed.strip_prefix('*') {
-        Some(ending) => ending.starts_with('.') && host.ends_with(ending),
+        Some(suffix) => suffix.starts_with('.') && host.ends_with(suffix),
         None if allowed.starts_with('.') => format!(".{host}").ends_with(&allowed),
         None => host == allowed,
     }
 }
 
 /// Returns the name in `shop.example`, `shop.example:8080` or `https://shop.example/`.
-fn host_of(typed: &str) -> &str {
-    let rest = typed.split_once("://").map_or(typed, |(_, rest)| rest);
+fn host_of(entry: &str) -> &str {
+    let rest = entry.split_once("://").map_or(entry, |(_, rest)| rest);
     rest.split([':', '/']).next().unwrap_or(rest).trim()
 }
 
+/// Whether the browser's headers show that a page of another origin sent the request.
 fn is_cross_site(headers: &HeaderMap, host: &Authority, public_origin: Option<&str>) -> bool {
-    let from_host = |origin: &str| {
-        // Safari before 16.4 sends no `Sec-Fetch-Site`, and no browser sends it over plain HTTP.
+    let fetch_sites = headers.get_all("sec-fetch-site");
+    if fetch_sites.iter().any(|site| site != "same-origin" && site != "none") {
+        return true;
+    }
+    // Behind a proxy, `Host` may be the address of this service and `Origin` that of the proxy. So trust this
+    // header, which only the browser can set.
+    if headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin") {
+        return false;
+    }
+
+    // Otherwise `Origin` decides: Safari before 16.4 sends no `Sec-Fetch-Site`, and no browser sends it over
+    // plain HTTP.
+    let is_own_origin = |origin: &str| {
         Some(origin) == public_origin
             || origin.split_once("://").is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host.as_str()))
     };
-    let foreign_origin =
-        headers.get_all(header::ORIGIN).iter().any(|origin| !origin.to_str().is_ok_and(from_host));
-    let foreign_site = headers
-        .get_all("sec-fetch-site")
-        .iter()
-        .any(|site| site.as_bytes() != b"same-origin" && site.as_bytes() != b"none");
-    // Behind a proxy, `Host` may be the address of this service and `Origin` that of the proxy. So trust this
-    // header, which only the browser can set.
-    let is_same_origin = headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
-    foreign_site || foreign_origin && !is_same_origin
+    headers.get_all(header::ORIGIN).iter().any(|origin| !origin.to_str().is_ok_and(is_own_origin))
 }
 
 #[cfg(test)]
@@ -175,7 +194,10 @@ mod tests {
             .iter()
             .map(|&(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)))
             .collect();
-        hosts.check(&method, &headers).map_or_else(|problem| problem.status.as_u16(), |()| 200)
+        match hosts.check(&method, &headers) {
+            Ok(()) => 200,
+            Err(problem) => problem.status.as_u16(),
+        }
     }
 
     #[test]
@@ -190,6 +212,7 @@ mod tests {
         {
             assert_eq!(status(Method::GET, &[("host", foreign)]), 421, "{foreign}");
         }
+
         assert_eq!(status(Method::GET, &[]), 400);
         assert_eq!(status(Method::GET, &[("host", "")]), 400);
         assert_eq!(status(Method::GET, &[("host", "localhost"), ("host", "localhost")]), 400);
@@ -197,39 +220,45 @@ mod tests {
 
     #[test]
     fn the_page_can_write_through_a_proxy_that_replaces_the_host() {
-        let from =
+        let headers_from =
             |site| [("host", "127.0.0.1:8080"), ("origin", "https://shop.example"), ("sec-fetch-site", site)];
-        assert_eq!(status(Method::POST, &from("same-origin")), 200);
-        assert_eq!(status(Method::POST, &from("cross-site")), 403);
+        assert_eq!(status(Method::POST, &headers_from("same-origin")), 200);
+        assert_eq!(status(Method::POST, &headers_from("cross-site")), 403);
     }
 
     #[test]
     fn an_allowed_name_may_be_written_as_an_address() {
-        for typed in [" shop.example", "shop.example:8080", "https://shop.example/"] {
-            assert!(
-                Hosts { allowed_hosts: vec![typed.to_owned()], ..Hosts::default() }.allows("shop.example"),
-                "{typed}"
-            );
+        for entry in [" shop.example", "shop.example:8080", "https://shop.example/"] {
+            let hosts = Hosts { allowed_hosts: vec![entry.to_owned()], ..Hosts::default() };
+            assert!(hosts.allows("shop.example"), "{entry}");
         }
     }
 
     #[test]
     fn a_pattern_matches_the_names_below_its_domain_or_is_refused() {
         let hosts = ["a.t.example", "A.b.T.example", "t.example", "evilt.example", "a.t.example.evil"];
-        for (typed, allowed) in [("*.t.example", 2), ("https://*.T.example/", 2), (".t.example", 3)] {
-            let pattern = Hosts { allowed_hosts: vec![read_name(typed).unwrap()], ..Hosts::default() };
+        let subdomains = &hosts[..2];
+        let domain_and_subdomains = &hosts[..3];
+        let cases = [
+            ("*.t.example", subdomains),
+            ("https://*.T.example/", subdomains),
+            (".t.example", domain_and_subdomains),
+        ];
+        for (entry, expected) in cases {
+            let pattern = Hosts { allowed_hosts: vec![parse_entry(entry).unwrap()], ..Hosts::default() };
             let matched: Vec<_> = hosts.into_iter().filter(|host| pattern.allows(host)).collect();
-            assert_eq!(matched, hosts[..allowed], "{typed}");
+            assert_eq!(matched, expected, "{entry}");
         }
-        for wrong in ["*", "*.", ".", "*t.example", "a-*.example", "*.*.example"] {
-            assert!(read_name(wrong).is_err(), "{wrong}");
+
+        for invalid in ["*", "*.", ".", "*t.example", "a-*.example", "*.*.example"] {
+            assert!(parse_entry(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
     fn a_page_of_another_site_cannot_write() {
         let host = ("host", "127.0.0.1:8080");
-        for (name, value, write) in [
+        for (name, value, write_status) in [
             ("origin", "http://127.0.0.1:8080", 200),
             ("origin", "http://127.0.0.1:9000", 403),
             ("origin", "https://evil.example", 403),
@@ -239,8 +268,8 @@ mod tests {
             ("sec-fetch-site", "same-site", 403),
             ("sec-fetch-site", "cross-site", 403),
         ] {
-            assert_eq!(status(Method::POST, &[host, (name, value)]), write, "{name}: {value}");
-            assert_eq!(status(Method::DELETE, &[host, (name, value)]), write, "{name}: {value}");
+            assert_eq!(status(Method::POST, &[host, (name, value)]), write_status, "{name}: {value}");
+            assert_eq!(status(Method::DELETE, &[host, (name, value)]), write_status, "{name}: {value}");
             assert_eq!(status(Method::GET, &[host, (name, value)]), 200, "{name}: {value}");
         }
     }

@@ -27,11 +27,12 @@ pub(crate) const EXPECTED_SERVICE: HeaderName = HeaderName::from_static("expecte
 /// The problem slug for a request that is meant for another service.
 pub(crate) const WRONG_SERVICE: &str = "wrong-service";
 
+/// The random id of this process. A *run* lasts from the start of a process to its exit.
 static RUN_ID: LazyLock<u64> = LazyLock::new(rand::random);
 
 /// A connection's local address. Each request from the network has it as an extension.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Local(pub(crate) SocketAddr);
+pub(crate) struct LocalAddr(pub(crate) SocketAddr);
 
 /// What an instance says about itself.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -58,7 +59,7 @@ impl Identity {
 pub(crate) fn route(service: &str, instance: &str) -> MethodRouter {
     let service = service.to_owned();
     let instance = instance.to_owned();
-    get(move |Extension(Local(local)): Extension<Local>| async move {
+    get(move |Extension(LocalAddr(local)): Extension<LocalAddr>| async move {
         // A socket that listens on `[::]` reports 10.0.0.7 as ::ffff:10.0.0.7.
         let address = SocketAddr::new(local.ip().to_canonical(), local.port());
         Json(Identity { service, instance, run_id: *RUN_ID, address, stopping: shutdown::is_announced() })
@@ -66,7 +67,7 @@ pub(crate) fn route(service: &str, instance: &str) -> MethodRouter {
 }
 
 /// Rejects a request that is meant for another process.
-pub(crate) fn check(headers: &HeaderMap) -> Result<(), Problem> {
+pub(crate) fn check_run_id(headers: &HeaderMap) -> Result<(), Problem> {
     let Some(expected) = headers.get(EXPECTED_RUN) else { return Ok(()) };
     if expected.to_str().is_ok_and(|id| id.parse() == Ok(*RUN_ID)) {
         return Ok(());

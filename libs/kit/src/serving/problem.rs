@@ -1,8 +1,9 @@
 //! [`Problem`]: the body of every error response (RFC 9457).
 //!
-//! `{title, detail, status, type: "/problems/<slug>", instance}`, and more members for some slugs: `errors`,
-//! `lines`, `known`. Programs read the slug, people read the detail. The cause (an SQL error, for example) is
-//! logged and never sent.
+//! A problem is a JSON object: `{title, detail, status, type: "/problems/<slug>", instance}`. The *slug*,
+//! such as `sold-out`, names the kind of error. Some kinds have more *members*, as the RFC calls the fields:
+//! `errors`, `lines`, `known`. Programs read the slug, people read the detail. The cause (an SQL error, for
+//! example) is logged and never sent.
 //!
 //! [`Problem::decode`] reads the error response of another service, even if it is not a problem but a proxy's
 //! HTML page.
@@ -22,6 +23,9 @@ pub const MEDIA_TYPE: &str = "application/problem+json";
 
 /// The member that is `true` in a [`Failure::Permanent`].
 pub const PERMANENT: &str = "permanent";
+
+/// The slug of a received error that names no problem type.
+const UNSPECIFIED: &str = "unspecified";
 
 /// The members that are serialized first, so that someone reading a body in a terminal sees what happened at
 /// once.
@@ -186,6 +190,7 @@ impl Problem {
         if is_marked_unknown || is_named_unknown {
             return Failure::Unknown;
         }
+
         let is_busy = is_unavailable || self.status == StatusCode::TOO_MANY_REQUESTS;
         match self.retry_after {
             Some(wait) if is_busy && self.member(PERMANENT) == Some(true) => Failure::Permanent(wait),
@@ -203,19 +208,14 @@ impl Problem {
     /// Whether the response has no problem type, like a proxy's error page. RFC 9457 uses `about:blank` for
     /// that.
     pub fn has_no_kind(&self) -> bool {
-        matches!(self.slug.as_ref(), "unspecified" | "about:blank")
+        matches!(self.slug.as_ref(), UNSPECIFIED | "about:blank")
     }
 
     /// Reads an error response. If it is not a problem, the result has the slug `unspecified`.
     pub fn decode(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Self {
-        let is_problem =
-            headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).is_some_and(|value| {
-                value.split(';').next().is_some_and(|t| t.trim().eq_ignore_ascii_case(MEDIA_TYPE))
-            });
-        let members = is_problem.then(|| serde_json::from_slice::<Map<String, Value>>(body).ok()).flatten();
-        let mut problem = match members {
+        let mut problem = match parse_members(headers, body) {
             Some(members) => Self::from_members(status, members),
-            None => Self::new(status, "unspecified").title(format!("Status {status} without a problem")),
+            None => Self::new(status, UNSPECIFIED).title(format!("Status {status} without a problem")),
         };
         problem.0.retry_after = headers
             .get(header::RETRY_AFTER)
@@ -224,18 +224,20 @@ impl Problem {
         problem
     }
 
+    /// Takes the standard members out of a received body. The remaining ones become the extensions.
     fn from_members(status: StatusCode, mut members: Map<String, Value>) -> Self {
-        let mut text = |name: &str| match members.remove(name) {
+        let mut take_string = |name: &str| match members.remove(name) {
             Some(Value::String(text)) => Some(text),
             _ => None,
         };
-        let kind = text("type").unwrap_or_default();
+        let type_uri = take_string("type").unwrap_or_default();
         let slug =
-            kind.rsplit('/').next().filter(|slug| !slug.is_empty()).unwrap_or("unspecified").to_owned();
-        let title = text("title");
-        let detail = text("detail");
-        let instance = text("instance");
+            type_uri.rsplit('/').next().filter(|slug| !slug.is_empty()).unwrap_or(UNSPECIFIED).to_owned();
+        let title = take_string("title");
+        let detail = take_string("detail");
+        let instance = take_string("instance");
         members.remove("status"); // the HTTP status takes precedence
+
         let mut problem = Self::new(status, slug);
         if let Some(title) = title {
             problem.0.title = Cow::Owned(title);
@@ -281,6 +283,16 @@ pub fn body_of(members: &Map<String, Value>) -> String {
     String::from_utf8(json.into_inner()).expect("JSON is UTF-8")
 }
 
+/// Parses a body, if it has the media type of a problem and is a JSON object.
+fn parse_members(headers: &HeaderMap, body: &[u8]) -> Option<Map<String, Value>> {
+    let content_type = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
+    let media_type = content_type.split(';').next()?.trim();
+    if !media_type.eq_ignore_ascii_case(MEDIA_TYPE) {
+        return None;
+    }
+    serde_json::from_slice(body).ok()
+}
+
 /// "sold-out" → "Sold out".
 fn title_of(slug: &str) -> String {
     let words = slug.replace('-', " ");
@@ -315,23 +327,23 @@ impl IntoResponse for Problem {
                 HeaderValue::from_str(&seconds.to_string()).expect("digits are a valid header value");
             headers.insert(header::RETRY_AFTER, seconds);
         }
+
         // `HttpService` reads it to add the instance and to log the slug.
         response.extensions_mut().insert(self);
         response
     }
 }
 
-/// Adds the `instance` to a problem, if it has none.
-pub(crate) fn complete(mut response: Response, path: &str) -> Response {
-    match response.extensions().get::<Problem>() {
-        Some(problem) if problem.instance.is_none() => {
-            let body = problem.clone().instance(path).to_body();
-            response.headers_mut().remove(header::CONTENT_LENGTH); // the body is about to grow
-            *response.body_mut() = Body::from(body);
-            response
-        }
-        _ => response,
+/// If the response is a problem without an `instance`, sets that member to the request's path.
+pub(crate) fn add_instance(mut response: Response, path: &str) -> Response {
+    if let Some(problem) = response.extensions().get::<Problem>()
+        && problem.instance.is_none()
+    {
+        let body = problem.clone().instance(path).to_body();
+        response.headers_mut().remove(header::CONTENT_LENGTH); // the body is about to grow
+        *response.body_mut() = Body::from(body);
     }
+    response
 }
 
 #[cfg(test)]
@@ -348,10 +360,10 @@ mod tests {
             .detail("2 wanted, 1 there")
             .instance("/v1/holds/h")
             .with("lines", [1, 2]);
-        let read = Problem::decode(sent.status, &headers(MEDIA_TYPE), sent.to_body().as_bytes());
-        assert_eq!(read, sent);
-        assert_eq!(read.member::<Vec<u8>>("lines"), Some(vec![1, 2]));
-        assert_eq!(read.title, "Sold out");
+        let decoded = Problem::decode(sent.status, &headers(MEDIA_TYPE), sent.to_body().as_bytes());
+        assert_eq!(decoded, sent);
+        assert_eq!(decoded.member::<Vec<u8>>("lines"), Some(vec![1, 2]));
+        assert_eq!(decoded.title, "Sold out");
     }
 
     #[test]
@@ -365,10 +377,12 @@ mod tests {
 
     #[test]
     fn a_response_without_a_problem_becomes_one() {
-        let read = Problem::decode(StatusCode::BAD_GATEWAY, &headers("text/html"), b"<h1>nginx</h1>");
-        assert_eq!((read.slug.as_ref(), read.status), ("unspecified", StatusCode::BAD_GATEWAY));
-        let read = Problem::decode(StatusCode::CONFLICT, &headers(MEDIA_TYPE), b"{broken");
-        assert_eq!(read.slug, "unspecified");
+        let decoded = Problem::decode(StatusCode::BAD_GATEWAY, &headers("text/html"), b"<h1>nginx</h1>");
+        assert_eq!(decoded.slug, "unspecified");
+        assert_eq!(decoded.status, StatusCode::BAD_GATEWAY);
+
+        let decoded = Problem::decode(StatusCode::CONFLICT, &headers(MEDIA_TYPE), b"{broken");
+        assert_eq!(decoded.slug, "unspecified");
     }
 
     #[test]
@@ -381,21 +395,21 @@ mod tests {
     #[test]
     fn each_error_response_is_classified_by_its_outcome() {
         let wait = Duration::from_secs(7);
-        let of = |status| Problem::new(StatusCode::from_u16(status).expect("a status"), "x");
-        for (problem, failure) in [
-            (of(409), Failure::Refused),
-            (of(409).retry_after(wait), Failure::Refused),
-            (of(429).retry_after(wait), Failure::Later(wait)),
-            (of(503).retry_after(wait), Failure::Later(wait)),
-            (of(503).retry_after(wait).with(PERMANENT, false), Failure::Later(wait)),
-            (of(503).retry_after(wait).with(PERMANENT, true), Failure::Permanent(wait)),
-            (of(503), Failure::Unknown),
-            (of(500).retry_after(wait), Failure::Unknown),
-            (of(409).with_unknown_outcome(), Failure::Unknown),
-            (of(503).retry_after(wait).with_unknown_outcome(), Failure::Unknown),
+        let error = |status| Problem::new(StatusCode::from_u16(status).expect("a status"), "x");
+        for (problem, expected) in [
+            (error(409), Failure::Refused),
+            (error(409).retry_after(wait), Failure::Refused),
+            (error(429).retry_after(wait), Failure::Later(wait)),
+            (error(503).retry_after(wait), Failure::Later(wait)),
+            (error(503).retry_after(wait).with(PERMANENT, false), Failure::Later(wait)),
+            (error(503).retry_after(wait).with(PERMANENT, true), Failure::Permanent(wait)),
+            (error(503), Failure::Unknown),
+            (error(500).retry_after(wait), Failure::Unknown),
+            (error(409).with_unknown_outcome(), Failure::Unknown),
+            (error(503).retry_after(wait).with_unknown_outcome(), Failure::Unknown),
             (Problem::busy("payment-unknown", wait), Failure::Unknown),
         ] {
-            assert_eq!(problem.failure(), failure, "{problem:?}");
+            assert_eq!(problem.failure(), expected, "{problem:?}");
         }
     }
 

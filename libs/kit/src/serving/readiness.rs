@@ -29,8 +29,8 @@ use crate::{Peer, serving::problem::Problem, starting::shutdown};
 /// How long one check may take; a slower dependency counts as not ready.
 pub(crate) const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The total time limit for a check that continues in the background.
-const LATE_CHECK_MAX: Duration = Duration::from_secs(30);
-const TOO_LATE: &str = "the check timed out";
+const BACKGROUND_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
+const TIMED_OUT: &str = "the check timed out";
 /// The reason given by an instance that is shutting down. Callers match on this text.
 pub(crate) const STOPPING: &str = "it is stopping";
 
@@ -44,6 +44,7 @@ pub(crate) struct ReadinessDetails {
 /// The dependencies of a service.
 #[derive(Clone, Default)]
 pub(crate) struct Checks {
+    /// The checks that must pass for the service to be ready.
     required: Vec<Check>,
     /// The services that this one calls.
     pub(crate) peers: Vec<Peer>,
@@ -51,6 +52,7 @@ pub(crate) struct Checks {
     pub(crate) shows_reasons: bool,
 }
 
+/// The check of one dependency, such as the database.
 #[derive(Clone)]
 struct Check {
     name: &'static str,
@@ -59,7 +61,21 @@ struct Check {
     background_run: Arc<Mutex<Option<AbortOnDropHandle<()>>>>,
 }
 
+/// The outcome of one run of a [`Check`].
+struct CheckOutcome {
+    name: &'static str,
+    result: Result<(), String>,
+    elapsed: Duration,
+}
+
 impl Check {
+    /// Runs the check, and waits for at most [`CHECK_TIMEOUT`].
+    async fn run_with_timeout(&self) -> CheckOutcome {
+        let started = Instant::now();
+        let result = timeout(CHECK_TIMEOUT, self.start()).await.unwrap_or_else(|_| Err(TIMED_OUT.to_owned()));
+        CheckOutcome { name: self.name, result, elapsed: started.elapsed() }
+    }
+
     /// Runs the check. If no earlier run is in progress, this one continues when the result is dropped.
     ///
     /// A new connection to a distant database can take longer than a request waits. If each run ended with
@@ -70,15 +86,18 @@ impl Check {
         if background_run.as_ref().is_some_and(|run| !run.is_finished()) {
             return checking;
         }
-        let (report, result) = oneshot::channel();
-        *background_run = Some(AbortOnDropHandle::new(tokio::spawn(async move {
-            _ = timeout(LATE_CHECK_MAX, async { report.send(checking.await) }).await;
-        })));
-        Box::pin(async { result.await.unwrap_or_else(|_| Err(TOO_LATE.to_owned())) })
+
+        let (result_tx, result_rx) = oneshot::channel();
+        let task = tokio::spawn(async move {
+            _ = timeout(BACKGROUND_CHECK_TIMEOUT, async { result_tx.send(checking.await) }).await;
+        });
+        *background_run = Some(AbortOnDropHandle::new(task));
+        Box::pin(async { result_rx.await.unwrap_or_else(|_| Err(TIMED_OUT.to_owned())) })
     }
 }
 
 impl Checks {
+    /// Adds a required check. Each run gets a clone of `dependency`.
     pub(crate) fn add<S, F, Fut, E>(&mut self, name: &'static str, dependency: S, check: F)
     where
         S: Clone + Send + Sync + 'static,
@@ -95,35 +114,33 @@ impl Checks {
 
     /// Runs all checks at the same time. Responds 200, or 503 with the failed ones.
     pub(crate) async fn run(&self, service: &str) -> Response {
-        let reached = join_all(self.peers.iter().map(Peer::reach));
-        let results = join_all(self.required.iter().map(|check| async move {
-            let started = Instant::now();
-            let result = timeout(CHECK_TIMEOUT, check.start()).await;
-            (check.name, result.unwrap_or_else(|_| Err(TOO_LATE.to_owned())), started.elapsed())
-        }));
-        let (results, reached) = tokio::join!(results, reached);
+        let pings = join_all(self.peers.iter().map(Peer::ping));
+        let outcomes = join_all(self.required.iter().map(Check::run_with_timeout));
+        let (outcomes, pings) = tokio::join!(outcomes, pings);
+
         let mut checks = Map::new();
-        let mut failed = Vec::new();
-        for (name, result, took) in results {
-            let mut view = json!({ "ok": result.is_ok(), "took_ms": took.as_millis() as u64 });
-            if let Err(why) = result {
-                failed.push(if self.shows_reasons { why.clone() } else { name.to_owned() });
-                view["detail"] = Value::from(why);
+        let mut failures = Vec::new();
+        for CheckOutcome { name, result, elapsed } in outcomes {
+            let mut view = json!({ "ok": result.is_ok(), "took_ms": elapsed.as_millis() as u64 });
+            if let Err(reason) = result {
+                failures.push(if self.shows_reasons { reason.clone() } else { name.to_owned() });
+                view["detail"] = Value::from(reason);
             }
             checks.insert(name.to_owned(), view);
         }
         if shutdown::is_announced() {
-            failed.push(STOPPING.to_owned());
+            failures.push(STOPPING.to_owned());
         }
-        if failed.is_empty() {
+
+        if failures.is_empty() {
             let mut ready = json!({ "status": "ready", "service": service, "checks": checks });
-            if let Some(why) = reached.into_iter().find_map(Result::err) {
-                ready["cannot_reach"] = why.into();
+            if let Some(reason) = pings.into_iter().find_map(Result::err) {
+                ready["cannot_reach"] = reason.into();
             }
             return Json(ready).into_response();
         }
         Problem::busy("not-ready", Duration::from_secs(1))
-            .detail(format!("not ready: {}", failed.join(", ")))
+            .detail(format!("not ready: {}", failures.join(", ")))
             .with("service", service)
             .with("checks", checks)
             .into_response()
@@ -152,24 +169,29 @@ mod tests {
             }
             Ok::<_, String>(())
         });
+
         let mut statuses = Vec::new();
         for _ in 0..4 {
             statuses.push(checks.run("demo").await.status().as_u16());
         }
+        // The first run connects in the background, while the third request is waiting for its own run.
         assert_eq!(statuses, [503, 503, 503, 200]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_dependency_keeps_one_run_at_most_and_none_after_the_service_has_ended() {
-        let (mut checks, dependency) = (Checks::default(), Arc::new(()));
+        let mut checks = Checks::default();
+        let dependency = Arc::new(());
         checks.add("database", dependency.clone(), |in_use| async move {
             let _in_use = in_use;
             std::future::pending::<Result<(), String>>().await
         });
+
         for _ in 0..5 {
             checks.run("demo").await;
         }
         assert_eq!(Arc::strong_count(&dependency), 3, "the test, the check and one run");
+
         drop(checks);
         tokio::task::yield_now().await;
         assert_eq!(Arc::strong_count(&dependency), 1);

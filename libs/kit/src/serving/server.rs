@@ -48,8 +48,8 @@ use tower::ServiceExt as _;
 use crate::{
     calling::outgoing::LocalRegistration,
     serving::connection_slots::{Slot, Slots},
-    serving::hosts::Hosts,
-    serving::identity::{self, Local},
+    serving::hosts::{Hosts, rejection_response},
+    serving::identity::{self, LocalAddr},
     serving::problem::{self, Problem},
     starting::limits,
     starting::reserved_port::{self, listen},
@@ -62,10 +62,13 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// How long a client may take to read a response.
 #[cfg(target_os = "linux")]
-const UNREAD_MAX: Duration = Duration::from_secs(30);
+const UNREAD_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The timeout for sending a 503 to an evicted connection.
-const REFUSE_MAX: Duration = Duration::from_secs(1);
+const EVICTION_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the server waits after it has failed to accept a connection.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A connection's remote address. Each request from the network has it as an extension.
 #[derive(Debug, Clone, Copy)]
@@ -79,7 +82,10 @@ pub fn bind(addr: SocketAddr) -> anyhow::Result<TcpListener> {
 
 /// Like [`bind`], for an address that is set by a flag other than `--listen`.
 pub fn bind_for_flag(addr: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
-    let listener = reserved_port::take(addr).map_or_else(|| listen(addr), TcpListener::from_std);
+    let listener = match reserved_port::take(addr) {
+        Some(reserved) => TcpListener::from_std(reserved),
+        None => listen(addr),
+    };
     listener.map_err(|error| cannot_listen(addr, flag, error))
 }
 
@@ -105,9 +111,10 @@ pub type Starting = BoxFuture<'static, anyhow::Result<Running>>;
 pub struct Running {
     /// The address, with the real port if port 0 was requested.
     pub addr: SocketAddr,
+    /// The server's task and the workers.
     tasks: Vec<JoinHandle<()>>,
     /// Cleanup to run after the tasks. The mutex only makes `Running` `Sync`.
-    last: Mutex<Vec<BoxFuture<'static, ()>>>,
+    cleanup: Mutex<Vec<BoxFuture<'static, ()>>>,
 }
 
 impl Running {
@@ -120,8 +127,8 @@ impl Running {
 
     /// Adds work to do after all workers have stopped, such as closing the database.
     #[must_use]
-    pub fn finally(mut self, last: impl Future<Output = ()> + Send + 'static) -> Self {
-        self.last.get_mut().push(Box::pin(last));
+    pub fn finally(mut self, cleanup: impl Future<Output = ()> + Send + 'static) -> Self {
+        self.cleanup.get_mut().push(Box::pin(cleanup));
         self
     }
 
@@ -133,8 +140,8 @@ impl Running {
                 result = Err(error).context("a service task failed");
             }
         }
-        for last in self.last.into_inner() {
-            last.await;
+        for cleanup in self.cleanup.into_inner() {
+            cleanup.await;
         }
         result
     }
@@ -149,12 +156,14 @@ impl std::fmt::Debug for Running {
 /// Serves requests to `hosts` until `shutdown` is cancelled.
 pub fn serve(listener: TcpListener, router: Router, hosts: Hosts, shutdown: CancellationToken) -> Running {
     let addr = listener.local_addr().expect("a listening socket has an address");
+    // Callers in this process reach the router without a socket.
     let registration = LocalRegistration::open(addr, router.clone());
-    let task = tokio::spawn(run(listener, registration, router, hosts.into(), shutdown));
-    Running { addr, tasks: vec![task], last: Mutex::default() }
+    let task = tokio::spawn(accept_loop(listener, registration, router, hosts.into(), shutdown));
+    Running { addr, tasks: vec![task], cleanup: Mutex::default() }
 }
 
-async fn run(
+/// Accepts connections until the shutdown, and then drains the requests in progress.
+async fn accept_loop(
     listener: TcpListener,
     registration: LocalRegistration,
     router: Router,
@@ -179,22 +188,26 @@ async fn run(
                 Err(error) => {
                     // Usually too many open files. Retrying immediately would spin a CPU.
                     tracing::warn!(%error, "cannot accept a connection");
-                    tokio::time::sleep(Duration::from_millis(50)).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             },
+            // Remove finished tasks, or the set would keep growing.
             Some(_) = connections.join_next() => {}
         }
     }
+
     drop(listener);
-    let in_progress = async {
-        tokio::join!(registration.drain(), async { while connections.join_next().await.is_some() {} });
+    let drained = async {
+        let connections_closed = async { while connections.join_next().await.is_some() {} };
+        tokio::join!(registration.drain(), connections_closed);
     };
-    if tokio::time::timeout(DRAIN, in_progress).await.is_err() {
+    if tokio::time::timeout(DRAIN, drained).await.is_err() {
         tracing::info!(connections = connections.len(), "closing connections that did not finish in time");
         connections.shutdown().await;
     }
 }
 
+/// Serves one connection until it closes, is evicted from its slot, or has been drained after a shutdown.
 async fn serve_connection(
     stream: TcpStream,
     remote: Remote,
@@ -203,15 +216,16 @@ async fn serve_connection(
     shutdown: CancellationToken,
     slot: Slot,
 ) {
-    if let Err(error) = prepare(&stream) {
+    if let Err(error) = set_socket_options(&stream) {
         tracing::debug!(%error, "cannot set a connection's options");
     }
-    let Ok(local) = stream.local_addr().map(Local) else { return };
+    let Ok(local) = stream.local_addr().map(LocalAddr) else { return };
     let slot = Arc::new(slot);
-    let was_answered = Arc::new(AtomicBool::new(false));
+    let has_responded = Arc::new(AtomicBool::new(false));
+
     let service = service_fn({
         let slot = slot.clone();
-        let was_answered = was_answered.clone();
+        let has_responded = has_responded.clone();
         move |mut request: Request<Incoming>| {
             // A request with a body counts as in progress only once the body has been read.
             if request.body().is_end_stream() {
@@ -221,25 +235,23 @@ async fn serve_connection(
             request.extensions_mut().insert(slot.clone());
             request.extensions_mut().insert(remote);
             request.extensions_mut().insert(local);
-            let refused = hosts
-                .check(request.method(), request.headers())
-                .and_then(|()| identity::check(request.headers()))
-                .err()
-                .map(|why| crate::serving::hosts::refusal(why, request.headers(), request.uri().path()));
+            let rejection = reject_if_foreign(&hosts, &request);
+
             let router = router.clone();
             let slot = slot.clone();
-            let was_answered = was_answered.clone();
+            let has_responded = has_responded.clone();
             async move {
-                let mut response = match refused {
-                    Some(refusal) => refusal,
+                let mut response = match rejection {
+                    Some(response) => response,
                     None => router.oneshot(request).await?,
                 };
                 close_if_stopping(&mut response);
-                was_answered.store(true, Relaxed);
+                has_responded.store(true, Relaxed);
                 Ok::<_, Infallible>(response.map(|body| ResponseBody { body, slot }))
             }
         }
     });
+
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT)
@@ -249,10 +261,11 @@ async fn serve_connection(
         result = &mut connection => result,
         () = slot.lost() => {
             // Clients expect an idle keep-alive connection to be closed, but not a new one.
-            if !was_answered.load(Relaxed)
+            if !has_responded.load(Relaxed)
                 && let Some(parts) = connection.into_parts()
             {
-                _ = tokio::time::timeout(REFUSE_MAX, refuse(parts.io.into_inner())).await;
+                let stream = parts.io.into_inner();
+                _ = tokio::time::timeout(EVICTION_RESPONSE_TIMEOUT, send_eviction_response(stream)).await;
             }
             return;
         }
@@ -266,6 +279,14 @@ async fn serve_connection(
     }
 }
 
+/// Returns an error response if the request may come from another site, or is meant for another process.
+fn reject_if_foreign(hosts: &Hosts, request: &Request<Incoming>) -> Option<Response> {
+    let headers = request.headers();
+    let checked = hosts.check(request.method(), headers).and_then(|()| identity::check_run_id(headers));
+    let problem = checked.err()?;
+    Some(rejection_response(problem, headers, request.uri().path()))
+}
+
 /// Makes this the last response of its connection if the process is about to stop. Closing an idle connection
 /// later would lose a request that the client sends in the same moment.
 fn close_if_stopping(response: &mut Response) {
@@ -275,7 +296,7 @@ fn close_if_stopping(response: &mut Response) {
 }
 
 /// Sends 503 on an evicted connection. Its request may have started just then, so the outcome is unknown.
-async fn refuse(mut stream: TcpStream) -> io::Result<()> {
+async fn send_eviction_response(mut stream: TcpStream) -> io::Result<()> {
     let problem = Problem::outcome_unknown();
     let body = problem.detail("this port has too many connections; send the same request again").to_body();
     let media_type = problem::MEDIA_TYPE;
@@ -290,12 +311,12 @@ async fn refuse(mut stream: TcpStream) -> io::Result<()> {
     stream.try_read(&mut [0; 4096]).map(drop)
 }
 
-fn prepare(stream: &TcpStream) -> io::Result<()> {
+fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     // Send small responses at once.
     stream.set_nodelay(true)?;
     // The kernel closes a connection if the client does not read, or has disappeared.
     #[cfg(target_os = "linux")]
-    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(UNREAD_MAX))?;
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(UNREAD_RESPONSE_TIMEOUT))?;
     Ok(())
 }
 
@@ -343,14 +364,17 @@ mod tests {
         let addr = listener.local_addr().expect("it listens");
         let (client, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
         let slots = Slots::new(1);
-        let (slot, _next) = (slots.take().expect("a slot is free"), slots.take());
+        let slot = slots.take().expect("a slot is free");
+        let _evicting_slot = slots.take();
         let (stream, _) = accepted.expect("a connection");
         let remote = Remote(stream.peer_addr().expect("it is connected"));
+
         serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), slot).await;
-        let mut answer = String::new();
-        client.expect("a connection").read_to_string(&mut answer).await.expect("an answer");
-        assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
-        assert!(answer.ends_with('}'), "{answer}");
+
+        let mut response = String::new();
+        client.expect("a connection").read_to_string(&mut response).await.expect("an answer");
+        assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+        assert!(response.ends_with('}'), "{response}");
     }
 
     #[cfg(target_os = "linux")]
@@ -358,10 +382,12 @@ mod tests {
     async fn the_kernel_closes_connections_whose_client_does_not_read() {
         let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
         let addr = listener.local_addr().expect("it listens");
-        let (_near, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
-        let (far, _) = accepted.expect("a connection");
-        prepare(&far).expect("options");
-        let timeout = socket2::SockRef::from(&far).tcp_user_timeout().expect("an option");
-        assert_eq!(timeout, Some(UNREAD_MAX));
+        let (_client, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
+        let (stream, _) = accepted.expect("a connection");
+
+        set_socket_options(&stream).expect("options");
+
+        let timeout = socket2::SockRef::from(&stream).tcp_user_timeout().expect("an option");
+        assert_eq!(timeout, Some(UNREAD_RESPONSE_TIMEOUT));
     }
 }

@@ -30,8 +30,13 @@ impl Tasks {
     ) -> impl Future<Output = T> {
         // Boxed here, because an `async fn` would make each caller's future large enough to hold `work`.
         let work = Box::pin(work);
-        // These tasks are never aborted, so an error is a panic. Propagate it to the caller.
-        async { self.spawn(work).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())) }
+        async {
+            match self.spawn(work).await {
+                Ok(output) => output,
+                // These tasks are never aborted, so an error is a panic. Propagate it to the caller.
+                Err(error) => std::panic::resume_unwind(error.into_panic()),
+            }
+        }
     }
 
     /// How many tasks are running.
@@ -39,30 +44,31 @@ impl Tasks {
         self.0.len()
     }
 
-    /// Waits for all tasks, at most for `limit`.
-    pub async fn drain(&self, limit: Duration) {
+    /// Waits for all tasks, at most for `timeout`.
+    pub async fn drain(&self, timeout: Duration) {
         self.0.close();
-        if tokio::time::timeout(limit, self.0.wait()).await.is_err() {
+        if tokio::time::timeout(timeout, self.0.wait()).await.is_err() {
             tracing::info!(tasks = self.0.len(), "stopping with unfinished work; a worker will continue it");
         }
     }
 }
 
-/// Calls `round` at this interval until `shutdown` is cancelled. After an error, the next round tries again.
-pub async fn repeat<R, T, E>(every: Duration, shutdown: CancellationToken, mut round: impl FnMut() -> R)
+/// Runs `job` once per `period` until `shutdown` is cancelled. An error is logged, and the job runs again.
+pub async fn repeat<R, T, E>(period: Duration, shutdown: CancellationToken, mut job: impl FnMut() -> R)
 where
     R: Future<Output = Result<T, E>>,
     E: std::fmt::Display,
 {
-    let mut ticks = interval(every);
+    let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let rounds = async {
+
+    let job_loop = async {
         loop {
             ticks.tick().await;
-            if let Err(error) = round().await {
+            if let Err(error) = job().await {
                 tracing::warn!(%error, "a background job failed, and will be retried");
             }
         }
     };
-    shutdown.run_until_cancelled(rounds).await;
+    shutdown.run_until_cancelled(job_loop).await;
 }

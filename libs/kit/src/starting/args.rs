@@ -155,6 +155,7 @@ pub fn defaults<A: clap::Args>() -> A {
 /// Makes a command and its subcommands ignore the environment.
 pub fn without_variables(command: Command) -> Command {
     command.mut_subcommands(without_variables).mut_args(|arg| {
+        // A secret's default, `env:NAME`, also reads a variable. With an empty name it reads none.
         let reads_variable =
             arg.get_default_values().iter().any(|value| value.as_encoded_bytes().starts_with(b"env:"));
         let arg = arg.env(None::<&'static str>);
@@ -203,6 +204,7 @@ impl<P: TypedValueParser> TypedValueParser for OrDefault<P> {
         self.0.parse_ref(command, arg, value)
     }
 
+    // This is clap's variant of `parse_ref` that also gets the source of the value.
     fn parse_ref_(
         &self,
         command: &Command,
@@ -210,10 +212,10 @@ impl<P: TypedValueParser> TypedValueParser for OrDefault<P> {
         value: &OsStr,
         source: ValueSource,
     ) -> Result<P::Value, clap::Error> {
-        let is_empty = source == ValueSource::EnvVariable && value.is_empty();
+        let is_empty_variable = source == ValueSource::EnvVariable && value.is_empty();
         let default = arg.and_then(|arg| arg.get_default_values().first());
         match default {
-            Some(default) if is_empty => self.0.parse_ref(command, arg, default.as_ref()),
+            Some(default) if is_empty_variable => self.0.parse_ref(command, arg, default.as_ref()),
             _ => self.0.parse_ref(command, arg, value),
         }
     }
@@ -222,7 +224,10 @@ impl<P: TypedValueParser> TypedValueParser for OrDefault<P> {
 /// Parses a duration within a range of milliseconds. A number without a unit means milliseconds.
 pub fn ms(range: RangeInclusive<u64>) -> impl TypedValueParser<Value = Duration> {
     move |text: &str| -> Result<Duration, String> {
-        let time = text.trim().parse().map(Duration::from_millis).or_else(|_| input::duration(text))?;
+        let time = match text.trim().parse() {
+            Ok(ms) => Duration::from_millis(ms),
+            Err(_) => input::duration(text)?,
+        };
         match u64::try_from(time.as_millis()) {
             Ok(ms) if range.contains(&ms) => Ok(time),
             _ => Err(format!("expected {} to {} milliseconds", range.start(), range.end())),

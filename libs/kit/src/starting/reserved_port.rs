@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpSocket};
 /// 128.
 const BACKLOG: u32 = 16_384;
 
-/// The socket is `None` when its server has taken it.
+/// The reservations of this process. A socket is `None` once its server has taken it.
 type Sockets = BTreeMap<SocketAddr, Option<std::net::TcpListener>>;
 
 /// A reservation. Keep it until all parts that call this address have stopped: after its server has stopped,
@@ -52,6 +52,7 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
     if crate::starting::free_ports::would_share(addr) {
         return Err(io::ErrorKind::AddrInUse.into());
     }
+
     let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     socket.set_reuseaddr(true)?; // connections of the previous run may still exist
     socket.bind(addr)?;
@@ -64,8 +65,9 @@ pub(crate) fn take(addr: SocketAddr) -> Option<std::net::TcpListener> {
 }
 
 /// Whether this URL's port is reserved, so that only an in-process server may receive its requests.
-pub(crate) fn covers(base_url: &str) -> bool {
-    base_url.trim_start_matches("http://").parse().is_ok_and(|addr| sockets().contains_key(&addr))
+pub(crate) fn is_reserved(base_url: &str) -> bool {
+    let Ok(addr) = base_url.trim_start_matches("http://").parse::<SocketAddr>() else { return false };
+    sockets().contains_key(&addr)
 }
 
 fn sockets() -> MutexGuard<'static, Sockets> {

@@ -11,13 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::starting::args::{OrDefault, ms};
 
 /// The exit status after the second signal: 128 + SIGINT, as in a shell.
-const EXIT_AT_ONCE: i32 = 130;
+const EXIT_INTERRUPTED: i32 = 130;
 
 static IS_ANNOUNCED: AtomicBool = AtomicBool::new(false);
 
@@ -53,31 +53,37 @@ pub(crate) fn is_announced() -> bool {
     IS_ANNOUNCED.load(Relaxed)
 }
 
+/// Installs the signal handlers, and returns the token that the first signal cancels.
 fn watch_signals(stop_delay: Duration) -> anyhow::Result<CancellationToken> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot install the Ctrl-C handler")?;
     let mut terminate = signal(SignalKind::terminate()).context("cannot install the SIGTERM handler")?;
     kit_output::watch_signals().context("cannot install the signal handlers")?;
+
     let token = CancellationToken::new();
-    let cancelled = token.clone();
+    let shutdown = token.clone();
     tokio::spawn(async move {
-        let (name, delay) = tokio::select! {
+        let (signal_name, delay) = tokio::select! {
             _ = interrupt.recv() => ("Ctrl-C", Duration::ZERO),
             _ = terminate.recv() => ("SIGTERM", stop_delay),
         };
-        tokio::spawn(async move {
-            tokio::select! {
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
-            }
-            std::process::exit(EXIT_AT_ONCE);
-        });
+        tokio::spawn(exit_on_next_signal(interrupt, terminate));
+
         if !delay.is_zero() {
-            tracing::info!("{name}: serving for another {} ms", delay.as_millis());
+            tracing::info!("{signal_name}: serving for another {} ms", delay.as_millis());
             IS_ANNOUNCED.store(true, Relaxed);
             tokio::time::sleep(delay).await;
         }
-        tracing::info!("{name}: stopping");
-        cancelled.cancel();
+        tracing::info!("{signal_name}: stopping");
+        shutdown.cancel();
     });
     Ok(token)
+}
+
+/// Ends the process at the second signal, without waiting for its requests.
+async fn exit_on_next_signal(mut interrupt: Signal, mut terminate: Signal) {
+    tokio::select! {
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+    }
+    std::process::exit(EXIT_INTERRUPTED);
 }

@@ -1,4 +1,7 @@
 //! Health checks for a service's instances, whether they come from a fixed list or from DNS.
+//!
+//! A *check* is a `GET /readyz`, whose result sets the instance's [`Status`]. `/healthz` only shows whether
+//! an instance is reachable, and which service it belongs to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,99 +21,112 @@ use crate::serving::problem::Problem;
 use crate::serving::readiness::{CHECK_TIMEOUT, STOPPING};
 
 /// The check interval for a serving instance.
-const PAUSE: Duration = Duration::from_secs(1);
+const SERVING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The check interval for any other instance. It is short, because an experiment that follows a fault may
 /// need both instances.
-const PAUSE_WHILE_UNHEALTHY: Duration = Duration::from_millis(200);
-/// Longer than an instance's own dependency timeout, so that one whose database hangs counts as unready
-/// rather than silent.
-const TIMEOUT: Duration = CHECK_TIMEOUT.saturating_add(Duration::from_millis(500));
+const UNHEALTHY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// Longer than an instance's timeout for checking its own dependencies, so that one whose database hangs
+/// counts as [`Status::Unready`] rather than [`Status::Silent`].
+const READYZ_TIMEOUT: Duration = CHECK_TIMEOUT.saturating_add(Duration::from_millis(500));
 
 /// The `/healthz` timeout. It must be shorter than our own callers' health check timeout.
-const REACH_WITHIN: Duration = Duration::from_secs(1);
+const HEALTHZ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checks the instances until dropped. Unhealthy ones have their own loop, so that they do not delay the
 /// others' checks.
 pub(super) async fn run(known: watch::Receiver<KnownInstances>, http: reqwest::Client) {
-    let repeat = async |pause, is_serving| {
+    let check_periodically = async |interval, should_check: fn(Status) -> bool| {
         loop {
-            sleep(pause).await;
-            let all = known.borrow().instances.clone();
-            check_where(&all, &http, move |status| (status == Status::Serving) == is_serving).await;
+            sleep(interval).await;
+            let instances = known.borrow().instances.clone();
+            check_where(&instances, &http, should_check).await;
         }
     };
-    tokio::join!(repeat(PAUSE, true), repeat(PAUSE_WHILE_UNHEALTHY, false));
+    tokio::join!(
+        check_periodically(SERVING_CHECK_INTERVAL, |status| status == Status::Serving),
+        check_periodically(UNHEALTHY_CHECK_INTERVAL, |status| status != Status::Serving),
+    );
 }
 
-/// Checks the instances whose status matches, and aborts in-flight requests to those that are lost.
+/// Checks the instances whose status matches, and aborts in-flight requests to those that are *lost*:
+/// unresponsive for several seconds.
 pub(super) async fn check_where(
-    all: &[Arc<Instance>],
+    instances: &[Arc<Instance>],
     http: &reqwest::Client,
-    is_wanted: impl Fn(Status) -> bool,
+    should_check: impl Fn(Status) -> bool,
 ) {
-    let wanted: Vec<_> = all.iter().filter(|instance| is_wanted(instance.status())).collect();
-    join_all(wanted.iter().map(|instance| check(instance, http))).await;
-    report_wrong_urls(all);
+    let selected: Vec<_> = instances.iter().filter(|instance| should_check(instance.status())).collect();
+    join_all(selected.iter().map(|instance| check(instance, http))).await;
+    log_wrong_urls(instances);
+
     // Without a healthier instance to fail over to, a request's best chance is to keep waiting.
-    if all.iter().any(|instance| instance.status() < Status::Unreachable) {
-        for instance in wanted.iter().filter(|instance| instance.is_lost()) {
+    let can_fail_over = instances.iter().any(|instance| instance.status() < Status::Unreachable);
+    if can_fail_over {
+        for instance in selected.iter().filter(|instance| instance.is_lost()) {
             instance.abort_requests();
         }
     }
 }
 
+/// Checks one instance, and records its health and the service that responded.
 pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
-    let answer = instance.send_unchecked(http, &Outgoing::get("/readyz"), TIMEOUT).await;
-    instance.note_found(answer.as_ref().ok().and_then(service_in));
-    match answer {
+    let result = instance.send_unchecked(http, &Outgoing::get("/readyz"), READYZ_TIMEOUT).await;
+    instance.record_service(result.as_ref().ok().and_then(service_in));
+
+    match result {
         Ok(response) => instance.change_health(|health| {
-            let (status, reason) = read(&response);
-            health.note_check(status, reason);
+            let (status, reason) = parse_readiness(&response);
+            health.record_check(status, reason);
             health.details = serde_json::from_slice(response.body()).unwrap_or_default();
         }),
-        Err(error) => instance.change_health(|health| health.note_missed_check(&error)),
+        Err(error) => instance.change_health(|health| health.record_missed_check(&error)),
     }
 }
 
 /// Finds out which program is at each URL. Unlike a check, it does not wait for the instances' own
 /// dependencies.
-pub(super) async fn identify(all: &[Arc<Instance>], http: &reqwest::Client) {
-    join_all(all.iter().map(async |instance| {
-        if let Ok(answer) = Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
-            instance.note_found(service_in(&answer));
+pub(super) async fn identify(instances: &[Arc<Instance>], http: &reqwest::Client) {
+    join_all(instances.iter().map(async |instance| {
+        if let Ok(response) = Outgoing::get("/healthz").send(http, instance.url(), HEALTHZ_TIMEOUT).await {
+            instance.record_service(service_in(&response));
         }
     }))
     .await;
-    report_wrong_urls(all);
+    log_wrong_urls(instances);
 }
 
-fn report_wrong_urls(all: &[Arc<Instance>]) {
-    for instance in all {
-        instance.report(instance.why_wrong().as_deref());
+fn log_wrong_urls(instances: &[Arc<Instance>]) {
+    for instance in instances {
+        instance.log_wrong_url(instance.why_wrong().as_deref());
     }
 }
 
 /// Checks that the instance is reachable, using `/healthz`, which has no dependencies.
-pub(super) async fn reach(instance: &Instance, service: &str, http: &reqwest::Client) -> Result<(), String> {
-    let why = match Outgoing::get("/healthz").send(http, instance.url(), REACH_WITHIN).await {
+pub(super) async fn ping(instance: &Instance, service: &str, http: &reqwest::Client) -> Result<(), String> {
+    let reason = match Outgoing::get("/healthz").send(http, instance.url(), HEALTHZ_TIMEOUT).await {
         Ok(response) => match why_wrong(service, service_in(&response).as_deref()) {
-            Some(why) => why,
+            Some(reason) => reason,
             None if response.status().is_success() => return Ok(()),
             None => format!("it returned {}", response.status()),
         },
-        Err(NoResponse::NotSent(why) | NoResponse::Lost(why)) => why,
+        Err(NoResponse::NotSent(reason) | NoResponse::Lost(reason)) => reason,
         Err(NoResponse::Timeout) => "it did not respond in time".to_owned(),
     };
-    Err(format!("{}: {why}", without_password(instance.url())))
+    Err(format!("{}: {reason}", without_password(instance.url())))
 }
 
-fn read(response: &Response<Bytes>) -> (Status, Option<String>) {
+/// Returns the status that a `/readyz` response implies, and the reason if the instance is not serving.
+fn parse_readiness(response: &Response<Bytes>) -> (Status, Option<String>) {
     if response.status().is_success() {
         return (Status::Serving, None);
     }
+
     let problem = Problem::decode(response.status(), response.headers(), response.body());
     let reason = problem.detail.clone().filter(|detail| !detail.is_empty());
     let reason = reason.unwrap_or_else(|| format!("it returned {}", response.status()));
+
+    // The detail lists all causes, so it differs if a dependency has failed as well.
     let is_only_stopping = reason.strip_prefix("not ready: ") == Some(STOPPING);
-    (if is_only_stopping { Status::Stopping } else { Status::Unready }, Some(reason))
+    let status = if is_only_stopping { Status::Stopping } else { Status::Unready };
+    (status, Some(reason))
 }

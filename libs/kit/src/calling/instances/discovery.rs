@@ -23,10 +23,10 @@ use crate::serving::identity::Identity;
 /// The most instances per service. Further ones get no requests.
 pub(super) const INSTANCES_MAX: usize = 32;
 /// How often each loop runs.
-const EVERY: Duration = Duration::from_secs(1);
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Probes per round to an unknown address. It may be a load balancer, so each probe can reach a different
 /// instance.
-const SAMPLES: usize = 4;
+const PROBES_PER_ADDRESS: usize = 4;
 /// An instance is forgotten if it misses this many rounds in a row. They take longer than
 /// [`DRAIN`](crate::serving::server::DRAIN), so an instance that stops can finish its requests.
 pub(super) const MISSES_MAX: u32 = 6;
@@ -34,9 +34,11 @@ pub(super) const MISSES_MAX: u32 = 6;
 /// The discovery state for one service.
 pub(super) struct Discovery {
     name: DnsName,
-    /// From the last successful lookup.
+    /// The sorted result of the last successful lookup.
     addresses: Mutex<Vec<SocketAddr>>,
+    /// Wakes the probing loop early.
     addresses_changed: Notify,
+    /// Publishes the list of instances.
     known: watch::Sender<KnownInstances>,
 }
 
@@ -56,37 +58,39 @@ impl Discovery {
 
     /// Runs until it is dropped.
     pub(super) async fn run(self) {
-        let look_up = async {
+        let resolve_loop = async {
             loop {
-                self.note_lookup(self.name.look_up().await);
-                sleep(EVERY).await;
+                self.record_lookup(self.name.look_up().await);
+                sleep(ROUND_INTERVAL).await;
             }
         };
-        let find = async {
+        let probe_loop = async {
             loop {
-                _ = timeout(EVERY, self.addresses_changed.notified()).await;
+                _ = timeout(ROUND_INTERVAL, self.addresses_changed.notified()).await;
                 self.find_new().await;
             }
         };
-        let confirm = async {
+        let confirm_loop = async {
             loop {
-                tokio::join!(self.confirm_known(), sleep(EVERY));
+                tokio::join!(self.confirm_known(), sleep(ROUND_INTERVAL));
             }
         };
-        tokio::join!(look_up, find, confirm);
+        tokio::join!(resolve_loop, probe_loop, confirm_loop);
     }
 
-    pub(super) fn note_lookup(&self, lookup: Result<Vec<SocketAddr>, String>) {
-        let mut found = match lookup {
-            Ok(found) => found,
-            Err(why) => return self.note_error(why),
+    /// Stores the resolved addresses. After a failed lookup, the previous ones remain.
+    pub(super) fn record_lookup(&self, lookup: Result<Vec<SocketAddr>, String>) {
+        let mut resolved = match lookup {
+            Ok(resolved) => resolved,
+            Err(why) => return self.record_error(why),
         };
-        found.sort();
+        resolved.sort();
         // An instance can have one address for IPv4 and one for IPv6.
-        found.truncate(2 * INSTANCES_MAX);
+        resolved.truncate(2 * INSTANCES_MAX);
+
         let mut addresses = self.addresses.lock();
-        if *addresses != found {
-            *addresses = found;
+        if *addresses != resolved {
+            *addresses = resolved;
             self.addresses_changed.notify_one();
         }
     }
@@ -94,19 +98,22 @@ impl Discovery {
     /// Probes each resolved address that does not belong to a known instance.
     pub(super) async fn find_new(&self) {
         let mut addresses = self.addresses.lock().clone();
-        addresses.retain(|address| !self.known.borrow().has(|known| known.address == *address));
-        let samples = addresses.repeat(SAMPLES);
-        let results = join_all(samples.into_iter().map(|address| self.find_at(address))).await;
+        addresses.retain(|address| !self.known.borrow().any_identity(|known| known.address == *address));
+
+        let targets = addresses.repeat(PROBES_PER_ADDRESS);
+        let results = join_all(targets.into_iter().map(|address| self.probe(address))).await;
         if let Some(error) = results.into_iter().find_map(Result::err) {
-            self.note_error(error.to_string());
+            self.record_error(error.to_string());
         }
     }
 
-    async fn find_at(&self, address: SocketAddr) -> Result<(), NotFound> {
+    /// Asks which instance is at `address`. A new one is added, and gets its first health check.
+    async fn probe(&self, address: SocketAddr) -> Result<(), NotFound> {
         let identity = self.name.identify(address).await?;
-        if self.known.borrow().has(|known| known.is_same_instance(&identity)) {
+        if self.known.borrow().any_identity(|known| known.is_same_instance(&identity)) {
             return Ok(());
         }
+
         // Requests will bypass the load balancer, so the instance's own address must work from here.
         if identity.address != address {
             self.name.confirm(&identity).await?;
@@ -121,15 +128,17 @@ impl Discovery {
     pub(super) fn add(&self, identity: &Identity) -> Option<Arc<Instance>> {
         let service = self.name.service;
         let address = identity.address;
-        if self.known.borrow().has(|known| known.is_same_instance(identity)) {
+        if self.known.borrow().any_identity(|known| known.is_same_instance(identity)) {
             return None;
         }
         if self.known.borrow().instances.len() >= INSTANCES_MAX {
-            self.note_error(format!("only {INSTANCES_MAX} instances of a service get requests"));
+            self.record_error(format!("only {INSTANCES_MAX} instances of a service get requests"));
             return None;
         }
+
         tracing::info!(service, name = identity.instance, %address, "found an instance");
-        let instance = Arc::new(Instance::found(identity.clone(), self.known.borrow().caller.clone()));
+        let caller = self.known.borrow().caller.clone();
+        let instance = Arc::new(Instance::discovered(identity.clone(), caller));
         self.known.send_modify(|known| {
             known.instances.push(instance.clone());
             // Sorting by length first puts inventory-9 before inventory-10.
@@ -144,19 +153,21 @@ impl Discovery {
         join_all(instances.iter().map(|instance| self.confirm(instance))).await;
     }
 
+    /// Forgets the instance at once if something else has its address, or after [`MISSES_MAX`] misses.
     async fn confirm(&self, instance: &Arc<Instance>) {
         let Some(expected) = &instance.identity else { return };
         match self.name.confirm(expected).await {
-            Ok(_) => instance.note_presence(),
+            Ok(_) => instance.reset_misses(),
             Err(why @ NotFound::Foreign(..)) => self.forget(instance, &why),
             Err(why @ NotFound::NoResponse(..)) => {
-                if instance.note_miss() >= MISSES_MAX {
+                if instance.record_miss() >= MISSES_MAX {
                     self.forget(instance, &why);
                 }
             }
         }
     }
 
+    /// Removes the instance from the list, and aborts the requests to it.
     fn forget(&self, instance: &Arc<Instance>, why: &NotFound) {
         let name = instance.name().unwrap_or_default();
         tracing::info!(service = self.name.service, name, %why, "an instance has gone");
@@ -169,7 +180,7 @@ impl Discovery {
     }
 
     /// Records an error, and logs it unless it repeats the previous one.
-    fn note_error(&self, why: String) {
+    fn record_error(&self, why: String) {
         if self.known.borrow().last_error.as_ref() != Some(&why) {
             tracing::info!(service = self.name.service, why, "service discovery may miss an instance");
             self.known.send_modify(|known| known.last_error = Some(why));

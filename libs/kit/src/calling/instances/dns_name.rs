@@ -1,4 +1,6 @@
 //! [`DnsName`]: resolves a service's DNS name, and identifies the instance at each address.
+//!
+//! These are the network calls of DNS service discovery. `discovery.rs` decides when to make them.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +12,8 @@ use reqwest::Url;
 use crate::calling::http_client::{causes, http_client_builder};
 use crate::serving::identity::{self, Identity};
 
-const PREFIX: &str = "dns+";
+/// Marks a URL for discovery, as in `dns+http://inventory:8201`.
+const SCHEME_PREFIX: &str = "dns+";
 /// Needed because a deleted pod's address drops packets instead of refusing the connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,12 +22,13 @@ const RESPONSE_LEN_MAX: u64 = 4096;
 
 /// Whether this URL selects DNS service discovery.
 pub fn is_dns_url(url: &str) -> bool {
-    url.trim().to_ascii_lowercase().starts_with(PREFIX)
+    url.trim().to_ascii_lowercase().starts_with(SCHEME_PREFIX)
 }
 
 /// Why no instance was found at an address.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NotFound {
+    /// The request failed or got a 5xx, so an instance may still be there.
     #[error("{0} is not responding: {1}")]
     NoResponse(SocketAddr, String),
     /// Another program, another service or another shop responded.
@@ -49,6 +53,7 @@ impl DnsName {
                 "the URL for {service} is not valid: use dns+http://NAME:PORT, without credentials or a path"
             );
         };
+
         let http = http_client_builder()
             .tls_certs_only([])
             .redirect(reqwest::redirect::Policy::none())
@@ -68,12 +73,13 @@ impl DnsName {
     /// Asks which instance of the service is at this address.
     pub(super) async fn identify(&self, address: SocketAddr) -> Result<Identity, NotFound> {
         let no_response = |error: reqwest::Error| NotFound::NoResponse(address, causes(&error.without_url()));
-        let foreign = |what: String| NotFound::Foreign(address, what);
-        let not_ours = || foreign(format!("is not {}, or too old for a dns+http:// URL", self.service));
+        let foreign = |reason: String| NotFound::Foreign(address, reason);
+        let unrecognized = || foreign(format!("is not {}, or too old for a dns+http:// URL", self.service));
 
         // A stale DNS record can lead to another shop's instance, which rejects this host name.
         let request = self.http.get(format!("http://{address}{}", identity::PATH));
         let response = request.header(header::HOST, &self.host).send().await.map_err(no_response)?;
+
         let status = response.status();
         if status == StatusCode::MISDIRECTED_REQUEST {
             return Err(foreign(format!("does not have {} in its --allowed-hosts", self.host)));
@@ -83,10 +89,11 @@ impl DnsName {
             return Err(NotFound::NoResponse(address, status.to_string()));
         }
         if response.content_length().is_none_or(|len| len > RESPONSE_LEN_MAX) {
-            return Err(not_ours());
+            return Err(unrecognized());
         }
+
         let body = response.bytes().await.map_err(no_response)?;
-        let identity: Identity = serde_json::from_slice(&body).map_err(|_| not_ours())?;
+        let identity: Identity = serde_json::from_slice(&body).map_err(|_| unrecognized())?;
         if identity.service != self.service {
             return Err(foreign(format!("is {:?}, not {}", identity.service, self.service)));
         }
@@ -103,9 +110,16 @@ impl DnsName {
     }
 }
 
+/// Splits a discovery URL. Returns `None` unless it is plain HTTP, without credentials, path or query.
 fn host_and_port(url: &str) -> Option<(String, u16)> {
-    let url = Url::parse(url.trim().get(PREFIX.len()..)?).ok()?;
+    let without_prefix = url.trim().get(SCHEME_PREFIX.len()..)?;
+    let url = Url::parse(without_prefix).ok()?;
     let has_only_origin = url.as_str().trim_end_matches('/') == url.origin().ascii_serialization();
-    let parts = (url.host_str()?.to_owned(), url.port_or_known_default()?);
-    (url.scheme() == "http" && has_only_origin).then_some(parts)
+    if url.scheme() != "http" || !has_only_origin {
+        return None;
+    }
+
+    let host = url.host_str()?.to_owned();
+    let port = url.port_or_known_default()?;
+    Some((host, port))
 }

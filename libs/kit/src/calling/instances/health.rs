@@ -12,7 +12,7 @@ use crate::serving::readiness::ReadinessDetails;
 /// [`DRAIN`](crate::serving::server::DRAIN), so an instance that has closed its port can still finish its
 /// requests.
 const LOST_AFTER: Duration = Duration::from_secs(5);
-/// One missed check proves little: the caller itself may have been paused.
+/// How many checks it must also have missed. One proves little: the caller itself may have been paused.
 const LOST_AFTER_CHECKS: u32 = 2;
 
 /// Whether an instance should get requests, best first.
@@ -59,17 +59,18 @@ impl Health {
     }
 
     /// Records a response to any request.
-    pub(super) fn note_response(&mut self, now: Instant) {
+    pub(super) fn record_response(&mut self, now: Instant) {
         self.responded_at = now;
         self.missed_checks = 0;
     }
 
     /// Records any request without a response.
-    pub(super) fn note_failure(&mut self, error: &NoResponse, sent_at: Instant) {
+    pub(super) fn record_failure(&mut self, error: &NoResponse, sent_at: Instant) {
         match error {
-            NoResponse::NotSent(why) => self.set(Status::Unreachable, why),
+            NoResponse::NotSent(reason) => self.mark_unhealthy(Status::Unreachable, reason),
+            // The instance has not responded to anything since this request was sent.
             NoResponse::Timeout if self.responded_at <= sent_at => {
-                self.set(Status::Silent, "it did not respond in time");
+                self.mark_unhealthy(Status::Silent, "it did not respond in time");
             }
             // Only this request is affected, for example by a slow card, a long queue for a lock, or a lost
             // reply.
@@ -78,20 +79,25 @@ impl Health {
     }
 
     /// Records the result of a check that got a response.
-    pub(super) fn note_check(&mut self, status: Status, reason: Option<String>) {
-        let is_still_starting = (self.status, status) == (Status::Starting, Status::Unready);
+    pub(super) fn record_check(&mut self, status: Status, reason: Option<String>) {
+        let is_still_starting = self.status == Status::Starting && status == Status::Unready;
         if !is_still_starting {
             self.status = status;
         }
         self.reason = reason;
     }
 
-    /// Records a check without a response, after [`Self::note_failure`].
-    pub(super) fn note_missed_check(&mut self, error: &NoResponse) {
+    /// Records a check without a response, after [`Self::record_failure`].
+    pub(super) fn record_missed_check(&mut self, error: &NoResponse) {
         self.missed_checks = self.missed_checks.saturating_add(1);
         match error {
-            NoResponse::NotSent(why) | NoResponse::Lost(why) => self.set(Status::Unreachable, why),
-            NoResponse::Timeout => self.set(self.status.max(Status::Unready), "it did not respond in time"),
+            NoResponse::NotSent(reason) | NoResponse::Lost(reason) => {
+                self.mark_unhealthy(Status::Unreachable, reason)
+            }
+            // The status becomes `Unready`, unless it is already worse.
+            NoResponse::Timeout => {
+                self.mark_unhealthy(self.status.max(Status::Unready), "it did not respond in time")
+            }
         }
     }
 
@@ -100,7 +106,7 @@ impl Health {
         self.missed_checks >= LOST_AFTER_CHECKS && now - self.responded_at >= LOST_AFTER
     }
 
-    fn set(&mut self, status: Status, reason: &str) {
+    fn mark_unhealthy(&mut self, status: Status, reason: &str) {
         self.status = status;
         self.reason = Some(reason.to_owned());
     }
@@ -118,32 +124,36 @@ mod tests {
 
     #[test]
     fn after_a_timeout_only_a_check_brings_an_instance_back() {
-        let (mut health, at) = serving();
-        health.note_failure(&NoResponse::Timeout, at(1));
-        health.note_response(at(7));
+        let (mut health, at_second) = serving();
+        health.record_failure(&NoResponse::Timeout, at_second(1));
+        health.record_response(at_second(7));
         assert_eq!(health.status, Status::Silent);
-        health.note_check(Status::Serving, None);
-        assert_eq!((health.status, health.reason), (Status::Serving, None));
+
+        health.record_check(Status::Serving, None);
+        assert_eq!(health.status, Status::Serving);
+        assert_eq!(health.reason, None);
     }
 
     #[test]
     fn a_slow_request_or_a_lost_reply_leaves_the_instance_healthy() {
-        let (mut health, at) = serving();
-        health.note_response(at(2));
-        health.note_failure(&NoResponse::Timeout, at(1));
-        health.note_failure(&NoResponse::Lost("reset".into()), at(3));
+        let (mut health, at_second) = serving();
+        health.record_response(at_second(2));
+        health.record_failure(&NoResponse::Timeout, at_second(1));
+        health.record_failure(&NoResponse::Lost("reset".into()), at_second(3));
         assert_eq!(health.status, Status::Serving);
     }
 
     #[test]
     fn an_instance_is_lost_after_two_checks_and_five_seconds_without_any_response() {
-        let (mut health, at) = serving();
-        health.note_missed_check(&NoResponse::Timeout);
-        assert!(!health.is_lost(at(60)), "the caller may have been paused");
-        health.note_missed_check(&NoResponse::NotSent("refused".into()));
-        assert!(!health.is_lost(at(4)), "it may be finishing its requests");
-        assert!(health.is_lost(at(5)));
-        health.note_response(at(6));
-        assert!(!health.is_lost(at(60)));
+        let (mut health, at_second) = serving();
+        health.record_missed_check(&NoResponse::Timeout);
+        assert!(!health.is_lost(at_second(60)), "the caller may have been paused");
+
+        health.record_missed_check(&NoResponse::NotSent("refused".into()));
+        assert!(!health.is_lost(at_second(4)), "it may be finishing its requests");
+        assert!(health.is_lost(at_second(5)));
+
+        health.record_response(at_second(6));
+        assert!(!health.is_lost(at_second(60)));
     }
 }

@@ -14,13 +14,14 @@ use crate::serving::service::layers::SERVED_BY;
 
 /// Returns the service name in a response, if it came from one of our services.
 pub(super) fn service_in(response: &Response<Bytes>) -> Option<String> {
-    // Other programs have a field `service`, too.
+    // A `service` field alone is not enough, because other programs send one, too.
     let is_ours = response.headers().contains_key(SERVED_BY)
         || Problem::decode(response.status(), response.headers(), response.body()).slug == WRONG_SERVICE;
     if !is_ours {
         return None;
     }
-    serde_json::from_slice::<ReadinessDetails>(response.body()).ok()?.service
+    let details: ReadinessDetails = serde_json::from_slice(response.body()).ok()?;
+    details.service
 }
 
 /// Returns why a URL for the `expected` service is wrong, if another one was found there.
@@ -35,19 +36,23 @@ mod tests {
 
     #[test]
     fn only_the_name_of_another_of_our_services_makes_a_url_wrong() {
-        for (status, header, body, is_wrong) in [
+        // (status, header name, body, whether the URL is wrong for billing)
+        let cases = [
+            // Our services send `served-by`.
             (200, "served-by", r#"{"service": "billing"}"#, false),
             (200, "served-by", r#"{"service": "inventory"}"#, true),
             (503, "served-by", r#"{"service": "inventory", "status": 503}"#, true),
             (421, "served-by", r#"{"type": "/problems/unknown-host"}"#, false),
+            // Other programs do not.
             (200, "server", r#"{"status": "ok", "service": "gateway"}"#, false),
             (200, "server", r#"{"status": "UP", "checks": []}"#, false),
             (200, "server", "ok", false),
             (403, "server", "<html>", false),
             (502, "server", "Bad Gateway", false),
-        ] {
-            let answer = Response::builder().status(status).header(header, "a").body(Bytes::from(body));
-            let found = service_in(&answer.expect("a response"));
+        ];
+        for (status, header, body, is_wrong) in cases {
+            let response = Response::builder().status(status).header(header, "a").body(Bytes::from(body));
+            let found = service_in(&response.expect("a response"));
             assert_eq!(why_wrong("billing", found.as_deref()).is_some(), is_wrong, "{status} {body}");
         }
     }

@@ -37,19 +37,23 @@ use self::dns_name::DnsName;
 pub use self::dns_name::is_dns_url;
 pub use self::health::Status;
 pub use self::instance::Instance;
-use self::instance::{Caller, KnownInstances};
+use self::instance::{CallerName, KnownInstances};
 use crate::input;
 
 /// How long a request waits for the first discovery result after startup.
-const FIRST_DISCOVERY_WITHIN: Duration = Duration::from_secs(3);
+const FIRST_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The instances of one service. Dropping it stops discovery and health checks.
 #[derive(Debug)]
 pub struct Instances {
+    /// The URLs as configured: the fixed list, or the one `dns+http://` URL.
     urls: Vec<String>,
     known: watch::Receiver<KnownInstances>,
+    /// The discovery task. `None` for a fixed list.
     discovery: Option<AbortOnDropHandle<()>>,
+    /// The health check task, once it has been started.
     checks: OnceLock<AbortOnDropHandle<()>>,
+    /// Set when [`Self::identify_once`] has run.
     identified: OnceCell<()>,
 }
 
@@ -64,6 +68,7 @@ impl Instances {
             urls.len() == 1,
             "a dns+http:// URL finds all instances of {service}, so it must be the only URL"
         );
+
         let discovery = Discovery::new(DnsName::parse(service, &urls[0])?);
         let runtime = Handle::try_current().context("a dns+http:// URL needs a Tokio runtime")?;
         let known = discovery.subscribe();
@@ -79,13 +84,18 @@ impl Instances {
 
     fn fixed(service: &str, urls: &[String]) -> anyhow::Result<Self> {
         let urls: Result<Vec<_>, _> = urls.iter().map(|url| input::http_url(url)).collect();
-        let urls = urls.map_err(|why| anyhow!("the URL for {service} is not valid: {why}"))?;
+        let urls = urls.map_err(|reason| anyhow!("the URL for {service} is not valid: {reason}"))?;
         for url in &urls {
-            let shown = input::without_password(url);
-            ensure!(url.starts_with("http://"), "the URL for {service} must start with http://, not {shown}");
+            let redacted = input::without_password(url);
+            ensure!(
+                url.starts_with("http://"),
+                "the URL for {service} must start with http://, not {redacted}"
+            );
         }
-        let caller = Caller::default();
+
+        let caller = CallerName::default();
         let instances = urls.iter().map(|url| Arc::new(Instance::fixed(url, caller.clone()))).collect();
+        // A fixed list never changes, so the sender is not needed.
         let (_, known) = watch::channel(KnownInstances { instances, last_error: None, caller });
         Ok(Self { urls, known, discovery: None, checks: OnceLock::new(), identified: OnceCell::new() })
     }
@@ -96,7 +106,7 @@ impl Instances {
     }
 
     /// Starts the checks in the background, unless they run already or there is no Tokio runtime yet.
-    pub(crate) fn keep_checked(&self, http: &reqwest::Client) {
+    pub(crate) fn start_health_checks(&self, http: &reqwest::Client) {
         if let Ok(runtime) = Handle::try_current() {
             let start = || runtime.spawn(checks::run(self.known.clone(), http.clone()));
             self.checks.get_or_init(|| AbortOnDropHandle::new(start()));
@@ -110,7 +120,7 @@ impl Instances {
 
     /// Marks the URLs of a fixed list as belonging to `service`. Those that lead to another service get no
     /// work.
-    pub(crate) fn expect(&self, service: &'static str) {
+    pub(crate) fn expect_service(&self, service: &'static str) {
         if self.discovery.is_none() {
             for instance in self.list() {
                 instance.expected.get_or_init(|| service);
@@ -122,28 +132,30 @@ impl Instances {
     /// do that.
     pub async fn identify_once(&self, http: &reqwest::Client) {
         let identify = async || {
-            let all = self.list();
-            if all.len() > 1 && all[0].expected.get().is_some() {
+            let instances = self.list();
+            if instances.len() > 1 && instances[0].expected.get().is_some() {
                 // Boxed to keep every request's future small.
-                Box::pin(checks::identify(&all, http)).await;
+                Box::pin(checks::identify(&instances, http)).await;
             }
         };
         self.identified.get_or_init(identify).await;
     }
 
     /// Succeeds if one instance says that it belongs to `service`, and no URL is wrong.
-    pub(crate) async fn reach(&self, service: &str, http: &reqwest::Client) -> Result<(), String> {
+    pub(crate) async fn ping(&self, service: &str, http: &reqwest::Client) -> Result<(), String> {
         self.identify_once(http).await;
-        let all = self.list();
-        if all.is_empty() {
+        let instances = self.list();
+        if instances.is_empty() {
             return Err(self.why_none().unwrap_or_default());
         }
-        if let Some((url, why)) =
-            all.iter().find_map(|instance| Some((instance.url(), instance.why_wrong()?)))
-        {
-            return Err(format!("{}: {why}", input::without_password(url)));
+        for instance in &instances {
+            if let Some(reason) = instance.why_wrong() {
+                return Err(format!("{}: {reason}", input::without_password(instance.url())));
+            }
         }
-        select_ok(all.iter().map(|instance| Box::pin(checks::reach(instance, service, http)))).await.map(drop)
+
+        let pings = instances.iter().map(|instance| Box::pin(checks::ping(instance, service, http)));
+        select_ok(pings).await.map(drop)
     }
 
     pub(crate) fn configured_urls(&self) -> &[String] {
@@ -158,8 +170,11 @@ impl Instances {
     /// Returns the reason if no instance is known.
     pub fn why_none(&self) -> Option<String> {
         let known = self.known.borrow();
-        let why = known.last_error.as_deref().unwrap_or("no instance has been found yet");
-        known.instances.is_empty().then(|| why.to_owned())
+        if !known.instances.is_empty() {
+            return None;
+        }
+        let reason = known.last_error.as_deref().unwrap_or("no instance has been found yet");
+        Some(reason.to_owned())
     }
 
     /// Waits briefly for the first DNS discovery result, so that a process can serve its very first request.
@@ -168,17 +183,19 @@ impl Instances {
             return;
         }
         let mut known = self.known.clone();
-        _ = tokio::time::timeout(FIRST_DISCOVERY_WITHIN, known.wait_for(KnownInstances::has_result)).await;
+        _ = tokio::time::timeout(FIRST_DISCOVERY_TIMEOUT, known.wait_for(KnownInstances::has_result)).await;
     }
 
-    /// Returns the instances in the order in which call number `turn` tries them. The healthiest come first,
-    /// in round-robin order. The others follow as fallbacks, because they may have recovered.
-    pub(crate) fn round_robin(&self, turn: usize) -> Vec<Arc<Instance>> {
+    /// Returns the instances in the order in which a call tries them. The healthiest come first, rotated by
+    /// `call_number`. The others follow as fallbacks, because they may have recovered.
+    pub(crate) fn round_robin(&self, call_number: usize) -> Vec<Arc<Instance>> {
         let mut ranked: Vec<_> =
             self.list().into_iter().map(|instance| (instance.status(), instance)).collect();
         ranked.sort_by_key(|(status, _)| *status);
-        if let Some(best) = ranked.chunk_by_mut(|a, b| a.0 == b.0).next() {
-            best.rotate_left(turn % best.len());
+
+        let mut by_status = ranked.chunk_by_mut(|(status, _), (next_status, _)| status == next_status);
+        if let Some(healthiest) = by_status.next() {
+            healthiest.rotate_left(call_number % healthiest.len());
         }
         ranked.into_iter().map(|(_, instance)| instance).collect()
     }

@@ -11,20 +11,16 @@ use http::{HeaderMap, header};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
     OpenMetrics,
+    /// The older Prometheus text format, version 0.0.4.
     Plain,
 }
 
 impl Format {
     /// Returns OpenMetrics if the client names it, and does not prefer plain text.
     pub(crate) fn accepted_by(headers: &HeaderMap) -> Self {
-        let lists = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
-        let ranges: Vec<_> = lists.flat_map(|list| list.split(',')).map(with_weight).collect();
-        let weight_of = |wanted: &str| {
-            let named = ranges.iter().filter(|(name, _)| name.eq_ignore_ascii_case(wanted));
-            named.map(|&(_, weight)| weight).fold(0.0, f32::max)
-        };
-        let weight = weight_of("application/openmetrics-text");
-        if weight > 0.0 && weight >= weight_of("text/plain") { Self::OpenMetrics } else { Self::Plain }
+        let open_metrics = accept_weight(headers, "application/openmetrics-text");
+        let plain = accept_weight(headers, "text/plain");
+        if open_metrics > 0.0 && open_metrics >= plain { Self::OpenMetrics } else { Self::Plain }
     }
 
     pub(crate) fn content_type(self) -> &'static str {
@@ -43,25 +39,43 @@ impl Format {
     }
 }
 
+/// Returns the highest weight (`q`) that `Accept` gives this media type, or 0. Wildcards do not count.
+fn accept_weight(headers: &HeaderMap, media_type: &str) -> f32 {
+    let lists = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    let mut highest = 0.0_f32;
+    for range in lists.flat_map(|list| list.split(',')) {
+        let (name, weight) = parse_media_range(range);
+        if name.eq_ignore_ascii_case(media_type) {
+            highest = highest.max(weight);
+        }
+    }
+    highest
+}
+
 /// Splits `text/plain;version=0.0.4;q=0.5` into its media type and its weight.
-fn with_weight(range: &str) -> (&str, f32) {
+fn parse_media_range(range: &str) -> (&str, f32) {
     let mut parts = range.split(';').map(str::trim);
     let name = parts.next().unwrap_or_default();
-    (name, parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0))
+    let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse().ok());
+    (name, weight.unwrap_or(1.0))
 }
 
 /// Converts to the older format, which has no `# EOF` line, and includes `_total` in a counter's `HELP` and
 /// `TYPE` lines.
 fn to_plain(open_metrics: &str) -> String {
-    let counter = |line| str::strip_prefix(line, "# TYPE ")?.strip_suffix(" counter");
-    let counters: HashSet<_> = open_metrics.lines().filter_map(counter).collect();
-    let lines = open_metrics.lines().filter(|line| *line != "# EOF");
-    lines
-        .map(|line| match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
+    let counters: HashSet<_> = open_metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"))
+        .collect();
+
+    let convert_line = |line: &str| {
+        let words: Vec<_> = line.splitn(4, ' ').collect();
+        match words[..] {
             ["#", kind, name, rest] if counters.contains(name) => format!("# {kind} {name}_total {rest}\n"),
             _ => format!("{line}\n"),
-        })
-        .collect()
+        }
+    };
+    open_metrics.lines().filter(|line| *line != "# EOF").map(convert_line).collect()
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ pub(crate) use self::format::Format;
 pub use self::samples::Sample;
 use self::samples::Samples;
 
+/// The names and values of the labels `service` and `instance`.
 type InstanceLabels = [(Cow<'static, str>, Cow<'static, str>); 2];
 type ReadSamples = dyn Fn() -> BoxFuture<'static, Vec<Sample>> + Send + Sync;
 
@@ -39,10 +40,12 @@ type ReadSamples = dyn Fn() -> BoxFuture<'static, Vec<Sample>> + Send + Sync;
 pub struct Metrics {
     labels: Arc<InstanceLabels>,
     registry: Arc<Mutex<Registry>>,
+    /// Reads the values that the registry does not keep. It is called for each scrape.
     pub(crate) read_samples: Option<Arc<ReadSamples>>,
     requests: Family<RequestLabels, Counter>,
     duration: Family<RouteLabels, Histogram, fn() -> Histogram>,
     pub(crate) in_flight: Gauge,
+    /// The requests that the concurrency limit has rejected.
     pub(crate) refused: Counter,
 }
 
@@ -65,6 +68,7 @@ impl Metrics {
         let labels = [("service", service), ("instance", instance)];
         let labels: InstanceLabels = labels.map(|(name, value)| (name.into(), value.to_owned().into()));
         let mut registry = Registry::with_labels(labels.iter().cloned());
+
         let requests = Family::default();
         let duration = Family::new_with_constructor(latency_histogram as fn() -> Histogram);
         let in_flight = Gauge::default();
@@ -85,13 +89,15 @@ impl Metrics {
             "HTTP requests rejected by the concurrency limit",
             refused.clone(),
         );
-        let started = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
+
+        let start_time = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
         registry.register(
             "process_start_time_seconds",
             "Start time of this instance, in seconds since the Unix epoch",
-            started,
+            start_time,
         );
         registry.register_collector(Box::new(DroppedLines));
+
         let labels = Arc::new(labels);
         let registry = Arc::new(Mutex::new(registry));
         Self { labels, registry, read_samples: None, requests, duration, in_flight, refused }
@@ -107,10 +113,13 @@ impl Metrics {
     pub(crate) async fn scrape(&self) -> String {
         let Some(read_samples) = &self.read_samples else { return self.encode() };
         let samples = Samples(read_samples().await);
-        let mut of_scrape = Registry::with_labels(self.labels.iter().cloned());
-        of_scrape.register_collector(Box::new(samples));
+
+        // A temporary registry gives the samples the instance's labels.
+        let mut sample_registry = Registry::with_labels(self.labels.iter().cloned());
+        sample_registry.register_collector(Box::new(samples));
         let mut body = String::new();
-        text::encode_registry(&mut body, &of_scrape).expect("writing to a string cannot fail");
+        // Unlike `text::encode`, this writes no `# EOF`, so the main registry can follow.
+        text::encode_registry(&mut body, &sample_registry).expect("writing to a string cannot fail");
         body + self.encode().as_str()
     }
 
@@ -128,19 +137,20 @@ impl Metrics {
         self.requests.get_or_create(&RequestLabels::new(method, route, 503)).inc();
     }
 
-    pub(crate) fn observe(&self, method: &str, route: &str, status: u16, took: Duration) {
+    /// Counts a handled request, and records its latency.
+    pub(crate) fn observe(&self, method: &str, route: &str, status: u16, latency: Duration) {
         let labels = RequestLabels::new(method, route, status);
         self.requests.get_or_create(&labels).inc();
         let RequestLabels { method, route, .. } = labels;
-        self.duration.get_or_create(&RouteLabels { method, route }).observe(took.as_secs_f64());
+        self.duration.get_or_create(&RouteLabels { method, route }).observe(latency.as_secs_f64());
     }
 }
 
 impl RequestLabels {
     /// Unusual methods share one label, or a client could exhaust memory by inventing new ones.
     fn new(method: &str, route: &str, status: u16) -> Self {
-        let known = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].contains(&method);
-        let method = if known { method } else { "other" }.to_owned();
+        let is_common = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].contains(&method);
+        let method = if is_common { method } else { "other" }.to_owned();
         Self { method, route: route.to_owned(), status }
     }
 }
@@ -179,6 +189,7 @@ mod tests {
         for method in ["GET", "A1", "A2", "get"] {
             metrics.observe(method, "/", 405, Duration::ZERO);
         }
+
         let text = metrics.encode();
         assert!(text.contains("method=\"GET\""), "{text}");
         assert!(text.contains("method=\"other\""), "{text}");

@@ -22,12 +22,14 @@ pub struct Sample {
     pub value: i64,
 }
 
+/// The samples of one scrape, in a form that a registry can encode.
 #[derive(Debug)]
 pub(super) struct Samples(pub(super) Vec<Sample>);
 
 impl Collector for Samples {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for series in self.0.chunk_by(|one, next| one.name == next.name) {
+        // The series of one gauge share their `HELP` and `TYPE` lines.
+        for series in self.0.chunk_by(|sample, next| sample.name == next.name) {
             let Sample { name, help, .. } = series[0];
             let mut gauge = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for Sample { labels, value, .. } in series {

@@ -7,53 +7,68 @@
 
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
+/// The valid levels, as the warnings list them.
 const LEVELS: &str = "off, error, warn, info, debug and trace";
 
 /// The log filter, and a warning if `RUST_LOG` probably does not do what was intended.
-pub(super) struct Chosen {
+pub(super) struct LogFilter {
     pub(super) filter: Targets,
     pub(super) warning: Option<String>,
 }
 
-/// Combines `value` with the `default` filter. `dependencies` has the levels that keep our libraries quiet.
-/// They apply unless `value` names the library, or has the general level `debug` or `trace`.
-pub(super) fn choose(value: &str, default: &str, dependencies: &str) -> Chosen {
+/// Combines the `value` of `RUST_LOG` with the `default` filter. `dependencies` has the levels that keep our
+/// libraries quiet. They apply unless `value` names the library, or has the general level `debug` or `trace`.
+pub(super) fn build(value: &str, default: &str, dependencies: &str) -> LogFilter {
     let default: Targets = default.parse().expect("the default filters can be read");
-    // The library would read an empty entry, as in `warn,`, as the level `error`.
+    // `Targets` would read an empty entry, as in `warn,`, as the level `error`.
     let entries: Vec<_> = value.split(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
     if entries.is_empty() {
-        return Chosen { filter: default, warning: None };
+        return LogFilter { filter: default, warning: None };
     }
-    let is_complete = entries.iter().all(|entry| !entry.split('=').any(str::is_empty));
-    let named = match entries.join(",").parse::<Targets>() {
-        Ok(named) if is_complete => named,
-        _ => {
-            let warning = format!(
-                "RUST_LOG is ignored: it must be a list such as `warn,guard=debug`. The levels are {LEVELS}"
-            );
-            return Chosen { filter: default, warning: Some(warning) };
-        }
+    let Some(requested) = parse_entries(&entries) else {
+        let warning = format!(
+            "RUST_LOG is ignored: it must be a list such as `warn,guard=debug`. The levels are {LEVELS}"
+        );
+        return LogFilter { filter: default, warning: Some(warning) };
     };
+
     // The most specific entry wins, so we must not add one for a submodule of a named module.
-    let is_unnamed = |module: &str| !named.iter().any(|(name, _)| module.starts_with(name));
-    match named.default_level() {
-        Some(LevelFilter::DEBUG | LevelFilter::TRACE) => return Chosen { filter: named, warning: None },
-        Some(general) => {
+    let is_unnamed = |module: &str| !requested.iter().any(|(name, _)| module.starts_with(name));
+    match requested.default_level() {
+        Some(LevelFilter::DEBUG | LevelFilter::TRACE) => LogFilter { filter: requested, warning: None },
+        // Any other general level also replaces the default, but the libraries stay quiet.
+        Some(general_level) => {
             let dependencies: Targets = dependencies.parse().expect("the default filters can be read");
-            let unnamed = dependencies.iter().filter(|(module, _)| is_unnamed(module));
-            let quiet = unnamed.map(|(module, level)| (module, level.min(general)));
-            return Chosen { filter: named.clone().with_targets(quiet), warning: None };
+            let quiet_levels = dependencies
+                .iter()
+                .filter(|(module, _)| is_unnamed(module))
+                .map(|(module, level)| (module, level.min(general_level)));
+            LogFilter { filter: requested.clone().with_targets(quiet_levels), warning: None }
         }
-        None => {}
+        // The value names only modules, so all others keep their default levels.
+        None => {
+            let default_levels = default.iter().filter(|(module, _)| is_unnamed(module));
+            let general_level = default.default_level().unwrap_or(LevelFilter::OFF);
+            let filter = requested.clone().with_targets(default_levels).with_default(general_level);
+            LogFilter { filter, warning: bare_word_warning(&entries) }
+        }
     }
-    // A word that is not a level, such as `warning`, counts as a module that logs everything.
-    let word = entries.iter().find(|entry| !entry.contains('='));
-    let warning = word.map(|word| {
-        format!("RUST_LOG has {word:?}, which is treated as a module name. The levels are {LEVELS}")
-    });
-    let others = default.iter().filter(|(module, _)| is_unnamed(module));
-    let general = default.default_level().unwrap_or(LevelFilter::OFF);
-    Chosen { filter: named.clone().with_targets(others).with_default(general), warning }
+}
+
+/// Returns `None` if an entry is invalid, or has nothing on one side of its `=`.
+fn parse_entries(entries: &[&str]) -> Option<Targets> {
+    let has_empty_side = entries.iter().any(|entry| entry.split('=').any(str::is_empty));
+    if has_empty_side {
+        return None;
+    }
+    entries.join(",").parse().ok()
+}
+
+/// Returns a warning for a word such as `warning`, in a list without a general level. It may be meant as a
+/// level, but counts as a module that logs everything.
+fn bare_word_warning(entries: &[&str]) -> Option<String> {
+    let word = entries.iter().find(|entry| !entry.contains('='))?;
+    Some(format!("RUST_LOG has {word:?}, which is treated as a module name. The levels are {LEVELS}"))
 }
 
 #[cfg(test)]
@@ -65,7 +80,8 @@ mod tests {
 
     #[test]
     fn only_a_general_level_hides_the_warnings() {
-        for (value, warns, is_reported) in [
+        // (RUST_LOG, whether our warnings are shown, whether the value is reported as a mistake)
+        let cases = [
             ("", true, false),
             ("warn,", true, false),
             (" WARN , guard=debug", true, false),
@@ -77,10 +93,11 @@ mod tests {
             ("inventory=", true, true),
             ("error", false, false),
             ("off,boxoffice=warn", false, false),
-        ] {
+        ];
+        for (value, shows_warnings, is_reported) in cases {
             for default in [DEFAULT_FILTER, QUIET_FILTER] {
-                let Chosen { filter, warning } = choose(value, default, DEFAULT_FILTER);
-                assert_eq!(filter.would_enable("inventory", &Level::WARN), warns, "{value}");
+                let LogFilter { filter, warning } = build(value, default, DEFAULT_FILTER);
+                assert_eq!(filter.would_enable("inventory", &Level::WARN), shows_warnings, "{value}");
                 assert_eq!(warning.is_some(), is_reported, "{value}");
             }
         }
@@ -88,7 +105,8 @@ mod tests {
 
     #[test]
     fn dependencies_stay_quiet_unless_they_are_named_or_the_level_is_debug() {
-        for (value, module, level, is_shown) in [
+        // (RUST_LOG, a line's module, its level, whether it is shown)
+        let cases = [
             ("info", "lock_node::node", Level::INFO, true),
             ("info", "openraft::engine", Level::INFO, false),
             ("warn", "openraft::replication", Level::WARN, false),
@@ -98,15 +116,16 @@ mod tests {
             ("info,openraft=info", "raft_log", Level::INFO, false),
             ("debug", "openraft::core", Level::DEBUG, true),
             ("trace", "hyper", Level::TRACE, true),
-        ] {
-            let filter = choose(value, QUIET_FILTER, DEFAULT_FILTER).filter;
+        ];
+        for (value, module, level, is_shown) in cases {
+            let filter = build(value, QUIET_FILTER, DEFAULT_FILTER).filter;
             assert_eq!(filter.would_enable(module, &level), is_shown, "{value}: {module}");
         }
     }
 
     #[test]
     fn a_named_module_gets_its_level_and_the_others_keep_theirs() {
-        let filter = choose("goose=info", QUIET_FILTER, DEFAULT_FILTER).filter;
+        let filter = build("goose=info", QUIET_FILTER, DEFAULT_FILTER).filter;
         assert!(filter.would_enable("goose::goose", &Level::INFO));
         assert!(!filter.would_enable("inventory", &Level::INFO));
         assert!(!filter.would_enable("openraft::core", &Level::WARN));

@@ -19,7 +19,10 @@ use super::rate_limit::RateLimiter;
 
 const INSTANCE: &str = "service.instance";
 const TRACE_ID: &str = "trace.id";
+/// The span fields that a text line inherits. At `debug` and `trace`, it inherits all of them.
+const INHERITED_FIELDS: [&str; 3] = [INSTANCE, TRACE_ID, "http.route"];
 
+/// The event formatter of the log layer.
 pub(super) struct LineFormat {
     pub(super) is_json: bool,
     pub(super) limiter: Arc<RateLimiter>,
@@ -33,14 +36,18 @@ impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> fo
         event: &Event<'_>,
     ) -> fmt::Result {
         if let Some(kind) = self.limiter.kind_of(event.metadata()) {
-            let instance = Fields::of(event, context, Some(INSTANCE)).take(INSTANCE).unwrap_or_default();
+            let mut fields = Fields::collect(event, context, Some(INSTANCE));
+            let instance = fields.take(INSTANCE).unwrap_or_default();
             if !self.limiter.allows(kind, instance, Instant::now()) {
                 return Ok(());
             }
         }
+
         if !self.is_json {
-            return write_text(writer, *event.metadata().level(), Fields::of(event, context, None));
+            let fields = Fields::collect(event, context, None);
+            return write_text(writer, *event.metadata().level(), fields);
         }
+
         // The library would add the current span even to an event with `parent: None`.
         let has_spans = !event.is_root();
         let json = tracing_subscriber::fmt::format().json().flatten_event(true);
@@ -56,18 +63,23 @@ struct Fields {
 }
 
 impl Fields {
-    fn of<S>(event: &Event<'_>, context: &FmtContext<'_, S, JsonFields>, only: Option<&'static str>) -> Self
+    fn collect<S>(
+        event: &Event<'_>,
+        context: &FmtContext<'_, S, JsonFields>,
+        only: Option<&'static str>,
+    ) -> Self
     where
         S: Subscriber + for<'span> LookupSpan<'span>,
     {
         let mut fields = Self { only, values: Vec::new() };
         event.record(&mut fields);
+
         let is_debug = matches!(*event.metadata().level(), Level::DEBUG | Level::TRACE);
         for span in context.event_scope().into_iter().flatten() {
             let extensions = span.extensions();
             let Some(json) = extensions.get::<FormattedFields<JsonFields>>() else { continue };
             for (name, value) in serde_json::from_str::<Map<_, _>>(json).unwrap_or_default() {
-                if is_debug || [INSTANCE, TRACE_ID, "http.route"].contains(&name.as_str()) {
+                if is_debug || INHERITED_FIELDS.contains(&name.as_str()) {
                     match value {
                         Value::String(text) => fields.add(&name, text),
                         other => fields.add(&name, other),
@@ -78,17 +90,26 @@ impl Fields {
         fields
     }
 
+    /// Adds a field. The first value of a name wins, so an event's own field hides that of a span.
     fn add(&mut self, name: &str, value: impl fmt::Display) {
-        // The bridge from the `log` crate adds each line's source location.
-        let is_wanted = self.only.map_or(!name.starts_with("log."), |only| only == name);
-        if is_wanted && self.values.iter().all(|(known, _)| known != name) {
+        let is_included = match self.only {
+            Some(only) => name == only,
+            // The bridge from the `log` crate adds each line's source location in these fields.
+            None => !name.starts_with("log."),
+        };
+        if is_included && self.position(name).is_none() {
             self.values.push((name.to_owned(), value.to_string()));
         }
     }
 
     fn take(&mut self, name: &str) -> Option<String> {
-        let at = self.values.iter().position(|(known, _)| known == name)?;
-        Some(self.values.remove(at).1)
+        let index = self.position(name)?;
+        let (_, value) = self.values.remove(index);
+        Some(value)
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        self.values.iter().position(|(field_name, _)| field_name == name)
     }
 }
 
@@ -102,6 +123,7 @@ impl Visit for Fields {
     }
 }
 
+/// Writes the time, level, instance and message as columns, and then the other fields as `name=value`.
 fn write_text(mut writer: Writer<'_>, level: Level, mut fields: Fields) -> fmt::Result {
     let mut line = time_of_day(SystemTime::now());
     if writer.has_ansi_escapes() {
@@ -112,34 +134,37 @@ fn write_text(mut writer: Writer<'_>, level: Level, mut fields: Fields) -> fmt::
     if let Some(instance) = fields.take(INSTANCE) {
         write!(line, " {:<12}", quote(&instance))?;
     }
-    write!(line, " {:<19}", escape_controls(&fields.take("message").unwrap_or_default()))?;
-    let trace_id = fields.take(TRACE_ID).filter(|_| level != Level::INFO);
-    fields.values.extend(trace_id.map(|id| (TRACE_ID.to_owned(), id)));
+    let message = fields.take("message").unwrap_or_default();
+    write!(line, " {:<19}", escape_controls(&message))?;
+
+    // The trace id moves to the end of the line, and `info` lines omit it.
+    if let Some(trace_id) = fields.take(TRACE_ID)
+        && level != Level::INFO
+    {
+        fields.values.push((TRACE_ID.to_owned(), trace_id));
+    }
     for (name, value) in &fields.values {
         write!(line, " {name}={}", quote(value))?;
     }
     writeln!(writer, "{}", line.trim_end())
 }
 
-/// In UTC, like the timestamps in JSON.
+/// Formats the time in UTC, like the timestamps in JSON.
 fn time_of_day(time: SystemTime) -> String {
-    let time = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let seconds = time.as_secs();
-    format!(
-        "{:02}:{:02}:{:02}.{:03}",
-        seconds / 3600 % 24,
-        seconds / 60 % 60,
-        seconds % 60,
-        time.subsec_millis()
-    )
+    let since_epoch = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let hour = since_epoch.as_secs() / 3600 % 24;
+    let minute = since_epoch.as_secs() / 60 % 60;
+    let second = since_epoch.as_secs() % 60;
+    let millisecond = since_epoch.subsec_millis();
+    format!("{hour:02}:{minute:02}:{second:02}.{millisecond:03}")
 }
 
 fn ansi_color(level: Level) -> u8 {
     match level {
-        Level::ERROR => 31,
-        Level::WARN => 33,
-        Level::INFO => 32,
-        _ => 34,
+        Level::ERROR => 31, // red
+        Level::WARN => 33,  // yellow
+        Level::INFO => 32,  // green
+        _ => 34,            // blue
     }
 }
 
@@ -155,6 +180,7 @@ fn quote(value: &str) -> String {
     format!("\"{escaped}\"")
 }
 
+/// Escapes control characters, so that a message stays on one line.
 fn escape_controls(message: &str) -> String {
     let escape = |c: char| if c.is_control() { c.escape_debug().to_string() } else { c.to_string() };
     message.chars().map(escape).collect()
@@ -165,11 +191,12 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
-    use crate::log_purchase;
     use crate::observing::telemetry::targets::LOCK_ERRORS;
+    use crate::{LogFormat, log_purchase};
 
     /// Returns the lines that `log` writes during a request.
-    fn lines(is_json: bool, filter: &str, log: impl FnOnce()) -> Vec<String> {
+    fn capture_log(format: LogFormat, filter: &str, log: impl FnOnce()) -> Vec<String> {
+        let is_json = format == LogFormat::Json;
         let file = tempfile::NamedTempFile::new().unwrap();
         let format = LineFormat { is_json, limiter: Arc::new(RateLimiter::new(filter.parse().unwrap())) };
         let layer = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(file.reopen().unwrap());
@@ -183,13 +210,14 @@ mod tests {
 
     #[test]
     fn text_is_compact_and_a_name_cannot_forge_a_field_or_a_line() {
-        let lines = lines(false, "info", || {
+        let lines = capture_log(LogFormat::Human, "info", || {
             for buyer in ["ana", "d'नमस्ते", "x read=9", "x\" y\n\u{1b}[2J\u{2028}\u{202e}"] {
                 log_purchase!(INFO, "b-2", "t", buyer, read = 1, "seats held");
             }
             tracing::warn!("two\nlines");
             tracing::debug!("all fields");
         });
+
         let without_time: Vec<_> = lines.iter().map(|line| &line["09:03:51.812 ".len()..]).collect();
         let expected = [
             "INFO  b-2          seats held          buyer=ana read=1",
@@ -204,10 +232,11 @@ mod tests {
 
     #[test]
     fn json_has_the_span_of_a_warning_but_not_of_a_purchase() {
-        let lines = lines(true, "info", || {
+        let lines = capture_log(LogFormat::Json, "info", || {
             log_purchase!(INFO, "a-1", "t", "seats held");
             tracing::warn!("trouble");
         });
+
         assert!(!lines[0].contains("secret"), "{lines:?}");
         let warning: Value = serde_json::from_str(&lines[1]).unwrap();
         assert_eq!(warning["span"]["trace.id"], "t");
@@ -216,20 +245,23 @@ mod tests {
 
     #[test]
     fn purchases_and_lock_errors_are_limited_unless_their_level_is_debug() {
-        for (filter, complete) in [
+        // (filter, whether all lines are written for [purchases, lock errors, purchase warnings])
+        let cases = [
             ("info", [false, false, true]),
             ("info,last_ticket::purchases=debug", [true, false, true]),
             ("debug", [true, true, true]),
-        ] {
-            let lines = lines(true, filter, || {
+        ];
+        for (filter, expected) in cases {
+            let lines = capture_log(LogFormat::Json, filter, || {
                 for _ in 0..200 {
                     log_purchase!(INFO, "a-1", "t", "sold");
                     tracing::warn!(target: LOCK_ERRORS, "outage");
                     log_purchase!(WARN, "a-1", "t", "stale");
                 }
             });
+
             let is_complete = |word| lines.iter().filter(|line| line.contains(word)).count() == 200;
-            assert_eq!(["sold", "outage", "stale"].map(is_complete), complete, "{filter}");
+            assert_eq!(["sold", "outage", "stale"].map(is_complete), expected, "{filter}");
         }
     }
 }

@@ -31,6 +31,7 @@ pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::
 /// What the one-process shop logs in addition: purchases, cluster events and lock sessions.
 const SHOP_EVENTS: &str = "last_ticket::purchases=info,lock_node::cluster=info,lock_client::session=info";
 
+/// The rate limiter for per-request lines. It is set when logging starts.
 static LIMITER: OnceLock<Arc<RateLimiter>> = OnceLock::new();
 
 /// Starts logging for a service, and the export of [`traces`]. Does nothing if logging was started before.
@@ -54,17 +55,19 @@ pub fn init_silent(args: &TelemetryArgs) {
 }
 
 fn init_with(args: &TelemetryArgs, default_filter: &str) {
-    let value = std::env::var_os("RUST_LOG").unwrap_or_default();
-    let filter::Chosen { filter, warning } =
-        filter::choose(&value.to_string_lossy(), default_filter, DEFAULT_FILTER);
+    let rust_log = std::env::var_os("RUST_LOG").unwrap_or_default();
+    let filter::LogFilter { filter, warning } =
+        filter::build(&rust_log.to_string_lossy(), default_filter, DEFAULT_FILTER);
+    // The spans that identify a request stay enabled, whatever `RUST_LOG` says.
     let filter = filter.with_target(CONTEXT, Level::ERROR);
     let limiter = Arc::new(RateLimiter::new(filter.clone()));
+
     let registry = tracing_subscriber::registry();
-    let result = match traces_url(&args.otlp_endpoint, |name| std::env::var(name).unwrap_or_default()) {
-        None => registry.with(filter).with(logs(args.log_format, &limiter)).try_init(),
+    let result = match traces_url(&args.otlp_endpoint, env_or_empty) {
+        None => registry.with(filter).with(log_layer(args.log_format, &limiter)).try_init(),
         // Each layer has its own filter: the export needs spans that are not in the logs.
         Some(url) => registry
-            .with(logs(args.log_format, &limiter).with_filter(filter))
+            .with(log_layer(args.log_format, &limiter).with_filter(filter))
             .with(traces::layer(url))
             .try_init(),
     };
@@ -72,6 +75,7 @@ fn init_with(args: &TelemetryArgs, default_filter: &str) {
         tracing::debug!("logging was started before");
         return;
     }
+
     if let Some(warning) = warning {
         tracing::warn!("{warning}");
     }
@@ -87,28 +91,43 @@ pub fn report_omitted() {
 }
 
 /// Returns the trace export URL, based on the flag and OpenTelemetry's standard variables.
-fn traces_url(collector: &str, variable: impl Fn(&str) -> String) -> Option<String> {
-    let exporters = variable("OTEL_TRACES_EXPORTER").to_lowercase();
-    let is_off = variable("OTEL_SDK_DISABLED").trim().eq_ignore_ascii_case("true")
-        || !exporters.split(',').any(|exporter| matches!(exporter.trim(), "" | "otlp"));
-    match (variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT").trim(), collector.trim()) {
-        _ if is_off => None,
-        ("", "") => None,
-        ("", collector) => Some(with_scheme("http", collector.trim_end_matches('/')) + "/v1/traces"),
-        (whole_url, _) => Some(with_scheme("http", whole_url)),
+fn traces_url(collector: &str, read_env: impl Fn(&str) -> String) -> Option<String> {
+    let exporters = read_env("OTEL_TRACES_EXPORTER").to_lowercase();
+    let uses_otlp = exporters.split(',').any(|exporter| matches!(exporter.trim(), "" | "otlp"));
+    let is_disabled = read_env("OTEL_SDK_DISABLED").trim().eq_ignore_ascii_case("true");
+    if is_disabled || !uses_otlp {
+        return None;
     }
+
+    // This variable has a complete URL, and takes precedence over the collector's base URL.
+    let traces_endpoint = read_env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT");
+    if !traces_endpoint.trim().is_empty() {
+        return Some(with_scheme("http", traces_endpoint.trim()));
+    }
+
+    let collector = collector.trim();
+    if collector.is_empty() {
+        return None;
+    }
+    Some(with_scheme("http", collector.trim_end_matches('/')) + "/v1/traces")
 }
 
-fn logs<S>(format: LogFormat, limiter: &Arc<RateLimiter>) -> Box<dyn Layer<S> + Send + Sync>
+/// Builds the layer that writes log lines to stderr.
+fn log_layer<S>(format: LogFormat, limiter: &Arc<RateLimiter>) -> Box<dyn Layer<S> + Send + Sync>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let is_terminal = kit_output::stderr().is_terminal();
-    let is_text = format == LogFormat::Human || format == LogFormat::Auto && is_terminal;
+    let is_text = match format {
+        LogFormat::Auto => is_terminal,
+        LogFormat::Human => true,
+        LogFormat::Json => false,
+    };
     if !is_text {
         kit_output::report_drops_as_json();
     }
-    let has_colors = is_text && is_terminal && allows_colors(|name| std::env::var(name).unwrap_or_default());
+
+    let has_colors = is_text && is_terminal && allows_colors(env_or_empty);
     fmt::layer()
         .with_writer(kit_output::stderr)
         .with_ansi(has_colors)
@@ -118,8 +137,12 @@ where
 }
 
 /// Honours `NO_COLOR` (<https://no-color.org>) and `TERM=dumb`.
-fn allows_colors(variable: impl Fn(&str) -> String) -> bool {
-    variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
+fn allows_colors(read_env: impl Fn(&str) -> String) -> bool {
+    read_env("NO_COLOR").is_empty() && read_env("TERM") != "dumb"
+}
+
+fn env_or_empty(name: &str) -> String {
+    std::env::var(name).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -136,8 +159,8 @@ mod tests {
             ("NO_COLOR", "1", false),
             ("TERM", "dumb", false),
         ] {
-            let variable = |asked: &str| if asked == name { value.to_owned() } else { String::new() };
-            assert_eq!(allows_colors(variable), has_colors, "{name}={value}");
+            let read_env = |key: &str| if key == name { value.to_owned() } else { String::new() };
+            assert_eq!(allows_colors(read_env), has_colors, "{name}={value}");
         }
     }
 
@@ -153,8 +176,8 @@ mod tests {
                 Some("http://localhost:1/spans"),
             ),
         ] {
-            let variable = |asked: &str| if asked == name { value.to_owned() } else { String::new() };
-            assert_eq!(traces_url("localhost:4318/", variable).as_deref(), url, "{name}={value}");
+            let read_env = |key: &str| if key == name { value.to_owned() } else { String::new() };
+            assert_eq!(traces_url("localhost:4318/", read_env).as_deref(), url, "{name}={value}");
         }
     }
 

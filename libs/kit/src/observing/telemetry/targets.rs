@@ -1,4 +1,5 @@
-//! The log targets that get special treatment.
+//! The log targets that get special treatment: [`CONTEXT`] is always enabled, and the others are
+//! rate-limited (see `rate_limit.rs`).
 
 /// The target of the spans that say which request or purchase a line is about. No filter hides them, because
 /// a warning needs them most. Create them at the level `error`, and with few fields.

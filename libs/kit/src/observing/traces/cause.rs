@@ -5,40 +5,45 @@
 
 use std::time::Duration;
 
-use reqwest::Url;
+use reqwest::{StatusCode, Url};
 
 use crate::calling::http_client::causes;
 
-const WITHIN: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The ports that OpenTelemetry defines for a collector.
 const GRPC_PORT: u16 = 4317;
 const HTTP_PORT: u16 = 4318;
 
 /// Returns the cause of an export that failed with `error`, and the remedy if it is known.
-pub(super) async fn find(http: &reqwest::Client, url: &str, error: String) -> String {
-    let probe = http.post(url).json(&serde_json::json!({ "resourceSpans": [] })).timeout(WITHIN);
+pub(super) async fn diagnose(http: &reqwest::Client, url: &str, error: String) -> String {
+    let probe = http.post(url).json(&serde_json::json!({ "resourceSpans": [] })).timeout(PROBE_TIMEOUT);
     let cause = match probe.send().await {
-        Ok(response) if response.status() == 404 => {
+        Ok(response) if response.status() == StatusCode::NOT_FOUND => {
             format!("{error}; a collector accepts traces at /v1/traces on port {HTTP_PORT}")
         }
         Ok(_) => error,
         Err(error) => describe(error.without_url()),
     };
-    match Url::parse(url).is_ok_and(|url| url.port() == Some(GRPC_PORT)) {
-        true => format!("{cause}; a collector's port {GRPC_PORT} is for gRPC, so use {HTTP_PORT}"),
-        false => cause,
+
+    let is_grpc_port = Url::parse(url).is_ok_and(|url| url.port() == Some(GRPC_PORT));
+    if is_grpc_port {
+        format!("{cause}; a collector's port {GRPC_PORT} is for gRPC, so use {HTTP_PORT}")
+    } else {
+        cause
     }
 }
 
+/// Describes a probe that got no HTTP response, with advice if the server speaks another protocol.
 fn describe(error: reqwest::Error) -> String {
-    let text = causes(&error);
-    if !error.is_connect() && !error.is_timeout() {
-        format!("the server does not speak HTTP/1, and may expect gRPC or https:// ({text})")
-    } else if text.contains("corrupt message") {
+    let details = causes(&error);
+    let is_protocol_error = !error.is_connect() && !error.is_timeout();
+    if is_protocol_error {
+        format!("the server does not speak HTTP/1, and may expect gRPC or https:// ({details})")
+    } else if details.contains("corrupt message") {
         // rustls's error is wrapped in an `io::Error`, which does not list it as a source.
-        format!("the server does not speak TLS, so begin the URL with http:// ({text})")
+        format!("the server does not speak TLS, so begin the URL with http:// ({details})")
     } else {
-        text
+        details
     }
 }
 
@@ -50,7 +55,7 @@ mod tests {
     use super::*;
 
     /// Starts a server that sends these bytes to each client. Returns its address.
-    async fn answering(bytes: &'static [u8]) -> String {
+    async fn start_stub_server(bytes: &'static [u8]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         tokio::spawn(async move {
@@ -66,10 +71,12 @@ mod tests {
     #[tokio::test]
     async fn each_usual_mistake_has_its_own_cause() {
         // A gRPC server begins with the SETTINGS frame of HTTP/2.
-        let grpc = answering(b"\0\0\0\x04\0\0\0\0\0").await;
+        let grpc = start_stub_server(b"\0\0\0\x04\0\0\0\0\0").await;
         let plain =
-            answering(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").await;
+            start_stub_server(b"HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+                .await;
         let closed = format!("127.0.0.1:{}", testkit::free_ports(1)[0]);
+
         for (url, expected) in [
             (format!("http://{closed}"), "Connection refused"),
             (format!("http://{grpc}"), "may expect gRPC"),
@@ -77,7 +84,7 @@ mod tests {
             (format!("http://{plain}"), "at /v1/traces"),
         ] {
             let cause = testkit::repeat_until("the probe ends before its timeout", async || {
-                let cause = find(&crate::http_client(), &url, "network error".to_owned()).await;
+                let cause = diagnose(&crate::http_client(), &url, "network error".to_owned()).await;
                 (!cause.contains("timed out")).then_some(cause)
             })
             .await;

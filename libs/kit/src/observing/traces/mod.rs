@@ -45,14 +45,15 @@ pub const TRACEPARENT: &str = "traceparent";
 
 /// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a
 /// request, which the logs leave out.
-const EXPORTED: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug,\
+const EXPORT_FILTER: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug,\
     last_ticket::purchases=off,lock_node::cluster=off,lock_client::session=off";
 /// The timeout for exporting one batch of spans.
-const EXPORT_MAX: Duration = Duration::from_secs(5);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the final flush may delay the program's exit.
-const FLUSH_MAX: Duration = Duration::from_secs(2);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 const SERVICE_NAME: &str = "service.name";
 
+/// Set only if traces are exported.
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
 
 /// Starts the exporter in the current runtime.
@@ -63,9 +64,10 @@ where
     let exporter =
         Exporter { url, http: http_client(), runtime: Handle::current(), is_failing: AtomicBool::new(false) };
     // The default configuration reads OTEL_TRACES_SAMPLER and its argument.
-    let sampler = Sampler(Config::default().sampler);
+    let sampler = Sampler { configured: Config::default().sampler };
     let provider = SdkTracerProvider::builder().with_sampler(sampler).with_batch_exporter(exporter).build();
     let tracer = PROVIDER.get_or_init(|| provider).tracer("service-kit");
+
     tracing_opentelemetry::layer()
         .with_tracer(tracer)
         .with_context_activation(false)
@@ -73,14 +75,14 @@ where
         .with_target(false)
         .with_threads(false)
         .with_tracked_inactivity(false)
-        .with_filter(EXPORTED.parse::<Targets>().expect("the filter can be read"))
+        .with_filter(EXPORT_FILTER.parse::<Targets>().expect("the filter can be read"))
 }
 
 /// Exports the last spans, for at most two seconds. Call it when the services have stopped, outside of the
 /// runtime.
 pub fn flush() {
     if let Some(provider) = PROVIDER.get()
-        && let Err(error) = provider.shutdown_with_timeout(FLUSH_MAX)
+        && let Err(error) = provider.shutdown_with_timeout(FLUSH_TIMEOUT)
     {
         tracing::debug!(%error, "the last spans were not exported");
     }
@@ -89,19 +91,24 @@ pub fn flush() {
 /// Makes `span` a part of `service` and of the trace in `traceparent` (W3C Trace Context). Call it before the
 /// span is entered.
 pub fn join(span: &Span, service: &'static str, traceparent: Option<&str>) {
-    if PROVIDER.get().is_none() {
+    if !is_exported() {
         return;
     }
-    let caller = traceparent.map(|value| (TRACEPARENT.to_owned(), value.to_owned()));
-    let headers = HashMap::<_, _>::from_iter(caller);
+
+    let mut headers = HashMap::new();
+    if let Some(traceparent) = traceparent {
+        headers.insert(TRACEPARENT.to_owned(), traceparent.to_owned());
+    }
     let context = TraceContextPropagator::new().extract_with_context(&Context::new(), &headers);
     // It fails if the span is not exported.
-    let _ = span.set_parent(context.with_value(Service(service)));
+    let _ = span.set_parent(context.with_value(Service { name: service }));
 }
 
 /// Returns the `traceparent` of a call that the current span makes, if traces are exported.
 pub fn traceparent() -> Option<String> {
-    PROVIDER.get()?;
+    if !is_exported() {
+        return None;
+    }
     let context = Span::current().context();
     let span = context.span();
     let id = span.span_context();
@@ -110,30 +117,40 @@ pub fn traceparent() -> Option<String> {
 
 /// Creates the `traceparent` of a new trace.
 pub fn new_traceparent() -> String {
-    // `| 1`: an id of zeros would be invalid.
-    format!("00-{:032x}-{:016x}-01", rand::random::<u128>() | 1, rand::random::<u64>() | 1)
+    // The lowest bit is set, because an id of all zeros is invalid.
+    let trace_id = rand::random::<u128>() | 1;
+    let span_id = rand::random::<u64>() | 1;
+    // The version is 00, and the flags 01 mean "sampled".
+    format!("00-{trace_id:032x}-{span_id:016x}-01")
 }
 
 /// Returns the trace id in a `traceparent`, if that is valid: `00-<32 hex>-<16 hex>-<2 hex>` in lower case,
 /// with ids that are not all zero.
 pub fn trace_id(traceparent: &str) -> Option<&str> {
     let mut parts = traceparent.split('-');
-    let mut hex = |len: usize| {
+    let mut next_hex = |len: usize| {
         let is_hex = |part: &str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         parts.next().filter(|part| part.len() == len && is_hex(part))
     };
-    let version = hex(2)?;
-    let trace = hex(32)?;
-    let span = hex(16)?;
-    let _flags = hex(2)?;
-    let is_set = |id: &str| id.bytes().any(|byte| byte != b'0');
-    (parts.next().is_none() && version != "ff" && is_set(trace) && is_set(span)).then_some(trace)
+    let version = next_hex(2)?;
+    let trace = next_hex(32)?;
+    let span = next_hex(16)?;
+    let _flags = next_hex(2)?;
+    // The standard forbids the version ff.
+    if parts.next().is_some() || version == "ff" {
+        return None;
+    }
+
+    let is_zero = |id: &str| id.bytes().all(|byte| byte == b'0');
+    if is_zero(trace) || is_zero(span) { None } else { Some(trace) }
 }
 
+/// Returns the trace id of a request, if its `traceparent` is valid.
 pub(crate) fn trace_id_in(headers: &HeaderMap) -> Option<&str> {
     trace_id(headers.get(TRACEPARENT)?.to_str().ok()?)
 }
 
+/// Whether this process exports traces.
 pub(crate) fn is_exported() -> bool {
     PROVIDER.get().is_some()
 }
@@ -148,31 +165,38 @@ pub(crate) fn begin_if_missing(headers: &mut HeaderMap) {
 }
 
 /// Calls [`join`] for an incoming request's span.
-pub(crate) fn receive(span: &Span, service: &'static str, path: &str, headers: &HeaderMap) {
+pub(crate) fn join_request(span: &Span, service: &'static str, path: &str, headers: &HeaderMap) {
     if !is_exported() {
         return;
     }
     span.set_attribute("url.path", path.to_owned());
-    let caller = trace_id_in(headers).and(headers.get(TRACEPARENT));
-    join(span, service, caller.and_then(|value| value.to_str().ok()));
-    if caller.is_none() {
-        span.record("trace.id", span.context().span().span_context().trace_id().to_string());
+    let valid_traceparent = trace_id_in(headers).and(headers.get(TRACEPARENT));
+    join(span, service, valid_traceparent.and_then(|value| value.to_str().ok()));
+    if valid_traceparent.is_none() {
+        // The span starts a new trace, whose id the logs need, too.
+        let trace_id = span.context().span().span_context().trace_id();
+        span.record("trace.id", trace_id.to_string());
     }
 }
 
 /// Makes the current span the parent of the request with these headers.
-pub(crate) fn send(headers: &mut HeaderMap) {
+pub(crate) fn propagate(headers: &mut HeaderMap) {
     if let Some(value) = traceparent().and_then(|text| HeaderValue::try_from(text).ok()) {
         headers.insert(TRACEPARENT, value);
     }
 }
 
 /// The service to which the spans of a context belong.
-struct Service(&'static str);
+struct Service {
+    name: &'static str,
+}
 
 /// Decides which spans are exported, and adds the name of their service.
 #[derive(Debug, Clone)]
-struct Sampler(Box<dyn ShouldSample>);
+struct Sampler {
+    /// The sampler that OpenTelemetry's environment variables select.
+    configured: Box<dyn ShouldSample>,
+}
 
 impl ShouldSample for Sampler {
     fn should_sample(
@@ -184,23 +208,26 @@ impl ShouldSample for Sampler {
         attributes: &[KeyValue],
         links: &[Link],
     ) -> SamplingResult {
-        let caller = context.map(|context| context.span().span_context().clone());
-        let is_of_interest = match caller.filter(|caller| caller.is_valid()) {
-            Some(_) => true,
-            // Only a write request starts a trace. Health checks and polling pages would drown out the
-            // purchases.
-            None => attributes.iter().any(|field| {
-                field.key.as_str() == "http.method" && !matches!(&*field.value.as_str(), "GET" | "HEAD")
-            }),
-        };
-        let configured = self.0.should_sample(context, trace_id, name, kind, attributes, links);
+        let has_parent = context.is_some_and(|context| context.span().span_context().is_valid());
+        // Only a write request starts a trace. Health checks and polling pages would drown out the purchases.
+        let is_of_interest = has_parent || attributes.iter().any(is_write_method);
+
+        let configured = self.configured.should_sample(context, trace_id, name, kind, attributes, links);
         let service = context.and_then(|context| context.get::<Service>());
         SamplingResult {
             decision: if is_of_interest { configured.decision } else { SamplingDecision::Drop },
-            attributes: service.map(|service| KeyValue::new(SERVICE_NAME, service.0)).into_iter().collect(),
+            attributes: service
+                .map(|service| KeyValue::new(SERVICE_NAME, service.name))
+                .into_iter()
+                .collect(),
             trace_state: TraceState::default(),
         }
     }
+}
+
+/// Whether this attribute is the HTTP method of a write request.
+fn is_write_method(attribute: &KeyValue) -> bool {
+    attribute.key.as_str() == "http.method" && !matches!(&*attribute.value.as_str(), "GET" | "HEAD")
 }
 
 /// Sends spans to the collector, as JSON over HTTP.
@@ -209,12 +236,13 @@ struct Exporter {
     url: String,
     http: reqwest::Client,
     runtime: Handle,
+    /// Whether the last export failed. Only the first failure in a row is logged.
     is_failing: AtomicBool,
 }
 
 impl Exporter {
     /// Returns OpenTelemetry's own sender, set up for the spans of one service.
-    fn of(&self, service: String) -> anyhow::Result<opentelemetry_otlp::SpanExporter> {
+    fn sender_for(&self, service: String) -> anyhow::Result<opentelemetry_otlp::SpanExporter> {
         let mut exporter = opentelemetry_otlp::SpanExporter::builder()
             .with_http()
             .with_http_client(self.http.clone())
@@ -224,21 +252,33 @@ impl Exporter {
         exporter.set_resource(&Resource::builder().with_service_name(service).build());
         Ok(exporter)
     }
+
+    /// Warns that an export has failed, after probing the collector for the cause.
+    async fn log_failure(&self, error: String) {
+        let http = self.http.clone();
+        let url = self.url.clone();
+        let cause = self.runtime.spawn(async move { cause::diagnose(&http, &url, error).await }).await;
+        tracing::warn!(
+            url = without_password(&self.url),
+            error = without_password(&cause.unwrap_or_else(|join_error| join_error.to_string())),
+            "cannot export traces; spans are dropped until the collector responds"
+        );
+    }
 }
 
 /// Gives each span the name that a viewer shows, and groups the spans by their service.
 fn group_by_service(spans: Vec<SpanData>) -> BTreeMap<String, Vec<SpanData>> {
     let mut services = BTreeMap::<String, Vec<SpanData>>::new();
     for mut span in spans {
-        let field = |name| {
-            let field = span.attributes.iter().find(|field| field.key.as_str() == name);
-            field.map(|field| field.value.to_string())
+        let attribute = |name| {
+            let attribute = span.attributes.iter().find(|attribute| attribute.key.as_str() == name);
+            attribute.map(|attribute| attribute.value.to_string())
         };
-        let service = field(SERVICE_NAME).unwrap_or_default();
-        if let (Some(method), Some(route)) = (field("http.method"), field("http.route")) {
-            let status = field("http.status").and_then(|status| status.parse().ok());
+        let service = attribute(SERVICE_NAME).unwrap_or_default();
+        if let (Some(method), Some(route)) = (attribute("http.method"), attribute("http.route")) {
+            let status = attribute("http.status").and_then(|status| status.parse().ok());
             describe_request(&mut span, method, &route, status);
-        } else if let Some(step) = field("step") {
+        } else if let Some(step) = attribute("step") {
             span.name = step.into();
         }
         services.entry(service).or_default().push(span);
@@ -248,31 +288,28 @@ fn group_by_service(spans: Vec<SpanData>) -> BTreeMap<String, Vec<SpanData>> {
 
 impl SpanExporter for Exporter {
     async fn export(&self, spans: Vec<SpanData>) -> OTelSdkResult {
-        let exports: Vec<_> =
-            group_by_service(spans).into_iter().map(|(service, spans)| (self.of(service), spans)).collect();
+        let exports: Vec<_> = group_by_service(spans)
+            .into_iter()
+            .map(|(service, spans)| (self.sender_for(service), spans))
+            .collect();
         let exporting = async {
             for (exporter, spans) in exports {
                 exporter?.export(spans).await?;
             }
             anyhow::Ok(())
         };
+
         // This thread has no runtime, which the HTTP client needs.
-        let in_time = async { timeout(EXPORT_MAX, exporting).await.context("it did not respond in time")? };
-        let exported = self.runtime.spawn(in_time).await;
-        let exported = exported.unwrap_or_else(|stopped| Err(stopped.into()));
-        let was_failing = self.is_failing.swap(exported.is_err(), Relaxed);
-        if let Err(error) = exported
+        let with_timeout =
+            async { timeout(EXPORT_TIMEOUT, exporting).await.context("it did not respond in time")? };
+        let result = self.runtime.spawn(with_timeout).await;
+        let result = result.unwrap_or_else(|join_error| Err(join_error.into()));
+
+        let was_failing = self.is_failing.swap(result.is_err(), Relaxed);
+        if let Err(error) = result
             && !was_failing
         {
-            let http = self.http.clone();
-            let url = self.url.clone();
-            let error = error.to_string();
-            let cause = self.runtime.spawn(async move { cause::find(&http, &url, error).await }).await;
-            tracing::warn!(
-                url = without_password(&self.url),
-                error = without_password(&cause.unwrap_or_else(|stopped| stopped.to_string())),
-                "cannot export traces; spans are dropped until the collector responds"
-            );
+            self.log_failure(error.to_string()).await;
         }
         Ok(())
     }

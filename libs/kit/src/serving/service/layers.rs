@@ -1,6 +1,8 @@
 //! The tower layers between the server and the handlers of a service.
 //!
-//! A request passes them from the first to the last, and its response from the last to the first.
+//! [`Layers::apply_to`] lists them. A request passes them from the first to the last, and its response from
+//! the last to the first. They inject faults, buffer the body, shed load, trace the request, record metrics,
+//! and turn a panic into a 500.
 
 use std::{
     future, io,
@@ -28,7 +30,7 @@ use crate::{
     observing::telemetry::CONTEXT,
     observing::traces,
     serving::connection_slots::Slot,
-    serving::extract::{BodyLimit, LIST_LEN_MAX, read_body_of},
+    serving::extract::{BodyLimit, LIST_LEN_MAX, read_request_body},
     serving::identity,
     serving::problem::{self, Problem},
 };
@@ -42,7 +44,9 @@ pub(super) struct Layers {
     pub(super) instance: Arc<str>,
     pub(super) metrics: Metrics,
     pub(super) faults: Faults,
+    /// The concurrency limit, which all routes share.
     pub(super) in_flight_max: usize,
+    /// The routes that accept bodies of up to [`LIST_LEN_MAX`] bytes.
     pub(super) long_bodies: &'static [&'static str],
 }
 
@@ -51,27 +55,29 @@ impl Layers {
         let Self { service, instance, metrics, faults, in_flight_max, long_bodies } = self;
         let served_by = served_by(&instance);
         let metrics = Arc::new(metrics);
-        let shed = {
+
+        let reject_overload = {
             let metrics = metrics.clone();
             move |method: Method, path: Option<MatchedPath>, _: BoxError| {
                 metrics.refused.inc();
-                metrics.count_shed(method.as_str(), route_of(path.as_ref()));
+                metrics.count_shed(method.as_str(), route_label(path.as_ref()));
                 future::ready(overloaded())
             }
         };
         let trace = TraceLayer::new_for_http()
-            .make_span_with(move |request: &Request| span(service, &instance, request))
+            .make_span_with(move |request: &Request| request_span(service, &instance, request))
             .on_request(())
-            .on_response(log)
+            .on_response(log_response)
             .on_eos(())
             .on_failure(());
+
         let stack = ServiceBuilder::new()
             .layer(around(move |request| inject_faults(faults.clone(), request)))
-            .layer(around(complete_problem))
+            .layer(around(add_problem_instance))
             // Before the limit: a client that sends its body slowly must not count among the requests in
             // progress.
-            .layer(from_fn_with_state((service, long_bodies), admit))
-            .layer(HandleErrorLayer::new(shed))
+            .layer(from_fn_with_state((service, long_bodies), check_and_buffer))
+            .layer(HandleErrorLayer::new(reject_overload))
             .load_shed()
             // `concurrency_limit` would limit each route separately. A permit is released when the handler
             // returns, not when the body ends, so an event stream does not count.
@@ -79,10 +85,10 @@ impl Layers {
             .layer(served_by)
             .map_request(begin_trace)
             .layer(trace)
-            .map_request(become_parent)
-            .layer(around(move |request| count(metrics.clone(), request)))
+            .map_request(propagate_trace)
+            .layer(around(move |request| record_metrics(metrics.clone(), request)))
             .map_response(IntoResponse::into_response)
-            .layer(CatchPanicLayer::custom(panicked));
+            .layer(CatchPanicLayer::custom(handle_panic));
         routes.layer(stack)
     }
 }
@@ -104,32 +110,34 @@ fn inject_faults(faults: Faults, request: &mut Request) -> impl FnOnce(Response)
 /// Returns a response that never reaches the client: its body fails before hyper has sent the head, so hyper
 /// closes the connection. To the client this looks like a crash between the work and the response.
 fn lost_reply() -> Response {
-    let broken =
+    let failing_body =
         futures::stream::once(async { Err::<Bytes, _>(io::Error::other("reply dropped by a fault")) });
-    Response::new(Body::from_stream(broken))
+    Response::new(Body::from_stream(failing_body))
 }
 
 /// Adds the path of the request to a problem.
-pub(super) fn complete_problem(request: &mut Request) -> impl FnOnce(Response) -> Response + use<> {
+pub(super) fn add_problem_instance(request: &mut Request) -> impl FnOnce(Response) -> Response + use<> {
     let uri = request.uri().clone();
-    move |response| problem::complete(response, uri.path())
+    move |response| problem::add_instance(response, uri.path())
 }
 
 /// Rejects a request that is meant for another service. Buffers the whole body, within its size and time
 /// limits.
-async fn admit(
+async fn check_and_buffer(
     State((service, long_bodies)): State<(&'static str, &'static [&'static str])>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
     identity::check_service(request.headers(), service)?;
+
     if long_bodies.contains(&route(&request)) {
         request.extensions_mut().insert(BodyLimit(LIST_LEN_MAX));
     }
     if !request.body().is_end_stream() {
         let (parts, body) = request.into_parts();
-        let bytes = read_body_of(&parts, body).await?;
+        let bytes = read_request_body(&parts, body).await?;
         request = Request::from_parts(parts, bytes.into());
+        // The whole request has arrived, so its connection must no longer be evicted as idle.
         if let Some(slot) = request.extensions().get::<Arc<Slot>>() {
             slot.work();
         }
@@ -148,7 +156,7 @@ fn begin_trace(mut request: Request) -> Request {
 }
 
 /// Opens the span of a request. The handler records the empty fields that it knows.
-fn span(service: &'static str, instance: &str, request: &Request) -> Span {
+fn request_span(service: &'static str, instance: &str, request: &Request) -> Span {
     let route = route(request);
     let trace_id = traces::trace_id_in(request.headers());
     // Every field adds cost to each request. If only warnings are logged, record just those that identify the
@@ -163,6 +171,7 @@ fn span(service: &'static str, instance: &str, request: &Request) -> Span {
             trace.id = trace_id,
         );
     }
+
     let span = tracing::error_span!(
         target: CONTEXT,
         "request",
@@ -182,30 +191,34 @@ fn span(service: &'static str, instance: &str, request: &Request) -> Span {
     );
     // The id of a lock session is a secret, and must not reach the collector.
     let exported_path = if route.contains("{session_id}") { route } else { request.uri().path() };
-    traces::receive(&span, service, exported_path, request.headers());
+    traces::join_request(&span, service, exported_path, request.headers());
     span
 }
 
-fn log(response: &Response, took: Duration, span: &Span) {
+/// Completes the request's span, and logs the response.
+fn log_response(response: &Response, latency: Duration, span: &Span) {
     let status = response.status();
     span.record("http.status", status.as_u16());
-    span.record("duration_ms", took.as_micros() as f64 / 1000.0);
+    span.record("duration_ms", latency.as_micros() as f64 / 1000.0);
     let slug = response.extensions().get::<Problem>().map(|problem| problem.slug.as_ref());
-    match status {
-        // A busy service responds with 503. Every other 5xx is a bug.
-        StatusCode::SERVICE_UNAVAILABLE => tracing::debug!(problem = slug, "answered"),
-        _ if status.is_server_error() => tracing::warn!(status = status.as_u16(), problem = slug, "answered"),
-        _ => tracing::debug!(problem = slug, "answered"),
+
+    // A busy service responds with 503. Every other 5xx is a bug.
+    let is_bug = status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE;
+    if is_bug {
+        tracing::warn!(status = status.as_u16(), problem = slug, "answered");
+    } else {
+        tracing::debug!(problem = slug, "answered");
     }
 }
 
 /// Makes the span of the request the parent of the calls that pass its headers on.
-fn become_parent(mut request: Request) -> Request {
-    traces::send(request.headers_mut());
+fn propagate_trace(mut request: Request) -> Request {
+    traces::propagate(request.headers_mut());
     request
 }
 
-fn count(metrics: Arc<Metrics>, request: &Request) -> impl FnOnce(Response) -> Response + use<> {
+/// Counts the request as in flight. The returned function records its status and latency.
+fn record_metrics(metrics: Arc<Metrics>, request: &Request) -> impl FnOnce(Response) -> Response + use<> {
     let started = Instant::now();
     let method = request.method().clone();
     let route = route(request).to_owned();
@@ -227,20 +240,24 @@ impl Drop for InFlightGuard {
     }
 }
 
-fn panicked(cause: Box<dyn std::any::Any + Send + 'static>) -> Response {
-    let cause = cause
-        .downcast_ref::<&str>()
-        .map(|text| (*text).to_owned())
-        .or_else(|| cause.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "not a text".to_owned());
-    tracing::error!(panic = %cause, "a handler panicked");
+/// Logs a handler's panic, and responds with 500.
+fn handle_panic(payload: Box<dyn std::any::Any + Send + 'static>) -> Response {
+    let message = if let Some(text) = payload.downcast_ref::<&str>() {
+        text
+    } else if let Some(text) = payload.downcast_ref::<String>() {
+        text.as_str()
+    } else {
+        "not a text"
+    };
+    tracing::error!(panic = %message, "a handler panicked");
     Problem::internal().into_response()
 }
 
+/// Returns the pattern of the matched route, which has placeholders instead of ids.
 fn route(request: &Request) -> &str {
-    route_of(request.extensions().get())
+    route_label(request.extensions().get())
 }
 
-fn route_of(path: Option<&MatchedPath>) -> &str {
+fn route_label(path: Option<&MatchedPath>) -> &str {
     path.map_or("(none)", MatchedPath::as_str)
 }

@@ -25,7 +25,7 @@ use serde_json::json;
 use utoipa::openapi::{OpenApi, RefOr};
 
 pub use self::around::around;
-use self::layers::{Layers, complete_problem};
+use self::layers::{Layers, add_problem_instance};
 pub use crate::observing::traces::TRACEPARENT;
 use crate::{
     experiments::faults::Faults,
@@ -35,6 +35,9 @@ use crate::{
     serving::problem::Problem,
     serving::readiness::Checks,
 };
+
+/// The concurrency limit of a service that does not call [`HttpService::in_flight_max`].
+const IN_FLIGHT_MAX_DEFAULT: usize = 4096;
 
 /// A builder for a service instance's router.
 #[derive(Debug)]
@@ -46,8 +49,9 @@ pub struct HttpService {
     faults: Option<Faults>,
     checks: Checks,
     in_flight_max: usize,
+    /// The routes that accept larger request bodies.
     long_bodies: &'static [&'static str],
-    docs: &'static str,
+    docs_path: &'static str,
 }
 
 impl HttpService {
@@ -59,9 +63,9 @@ impl HttpService {
             metrics: Metrics::new(name, instance),
             faults: None,
             checks: Checks::default(),
-            in_flight_max: 4096,
+            in_flight_max: IN_FLIGHT_MAX_DEFAULT,
             long_bodies: &[],
-            docs: "/openapi.json",
+            docs_path: "/openapi.json",
         }
     }
 
@@ -123,13 +127,13 @@ impl HttpService {
 
     /// Names the page that describes the routes. The error for an unknown path points there.
     pub fn documented_at(mut self, path: &'static str) -> Self {
-        self.docs = path;
+        self.docs_path = path;
         self
     }
 
     /// Builds the router: the service's own routes behind the middleware, plus the common endpoints.
     pub fn router(self, (routes, openapi): (Router, OpenApi)) -> Router {
-        let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies, docs } = self;
+        let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies, docs_path } = self;
         let layers = Layers {
             service: name,
             instance: instance.as_str().into(),
@@ -138,7 +142,8 @@ impl HttpService {
             in_flight_max,
             long_bodies,
         };
-        let alive = json!({
+
+        let healthz_body = json!({
             "status": "ok",
             "service": name,
             "instance": instance,
@@ -146,8 +151,8 @@ impl HttpService {
             "profile": profile::NAME,
         });
         let openapi: Bytes = with_descriptions(openapi).to_json().expect("a document of plain data").into();
-        let operational = Router::new()
-            .route("/healthz", get(move || async move { Json(alive) }))
+        let common_endpoints = Router::new()
+            .route("/healthz", get(move || async move { Json(healthz_body) }))
             .route(identity::PATH, identity::route(name, &instance))
             .route("/readyz", get(move || async move { checks.run(name).await }))
             .route("/metrics", get(move |headers: HeaderMap| async move { scrape(&metrics, &headers).await }))
@@ -157,10 +162,14 @@ impl HttpService {
             )
             .merge(faults.map_or_else(Router::new, |faults| faults.routes()))
             .method_not_allowed_fallback(method_not_allowed)
-            .layer(around(complete_problem))
+            .layer(around(add_problem_instance))
             .layer(layers::served_by(&instance));
-        let routes = routes.fallback(move |request| unknown_path(request, docs));
-        layers.apply_to(routes.method_not_allowed_fallback(method_not_allowed)).merge(operational)
+
+        let routes = routes
+            .fallback(move |request| unknown_path(request, docs_path))
+            .method_not_allowed_fallback(method_not_allowed);
+        // The common endpoints are merged last, so that the layers do not apply to them.
+        layers.apply_to(routes).merge(common_endpoints)
     }
 }
 
@@ -170,7 +179,8 @@ fn with_descriptions(mut openapi: OpenApi) -> OpenApi {
     let operations =
         paths.flat_map(|path| [&mut path.get, &mut path.put, &mut path.post, &mut path.delete]).flatten();
     for (status, response) in operations.flat_map(|operation| &mut operation.responses.responses) {
-        if let (Ok(status), RefOr::T(response)) = (status.parse::<StatusCode>(), response)
+        if let Ok(status) = status.parse::<StatusCode>()
+            && let RefOr::T(response) = response
             && response.description.is_empty()
         {
             response.description = status.canonical_reason().unwrap_or("Done").to_owned();
@@ -185,8 +195,8 @@ async fn scrape(metrics: &Metrics, request: &HeaderMap) -> impl IntoResponse + u
     (headers, format.convert(metrics.scrape().await))
 }
 
-async fn unknown_path(request: Request, docs: &str) -> Problem {
-    Problem::not_found(format!("no route matches {}; see {docs} for all routes", request.uri().path()))
+async fn unknown_path(request: Request, docs_path: &str) -> Problem {
+    Problem::not_found(format!("no route matches {}; see {docs_path} for all routes", request.uri().path()))
 }
 
 async fn method_not_allowed(request: Request) -> Problem {
@@ -210,26 +220,29 @@ mod tests {
         let metrics = service.metrics.clone();
         let slow = Router::new().route("/slow", get(std::future::pending::<()>));
         let router = service.router((slow, OpenApi::default()));
-        let ask = |path: &str| {
+        let send_get = |path: &str| {
             let request = Request::get(path).body(Body::empty()).expect("a request");
             router.clone().oneshot(request)
         };
 
-        let mut first = Box::pin(ask("/slow"));
+        // The first request never finishes, and holds the only permit.
+        let mut first = Box::pin(send_get("/slow"));
         assert!(futures::poll!(&mut first).is_pending());
-        let second = ask("/slow").await.expect("infallible");
+
+        let second = send_get("/slow").await.expect("infallible");
         assert_eq!(second.status(), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(second.headers()[header::RETRY_AFTER], "1");
-        let other_route = ask("/nowhere").await.expect("infallible");
+        let other_route = send_get("/nowhere").await.expect("infallible");
         assert_eq!(other_route.status(), StatusCode::SERVICE_UNAVAILABLE, "all routes share the limit");
+
         assert_eq!(metrics.in_flight.get(), 1);
         assert_eq!(metrics.refused.get(), 2);
         let text = metrics.encode();
         assert!(text.contains(r#"route="/slow",status="503"} 1"#), "{text}");
-        assert_eq!(ask("/healthz").await.expect("infallible").status(), StatusCode::OK);
+        assert_eq!(send_get("/healthz").await.expect("infallible").status(), StatusCode::OK);
 
         drop(first); // its client disconnected
         assert_eq!(metrics.in_flight.get(), 0);
-        assert_eq!(ask("/nowhere").await.expect("infallible").status(), StatusCode::NOT_FOUND);
+        assert_eq!(send_get("/nowhere").await.expect("infallible").status(), StatusCode::NOT_FOUND);
     }
 }
