@@ -12,35 +12,44 @@ use testkit::http_client;
 
 use crate::support::{TestService, service, start_with};
 
-/// A service that counts its work and reaches a fault point after it.
-fn demo(enabled: bool) -> (TestService, Arc<AtomicU32>) {
-    let faults = Faults::new(enabled, &["demo.after-work"]);
-    let done = Arc::new(AtomicU32::new(0));
+const POINT: &str = "demo.after-work";
+
+fn enabled_faults() -> Faults {
+    Faults::new(true, &[POINT])
+}
+
+/// Starts a service whose `POST /work` increments the returned counter, and then reaches [`POINT`].
+fn start_demo(faults: Faults) -> (TestService, Arc<AtomicU32>) {
+    let work_count = Arc::new(AtomicU32::new(0));
     let work = {
-        let (faults, done) = (faults.clone(), done.clone());
+        let faults = faults.clone();
+        let work_count = work_count.clone();
         move |fault: RequestFault| async move {
-            done.fetch_add(1, SeqCst);
-            faults.at("demo.after-work", &fault).hit().await?;
+            work_count.fetch_add(1, SeqCst);
+            faults.at(POINT, &fault).hit().await?;
             Ok::<_, Problem>("done")
         }
     };
-    (start_with(Router::new().route("/work", post(work)), service().faults(faults)), done)
+    let routes = Router::new().route("/work", post(work));
+    (start_with(routes, service().faults(faults)), work_count)
 }
 
 #[tokio::test]
 async fn a_dropped_reply_breaks_the_connection_after_the_work_is_done() {
-    let (demo, done) = demo(true);
+    let (demo, work_count) = start_demo(enabled_faults());
+
     let request =
         http_client().post(format!("{}/work", demo.url)).header("fault", "demo.after-work=drop-reply");
     let error = request.send().await.expect_err("no answer");
+
     assert!(error.is_request(), "{error:?}");
     assert!(!error.is_connect(), "{error:?}");
-    assert_eq!(done.load(SeqCst), 1);
+    assert_eq!(work_count.load(SeqCst), 1);
 }
 
 #[tokio::test]
 async fn the_api_arms_shows_and_disarms_a_point() {
-    let (demo, _) = demo(true);
+    let (demo, _) = start_demo(enabled_faults());
     let http = http_client();
     let point = format!("{}/v1/faults/demo.after-work", demo.url);
     let rule = json!({ "effect": "error=503", "percent": 100, "seed": 1 });
@@ -61,24 +70,27 @@ async fn the_api_arms_shows_and_disarms_a_point() {
 
 #[tokio::test]
 async fn the_api_rejects_unknown_points_and_invalid_rules() {
-    let (demo, _) = demo(true);
-    let put = async |point: &str, rule: Value| {
-        let response =
-            http_client().put(format!("{}/v1/faults/{point}", demo.url)).json(&rule).send().await.unwrap();
-        (response.status().as_u16(), response.json::<Value>().await.unwrap()["type"].clone())
-    };
-    let invalid = (400, json!("/problems/invalid-request"));
-    assert_eq!(
-        put("demo.nowhere", json!({ "effect": "exit" })).await,
-        (404, json!("/problems/unknown-fault-point"))
-    );
-    assert_eq!(put("demo.after-work", json!({ "effect": "explode" })).await, invalid);
-    assert_eq!(put("demo.after-work", json!({ "effect": "exit", "percent": 0 })).await, invalid);
+    let (demo, _) = start_demo(enabled_faults());
+    // (point, rule, expected status, expected problem type)
+    let cases = [
+        ("demo.nowhere", json!({ "effect": "exit" }), 404, "/problems/unknown-fault-point"),
+        (POINT, json!({ "effect": "explode" }), 400, "/problems/invalid-request"),
+        (POINT, json!({ "effect": "exit", "percent": 0 }), 400, "/problems/invalid-request"),
+    ];
+    for (point, rule, status, problem_type) in cases {
+        let url = format!("{}/v1/faults/{point}", demo.url);
+        let response = http_client().put(url).json(&rule).send().await.unwrap();
+
+        assert_eq!(response.status(), status, "{point}: {rule}");
+        let problem: Value = response.json().await.unwrap();
+        assert_eq!(problem["type"], problem_type, "{point}: {rule}");
+    }
 }
 
 #[tokio::test]
 async fn a_process_without_faults_says_so_and_ignores_the_header() {
-    let (demo, _) = demo(false);
+    let disabled_faults = Faults::new(false, &[POINT]);
+    let (demo, _) = start_demo(disabled_faults);
     let http = http_client();
     for request in [
         http.get(format!("{}/v1/faults", demo.url)),
@@ -89,6 +101,7 @@ async fn a_process_without_faults_says_so_and_ignores_the_header() {
         assert_eq!(response.status(), 403);
         assert_eq!(response.json::<Value>().await.unwrap()["type"], "/problems/faults-disabled");
     }
+
     let request = http.post(format!("{}/work", demo.url)).header("fault", "demo.after-work=error=500");
     assert_eq!(request.send().await.unwrap().status(), 200);
 }

@@ -7,7 +7,7 @@ use axum::http::{StatusCode, Uri};
 use axum::routing::{get, put};
 use axum::{Json, Router};
 use service_kit::instances::Status;
-use service_kit::{CallError, Hosts, HttpService, Peer, http_client};
+use service_kit::{CallError, Hosts, HttpService, Peer, Problem, http_client};
 use testkit::DEADLINE;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -15,53 +15,70 @@ use tokio_util::sync::CancellationToken;
 use crate::support::{client_without_timeout, local_and_network_urls, service, start_with};
 
 /// A timeout that no test reaches.
-const NEVER: Duration = Duration::from_secs(3600);
+const NO_TIMEOUT: Duration = Duration::from_secs(3600);
 
+/// How a fake instance behaves.
 #[derive(Clone, Copy, PartialEq)]
 enum Mode {
     Healthy,
+    /// `/readyz` fails with this reason, but calls still succeed.
     Unready(&'static str),
+    /// All requests hang until the mode changes.
     Frozen,
 }
 
 /// Instances that respond to each call with their position in the list.
-struct Service {
+struct FakeService {
     modes: Vec<watch::Sender<Mode>>,
     urls: Vec<String>,
 }
 
-impl Service {
+impl FakeService {
     fn start(modes: &[Mode]) -> Self {
         let modes: Vec<_> = modes.iter().copied().map(watch::Sender::new).collect();
-        let start = |at: usize| {
-            let answer = async move |State(mut mode): State<watch::Receiver<Mode>>, uri: Uri| {
-                let mode = *mode.wait_for(|mode| *mode != Mode::Frozen).await.unwrap();
-                match (mode, uri.path()) {
-                    (Mode::Unready(why), "/readyz") => {
-                        let problem = service_kit::Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready");
-                        Err(problem.detail(format!("not ready: {why}")))
-                    }
-                    _ => Ok(Json(at)),
-                }
-            };
-            let router = Router::new().fallback(answer).with_state(modes[at].subscribe());
-            let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).unwrap();
-            let running = service_kit::serve(listener, router, Hosts::default(), CancellationToken::new());
-            format!("http://{}", running.addr)
+        let start_instance = |index: usize| {
+            let handler = move |State(mode), uri| respond(index, mode, uri);
+            serve(Router::new().fallback(handler).with_state(modes[index].subscribe()))
         };
-        Self { urls: (0..modes.len()).map(start).collect(), modes }
+        Self { urls: (0..modes.len()).map(start_instance).collect(), modes }
+    }
+
+    fn set_modes(&self, modes: &[Mode]) {
+        for (mode_tx, &mode) in self.modes.iter().zip(modes) {
+            mode_tx.send_replace(mode);
+        }
     }
 
     /// Returns a peer whose view of the instances changes only when the test checks them.
     fn peer(&self) -> Peer {
-        Peer::checked_by_caller(&http_client(), "demo", &self.urls, NEVER).unwrap()
+        Peer::checked_by_caller(&http_client(), "demo", &self.urls, NO_TIMEOUT).unwrap()
     }
+}
+
+/// Handles any request to the fake instance with this index.
+async fn respond(index: usize, mut mode_rx: watch::Receiver<Mode>, uri: Uri) -> Result<Json<usize>, Problem> {
+    let mode = *mode_rx.wait_for(|mode| *mode != Mode::Frozen).await.unwrap();
+    if let Mode::Unready(reason) = mode
+        && uri.path() == "/readyz"
+    {
+        let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready");
+        return Err(problem.detail(format!("not ready: {reason}")));
+    }
+    Ok(Json(index))
+}
+
+/// Serves `router` until the test ends, and returns its URL.
+fn serve(router: Router) -> String {
+    let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let running = service_kit::serve(listener, router, Hosts::default(), CancellationToken::new());
+    format!("http://{}", running.addr)
 }
 
 fn statuses(peer: &Peer) -> Vec<Status> {
     peer.instances().list().iter().map(|instance| instance.status()).collect()
 }
 
+/// Runs health checks until the instances have these statuses.
 async fn check_until(peer: &Peer, expected: &[Status]) {
     testkit::eventually(DEADLINE, &format!("{expected:?}"), async || {
         peer.instances().check(&http_client()).await;
@@ -75,13 +92,14 @@ async fn repeat_if_late<T>(steps: impl AsyncFn() -> T) -> T {
     /// How long a peer waits for `/healthz`.
     const IDENTITY_TIMEOUT: Duration = Duration::from_secs(1);
     testkit::repeat_until("the steps end before the timeout", async || {
-        let began = Instant::now();
+        let started = Instant::now();
         let result = steps().await;
-        (began.elapsed() < IDENTITY_TIMEOUT).then_some(result)
+        (started.elapsed() < IDENTITY_TIMEOUT).then_some(result)
     })
     .await
 }
 
+/// Makes one call, and returns the index of the instance that responded.
 async fn call(peer: &Peer) -> Result<usize, CallError> {
     Ok(peer.put("/work").send().await?.body)
 }
@@ -98,31 +116,43 @@ async fn shares(peer: &Peer) -> Vec<usize> {
 #[tokio::test]
 async fn each_kind_of_call_is_spread_evenly_over_any_number_of_instances() {
     for count in 1..=6 {
-        let service = Service::start(&vec![Mode::Healthy; count]);
-        let (peer, mut calls) = (service.peer(), vec![[0; 2]; count]);
+        let service = FakeService::start(&vec![Mode::Healthy; count]);
+        let peer = service.peer();
+
+        // Two kinds of call alternate, as in a purchase.
+        let mut holds = vec![0; count];
+        let mut confirmations = vec![0; count];
         for id in 0..10 * count {
-            calls[peer.post(format!("/holds/{id}")).send::<usize>().await.unwrap().body][0] += 1;
-            calls[peer.post(format!("/holds/{id}/confirm")).send::<usize>().await.unwrap().body][1] += 1;
+            let index: usize = peer.post(format!("/holds/{id}")).send().await.unwrap().body;
+            holds[index] += 1;
+            let index: usize = peer.post(format!("/holds/{id}/confirm")).send().await.unwrap().body;
+            confirmations[index] += 1;
         }
-        assert_eq!(calls, vec![[10, 10]; count]);
+
+        assert_eq!(holds, vec![10; count]);
+        assert_eq!(confirmations, vec![10; count]);
     }
 }
 
 #[tokio::test]
 async fn the_healthiest_instances_share_the_calls_also_if_none_is_ready() {
     use Status::{Serving, Stopping, Unready};
-    let (healthy, unready, stopping) =
-        (Mode::Healthy, Mode::Unready("database"), Mode::Unready("it is stopping"));
-    let service = Service::start(&[healthy; 3]);
+    let healthy = Mode::Healthy;
+    let unready = Mode::Unready("database");
+    let stopping = Mode::Unready("it is stopping");
+    let service = FakeService::start(&[healthy; 3]);
     let peer = service.peer();
-    for (modes, expected, calls) in [
+
+    // For each instance: (its mode, its expected status, its share of six calls)
+    let steps = [
         ([healthy, unready, healthy], [Serving, Unready, Serving], [3, 0, 3]),
         ([healthy, unready, stopping], [Serving, Unready, Stopping], [6, 0, 0]),
         ([unready, unready, stopping], [Unready, Unready, Stopping], [0, 0, 6]),
         ([unready; 3], [Unready; 3], [2; 3]),
         ([healthy; 3], [Serving; 3], [2; 3]),
-    ] {
-        service.modes.iter().zip(modes).for_each(|(instance, mode)| _ = instance.send_replace(mode));
+    ];
+    for (modes, expected, calls) in steps {
+        service.set_modes(&modes);
         check_until(&peer, &expected).await;
         assert_eq!(shares(&peer).await, calls, "{expected:?}");
     }
@@ -130,8 +160,10 @@ async fn the_healthiest_instances_share_the_calls_also_if_none_is_ready() {
 
 #[tokio::test]
 async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers() {
-    let (all_frozen, one_frozen) =
-        (Service::start(&[Mode::Frozen; 2]), Service::start(&[Mode::Healthy, Mode::Frozen]));
+    let all_frozen = FakeService::start(&[Mode::Frozen; 2]);
+    let one_frozen = FakeService::start(&[Mode::Healthy, Mode::Frozen]);
+
+    // With no instance to fail over to, the call outlasts two missed checks, and succeeds after the thaw.
     let without_choice = async {
         let peer = all_frozen.peer();
         let thaw = async {
@@ -139,15 +171,18 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
                 check_until(&peer, &[Status::Silent; 2]).await;
             }
             tokio::task::yield_now().await;
-            all_frozen.modes.iter().for_each(|instance| _ = instance.send_replace(Mode::Healthy));
+            all_frozen.set_modes(&[Mode::Healthy; 2]);
         };
-        tokio::join!(call(&peer), thaw).0.unwrap();
+        let (result, ()) = tokio::join!(call(&peer), thaw);
+        result.unwrap();
     };
+
+    // Beside a healthy instance, the call to the frozen one is aborted.
     let with_choice = async {
-        let peer = Peer::new(&http_client(), "demo", &one_frozen.urls, NEVER).unwrap();
-        let calls = tokio::join!(call(&peer), call(&peer));
-        let (Ok(0), Err(error)) = (calls.0.clone().or(calls.1.clone()), calls.0.and(calls.1)) else {
-            panic!("two calls at once must go to two instances")
+        let peer = Peer::new(&http_client(), "demo", &one_frozen.urls, NO_TIMEOUT).unwrap();
+        let error = match tokio::join!(call(&peer), call(&peer)) {
+            (Ok(0), Err(error)) | (Err(error), Ok(0)) => error,
+            results => panic!("two calls at once must go to two instances: {results:?}"),
         };
         assert!(matches!(error, CallError::Unknown { .. }), "{error}");
         assert_eq!(statuses(&peer)[1], Status::Silent);
@@ -156,42 +191,51 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
         testkit::eventually(DEADLINE, "its return", async || (shares(&peer).await == [3, 3]).then_some(()))
             .await;
     };
+
     let both = async { tokio::join!(without_choice, with_choice) };
     tokio::time::timeout(DEADLINE, both).await.expect("a call still waits");
 }
 
 #[tokio::test]
 async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
-    let work = |answer: usize| Router::new().route("/work", put(async move || Json(answer)));
-    let (right, wrong) =
-        (start_with(work(0), service()), start_with(work(1), HttpService::new("other", "other-1")));
+    let work = |index: usize| Router::new().route("/work", put(async move || Json(index)));
+    let right = start_with(work(0), service());
+    let wrong = start_with(work(1), HttpService::new("other", "other-1"));
     for wrong_url in local_and_network_urls(&wrong) {
-        let peer_of = |urls: &[String]| {
-            Peer::checked_by_caller(&client_without_timeout(), "demo", urls, NEVER).unwrap().only_to("demo")
+        let new_peer = |urls: &[String]| {
+            Peer::checked_by_caller(&client_without_timeout(), "demo", urls, NO_TIMEOUT)
+                .unwrap()
+                .only_to("demo")
         };
         let urls = [right.url.clone(), wrong_url.clone()];
-        let why = format!("{wrong_url}: it is other");
-        let first_shares = repeat_if_late(async || shares(&peer_of(&urls)).await).await;
+        let expected_reason = format!("{wrong_url}: it is other");
+
+        let first_shares = repeat_if_late(async || shares(&new_peer(&urls)).await).await;
         assert_eq!(first_shares, [6, 0], "from the first call on");
 
+        // A service that calls this peer names the wrong URL in its own `/readyz`.
         let readiness =
             async |url: &str| testkit::send(http_client().get(format!("{url}/readyz"))).await.text;
         let (peer, caller, first_readiness) = repeat_if_late(async || {
-            let peer = peer_of(&urls);
+            let peer = new_peer(&urls);
             let caller =
                 start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
             let first_readiness = readiness(&caller.url).await;
             (peer, caller, first_readiness)
         })
         .await;
-        assert!(first_readiness.contains(&why), "before any check");
+        assert!(first_readiness.contains(&expected_reason), "before any check");
         assert_eq!(shares(&peer).await, [6, 0]);
         check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
         let later_readiness = repeat_if_late(async || readiness(&caller.url).await).await;
-        assert!(later_readiness.contains(&why), "after a check");
+        assert!(later_readiness.contains(&expected_reason), "after a check");
 
-        let alone = call(&peer_of(&[wrong_url])).await.unwrap_err();
-        assert!(matches!(&alone, CallError::Unreachable { reason, .. } if reason.contains(&why)), "{alone}");
+        // If the wrong URL is the only one, the call fails with the same reason.
+        let error = call(&new_peer(&[wrong_url])).await.unwrap_err();
+        assert!(
+            matches!(&error, CallError::Unreachable { reason, .. } if reason.contains(&expected_reason)),
+            "{error}"
+        );
     }
 }
 
@@ -202,22 +246,22 @@ async fn a_proxy_that_answers_a_check_itself_does_not_make_its_url_wrong() {
         ("/healthz", StatusCode::OK, "ok"),
         ("/healthz", StatusCode::OK, r#"{"status": "ok", "service": "proxy"}"#),
     ] {
-        let behind_proxy = |at: usize| {
-            let work = Router::new().route("/work", put(async move || Json(at)));
+        let behind_proxy = |index: usize| {
+            let work = Router::new().route("/work", put(async move || Json(index)));
             let instance = service().router((work, Default::default()));
             let proxy =
                 Router::new().route(path, get(async move || (status, body))).fallback_service(instance);
-            let listener = service_kit::bind(([127, 0, 0, 1], 0).into()).unwrap();
-            let running = service_kit::serve(listener, proxy, Hosts::default(), CancellationToken::new());
-            format!("http://{}", running.addr)
+            serve(proxy)
         };
         let urls = [0, 1].map(behind_proxy);
-        let peer = Peer::checked_by_caller(&http_client(), "demo", &urls, NEVER).unwrap().only_to("demo");
-        let checked = if status.is_success() { Status::Serving } else { Status::Unready };
+        let peer =
+            Peer::checked_by_caller(&http_client(), "demo", &urls, NO_TIMEOUT).unwrap().only_to("demo");
+
+        let expected_status = if status.is_success() { Status::Serving } else { Status::Unready };
         // Only the first call probes /healthz. So the latest probe is /healthz in the first pass, and /readyz
         // in the second.
         for _ in 0..2 {
-            check_until(&peer, &[checked; 2]).await;
+            check_until(&peer, &[expected_status; 2]).await;
             assert_eq!(shares(&peer).await, [3, 3], "{path}: {body}");
         }
     }

@@ -53,22 +53,23 @@ async fn a_4xx_is_a_refusal_with_the_peers_own_problem() {
 
 #[tokio::test]
 async fn a_timeout_is_an_unknown_outcome_and_cancels_the_request() {
+    // Each running handler holds a clone, so the reference count shows when it has been cancelled.
     let requests = Arc::new(());
-    let late = {
+    let hanging_handler = {
         let requests = requests.clone();
         || async move {
             let _request = requests;
             std::future::pending::<()>().await;
         }
     };
-    let demo = start(Router::new().route("/", get(late)));
-    let idle = Arc::strong_count(&requests);
+    let demo = start(Router::new().route("/", get(hanging_handler)));
+    let count_when_idle = Arc::strong_count(&requests);
     for url in local_and_network_urls(&demo) {
         let peer = peer(&[&url]);
         let error = peer.get("/").timeout(Duration::from_millis(100)).send::<()>().await.unwrap_err();
         assert!(matches!(error, CallError::Unknown { .. }), "{error}");
         testkit::eventually(DEADLINE, "the request to end", async || {
-            (Arc::strong_count(&requests) == idle).then_some(())
+            (Arc::strong_count(&requests) == count_when_idle).then_some(())
         })
         .await;
     }
@@ -85,8 +86,8 @@ async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
         let peer = peer(&[&url]);
         let busy = peer.get("/busy").send::<()>().await.unwrap_err();
         assert!(matches!(busy, CallError::Busy { .. }), "{busy}");
-        let odd = peer.get("/odd").send::<()>().await.unwrap_err();
-        assert!(matches!(odd, CallError::Unknown { .. }), "{odd}");
+        let unknown = peer.get("/odd").send::<()>().await.unwrap_err();
+        assert!(matches!(unknown, CallError::Unknown { .. }), "{unknown}");
     }
 }
 
@@ -94,7 +95,7 @@ async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
 async fn a_call_is_repeated_until_there_is_an_answer() {
     // The first attempt is executed but loses its response, the second one is rejected as "busy".
     let attempts = Arc::new(AtomicU32::new(0));
-    let work = {
+    let handler = {
         let attempts = attempts.clone();
         move |fault: RequestFault, body: Json<Value>| async move {
             match attempts.fetch_add(1, SeqCst) % 3 {
@@ -105,7 +106,9 @@ async fn a_call_is_repeated_until_there_is_an_answer() {
             Ok(body)
         }
     };
-    let demo = start(Router::new().route("/work/1", put(work)));
+    let demo = start(Router::new().route("/work/1", put(handler)));
+
+    // The call to each of the two URLs takes three attempts.
     for (url, attempts_so_far) in local_and_network_urls(&demo).iter().zip([3, 6]) {
         let peer = peer(&[url]);
         let call = peer.put("/work/1").json(&json!({ "n": 1 }));
@@ -117,15 +120,17 @@ async fn a_call_is_repeated_until_there_is_an_answer() {
 #[tokio::test]
 async fn a_busy_response_does_not_resolve_an_earlier_unknown_outcome() {
     let attempts = Arc::new(AtomicU32::new(0));
-    let work = move |fault: RequestFault| async move {
+    // The first attempt loses its response, and all later ones are rejected as "busy".
+    let handler = move |fault: RequestFault| async move {
         if attempts.fetch_add(1, SeqCst) > 0 {
             return Err(Problem::busy("overloaded", Duration::from_secs(1)));
         }
         fault.drop_reply();
         Ok(())
     };
-    let demo = start(Router::new().route("/work/1", put(work)));
-    let peer = peer(&[&local_and_network_urls(&demo)[0]]);
+    let demo = start(Router::new().route("/work/1", put(handler)));
+    let peer = peer(&[&demo.url]);
+
     let error = peer.put("/work/1").retry_for::<Value>(Duration::from_millis(500)).await.unwrap_err();
     assert!(matches!(error, CallError::Unknown { .. }), "{error}");
 }
@@ -134,12 +139,14 @@ async fn a_busy_response_does_not_resolve_an_earlier_unknown_outcome() {
 async fn the_context_travels_with_the_call() {
     let echo = async |headers: HeaderMap| Json(headers["traceparent"].to_str().unwrap().to_owned());
     let demo = start(Router::new().route("/", get(echo)));
-    let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-    let context =
-        HeaderMap::from_iter([(HeaderName::from_static("traceparent"), HeaderValue::from_static(trace))]);
+    let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+    let context = HeaderMap::from_iter([(
+        HeaderName::from_static("traceparent"),
+        HeaderValue::from_static(traceparent),
+    )]);
     for url in local_and_network_urls(&demo) {
-        let reply = peer(&[&url]).get("/").context(context.clone()).send::<String>().await.unwrap().body;
-        assert_eq!(reply, trace);
+        let echoed = peer(&[&url]).get("/").context(context.clone()).send::<String>().await.unwrap().body;
+        assert_eq!(echoed, traceparent);
     }
 }
 
@@ -154,15 +161,18 @@ async fn an_empty_body_parses_as_unit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_thousand_calls_at_once_are_all_answered() {
     service_kit::limits::raise_nofile();
-    let (one, two) = (
-        start(Router::new().route("/", get(|| async { Json(1) }))),
-        start(Router::new().route("/", get(|| async { Json(1) }))),
-    );
-    for (one, two) in local_and_network_urls(&one).iter().zip(&local_and_network_urls(&two)) {
+    let start_instance = || start(Router::new().route("/", get(|| async { Json(1) })));
+    let first = start_instance();
+    let second = start_instance();
+
+    for (first, second) in local_and_network_urls(&first).iter().zip(&local_and_network_urls(&second)) {
         // This also tests the pool and the shared lookups of the usual client.
-        let peer = Peer::new(&http_client(), "demo", &[one.clone(), two.clone()], DEADLINE).unwrap();
+        let peer = Peer::new(&http_client(), "demo", &[first.clone(), second.clone()], DEADLINE).unwrap();
         let calls = (0..1000).map(|_| async { peer.get("/").send::<u8>().await });
-        let answers = futures::future::join_all(calls).await;
-        assert_eq!(answers.into_iter().map(|answer| u32::from(answer.unwrap().body)).sum::<u32>(), 1000);
+        let results = futures::future::join_all(calls).await;
+
+        // Each response is the number 1.
+        let total: u32 = results.into_iter().map(|result| u32::from(result.unwrap().body)).sum();
+        assert_eq!(total, 1000);
     }
 }

@@ -1,4 +1,4 @@
-//! A service names the profile of its build, and a client reads it.
+//! Tests that a service reports its cargo profile at `/healthz`, and how a client reads it.
 
 use axum::{Json, Router, routing::get};
 use serde_json::json;
@@ -16,15 +16,19 @@ async fn a_service_names_the_profile_of_its_build() {
 
 #[tokio::test]
 async fn a_profile_that_is_missing_or_not_a_name_is_unknown() {
-    for (health, expected) in [
+    for (healthz_body, expected) in [
         (json!({ "profile": "demo" }), "demo"),
         (json!({ "status": "ok", "version": "0.2.0" }), "unknown"),
         (json!({ "profile": "" }), "unknown"),
         (json!({ "profile": "two\nlines" }), "unknown"),
+        // A name has at most 40 bytes.
         (json!({ "profile": "x".repeat(41) }), "unknown"),
     ] {
-        let routes = Router::new().route("/other/healthz", get(async move || Json(health)));
+        // The service has its own `/healthz`, so the fake one needs another base URL.
+        let routes = Router::new().route("/other/healthz", get(async move || Json(healthz_body)));
         let demo = start_with(routes, service());
-        assert_eq!(profile::of_service(&http_client(), &format!("{}/other", demo.url)).await, expected);
+
+        let name = profile::of_service(&http_client(), &format!("{}/other", demo.url)).await;
+        assert_eq!(name, expected);
     }
 }

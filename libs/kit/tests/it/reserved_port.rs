@@ -1,4 +1,4 @@
-//! A port that is reserved before its server starts.
+//! Tests `ReservedPort`, which holds a port before its server starts, and the errors for an unusable port.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
@@ -21,17 +21,20 @@ fn the_error_for_a_port_says_what_to_change() {
 #[tokio::test]
 async fn a_request_to_a_reserved_port_never_reaches_another_program() {
     let addr = SocketAddr::from(([127, 0, 0, 1], testkit::free_ports(1)[0]));
-    let (url, request) = (format!("http://{addr}"), Outgoing::new(Method::GET, "/"));
+    let url = format!("http://{addr}");
+    let request = Outgoing::new(Method::GET, "/");
     let _reserved = ReservedPort::new(addr).unwrap();
     TcpListener::bind(addr).expect_err("it is reserved");
 
+    // Our own server gets the port. It has no routes, so a 404 shows that the request arrived.
     let shutdown = CancellationToken::new();
     let running = serve(bind(addr).unwrap(), Router::new(), Hosts::default(), shutdown.clone());
     assert_eq!(request.send(&http_client(), &url, DEADLINE).await.unwrap().status(), 404);
     shutdown.cancel();
     running.join().await.unwrap();
 
+    // After the server has stopped, another program takes the port.
     let _other_program = TcpListener::bind(addr).unwrap();
-    let sent = request.send(&http_client(), &url, DEADLINE).await;
-    assert!(matches!(sent, Err(NoResponse::NotSent(_))), "{sent:?}");
+    let result = request.send(&http_client(), &url, DEADLINE).await;
+    assert!(matches!(result, Err(NoResponse::NotSent(_))), "{result:?}");
 }

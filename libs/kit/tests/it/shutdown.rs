@@ -34,29 +34,36 @@ async fn a_bind_error_names_the_address() {
 
 #[tokio::test]
 async fn shutdown_drains_in_flight_requests() {
-    let (entered, go_on) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-    let slow = {
-        let (entered, go_on) = (entered.clone(), go_on.clone());
+    let handler_started = Arc::new(Notify::new());
+    let may_finish = Arc::new(Notify::new());
+    let slow_handler = {
+        let handler_started = handler_started.clone();
+        let may_finish = may_finish.clone();
         move || async move {
-            entered.notify_one();
-            go_on.notified().await;
+            handler_started.notify_one();
+            may_finish.notified().await;
             "answered"
         }
     };
-    for way in [0, 1] {
-        let mut demo = start(Router::new().route("/slow", get(slow.clone())));
-        let url = local_and_network_urls(&demo)[way].clone();
-        let ask = async |path| Outgoing::get(path).send(&client_without_timeout(), &url, DEADLINE).await;
-        let end = async {
-            entered.notified().await;
+
+    for uses_network in [false, true] {
+        let mut demo = start(Router::new().route("/slow", get(slow_handler.clone())));
+        let [local_url, network_url] = local_and_network_urls(&demo);
+        let url = if uses_network { network_url } else { local_url };
+        let send = async |path| Outgoing::get(path).send(&client_without_timeout(), &url, DEADLINE).await;
+
+        // The handler may finish only when the service has begun to refuse new requests.
+        let shut_down = async {
+            handler_started.notified().await;
             demo.shutdown.cancel();
             testkit::eventually(DEADLINE, "new requests to be refused", async || {
-                matches!(ask("/").await, Err(NoResponse::NotSent(_))).then_some(())
+                matches!(send("/").await, Err(NoResponse::NotSent(_))).then_some(())
             })
             .await;
-            go_on.notify_one();
+            may_finish.notify_one();
         };
-        let (response, ()) = tokio::join!(ask("/slow"), end);
+        let (response, ()) = tokio::join!(send("/slow"), shut_down);
+
         assert_eq!(response.unwrap().into_body(), "answered");
         demo.running.take().unwrap().join().await.unwrap();
     }
@@ -69,7 +76,9 @@ async fn a_stream_that_never_ends_is_cut_within_five_seconds() {
     let demo = start(Router::new().route("/stream", get(endless)));
     let response = http_client().get(format!("{}/stream", demo.url)).send().await.unwrap();
     let time = time_to_shut_down(demo).await;
-    assert!(time >= DRAIN && time < Duration::from_secs(5), "{time:?}");
+
+    assert!(time >= DRAIN, "{time:?}");
+    assert!(time < Duration::from_secs(5), "{time:?}");
     response.bytes().await.expect_err("cut in the middle");
 }
 

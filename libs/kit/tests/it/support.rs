@@ -7,12 +7,13 @@ use utoipa::OpenApi;
 
 #[derive(OpenApi)]
 #[openapi(info(title = "demo", version = "1"))]
-struct Doc;
+struct ApiDoc;
 
 /// A running service, which stops when dropped.
 pub(crate) struct TestService {
     pub(crate) url: String,
     pub(crate) shutdown: CancellationToken,
+    /// A test takes this to wait until the service has stopped.
     pub(crate) running: Option<Running>,
 }
 
@@ -22,18 +23,21 @@ impl Drop for TestService {
     }
 }
 
+/// Serves `routes` as the default [`service`], with fault injection enabled.
 pub(crate) fn start(routes: Router) -> TestService {
     start_with(routes, service().faults(Faults::new(true, &["demo.after-work"])))
 }
 
+/// Returns the builder of the instance `demo-1` of the service `demo`.
 pub(crate) fn service() -> HttpService {
     HttpService::new("demo", "demo-1")
 }
 
+/// Serves `routes` with the settings of `service`.
 pub(crate) fn start_with(routes: Router, service: HttpService) -> TestService {
     let shutdown = CancellationToken::new();
     let listener = bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let router = service.router((routes, Doc::openapi()));
+    let router = service.router((routes, ApiDoc::openapi()));
     let running = serve(listener, router, Hosts::default(), shutdown.clone());
     TestService { url: format!("http://{}", running.addr), shutdown, running: Some(running) }
 }
