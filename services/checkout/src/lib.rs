@@ -35,7 +35,9 @@ pub use store::MIGRATIONS;
 
 use std::time::Duration;
 
+use axum::Router;
 use guard::{Guards, fence};
+use service_db::Db;
 use service_kit::server::DRAIN;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks, http_client, repeat};
 use ticketing_types::Strategy;
@@ -53,30 +55,38 @@ use crate::workers::recovery::Recovery;
 
 /// How long a call may take beyond its wait for a lock.
 const CALL_WORK_MAX: Duration = Duration::from_secs(5);
-/// Shorter than the time after which the pool closes an idle connection.
-const OPEN_WRITERS_EVERY: Duration = Duration::from_secs(20);
+/// How often the database's write connections are opened. This is shorter than the pool's idle timeout.
+const OPEN_WRITERS_INTERVAL: Duration = Duration::from_secs(20);
+/// How often a purchase's lease is renewed within its TTL.
+const RENEWALS_PER_LEASE: u32 = 3;
+/// The steps of a sale: place the hold, authorize the payment, confirm the hold and capture the payment.
+const SALE_STEPS: u32 = 4;
+/// How long the readiness check waits for inventory's list of strategies.
+const STRATEGY_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connects to the database and builds a [`Checkout`], without starting the HTTP server or the workers.
 pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::Result<Checkout> {
     let service = &config.service;
     let budget = config.lock_wait + config.budget;
-    let driving = Driving {
+    let lease_settings = Driving {
         // The UUID keeps a restarted process from renewing its predecessor's leases.
         claimed_by: format!("{}/{}", service.instance, uuid::Uuid::now_v7()),
         claim_ttl: config.recovery_stale,
         // A driver runs for at most its budget plus its remaining steps, one of which waits for a lock.
-        silence_max: budget + config.lock_wait + CALL_WORK_MAX * 4,
+        silence_max: budget + config.lock_wait + CALL_WORK_MAX * SALE_STEPS,
     };
     let http = http_client();
     let guards = config.locks.guards(&service.instance);
     let admission = AdmissionControl::start(shutdown.clone());
+
     #[expect(deprecated, reason = "the deprecated fields need values")]
     Ok(Checkout {
-        store: Store::open(&service.database_url, driving).await?,
+        store: Store::open(&service.database_url, lease_settings).await?,
         inventory: Peer::new(&http, "inventory", &config.inventory_urls, config.call_timeout)?
             .only_to("inventory"),
         billing: Peer::new(&http, "billing", &config.billing_urls, config.call_timeout)?.only_to("billing"),
         sold_out: SoldOut::default(),
+        // This queue is closed. `start` replaces it when it starts the capture worker.
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
@@ -92,7 +102,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
             hold_ttl: config.hold_ttl,
             lock_call_timeout: config.lock_wait + CALL_WORK_MAX,
         },
-        answer_of: domain::response::answer_of,
+        answer_of: domain::response::build_response,
         shutdown: shutdown.clone(),
     })
 }
@@ -103,77 +113,94 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
 /// # Errors
 /// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
-    Box::pin(start_parts(config, shutdown))
+    Box::pin(start_instance(config, shutdown))
 }
 
-async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
+async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let listener = service_kit::bind(config.service.listen)?;
     let mut checkout = assemble(&config, &shutdown).await?;
     for peer in [&checkout.inventory, &checkout.billing] {
         peer.instances().log_as(&config.service.instance);
     }
     checkout.guards.require_one_cluster(&checkout.store.db, None).await?;
-    let (sold, captures) = mpsc::channel(captures::QUEUE_MAX);
-    checkout.sold = sold;
-    let mut http = HttpService::new("checkout", &config.service.instance);
-    let strategy = config.strategy;
-    if strategy.server().is_some_and(|server| server != Server::LockCluster) {
-        http = http.ready_if("strategy", checkout.inventory.clone(), move |inventory| {
-            is_offered(inventory, strategy)
-        });
-    }
-    checkout.guards.register(&http.metrics);
-    checkout.admission.register(&http.metrics);
-    let router = http
-        .faults(checkout.faults.clone())
-        .ready_if("database", checkout.store.db.clone(), |db| async move { db.ping().await })
-        .ready_if("locks", checkout.guards.clone(), Guards::ready)
-        .calls(checkout.inventory.clone())
-        .calls(checkout.billing.clone())
-        .router(http::routes().with_state(checkout.clone()).split_for_parts());
 
-    // Renew the leases, because a lock wait can outlast one. One statement renews all of this process's
-    // leases, since a burst can have a thousand waiting purchases.
-    let store = checkout.store.clone();
-    let renewal = repeat(config.recovery_stale / 3, shutdown.clone(), move || {
-        let store = store.clone();
-        async move { store.renew().await.and(store.shorten_leases().await) }
-    });
-    // Keep the write connections open. Opening them on demand would serialize a burst's buyers, and hide the
-    // race (decision 0029).
-    let db = checkout.store.db.clone();
-    let connections = repeat(OPEN_WRITERS_EVERY, shutdown.clone(), move || {
-        let db = db.clone();
-        async move { db.open_writers().await }
-    });
+    let (capture_tx, capture_rx) = mpsc::channel(captures::QUEUE_MAX);
+    checkout.sold = capture_tx;
+    let router = build_router(&config, &checkout);
+
+    // Prepare the background work.
+    let lease_renewal = renew_leases(checkout.store.clone(), config.recovery_stale, shutdown.clone());
+    let writer_keep_alive = keep_writers_open(checkout.store.db.clone(), shutdown.clone());
     checkout.tasks.spawn(fence::delete_all_unused(checkout.store.db.clone()));
-    let recovery =
-        Recovery::new(checkout.clone(), config.recovery_every, config.recovery_parallel.into()).run();
-    // At shutdown, background purchases get the same grace period as requests. Recovery finishes the rest.
-    let tasks = checkout.tasks.clone();
-    let stopping = shutdown.clone();
-    let drives = async move {
-        stopping.cancelled().await;
-        tasks.drain(DRAIN).await;
-    };
+    let recovery = Recovery::new(checkout.clone(), config.recovery_every, config.recovery_parallel.into());
+    let drain = drain_at_shutdown(checkout.tasks.clone(), shutdown.clone());
+
     Ok(service_kit::serve(listener, router, config.service.hosts, shutdown)
-        .also(tokio::spawn(renewal))
-        .also(tokio::spawn(connections))
-        .also(tokio::spawn(recovery))
-        .also(tokio::spawn(captures::run(checkout.clone(), captures)))
-        .also(tokio::spawn(checkout.admission.clone().report(config.service.instance)))
-        .also(tokio::spawn(drives))
+        .also(tokio::spawn(lease_renewal))
+        .also(tokio::spawn(writer_keep_alive))
+        .also(tokio::spawn(recovery.run()))
+        .also(tokio::spawn(captures::run(checkout.clone(), capture_rx)))
+        .also(tokio::spawn(checkout.admission.clone().log_rejections(config.service.instance)))
+        .also(tokio::spawn(drain))
         .finally(async move {
             checkout.guards.close().await;
             checkout.store.db.close().await;
         }))
 }
 
+/// Builds the routes, with their readiness checks and metrics.
+fn build_router(config: &Config, checkout: &Checkout) -> Router {
+    let mut service = HttpService::new("checkout", &config.service.instance);
+    let strategy = config.strategy;
+    let needs_external_server = strategy.server().is_some_and(|server| server != Server::LockCluster);
+    if needs_external_server {
+        service = service.ready_if("strategy", checkout.inventory.clone(), move |inventory| {
+            check_strategy_support(inventory, strategy)
+        });
+    }
+
+    checkout.guards.register(&service.metrics);
+    checkout.admission.register(&service.metrics);
+
+    service
+        .faults(checkout.faults.clone())
+        .ready_if("database", checkout.store.db.clone(), |db| async move { db.ping().await })
+        .ready_if("locks", checkout.guards.clone(), Guards::ready)
+        .calls(checkout.inventory.clone())
+        .calls(checkout.billing.clone())
+        .router(http::routes().with_state(checkout.clone()).split_for_parts())
+}
+
+/// Renews this process's leases (*claims*) on its purchases, because a lock wait can outlast a lease. One
+/// statement renews them all, since a burst can have a thousand waiting purchases.
+async fn renew_leases(store: Store, lease_ttl: Duration, shutdown: CancellationToken) {
+    let renew = || async {
+        let renewed = store.renew().await;
+        // If the clock was set back, some leases end too far ahead.
+        let shortened = store.shorten_leases().await;
+        renewed.and(shortened)
+    };
+    repeat(lease_ttl / RENEWALS_PER_LEASE, shutdown, renew).await;
+}
+
+/// Keeps the write connections open. Opening them on demand would serialize a burst's buyers, and hide the
+/// race (decision 0029).
+async fn keep_writers_open(db: Db, shutdown: CancellationToken) {
+    repeat(OPEN_WRITERS_INTERVAL, shutdown, || db.open_writers()).await;
+}
+
+/// Gives background purchases the same grace period at shutdown as requests. Recovery finishes the rest.
+async fn drain_at_shutdown(tasks: Tasks, shutdown: CancellationToken) {
+    shutdown.cancelled().await;
+    tasks.drain(DRAIN).await;
+}
+
 /// A readiness check that fails if inventory has no lock server configured for this strategy. It passes if
 /// inventory does not respond, because inventory's own readiness check covers that.
-async fn is_offered(inventory: Peer, strategy: Strategy) -> Result<(), String> {
-    match inventory.get("/v1/strategies").timeout(Duration::from_secs(1)).send::<StrategyList>().await {
-        Ok(offered) if !offered.body.strategies.contains(&strategy) => Err(format!(
+async fn check_strategy_support(inventory: Peer, strategy: Strategy) -> Result<(), String> {
+    let request = inventory.get("/v1/strategies").timeout(STRATEGY_CHECK_TIMEOUT);
+    match request.send::<StrategyList>().await {
+        Ok(response) if !response.body.strategies.contains(&strategy) => Err(format!(
             "inventory has no server for --strategy {strategy}: start both with the same strategy"
         )),
         _ => Ok(()),

@@ -19,9 +19,13 @@ type CallResult<T> = Result<T, CallError>;
 /// The kinds of rejection that the saga must distinguish.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum RejectionKind {
+    /// The service lost its lock, so the database rejected its write's fencing token.
     LockLost,
+    /// The hold has expired, was released or does not exist.
     HoldEnded,
+    /// The hold has already become tickets.
     HoldConfirmed,
+    /// The money is no longer reserved on the card.
     PaymentVoided,
     /// The URL does not lead to the expected route. Another program may be listening there.
     Misrouted,
@@ -31,9 +35,10 @@ pub(crate) enum RejectionKind {
 }
 
 impl RejectionKind {
-    pub(crate) fn of(error: &CallError) -> Option<Self> {
+    /// Classifies a failed call. Returns `None` if it was not rejected, for example after a timeout.
+    pub(crate) fn from_error(error: &CallError) -> Option<Self> {
         match error {
-            CallError::Refused { problem, .. } => Some(Self::of_problem(problem)),
+            CallError::Refused { problem, .. } => Some(Self::from_problem(problem)),
             CallError::Unknown { answer: Some(problem), .. }
                 if problem.member(GATEWAY_REFUSED_FIELD) == Some(true) =>
             {
@@ -43,7 +48,7 @@ impl RejectionKind {
         }
     }
 
-    fn of_problem(problem: &Problem) -> Self {
+    fn from_problem(problem: &Problem) -> Self {
         match ProblemKind::of(problem) {
             Some(ProblemKind::StaleFencingToken) => Self::LockLost,
             Some(ProblemKind::HoldExpired | ProblemKind::HoldClosed | ProblemKind::HoldNotFound) => {
@@ -68,6 +73,7 @@ pub(crate) struct Upstream<'a> {
 }
 
 impl Upstream<'_> {
+    /// Reserves the seats. This call has its own timeout, because it may wait for a lock.
     pub(crate) async fn place_hold(
         &self,
         id: &PurchaseId,
@@ -77,6 +83,7 @@ impl Upstream<'_> {
         self.send(self.inventory.put(format!("/v1/holds/{id}")).json(hold).timeout(timeout)).await
     }
 
+    /// Turns the reserved seats into tickets.
     pub(crate) async fn confirm_hold(&self, id: &PurchaseId) -> CallResult<ConfirmedHold> {
         self.send(self.inventory.post(format!("/v1/holds/{id}/confirm"))).await
     }
@@ -89,6 +96,7 @@ impl Upstream<'_> {
         self.send(self.inventory.post(format!("/v1/holds/{id}/cancel"))).await
     }
 
+    /// Reserves the money on the card.
     pub(crate) async fn authorize(
         &self,
         id: &PurchaseId,
@@ -101,6 +109,7 @@ impl Upstream<'_> {
         self.send(self.billing.get(format!("/v1/payments/{id}"))).await
     }
 
+    /// Takes the money that is reserved on the card.
     pub(crate) async fn capture(&self, id: &PurchaseId) -> CallResult<PaymentView> {
         self.send(self.billing.post(format!("/v1/payments/{id}/capture"))).await
     }
@@ -119,9 +128,8 @@ impl Upstream<'_> {
         if context.charge_strategy == Some(ChargeStrategy::Raft) {
             context.charge_strategy = Some(ChargeStrategy::Unique);
         }
-        Upstream { context: &context, ..*self }
-            .send(self.billing.post(format!("/v1/payments/{id}/void")))
-            .await
+        let without_lock = Upstream { context: &context, ..*self };
+        without_lock.send(self.billing.post(format!("/v1/payments/{id}/void"))).await
     }
 
     pub(crate) async fn refund(&self, id: &PurchaseId, refund: &RefundPayment) -> CallResult<RefundView> {
@@ -129,7 +137,8 @@ impl Upstream<'_> {
     }
 
     async fn send<T: DeserializeOwned>(&self, call: Call<'_>) -> CallResult<T> {
-        Ok(call.context(self.context).send().await?.body)
+        let response = call.context(self.context).send().await?;
+        Ok(response.body)
     }
 }
 
@@ -141,18 +150,18 @@ mod tests {
 
     #[test]
     fn a_gateway_rejection_is_detected_by_its_field_not_its_message() {
-        let rejection_of = |problem: Problem| {
-            RejectionKind::of(&CallError::Unknown {
+        let classify = |problem: Problem| {
+            RejectionKind::from_error(&CallError::Unknown {
                 peer: "billing",
                 reason: problem.to_string(),
                 answer: Some(problem),
             })
         };
         let unknown = ProblemKind::PaymentUnknown.problem();
-        assert_eq!(
-            rejection_of(unknown.clone().with("gateway_refused", true)),
-            Some(RejectionKind::ByGateway)
-        );
-        assert_eq!(rejection_of(unknown.detail(GATEWAY_HAS_REFUSED)), None);
+        let with_field = unknown.clone().with("gateway_refused", true);
+        let with_message = unknown.detail(GATEWAY_HAS_REFUSED);
+
+        assert_eq!(classify(with_field), Some(RejectionKind::ByGateway));
+        assert_eq!(classify(with_message), None);
     }
 }

@@ -33,7 +33,7 @@ use concurrency::{ConcurrencyLimit, InstancePermit};
 pub(super) use queue::EventPermit;
 use queue::{QueueName, Queues};
 
-/// Another instance may have room, so a shutdown does not count as overload.
+/// The `Retry-After` during a shutdown. Another instance may have room, so this does not count as overload.
 const RETRY_AFTER_SHUTDOWN: Duration = Duration::from_secs(1);
 
 /// The admission control of one instance. Clones share it.
@@ -45,6 +45,7 @@ struct Shared {
     queues: Arc<Queues>,
     concurrency: Arc<ConcurrencyLimit>,
     abandonment: Arc<Abandonment>,
+    /// Measures how long the overload has lasted, which determines `Retry-After`.
     overload: OverloadClock,
     rejected: Counter,
     shutdown: CancellationToken,
@@ -57,6 +58,7 @@ pub(super) struct Admitted {
     pub(super) permits: Permits,
     /// Held by the request, which is dropped on a disconnect.
     pub(super) response: PendingResponse,
+    /// The time spent in the queue.
     pub(super) waited: Duration,
 }
 
@@ -90,28 +92,32 @@ impl AdmissionControl {
         }))
     }
 
-    /// Waits for the permits, at most for `wait`.
-    pub(super) async fn admit(&self, purchase: &Purchase, wait: Duration) -> Result<Admitted, NotAdmitted> {
-        let arrived = Instant::now();
-        let name = QueueName::of(purchase);
-        let permits = self.acquire(&name, wait).await?;
-        let waited = arrived.elapsed();
+    /// Waits for the permits, at most for `timeout`.
+    pub(super) async fn admit(
+        &self,
+        purchase: &Purchase,
+        timeout: Duration,
+    ) -> Result<Admitted, NotAdmitted> {
+        let arrived_at = Instant::now();
+        let name = QueueName::for_purchase(purchase);
+        let permits = self.acquire(&name, timeout).await?;
+        let waited = arrived_at.elapsed();
         let response = self.0.abandonment.watch(name, waited);
         Ok(Admitted { permits, response, waited })
     }
 
-    async fn acquire(&self, name: &QueueName, wait: Duration) -> Result<Permits, NotAdmitted> {
+    async fn acquire(&self, name: &QueueName, timeout: Duration) -> Result<Permits, NotAdmitted> {
         let Shared { queues, concurrency, abandonment, shutdown, .. } = &*self.0;
         let queue = queues.get_or_create(name);
-        let permits = async {
+        let acquire_both = async {
             let event = queue.acquire().await;
             let instance = concurrency.acquire().await;
             Permits { event: Some(event), _instance: Some(instance) }
         };
 
         // 1. Take the permits if they are free. Without `unconstrained`, tokio may make a busy task wait.
-        let mut permits = std::pin::pin!(unconstrained(permits));
-        if let Some(permits) = permits.as_mut().now_or_never() {
+        let mut acquire_both = std::pin::pin!(unconstrained(acquire_both));
+        if let Some(permits) = acquire_both.as_mut().now_or_never() {
             return Ok(permits);
         }
 
@@ -123,8 +129,8 @@ impl AdmissionControl {
         let permits = tokio::select! {
             biased;
             () = shutdown.cancelled() => return Err(NotAdmitted::Stopping),
-            permits = permits => permits,
-            () = sleep(wait) => return Err(NotAdmitted::WaitedTooLong),
+            permits = acquire_both => permits,
+            () = sleep(timeout) => return Err(NotAdmitted::WaitedTooLong),
         };
 
         // 3. If the queue was shortened meanwhile, shed its backlog, whose clients are about to time out.
@@ -135,13 +141,14 @@ impl AdmissionControl {
     }
 
     /// Counts a rejected request, and returns its `Retry-After`.
-    pub(super) fn reject(&self, why: NotAdmitted) -> Duration {
+    pub(super) fn reject(&self, reason: NotAdmitted) -> Duration {
         self.0.rejected.inc();
-        if why == NotAdmitted::Stopping { RETRY_AFTER_SHUTDOWN } else { self.0.overload.reject() }
+        if reason == NotAdmitted::Stopping { RETRY_AFTER_SHUTDOWN } else { self.0.overload.reject() }
     }
 
+    /// Returns the semaphore for the deprecated field `Checkout::beginning`.
     pub(crate) fn instance_permits(&self) -> Arc<Semaphore> {
-        self.0.concurrency.permits.clone()
+        self.0.concurrency.semaphore.clone()
     }
 
     /// Returns how many buyers are queued now.
@@ -167,7 +174,7 @@ impl AdmissionControl {
     }
 
     /// Logs the rejections until the shutdown.
-    pub(crate) async fn report(self, instance: String) {
+    pub(crate) async fn log_rejections(self, instance: String) {
         let Shared { queues, rejected, shutdown, .. } = &*self.0;
         report_overload(&instance, rejected, Some(&queues.waiting), shutdown).await;
     }

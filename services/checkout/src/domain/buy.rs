@@ -39,7 +39,7 @@ pub enum Bought {
 }
 
 /// Admission control's decision about a request.
-enum Arrival {
+enum AdmissionDecision {
     Admitted(Admitted),
     /// A step-by-step purchase skips the queue, because it would hold its permits for minutes.
     StepByStep,
@@ -67,57 +67,65 @@ impl Checkout {
 
         // The later futures are boxed, so that a queued request needs little memory.
         match self.wait_for_admission(&purchase, &context).await {
-            Arrival::Admitted(Admitted { permits, response, waited }) => {
+            AdmissionDecision::Admitted(Admitted { permits, response, waited }) => {
                 purchase.timings.admission_wait_ms = Some(waited.as_secs_f64() * 1000.0);
-                let bought = Box::pin(self.run_in_task(purchase, context, permits)).await;
-                response.sent();
-                bought
+                let result = Box::pin(self.run_in_task(purchase, context, permits)).await;
+                response.mark_sent();
+                result
             }
-            Arrival::StepByStep => Box::pin(self.run_in_task(purchase, context, Permits::default())).await,
-            Arrival::Retry(otherwise) => Box::pin(self.replay_or(otherwise, &purchase.order)).await,
-            Arrival::Rejected(error) => Err(error),
+            AdmissionDecision::StepByStep => {
+                Box::pin(self.run_in_task(purchase, context, Permits::default())).await
+            }
+            AdmissionDecision::Retry(fallback_error) => {
+                Box::pin(self.replay_or(fallback_error, &purchase.order)).await
+            }
+            AdmissionDecision::Rejected(error) => Err(error),
         }
     }
 
     /// Waits until the purchase may begin. Writes nothing, so a buyer who disconnects leaves nothing behind.
-    async fn wait_for_admission(&self, purchase: &Purchase, context: &CallContext) -> Arrival {
+    async fn wait_for_admission(&self, purchase: &Purchase, context: &CallContext) -> AdmissionDecision {
         if context.is_step_by_step() {
-            return Arrival::StepByStep;
+            return AdmissionDecision::StepByStep;
         }
+
         // Sold-out requests skip the queue, so that they never wait for a lock or a card.
-        if let Some(why) = self.sold_out.rejection_of(purchase) {
+        if let Some(rejection) = self.sold_out.cached_rejection(purchase) {
             return match self.store.is_key_in_use(&purchase.order, Batching::Immediate).await {
-                Some(false) => Arrival::Rejected(CheckoutError::SoldOut(why)),
+                Some(false) => AdmissionDecision::Rejected(CheckoutError::SoldOut(rejection)),
                 // A failed lookup must not turn a ticket holder's retry into "sold out".
-                Some(true) | None => Arrival::Retry(CheckoutError::SoldOut(why)),
+                Some(true) | None => AdmissionDecision::Retry(CheckoutError::SoldOut(rejection)),
             };
         }
+
         // A retry must get its stored response even if the queue is full or stuck, so look up the key while
         // waiting. A request that is admitted at once skips this lookup.
         let is_retry =
             || async { self.store.is_key_in_use(&purchase.order, Batching::Delayed).await == Some(true) };
         // If inventory was busy, the earlier purchase may be deleted before this request reads it.
-        let retry = || Arrival::Retry(key_is_busy());
+        let retry = || AdmissionDecision::Retry(key_is_busy());
         let admitted = tokio::select! {
             biased;
             admitted = self.admission.admit(purchase, self.settings.budget) => admitted,
             true = is_retry() => return retry(),
         };
+
         match admitted {
-            Ok(admitted) => Arrival::Admitted(admitted),
+            Ok(admitted) => AdmissionDecision::Admitted(admitted),
             // A duplicate of this request may have bought during the wait.
             Err(NotAdmitted::QueueFull | NotAdmitted::WaitedTooLong) if is_retry().await => retry(),
-            Err(why) => Arrival::Rejected(self.overloaded(why)),
+            Err(reason) => AdmissionDecision::Rejected(self.overloaded(reason)),
         }
     }
 
-    fn overloaded(&self, why: NotAdmitted) -> CheckoutError {
+    /// Counts a request that was not admitted, and builds its error.
+    fn overloaded(&self, reason: NotAdmitted) -> CheckoutError {
         let problem = ProblemKind::Overloaded
             .problem()
-            .retry_after(self.admission.reject(why))
-            .detail(format!("{why}, so this request was not executed; send it again with the same key"))
-            .with(QUEUE_FULL_FIELD, why == NotAdmitted::QueueFull)
-            .with(STOPPING_FIELD, why == NotAdmitted::Stopping);
+            .retry_after(self.admission.reject(reason))
+            .detail(format!("{reason}, so this request was not executed; send it again with the same key"))
+            .with(QUEUE_FULL_FIELD, reason == NotAdmitted::QueueFull)
+            .with(STOPPING_FIELD, reason == NotAdmitted::Stopping);
         CheckoutError::Busy(problem.into())
     }
 
@@ -129,26 +137,28 @@ impl Checkout {
         permits: Permits,
     ) -> Result<Bought, CheckoutError> {
         let id = purchase.id.clone();
-        let mut this = self.clone();
-        let _keep_alive = context.is_step_by_step().then(|| stepping::extend_timeouts(&mut this, &id));
+        let mut checkout = self.clone();
+        let _keep_alive = context.is_step_by_step().then(|| stepping::extend_timeouts(&mut checkout, &id));
+
         // The budget excludes the time in the queue. Otherwise the request could end before inventory's lock
         // wait does. The buyer would get 202 with the purchase's id, after which the purchase must never be
         // deleted. A lock wait timeout could then no longer delete it to free the key.
-        let deadline = Instant::now() + this.settings.budget;
+        let deadline = Instant::now() + checkout.settings.budget;
 
         // `client` signals a disconnect to the task. The task then stops only if it is still waiting for its
         // first lock, and so has done nothing.
         let client = ClientConnection::default();
         let task = self.tasks.finish({
             let client = client.clone();
-            async move { this.begin_and_drive(purchase, context, permits, &client, deadline).await }
+            async move { checkout.begin_and_drive(purchase, context, permits, &client, deadline).await }
         });
         match client.watch_during(timeout_at(deadline.into(), task)).await {
-            Ok(bought) => bought,
+            Ok(result) => result,
             Err(_elapsed) => self.saved_result(&id).await,
         }
     }
 
+    /// The body of the purchase's task: saves the purchase and runs its saga, unless the request is a retry.
     async fn begin_and_drive(
         &self,
         purchase: Purchase,
@@ -160,16 +170,22 @@ impl Checkout {
         if let Some(earlier) = self.begin_or_find(&purchase, &context, client).await? {
             return self.replay(earlier, &purchase.order).await;
         }
+
         let mut driver = Driver::new(self, purchase, context, deadline);
         driver.event_permit = permits.event.take();
         let stop = deferred_capture::drive(&mut driver).await;
         let purchase = driver.purchase;
-        match (stop, purchase.saga.state(), purchase.saga.rejection()) {
-            (Stop::Unfinished, ..) => self.saved_result(&purchase.id).await,
-            // Inventory was busy. The purchase is deleted, so the buyer can retry.
-            (_, State::Busy, Some(why)) => Err(CheckoutError::Busy(why.clone())),
-            _ => Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false }),
+
+        if stop == Stop::Unfinished {
+            return self.saved_result(&purchase.id).await;
         }
+        if purchase.saga.state() == State::Busy
+            && let Some(rejection) = purchase.saga.rejection()
+        {
+            // Inventory was busy. The purchase is deleted, so the buyer can retry.
+            return Err(CheckoutError::Busy(rejection.clone()));
+        }
+        Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false })
     }
 
     /// Saves the new purchase, or returns the earlier one with its key.
@@ -205,9 +221,10 @@ impl Checkout {
         client: &ClientConnection,
     ) -> sqlx::Result<BeginAttempt> {
         // Under overload, most buyers end here, because the event sold out while they were queued.
-        if let Some(why) = self.sold_out.rejection_of(purchase) {
-            return Ok(BeginAttempt::Rejected(CheckoutError::SoldOut(why)));
+        if let Some(rejection) = self.sold_out.cached_rejection(purchase) {
+            return Ok(BeginAttempt::Rejected(CheckoutError::SoldOut(rejection)));
         }
+
         let error = match self.begin(purchase, context, client).await {
             Ok(BeginOutcome::Saved) => return Ok(BeginAttempt::Saved),
             Ok(BeginOutcome::KeyInUse) => return Ok(BeginAttempt::NotSaved),
@@ -217,6 +234,7 @@ impl Checkout {
             }
             Err(error) => error,
         };
+
         if let CheckoutError::Injected(_) = error {
             // The fault came after the read, which stored a fencing token in the table `fence`.
             fence::delete_unused(&self.store.db, &purchase.order.fence_name()).await;
@@ -225,6 +243,7 @@ impl Checkout {
             Ok(database_error) => database_error,
             Err(other) => return Ok(BeginAttempt::Rejected(other)),
         };
+
         self.clean_up_later(purchase);
         // The commit got no response. It may still succeed, even if a read does not find the purchase yet.
         if is_outcome_unknown(&database_error) {
@@ -235,14 +254,14 @@ impl Checkout {
 
     /// Cleans up after a database error in `begin`. Runs in the background, because the database may be down.
     fn clean_up_later(&self, purchase: &Purchase) {
-        let this = self.clone();
+        let checkout = self.clone();
         let purchase = purchase.clone();
-        let name = purchase.order.fence_name();
+        let fence_name = purchase.order.fence_name();
         self.tasks.spawn(async move {
             // If the purchase was saved after all, leave it to the recovery worker.
-            Driver::new(&this, purchase, CallContext::default(), Instant::now()).give_up().await;
+            Driver::new(&checkout, purchase, CallContext::default(), Instant::now()).give_up().await;
             // If not, delete the row of the table `fence` in which `begin` stored its fencing token.
-            fence::delete_unused(&this.store.db, &name).await;
+            fence::delete_unused(&checkout.store.db, &fence_name).await;
         });
     }
 
@@ -259,12 +278,14 @@ impl Checkout {
         if earlier.order.fingerprint != order.fingerprint {
             return Err(CheckoutError::KeyReused);
         }
+
         // Check the stored response, not the status: a purchase that is being refunded is pending again, but
         // keeps its original response.
-        match earlier.answer_status {
-            Some(_) => Ok(Bought::Ended { purchase: Box::new(earlier), replayed: true }),
-            None => Err(CheckoutError::InProgress(self.announce(earlier).await?.id)),
+        if earlier.has_stored_response() {
+            return Ok(Bought::Ended { purchase: Box::new(earlier), replayed: true });
         }
+        let unfinished = self.announce(earlier).await?;
+        Err(CheckoutError::InProgress(unfinished.id))
     }
 
     /// Responds for a purchase that this request has not finished. Uses the saved state, because an unsaved
@@ -272,33 +293,43 @@ impl Checkout {
     async fn saved_result(&self, id: &PurchaseId) -> Result<Bought, CheckoutError> {
         // A missing row proves nothing, because its insert may still be in flight.
         let purchase = self.store.get(id).await?.ok_or_else(CheckoutError::purchase_missing)?;
-        Ok(match purchase.answer_status {
-            Some(_) => Bought::Ended { purchase: Box::new(purchase), replayed: false },
-            None => Bought::InProgress(Box::new(self.announce(purchase).await?.view())),
-        })
+        if purchase.has_stored_response() {
+            return Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false });
+        }
+        let unfinished = self.announce(purchase).await?;
+        Ok(Bought::InProgress(Box::new(unfinished.view())))
     }
 
     /// Returns the newest purchases of one buyer, or of all. Skips any that were deleted meanwhile.
     pub(crate) async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
-        let listed = self.store.list(buyer, limit).await?.into_iter().map(|purchase| async {
-            let stays = purchase.answer_status.is_some() || self.keep(&purchase).await?;
-            Ok::<_, sqlx::Error>(stays.then_some(purchase))
+        let purchases = self.store.list(buyer, limit).await?;
+
+        // The list reveals the ids, so they must stay valid.
+        let protections = purchases.into_iter().map(|purchase| async {
+            let exists = purchase.has_stored_response() || self.protect_from_deletion(&purchase).await?;
+            Ok::<_, sqlx::Error>(exists.then_some(purchase))
         });
-        Ok(try_join_all(listed).await?.into_iter().flatten().collect())
+        let remaining = try_join_all(protections).await?;
+        Ok(remaining.into_iter().flatten().collect())
     }
 
     /// Protects an unfinished purchase from deletion, before the buyer learns its id.
     async fn announce(&self, purchase: Purchase) -> Result<Purchase, CheckoutError> {
-        if self.keep(&purchase).await? { Ok(purchase) } else { Err(CheckoutError::purchase_missing()) }
+        if self.protect_from_deletion(&purchase).await? {
+            Ok(purchase)
+        } else {
+            Err(CheckoutError::purchase_missing())
+        }
     }
 
     /// Ensures that an unfinished purchase is never deleted. Returns `false` if it is already gone. Only its
     /// first driver can delete a purchase, so one that was taken over is already safe.
-    async fn keep(&self, purchase: &Purchase) -> sqlx::Result<bool> {
+    async fn protect_from_deletion(&self, purchase: &Purchase) -> sqlx::Result<bool> {
         Ok(purchase.was_taken_over() || self.store.announce(&purchase.id).await?)
     }
 }
 
+/// The error for a request that could neither save its purchase nor find an earlier one with its key.
 fn key_is_busy() -> CheckoutError {
     CheckoutError::Busy(Rejection::transient(
         ProblemKind::Busy,

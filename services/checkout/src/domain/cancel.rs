@@ -19,28 +19,32 @@ impl Checkout {
     /// Cancels a purchase. The status `pending` means that it is still being compensated or refunded.
     pub async fn cancel(&self, id: PurchaseId, context: CallContext) -> Result<PurchaseView, CheckoutError> {
         // Spawn a task, so that the cancellation outlives the deadline and a client disconnect.
-        let this = self.clone();
+        let checkout = self.clone();
         let purchase_id = id.clone();
         let deadline = Instant::now() + self.settings.budget;
-        let (report_saved, saved) = oneshot::channel();
+        let (saved_tx, saved_rx) = oneshot::channel();
         let task = self.tasks.finish(async move {
-            let claimed = this.store.cancel(&purchase_id).await?;
-            _ = report_saved.send(());
+            let claimed = checkout.store.cancel(&purchase_id).await?;
+            _ = saved_tx.send(());
             if let Some(purchase) = claimed {
-                deferred_capture::drive(&mut Driver::new(&this, purchase, context, deadline)).await;
+                let mut driver = Driver::new(&checkout, purchase, context, deadline);
+                deferred_capture::drive(&mut driver).await;
             }
             Ok::<_, sqlx::Error>(())
         });
+
         // Any response would be wrong until the cancellation is saved. So wait for that even past the
         // deadline, bounded only by the database's timeouts.
-        let saved_and_late = async {
+        let deadline_passed_and_saved = async {
             sleep_until(deadline.into()).await;
-            saved.await
+            saved_rx.await
         };
         tokio::select! {
             result = task => result?,
-            Ok(()) = saved_and_late => {}
+            Ok(()) = deadline_passed_and_saved => {}
         }
-        Ok(self.store.get(&id).await?.ok_or(CheckoutError::NotFound)?.view())
+
+        let purchase = self.store.get(&id).await?.ok_or(CheckoutError::NotFound)?;
+        Ok(purchase.view())
     }
 }

@@ -11,14 +11,24 @@ use super::driver::{Driver, Stop};
 pub(crate) async fn drive(driver: &mut Driver<'_>) -> Stop {
     loop {
         let stop = driver.run().await;
-        let Driver { checkout, purchase, context, .. } = &*driver;
-        // An injected fault, or a test card that makes the gateway slow or unreliable, must affect only
-        // this purchase. So it does not share a call with others.
-        let is_ordinary = matches!(purchase.order.card, Card::CardOk | Card::CardExpiring)
-            && context.fault.spec.is_none()
-            && !purchase.cancel_requested;
-        if stop != Stop::Sold || (is_ordinary && checkout.sold.try_send(purchase.clone()).is_ok()) {
+        if stop != Stop::Sold || try_defer_capture(driver) {
             return stop;
         }
+        // The worker did not get the purchase, so the driver's next run captures the payment.
     }
+}
+
+/// Queues a sold purchase for the capture worker. Returns `false` if the driver must capture it instead.
+fn try_defer_capture(driver: &Driver<'_>) -> bool {
+    let Driver { checkout, purchase, context, .. } = driver;
+
+    // An injected fault, or a test card that makes the gateway slow or unreliable, must affect only this
+    // purchase. So it does not share a call with others.
+    let has_reliable_card = matches!(purchase.order.card, Card::CardOk | Card::CardExpiring);
+    let has_fault = context.fault.spec.is_some();
+    if !has_reliable_card || has_fault || purchase.cancel_requested {
+        return false;
+    }
+
+    checkout.sold.try_send(purchase.clone()).is_ok()
 }

@@ -30,7 +30,7 @@ use super::{Checkout, steps};
 use crate::store::PurchaseWrite;
 
 /// The age up to which a purchase retries a step whose lock is unavailable.
-const LOCK_RETRIES_WITHIN: TimeDelta = TimeDelta::seconds(30);
+const LOCK_RETRY_AGE_MAX: TimeDelta = TimeDelta::seconds(30);
 
 /// The orchestrator of one purchase, which holds its lease.
 #[derive(Debug)]
@@ -59,6 +59,7 @@ pub enum Stop {
 /// Why a driver has stopped running steps.
 #[derive(PartialEq)]
 enum PauseReason {
+    /// The saga has ended, or must be saved before its next step.
     MustBeSaved,
     /// A step still has no result at the deadline or at shutdown.
     Stuck,
@@ -74,7 +75,7 @@ impl<'a> Driver<'a> {
     /// Advances the purchase from one saved state to the next, until it reaches a [`Stop`].
     pub async fn run(&mut self) -> Stop {
         loop {
-            let status = self.purchase.saga.status();
+            let status_before = self.purchase.saga.status();
 
             // 1. If the buyer has cancelled, start compensating. Otherwise run steps until one has a result
             //    that must be saved.
@@ -92,7 +93,7 @@ impl<'a> Driver<'a> {
                     return self.give_up().await;
                 }
             }
-            if self.purchase.saga.status() != status {
+            if self.purchase.saga.status() != status_before {
                 self.checkout.log_status(&self.purchase, &self.context);
             }
 
@@ -115,6 +116,7 @@ impl<'a> Driver<'a> {
             let outcome = self.try_step().await;
             let is_decided = matches!(outcome, Outcome::Done { .. } | Outcome::Rejected(_));
             self.purchase.saga.record(outcome);
+
             if self.purchase.saga.must_be_saved(before) {
                 break;
             } else if is_decided {
@@ -137,7 +139,7 @@ impl<'a> Driver<'a> {
         // The first step is the hold. After it, admit the event's next buyer.
         self.event_permit = None;
         match steps::pass_fault_point(self.checkout, &self.purchase, &self.context, outcome).await {
-            Outcome::Busy(why) if self.is_lock_service_gone(&why) => Outcome::Rejected(why),
+            Outcome::Busy(rejection) if self.is_lock_service_gone(&rejection) => Outcome::Rejected(rejection),
             outcome => outcome,
         }
     }
@@ -147,21 +149,22 @@ impl<'a> Driver<'a> {
     /// One statement writes both the saga's state and the resulting response. So a purchase is never sold or
     /// finished without a stored response.
     pub async fn write(&mut self) -> sqlx::Result<PurchaseWrite> {
-        let at = now();
-        self.purchase.set_response(self.checkout.answer_of, at);
+        let saved_at = now();
+        self.purchase.set_response(self.checkout.answer_of, saved_at);
+
         let store = &self.checkout.store;
         let purchase = &self.purchase;
         let write = || async move {
             match purchase.saga.state() {
                 // Nothing was done, so the buyer may use the key again.
                 State::Busy => store.delete(purchase).await,
-                _ => store.update(purchase, at).await,
+                _ => store.update(purchase, saved_at).await,
             }
         };
         match write().await {
             // Retry once. The write is idempotent, so it changes nothing if the first attempt was committed.
             Err(error) if is_outcome_unknown(&error) => write().await,
-            written => written,
+            result => result,
         }
     }
 
@@ -173,20 +176,21 @@ impl<'a> Driver<'a> {
         Stop::Unfinished
     }
 
+    /// Starts the retry schedule for one step, which ends at the deadline.
     fn attempts(&self) -> Attempts {
         Attempts::within(self.deadline.saturating_duration_since(Instant::now()))
     }
 
     /// Whether to treat a "busy" step as rejected, and compensate. Otherwise the recovery worker would wait
     /// forever for a lock service that is gone. Compensation needs no lock.
-    fn is_lock_service_gone(&self, why: &Rejection) -> bool {
+    fn is_lock_service_gone(&self, rejection: &Rejection) -> bool {
         // Only a later driver decides this. The buyer's own request responds "busy" or "in progress".
         let may_compensate = self.purchase.was_taken_over() && self.purchase.saga.goes_forward();
-        let needs_other_settings = matches!(why.failure, Failure::Permanent(_));
+        let is_permanent = matches!(rejection.failure, Failure::Permanent(_));
         // The age is negative if the clock was set back.
-        let has_failed_too_long = (now() - self.purchase.created_at).abs() > LOCK_RETRIES_WITHIN;
-        may_compensate
-            && GuardError::SLUGS.contains(&why.slug.as_str())
-            && (needs_other_settings || has_failed_too_long)
+        let has_failed_too_long = (now() - self.purchase.created_at).abs() > LOCK_RETRY_AGE_MAX;
+        let is_lock_error = GuardError::SLUGS.contains(&rejection.slug.as_str());
+
+        may_compensate && is_lock_error && (is_permanent || has_failed_too_long)
     }
 }

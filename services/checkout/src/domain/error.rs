@@ -25,6 +25,7 @@ pub enum CheckoutError {
     SoldOut(Rejection),
     #[error("this purchase does not exist")]
     NotFound,
+    /// Fault injection has failed the request on purpose.
     #[error("{0}")]
     Injected(Problem),
     /// A database error with no side effects: the request is read-only, or its key is still unused.

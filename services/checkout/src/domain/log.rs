@@ -17,6 +17,7 @@ impl Checkout {
         let buyer = purchase.order.buyer.as_str();
         let reason = purchase.saga.reason();
         let tickets = purchase.saga.tickets().len();
+
         match purchase.saga.status() {
             PurchaseStatus::Completed => {
                 let duration_ms = purchase.timings.total_ms as u64;
@@ -34,6 +35,7 @@ impl Checkout {
         }
     }
 
+    /// Logs that a retry got the stored response of its purchase.
     pub(crate) fn log_replay(&self, purchase: &Purchase, trace_id: Option<&str>) {
         let buyer = purchase.order.buyer.as_str();
         let status = purchase.answer_status;
@@ -43,7 +45,7 @@ impl Checkout {
     /// Logs a request that was rejected without a stored purchase.
     pub(crate) fn log_error(&self, error: &CheckoutError, buyer: &Buyer, trace_id: Option<&str>) {
         let reason = match error {
-            CheckoutError::Busy(why) | CheckoutError::SoldOut(why) => why.slug.as_str(),
+            CheckoutError::Busy(rejection) | CheckoutError::SoldOut(rejection) => rejection.slug.as_str(),
             CheckoutError::KeyReused => ProblemKind::IdempotencyKeyReused.slug(),
             // The purchase may still complete, or the error has its own warning.
             _ => return,
@@ -52,6 +54,7 @@ impl Checkout {
         log_purchase!(INFO, self.guards.instance(), trace_id, buyer, reason, "purchase rejected");
     }
 
+    /// Warns if the insert of a new purchase was rejected because of its fencing token.
     pub(super) fn log_rejected_write(&self, purchase: &Purchase, context: &CallContext) {
         // Without a fencing token, a rejected write only means that a duplicate request wrote first.
         if purchase.terms.charge_strategy == ChargeStrategy::Raft {

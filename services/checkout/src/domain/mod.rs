@@ -55,6 +55,7 @@ pub mod entrance {
     pub use super::admission::AdmissionControl as Entrance;
 }
 
+/// Checkout's fault injection hooks, where an experiment can delay or fail a purchase.
 pub const FAULT_POINTS: [&str; 6] = [
     begin::CRITICAL_SECTION,
     steps::AFTER_HOLD,
@@ -71,7 +72,7 @@ pub struct Checkout {
     pub inventory: Peer,
     pub billing: Peer,
     pub sold_out: sold_out::SoldOut,
-    /// The capture worker's queue. It is closed while no worker runs.
+    /// The capture worker's queue of sold purchases. It is closed while no worker runs.
     pub sold: mpsc::Sender<Purchase>,
     pub faults: Faults,
     /// The purchases that this instance runs for its clients.
@@ -82,6 +83,7 @@ pub struct Checkout {
     /// The instance permits of admission control.
     #[deprecated(since = "0.9.0", note = "use `admission`")]
     pub beginning: Arc<Semaphore>,
+    /// The locks that protect the critical section in [`begin`].
     pub guards: Guards,
     /// The wait timeout for an idempotency key's lock.
     pub lock_wait: Duration,
@@ -94,12 +96,14 @@ pub struct Checkout {
     pub shutdown: CancellationToken,
 }
 
+/// The defaults and timeouts of a purchase.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
     /// For requests that name no strategy.
     pub default_strategy: Strategy,
     /// How long a request waits for admission, and then again for its purchase.
     pub budget: Duration,
+    /// How long inventory reserves a purchase's seats.
     pub hold_ttl: HoldTtlMs,
     /// The timeout of a call that waits for a lock. It covers the wait and the work: with a shorter timeout,
     /// each retry would start again at the back of the lock's queue.

@@ -11,6 +11,9 @@ use ticketing_types::{
 
 use super::saga::Saga;
 
+/// The [`Purchase::claim_no`] of the request that begins a purchase.
+const FIRST_CLAIM_NO: i64 = 1;
+
 /// A row of the table `purchase`.
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
 pub struct Purchase {
@@ -29,8 +32,8 @@ pub struct Purchase {
     /// The HTTP status of the stored response, which is replayed to retries together with `answer_body`.
     pub answer_status: Option<i64>,
     pub answer_body: Option<String>,
-    /// The lease's fencing token. Each takeover increments it, and only the driver with the current value can
-    /// save the purchase.
+    /// The fencing token of the lease (*claim*) that a driver holds while it runs the saga. Each takeover
+    /// increments it, and only the driver with the current value can save the purchase.
     pub claim_no: i64,
     pub created_at: DateTime<Utc>,
 }
@@ -51,7 +54,9 @@ pub struct Order {
 /// too.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct Terms {
+    /// How inventory protects the seats.
     pub strategy: Strategy,
+    /// How checkout and billing prevent a double charge.
     pub charge_strategy: ChargeStrategy,
     pub payment_key: PaymentKey,
     /// The request's W3C trace context.
@@ -87,6 +92,7 @@ impl Order {
 }
 
 impl Terms {
+    /// Takes the terms from a request's context, and fills in defaults for those that it omits.
     pub fn of(context: &CallContext, default_strategy: Strategy) -> Self {
         let strategy = context.strategy_or(default_strategy);
         Self {
@@ -113,8 +119,8 @@ impl Purchase {
         let created_at = now();
         // The id is a UUIDv7. Its timestamp keeps concurrent purchases on the same database pages. The rest
         // is fully random, because anyone who knows the id can cancel the purchase.
-        let time = created_at.timestamp_millis().cast_unsigned();
-        let id = uuid::Builder::from_unix_timestamp_millis(time, &rand::random()).into_uuid();
+        let timestamp_ms = created_at.timestamp_millis().cast_unsigned();
+        let id = uuid::Builder::from_unix_timestamp_millis(timestamp_ms, &rand::random()).into_uuid();
         Self {
             id: PurchaseId::parse(id.to_string()).expect("a UUID is an id"),
             order,
@@ -124,14 +130,19 @@ impl Purchase {
             cancel_requested: false,
             answer_status: None,
             answer_body: None,
-            claim_no: 1,
+            claim_no: FIRST_CLAIM_NO,
             created_at,
         }
     }
 
     /// Whether the request that began this purchase is no longer its driver.
     pub(crate) fn was_taken_over(&self) -> bool {
-        self.claim_no > 1
+        self.claim_no > FIRST_CLAIM_NO
+    }
+
+    /// Whether a retry can be served from `answer_status` and `answer_body`.
+    pub(crate) fn has_stored_response(&self) -> bool {
+        self.answer_status.is_some()
     }
 
     /// Prepares a purchase that was read from the database for its next driver.
@@ -148,19 +159,28 @@ impl Purchase {
 
     /// Sets the stored response once the purchase is no longer pending. It is never replaced, even after a
     /// refund.
-    pub(crate) fn set_response(&mut self, answer_of: fn(&Self) -> Option<(u16, String)>, at: DateTime<Utc>) {
-        if self.answer_status.is_none() && self.saga.status() != PurchaseStatus::Pending {
-            self.timings.total_ms = (at - self.created_at).num_milliseconds().max(0) as f64;
-            (self.answer_status, self.answer_body) =
-                answer_of(self).map(|(status, body)| (i64::from(status), body)).unzip();
+    pub(crate) fn set_response(
+        &mut self,
+        build_response: fn(&Self) -> Option<(u16, String)>,
+        decided_at: DateTime<Utc>,
+    ) {
+        if self.has_stored_response() || self.saga.status() == PurchaseStatus::Pending {
+            return;
         }
+
+        self.timings.total_ms = (decided_at - self.created_at).num_milliseconds().max(0) as f64;
+        let (status, body) = build_response(self).unzip();
+        self.answer_status = status.map(i64::from);
+        self.answer_body = body;
     }
 
+    /// Returns the purchase as the API shows it.
     pub fn view(&self) -> PurchaseView {
         // A purchase that is cancelled during its confirmation stores its response before the refund starts,
         // so the saga's state alone is not enough.
         let invalid = self.cancel_requested || self.saga.has_invalid_tickets();
-        let ticket = |ticket: &Ticket| Ticket { invalid, ..ticket.clone() };
+        let tickets = self.saga.tickets().iter().map(|ticket| Ticket { invalid, ..ticket.clone() }).collect();
+
         PurchaseView {
             id: self.id.clone(),
             status: match self.saga.status() {
@@ -170,7 +190,7 @@ impl Purchase {
             },
             buyer: self.order.buyer.clone(),
             items: self.order.items.clone(),
-            tickets: self.saga.tickets().iter().map(ticket).collect(),
+            tickets,
             amount: self.saga.amount(),
             reason: self.saga.reason().map(str::to_owned),
             detail: self.saga.obstacle().map(str::to_owned),
@@ -183,11 +203,11 @@ impl Purchase {
 
 fn fingerprint(request: &BuyTickets) -> String {
     // Hash the re-serialized request, so that whitespace and field order do not matter.
-    hash(&serde_json::to_vec(request).expect("a request is plain data with string keys"))
+    sha256_hex(&serde_json::to_vec(request).expect("a request is plain data with string keys"))
 }
 
 /// Returns the SHA-256 hash in hexadecimal digits.
-fn hash(bytes: &[u8]) -> String {
+fn sha256_hex(bytes: &[u8]) -> String {
     let digits = Sha256::digest(bytes).into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
     digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
 }
@@ -215,11 +235,12 @@ mod tests {
         assert_ne!(order("ann", "k", 1).fingerprint, order("ann", "k", 2).fingerprint);
         assert_ne!(order("ann", "k", 1).fingerprint, order("bob", "k", 1).fingerprint);
     }
+
     #[test]
     fn an_id_cannot_be_guessed_from_the_one_before() {
         let terms = || Terms::of(&CallContext::default(), Strategy::Atomic);
         let ids: Vec<_> =
             (0..1000).map(|_| Purchase::new(order("ann", "k", 1), terms()).id.to_string()).collect();
-        assert!(!ids.is_sorted(), "they count");
+        assert!(!ids.is_sorted(), "the ids are sequential");
     }
 }

@@ -26,7 +26,7 @@ const SHOWN_TO_BUYERS: [ProblemKind; 8] = [
 ];
 
 /// Returns the status and the body for a purchase that is not pending.
-pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
+pub(crate) fn build_response(purchase: &Purchase) -> Option<(u16, String)> {
     let problem = match purchase.saga.status() {
         PurchaseStatus::Pending => return None,
         PurchaseStatus::Completed => {
@@ -34,16 +34,27 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
             let body = serde_json::to_string(&sold).expect("a view is plain data with string keys");
             return Some((StatusCode::CREATED.as_u16(), body));
         }
-        PurchaseStatus::Rejected => problem_of(purchase.saga.rejection()?),
+        PurchaseStatus::Rejected => problem_for_buyer(purchase.saga.rejection()?),
         // A cancelled purchase usually keeps its sale's response, but versions before 0.6 could lose it.
-        PurchaseStatus::Cancelled => problem_of(&Rejection::of_kind(
+        PurchaseStatus::Cancelled => problem_for_buyer(&Rejection::of_kind(
             ProblemKind::PurchaseCancelled,
             "the purchase was cancelled; no money is kept",
         )),
     };
+
     // The first request and each retry get the same bytes, so the note must be true for both. It starts with
     // the cause, or a reader of the first response would blame the key.
-    let advice = match ProblemKind::of(&problem) {
+    let advice = advice_for(&problem);
+    let created_at = purchase.created_at.format("%F %T UTC");
+    let note = format!("{advice}. The same key replays this response from {created_at}.");
+    let problem =
+        problem.with("note", note).instance(purchase_path(&purchase.id)).with("purchase_id", &purchase.id);
+    Some((problem.status.as_u16(), problem.to_body()))
+}
+
+/// Tells a rejected buyer what to do next.
+fn advice_for(problem: &Problem) -> &'static str {
+    match ProblemKind::of(problem) {
         Some(ProblemKind::SoldOut) => "If seats become free, or to buy fewer, use a new Idempotency-Key",
         Some(ProblemKind::PaymentDeclined) => "Use another card and a new Idempotency-Key",
         Some(ProblemKind::LimitReached) => "Stay within the per-buyer limit, and use a new Idempotency-Key",
@@ -55,23 +66,19 @@ pub(crate) fn answer_of(purchase: &Purchase) -> Option<(u16, String)> {
             "To order again, use a new Idempotency-Key"
         }
         _ => "Fix the cause, then use a new Idempotency-Key",
-    };
-    let time = purchase.created_at.format("%F %T UTC");
-    let note = format!("{advice}. The same key replays this response from {time}.");
-    let problem = problem.with("note", note).instance(path(&purchase.id)).with("purchase_id", &purchase.id);
-    Some((problem.status.as_u16(), problem.to_body()))
+    }
 }
 
 /// Converts a rejection from inventory or billing into the buyer's error.
-pub(crate) fn problem_of(why: &Rejection) -> Problem {
-    let kind = match why.kind() {
+pub(crate) fn problem_for_buyer(rejection: &Rejection) -> Problem {
+    let kind = match rejection.kind() {
         Some(kind) if SHOWN_TO_BUYERS.contains(&kind) => kind,
         _ => ProblemKind::PurchaseRefused,
     };
-    why.explain(kind.problem())
+    rejection.add_details_to(kind.problem())
 }
 
 /// Returns a purchase's URL path.
-pub(crate) fn path(id: &PurchaseId) -> String {
+pub(crate) fn purchase_path(id: &PurchaseId) -> String {
     format!("/v1/purchases/{id}")
 }

@@ -152,11 +152,12 @@ impl Saga {
     pub fn must_be_saved(&self, before: State) -> bool {
         // Inventory may sell the seats of revoked tickets again. From then on, the buyer must not
         // see them as valid.
-        let begins_to_revoke = (before, self.state) == (State::Capturing, State::RevokingTickets);
+        let begins_to_revoke = before == State::Capturing && self.state == State::RevokingTickets;
         let is_sold_or_compensating = before.is_before_pivot() && !self.state.is_before_pivot();
         is_sold_or_compensating || begins_to_revoke || self.is_over()
     }
 
+    /// Whether the saga is in a final state.
     pub fn is_over(&self) -> bool {
         matches!(self.state, State::Completed | State::Rejected | State::Busy | State::Cancelled)
     }
@@ -199,7 +200,9 @@ impl Saga {
             State::ReleasingHold if self.must_void => State::VoidingPayment,
             State::ReleasingHold | State::VoidingPayment => State::Rejected,
             State::Refunding | State::RevokingTickets => State::Cancelled,
-            over @ (State::Completed | State::Rejected | State::Busy | State::Cancelled) => over,
+            final_state @ (State::Completed | State::Rejected | State::Busy | State::Cancelled) => {
+                final_state
+            }
         }
     }
 
@@ -251,6 +254,7 @@ impl Saga {
         }
     }
 
+    /// Leaves the path to a completed sale, and records why.
     fn abort_to(&mut self, state: State, why: Rejection) {
         self.state = state;
         self.why = Some(why);
@@ -285,6 +289,7 @@ impl Saga {
         self.why.as_ref()
     }
 
+    /// Returns the slug that tells why the purchase is stuck or has failed, such as `sold-out`.
     pub(crate) fn reason(&self) -> Option<&str> {
         if self.obstacle.is_some() {
             return Some(NEEDS_DECISION);

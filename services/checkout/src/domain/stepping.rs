@@ -13,8 +13,9 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{Checkout, Settings};
 
-/// Must be shorter than any `Driving::silence_max`, or the lease would stop being renewed.
-const TOUCH_EVERY: Duration = Duration::from_secs(5);
+/// How often the purchase's row is marked as active. A lease is no longer renewed after
+/// `Driving::silence_max` without a write, so this must be shorter.
+const TOUCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Raises the timeouts of this `Checkout` clone, and keeps the purchase's lease alive until the handle is
 /// dropped.
@@ -22,13 +23,15 @@ pub(super) fn extend_timeouts(checkout: &mut Checkout, id: &PurchaseId) -> Abort
     let hold_ttl = HoldTtlMs::try_from(u64::from(HoldTtlMs::MAX)).expect("the largest value is valid");
     checkout.settings =
         Settings { budget: TIME_MAX, lock_call_timeout: TIME_MAX, hold_ttl, ..checkout.settings };
+
     let store = checkout.store.clone();
     let id = id.clone();
-    AbortOnDropHandle::new(tokio::spawn(repeat(TOUCH_EVERY, checkout.shutdown.clone(), move || {
+    let keep_alive = repeat(TOUCH_INTERVAL, checkout.shutdown.clone(), move || {
         let store = store.clone();
         let id = id.clone();
         async move { store.touch(&id).await }
-    })))
+    });
+    AbortOnDropHandle::new(tokio::spawn(keep_alive))
 }
 
 /// Waits before the card is charged, if the request has breakpoints.

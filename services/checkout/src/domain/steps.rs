@@ -30,7 +30,8 @@ pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
 /// The most retries of a hold for which inventory keeps losing its lock.
 const LOST_LOCK_RETRIES_MAX: u32 = 2;
 
-type Called = Result<Outcome, CallError>;
+/// A step's result, before [`classify_error`] has turned a failed call into an outcome.
+type StepResult = Result<Outcome, CallError>;
 
 /// Executes the next step once, with its breakpoint and its span.
 pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, context: &CallContext) -> Outcome {
@@ -38,6 +39,7 @@ pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, conte
     if state == State::Authorizing {
         breakpoint_before_charge(context).await;
     }
+
     let span = tracing::info_span!(
         "step",
         step = ?state,
@@ -63,6 +65,7 @@ pub(super) async fn pass_fault_point(
         (Outcome::Done { .. }, State::Capturing) => AFTER_CAPTURE,
         _ => return outcome,
     };
+
     // An injected error simulates a lost response.
     let injected = checkout.faults.at(point, context).scope(purchase.id.as_str()).hit().await;
     if injected.is_ok() { outcome } else { Outcome::Unknown }
@@ -73,7 +76,8 @@ pub async fn call(checkout: &Checkout, purchase: &mut Purchase, context: &CallCo
     let state = purchase.saga.state();
     let id = &purchase.id;
     let upstream = upstream(checkout, context);
-    let called = Instant::now();
+
+    let started = Instant::now();
     let result = match state {
         State::PlacingHold => place_hold(checkout, &upstream, purchase).await,
         State::Authorizing => authorize(checkout, &upstream, purchase).await,
@@ -85,34 +89,39 @@ pub async fn call(checkout: &Checkout, purchase: &mut Purchase, context: &CallCo
         State::Refunding => refund(&upstream, id).await,
         State::Completed | State::Rejected | State::Busy | State::Cancelled => return done(None),
     };
+
     if matches!(state, State::Authorizing | State::Capturing | State::VoidingPayment) {
-        purchase.timings.payment_ms += called.elapsed().as_secs_f64() * 1000.0;
+        purchase.timings.payment_ms += started.elapsed().as_secs_f64() * 1000.0;
     }
-    result.unwrap_or_else(|error| failed(purchase, error))
+    result.unwrap_or_else(|error| classify_error(purchase, error))
 }
 
 pub(crate) fn upstream<'a>(checkout: &'a Checkout, context: &'a CallContext) -> Upstream<'a> {
     Upstream { inventory: &checkout.inventory, billing: &checkout.billing, context }
 }
 
-async fn place_hold(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &mut Purchase) -> Called {
+/// Reserves the seats, and adds inventory's timings to the purchase.
+async fn place_hold(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &mut Purchase) -> StepResult {
     let Checkout { settings, sold_out, .. } = checkout;
     let order = &purchase.order;
     let request =
         PlaceHold { buyer: order.buyer.clone(), items: order.items.clone(), ttl_ms: Some(settings.hold_ttl) };
+
     let mut retries = 0;
     let hold = loop {
-        match upstream.place_hold(&purchase.id, &request, settings.lock_call_timeout).await {
-            // A retry acquires the lock again.
-            Err(error)
-                if RejectionKind::of(&error) == Some(RejectionKind::LockLost)
-                    && retries < LOST_LOCK_RETRIES_MAX =>
-            {
-                retries += 1
-            }
-            result => break result.inspect_err(|error| sold_out.learn(error))?,
+        let error = match upstream.place_hold(&purchase.id, &request, settings.lock_call_timeout).await {
+            Ok(hold) => break hold,
+            Err(error) => error,
+        };
+        let is_lock_lost = RejectionKind::from_error(&error) == Some(RejectionKind::LockLost);
+        if !is_lock_lost || retries >= LOST_LOCK_RETRIES_MAX {
+            sold_out.record_rejection(&error);
+            return Err(error);
         }
+        // The retry acquires the lock again.
+        retries += 1;
     };
+
     let timings = &mut purchase.timings;
     timings.lock_wait_ms += hold.timings.lock_wait_ms;
     timings.section_ms += hold.timings.section_ms;
@@ -122,22 +131,27 @@ async fn place_hold(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &mut
     Ok(done(Some(hold.amount)))
 }
 
-async fn authorize(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &Purchase) -> Called {
+/// Reserves the price on the buyer's card.
+async fn authorize(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &Purchase) -> StepResult {
     let amount = purchase.saga.amount().expect("the price is known once the seats are held");
     let request = AuthorizePayment { buyer: purchase.order.buyer.clone(), amount, card: purchase.order.card };
     let send = || async { upstream.authorize(&purchase.id, &request).await.map(|_| done(None)) };
-    match checkout.faults.at(PAYMENT_REQUEST, upstream.context).scope(purchase.id.as_str()).hit().await {
+
+    let injected =
+        checkout.faults.at(PAYMENT_REQUEST, upstream.context).scope(purchase.id.as_str()).hit().await;
+    match injected {
         // Calls use round-robin, so the duplicate goes to another instance if one is healthy.
         Ok(Some(Effect::Duplicate)) => {
-            let (first, copy) = tokio::join!(send(), send());
-            first.or(copy)
+            let (first, duplicate) = tokio::join!(send(), send());
+            first.or(duplicate)
         }
         Ok(_) => send().await,
         Err(problem) => Err(CallError::Busy { peer: "billing", problem }),
     }
 }
 
-async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Called {
+/// Turns the hold into tickets, which commits the sale.
+async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> StepResult {
     let tickets = upstream.confirm_hold(&purchase.id).await?.tickets;
     // The price is missing if this driver took the purchase over, tried to release the hold, and
     // found it confirmed. Billing knows it.
@@ -148,7 +162,8 @@ async fn confirm(upstream: &Upstream<'_>, purchase: &Purchase) -> Called {
     Ok(Outcome::Done { amount, tickets })
 }
 
-async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> Called {
+/// Cancels the tickets, and then returns the money.
+async fn refund(upstream: &Upstream<'_>, id: &PurchaseId) -> StepResult {
     upstream.cancel_tickets(id).await?;
     // Without an amount, the whole remainder is refunded. The fixed id makes the refund idempotent.
     let refund_id = RefundId::parse(format!("cancel-{id}")).expect("a UUID and 7 characters are an id");
@@ -161,12 +176,12 @@ pub(crate) fn done(amount: Option<Money>) -> Outcome {
 }
 
 /// Classifies a failed call as an outcome of the current step.
-fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
+fn classify_error(purchase: &mut Purchase, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
-    match (purchase.saga.state(), RejectionKind::of(&error)) {
+    match (purchase.saga.state(), RejectionKind::from_error(&error)) {
         (_, None) if matches!(error, CallError::Unknown { .. }) => Outcome::Unknown,
         // The call was not executed.
-        (_, None) => Outcome::Busy(rejection(error)),
+        (_, None) => Outcome::Busy(into_rejection(error)),
         // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
         (_, Some(RejectionKind::LockLost)) => Outcome::Busy(Rejection::transient(
             ProblemKind::LockUnavailable,
@@ -183,11 +198,11 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
         }
         // These rejections are the service's decision about this step, which the saga must follow.
         (State::PlacingHold | State::Authorizing, Some(kind)) if kind != RejectionKind::ByGateway => {
-            Outcome::Rejected(rejection(error))
+            Outcome::Rejected(into_rejection(error))
         }
         (State::ConfirmingHold, Some(RejectionKind::HoldEnded))
         | (State::ReleasingHold, Some(RejectionKind::HoldConfirmed))
-        | (State::Capturing, Some(RejectionKind::PaymentVoided)) => Outcome::Rejected(rejection(error)),
+        | (State::Capturing, Some(RejectionKind::PaymentVoided)) => Outcome::Rejected(into_rejection(error)),
         // Any other rejection, such as a 404 from a wrong URL, does not reveal whether an earlier attempt
         // succeeded. Compensating could then be wrong, so the step is retried.
         (step, Some(_)) => {
@@ -197,13 +212,13 @@ fn failed(purchase: &mut Purchase, error: CallError) -> Outcome {
                 purchase.id = %purchase.id,
                 "a step was refused that cannot be refused"
             );
-            let why = format!("the shop cannot continue until its operator acts: {error}");
-            purchase.saga.record_obstacle(why);
+            let obstacle = format!("the shop cannot continue until its operator acts: {error}");
+            purchase.saga.record_obstacle(obstacle);
             Outcome::Unknown
         }
     }
 }
 
-fn rejection(error: CallError) -> Rejection {
+fn into_rejection(error: CallError) -> Rejection {
     Problem::from(error).into()
 }

@@ -1,4 +1,7 @@
 //! Handlers that supply the front door's metrics.
+//!
+//! The front door is the shop's edge service. It has no access to checkout's database, so it reads these
+//! counts over HTTP.
 
 use axum::Json;
 use axum::extract::State;

@@ -6,11 +6,12 @@ use testkit::check_documented;
 use ticketing_types::PurchaseId;
 
 use crate::domain::buy::CheckoutError;
-use crate::domain::response::problem_of;
+use crate::domain::response::problem_for_buyer;
 use crate::domain::saga::Rejection;
 
+/// Returns an example of each error that checkout builds itself.
 fn problems() -> Vec<Problem> {
-    let rejected = [
+    let rejection_slugs = [
         "sold-out",
         "limit-reached",
         "unknown-event",
@@ -19,9 +20,11 @@ fn problems() -> Vec<Problem> {
         "payment-declined",
         "hold-expired",
         "purchase-cancelled",
+        // An unknown slug becomes `purchase-refused`.
         "something else",
     ];
-    let mut problems: Vec<_> = rejected.iter().map(|slug| problem_of(&Rejection::new(slug, ""))).collect();
+    let mut problems: Vec<_> =
+        rejection_slugs.iter().map(|slug| problem_for_buyer(&Rejection::new(slug, ""))).collect();
     problems.extend([
         CheckoutError::KeyReused.into(),
         CheckoutError::InProgress(PurchaseId::parse("p-1").expect("an id")).into(),
@@ -37,11 +40,14 @@ fn problems() -> Vec<Problem> {
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
-    let of_inventory = ["contended", "inventory-unavailable"];
-    let of_front_door = ["event-on-stage", "checkout-unavailable"];
+
+    // Other components build these errors, so they are listed by status and slug.
+    let inventory_slugs = ["contended", "inventory-unavailable"];
+    let front_door_slugs = ["event-on-stage", "checkout-unavailable"];
     let unavailable =
-        GuardError::SLUGS.into_iter().chain(of_inventory).chain(of_front_door).map(|slug| (503, slug));
+        GuardError::SLUGS.into_iter().chain(inventory_slugs).chain(front_door_slugs).map(|slug| (503, slug));
     let header_errors =
         [(400, "unknown-strategy"), (400, "idempotency-key-missing"), (400, "idempotency-key-invalid")];
+
     check_documented(&openapi, problems(), unavailable.chain(header_errors));
 }

@@ -36,12 +36,15 @@ pub(super) async fn buy(
     headers: HeaderMap,
     ApiJson(body): ApiJson<Box<RawValue>>,
 ) -> Result<Response, Problem> {
-    let ignored = ignored_fault(&headers, &context);
-    let order = super::order::read(&checkout, body.get().as_bytes(), &key).await?;
+    let warning_header = ignored_fault_header(&headers, &context);
+    let order = super::order::parse_order(&checkout, body.get().as_bytes(), &key).await?;
     let buyer = order.buyer.clone();
     let trace_id = context.trace_id().map(str::to_owned);
-    let bought = checkout.buy(order, context).await;
-    let response = match bought.inspect_err(|error| checkout.log_error(error, &buyer, trace_id.as_deref()))? {
+
+    let result = checkout.buy(order, context).await;
+    let bought = result.inspect_err(|error| checkout.log_error(error, &buyer, trace_id.as_deref()))?;
+
+    let response = match bought {
         Bought::Ended { purchase, replayed } => {
             if replayed {
                 checkout.log_replay(&purchase, trace_id.as_deref());
@@ -54,12 +57,15 @@ pub(super) async fn buy(
             in_progress(*view)
         }
     };
-    Ok((ignored, response).into_response())
+    Ok((warning_header, response).into_response())
 }
 
 /// Returns a response header that reports an ignored `Fault` header (`--no-faults`). Without it, the client
 /// would believe that its purchase had survived the fault.
-fn ignored_fault(headers: &HeaderMap, context: &CallContext) -> Option<[(&'static str, &'static str); 1]> {
+fn ignored_fault_header(
+    headers: &HeaderMap,
+    context: &CallContext,
+) -> Option<[(&'static str, &'static str); 1]> {
     let wants_fault = headers.get(FAULT).is_some_and(|value| !value.is_empty());
     (wants_fault && context.fault.spec.is_none()).then_some([(IGNORED_INPUT, FAULT)])
 }
@@ -90,6 +96,7 @@ pub(super) async fn list(
     if !(1..=LIST_LIMIT_MAX).contains(&limit) {
         return Err(Problem::invalid("/limit", "limit must be a whole number from 1 to 100"));
     }
+
     let purchases = checkout.list(query.buyer.as_ref(), limit).await.map_err(CheckoutError::Database)?;
     let purchases = purchases.iter().map(|purchase| purchase.view()).collect();
     Ok(Json(PurchaseList { purchases }))
@@ -139,8 +146,9 @@ pub(super) async fn cancel(
     headers: HeaderMap,
     ApiPath(id): ApiPath<PurchaseId>,
 ) -> Result<Response, Problem> {
-    let ignored = ignored_fault(&headers, &context);
+    let warning_header = ignored_fault_header(&headers, &context);
     Span::current().record("purchase.id", id.as_str());
+
     let view = checkout.cancel(id, context).await?;
     let response = match view.status {
         PurchaseStatus::Pending => in_progress(view),
@@ -148,13 +156,13 @@ pub(super) async fn cancel(
             Json(view).into_response()
         }
     };
-    Ok((ignored, response).into_response())
+    Ok((warning_header, response).into_response())
 }
 
 /// Returns 202, with the purchase's `Location`.
 fn in_progress(view: PurchaseView) -> Response {
-    let seconds = HeaderValue::from(RETRY_AFTER.as_secs());
-    let headers = [(header::LOCATION, response::location(&view.id)), (header::RETRY_AFTER, seconds)];
+    let retry_after = HeaderValue::from(RETRY_AFTER.as_secs());
+    let headers = [(header::LOCATION, response::location(&view.id)), (header::RETRY_AFTER, retry_after)];
     (StatusCode::ACCEPTED, headers, Json(view)).into_response()
 }
 
@@ -168,11 +176,13 @@ pub(super) async fn records(
     State(checkout): State<Checkout>,
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<CheckoutRecords>, Problem> {
-    Ok(Json(checkout.store.records(&event_id).await.map_err(CheckoutError::Database)?))
+    let records = checkout.store.records(&event_id).await.map_err(CheckoutError::Database)?;
+    Ok(Json(records))
 }
 
 /// List the purchases that got seats, and their events, for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 pub(super) async fn audit_ids(State(checkout): State<Checkout>) -> Result<Json<StoredIds>, Problem> {
-    Ok(Json(checkout.store.stored_ids().await.map_err(CheckoutError::Database)?))
+    let ids = checkout.store.stored_ids().await.map_err(CheckoutError::Database)?;
+    Ok(Json(ids))
 }

@@ -7,29 +7,29 @@ use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use service_kit::problem::MEDIA_TYPE;
-use service_kit::{Failure, Problem};
+use service_kit::{Failure, Problem, problem};
 use ticketing_types::checkout::CACHED_FIELD;
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use ticketing_types::{ProblemKind, PurchaseId};
 
 use crate::domain::buy::CheckoutError;
 use crate::domain::purchase::Purchase;
-use crate::domain::response::{path, problem_of};
+use crate::domain::response::{problem_for_buyer, purchase_path};
 use crate::domain::saga::Rejection;
 
+/// The `Retry-After` for a purchase in progress, and the default for a 503.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Returns the stored response byte for byte, with a header that marks a replay.
 pub(super) fn stored(purchase: Purchase, replayed: bool) -> Response {
-    let status =
-        purchase.answer_status.and_then(|status| StatusCode::from_u16(u16::try_from(status).ok()?).ok());
-    let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let media_type = if status == StatusCode::CREATED { "application/json" } else { MEDIA_TYPE };
+    let status = stored_status(&purchase).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let is_sale = status == StatusCode::CREATED;
+    let media_type = if is_sale { "application/json" } else { problem::MEDIA_TYPE };
     let body = purchase.answer_body.unwrap_or_default();
     let mut response = (status, [(header::CONTENT_TYPE, media_type)], body).into_response();
+
     let headers = response.headers_mut();
-    if status == StatusCode::CREATED {
+    if is_sale {
         headers.insert(header::LOCATION, location(&purchase.id));
     }
     if replayed {
@@ -38,8 +38,15 @@ pub(super) fn stored(purchase: Purchase, replayed: bool) -> Response {
     response
 }
 
+/// Returns `None` if the purchase has no stored response, or its status code is invalid.
+fn stored_status(purchase: &Purchase) -> Option<StatusCode> {
+    let code = u16::try_from(purchase.answer_status?).ok()?;
+    StatusCode::from_u16(code).ok()
+}
+
+/// Returns the `Location` header's value for a purchase.
 pub(super) fn location(id: &PurchaseId) -> HeaderValue {
-    HeaderValue::try_from(path(id)).expect("an id is visible ASCII")
+    HeaderValue::try_from(purchase_path(id)).expect("an id is visible ASCII")
 }
 
 impl From<CheckoutError> for Problem {
@@ -52,8 +59,8 @@ impl From<CheckoutError> for Problem {
                 .detail(detail)
                 .with("purchase_id", &id)
                 .retry_after(RETRY_AFTER),
-            CheckoutError::Busy(why) => busy(&why),
-            CheckoutError::SoldOut(why) => problem_of(&why).with(CACHED_FIELD, true),
+            CheckoutError::Busy(rejection) => busy(&rejection),
+            CheckoutError::SoldOut(rejection) => problem_for_buyer(&rejection).with(CACHED_FIELD, true),
             CheckoutError::NotFound => ProblemKind::PurchaseNotFound.problem().detail(detail),
             CheckoutError::Injected(problem) => problem,
             CheckoutError::Database(error) => service_db::problem(&error),
@@ -64,11 +71,11 @@ impl From<CheckoutError> for Problem {
 }
 
 /// Returns a 503 with the `Retry-After` of the component that was busy.
-fn busy(why: &Rejection) -> Problem {
-    let retry_after = match why.failure {
+fn busy(rejection: &Rejection) -> Problem {
+    let retry_after = match rejection.failure {
         Failure::Later(wait) | Failure::Permanent(wait) => wait,
         // Each 503 has a `Retry-After`: the audit and our clients rely on that.
         _ => RETRY_AFTER,
     };
-    why.explain(Problem::busy(why.slug.clone(), retry_after))
+    rejection.add_details_to(Problem::busy(rejection.slug.clone(), retry_after))
 }

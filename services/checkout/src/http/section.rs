@@ -1,4 +1,7 @@
 //! Exposes the row that the critical section writes, for the web page.
+//!
+//! That row is in the table `fence`. For one buyer and idempotency key, it stores the highest fencing token,
+//! and the id of the purchase that owns the key. `domain/begin.rs` has the critical section.
 
 use axum::Json;
 use axum::extract::State;

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use chrono::{DateTime, Utc};
 use futures::TryStreamExt as _;
+use futures::stream::TryChunksError;
 use serde::Deserialize;
 use service_db::{Checked, Engine, with_reader, with_snapshot};
 use sqlx::FromRow;
@@ -79,7 +80,7 @@ const CHUNK_ROWS: usize = 64;
 const CHUNKS_IN_FLIGHT: usize = 2;
 
 /// The HTTP status of a sale's stored response.
-const SOLD: i64 = 201;
+const SALE_STATUS: i64 = 201;
 
 /// A purchase, with the columns that only the audit reads.
 #[derive(sqlx::FromRow)]
@@ -96,7 +97,9 @@ struct Row {
     amount_minor: Option<i64>,
     currency: Option<Currency>,
     changed_at: Option<DateTime<Utc>>,
+    /// The purchase that owns this buyer's idempotency key, according to the table `fence`.
     key_owner: Option<String>,
+    /// Whether the table `purchase_of_event` lists the purchase for the audited event.
     is_listed: bool,
 }
 
@@ -111,12 +114,12 @@ struct StoredRejection {
 impl Store {
     /// Returns the purchases that got seats, and their events.
     pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
-        let texts = |sql: &'static str| async move {
+        let fetch_ids = |sql: &'static str| async move {
             with_reader!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
         };
         Ok(StoredIds {
-            purchase_ids: texts(PURCHASES_WITH_SEATS).await?,
-            event_ids: texts(EVENTS_WITH_SEATS).await?,
+            purchase_ids: fetch_ids(PURCHASES_WITH_SEATS).await?,
+            event_ids: fetch_ids(EVENTS_WITH_SEATS).await?,
             conflicts: Vec::new(),
         })
     }
@@ -129,32 +132,34 @@ impl Store {
             Engine::Sqlite => UNLISTED_ON_SQLITE,
             Engine::Postgres => UNLISTED_ON_POSTGRES,
         };
+
         with_snapshot!(self.db, c => {
             for sql in [LISTED, unlisted] {
                 let mut chunks =
                     sqlx::query(sql).bind(event_id).bind("\n").fetch(&mut *c).try_chunks(CHUNK_ROWS);
-                while let Some(rows) = chunks.try_next().await.map_err(|error| error.1)? {
+                while let Some(rows) = chunks.try_next().await.map_err(|TryChunksError(_, error)| error)? {
                     // Decode on the blocking pool, so that the audit does not delay purchases.
                     let event_id = event_id.clone();
                     decoding.push_back(spawn_blocking(move || decode(&rows, &event_id)));
-                    collect(&mut decoding, CHUNKS_IN_FLIGHT, &mut records).await?;
+                    collect_decoded(&mut decoding, CHUNKS_IN_FLIGHT, &mut records).await?;
                 }
             }
             Ok(())
         })?;
-        collect(&mut decoding, 0, &mut records).await?;
+        collect_decoded(&mut decoding, 0, &mut records).await?;
+
         records.purchases.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
         Ok(records)
     }
 }
 
-/// Adds the oldest chunks to `records`, until at most `left` are being decoded.
-async fn collect(
+/// Adds the oldest chunks to `records`, until at most `in_flight_max` are being decoded.
+async fn collect_decoded(
     decoding: &mut VecDeque<JoinHandle<sqlx::Result<CheckoutRecords>>>,
-    left: usize,
+    in_flight_max: usize,
     records: &mut CheckoutRecords,
 ) -> sqlx::Result<()> {
-    while decoding.len() > left
+    while decoding.len() > in_flight_max
         && let Some(oldest) = decoding.pop_front()
     {
         let chunk = oldest.await.map_err(|_| sqlx::Error::WorkerCrashed)??;
@@ -164,6 +169,7 @@ async fn collect(
     Ok(())
 }
 
+/// Converts a chunk of rows into records. Reports unreadable and inconsistent rows as conflicts.
 fn decode<R: sqlx::Row>(rows: &[R], event_id: &EventId) -> sqlx::Result<CheckoutRecords>
 where
     Checked<Row>: for<'r> FromRow<'r, R>,
@@ -180,11 +186,13 @@ where
     Ok(CheckoutRecords { purchases, conflicts })
 }
 
-fn seat(ticket: &Ticket) -> (&TicketId, &EventId) {
+/// Returns the fields of a ticket that a cancellation does not change.
+fn ticket_identity(ticket: &Ticket) -> (&TicketId, &EventId) {
     (&ticket.id, &ticket.event_id)
 }
 
 impl Row {
+    /// Describes the row's first inconsistency, as the rest of a sentence about the purchase.
     fn conflict(&self, event_id: &EventId) -> Option<&'static str> {
         let Purchase { order, saga, .. } = &self.purchase;
         let status = if saga.is_over() { saga.status() } else { PurchaseStatus::Pending };
@@ -192,6 +200,7 @@ impl Row {
         let is_in_cart =
             |event_id: &EventId| order.items.lines().iter().any(|line| line.event_id == *event_id);
         let was_bought = |ticket: &Ticket| status != PurchaseStatus::Rejected && is_in_cart(&ticket.event_id);
+
         if !self.is_listed {
             Some("has this event in its cart, but the table purchase_of_event does not list it")
         } else if !is_in_cart(event_id) {
@@ -205,10 +214,10 @@ impl Row {
         } else if status == PurchaseStatus::Pending {
             // Before version 0.6, a driver that gave up saved only the saga.
             None
-        } else if self.reason.as_ref() != saga.rejection().map(|why| &why.slug) {
+        } else if self.reason.as_ref() != saga.rejection().map(|rejection| &rejection.slug) {
             Some("has one reason in its row, and another in its saga")
-        } else if (self.amount_minor, self.currency)
-            != (amount.map(Money::amount_minor), amount.map(Money::currency))
+        } else if self.amount_minor != amount.map(Money::amount_minor)
+            || self.currency != amount.map(Money::currency)
         {
             Some("has one price in its row, and another in its saga")
         } else if self.purchase.cancel_requested && status != PurchaseStatus::Completed {
@@ -220,32 +229,52 @@ impl Row {
         }
     }
 
+    /// Whether a finished purchase's stored response agrees with the rest of its row.
     fn matches_stored_response(&self) -> bool {
-        let Purchase { id, order, terms, saga, answer_status, answer_body, .. } = &self.purchase;
-        let body = answer_body.as_deref().unwrap_or_default();
-        let is_rejection = self.status != PurchaseStatus::Completed && *answer_status != Some(SOLD);
-        if self.status == PurchaseStatus::Rejected || is_rejection {
-            return serde_json::from_str(body).is_ok_and(|rejection: StoredRejection| {
-                // A reason that is not shown to buyers appears as `purchase-refused`.
-                let slug = rejection.r#type.strip_prefix("/problems/");
-                let reason = self.reason.as_deref().filter(|_| self.status == PurchaseStatus::Rejected);
-                (slug == reason.or(Some(ProblemKind::PurchaseCancelled.slug()))
-                    || slug == Some(ProblemKind::PurchaseRefused.slug()))
-                    && (Some(rejection.status), &rejection.purchase_id) == (*answer_status, id)
-            });
+        let body = self.purchase.answer_body.as_deref().unwrap_or_default();
+        let has_sale_status = self.purchase.answer_status == Some(SALE_STATUS);
+        match self.status {
+            PurchaseStatus::Completed => has_sale_status && self.matches_sale(body),
+            PurchaseStatus::Rejected => self.matches_rejection(body),
+            // A cancelled purchase usually keeps its sale's response.
+            _ if has_sale_status => self.matches_sale(body),
+            _ => self.matches_rejection(body),
         }
-        // A cancelled purchase keeps its original response. Responses from version 0.1 have no charge
-        // strategy.
+    }
+
+    fn matches_rejection(&self, body: &str) -> bool {
+        let Ok(rejection) = serde_json::from_str::<StoredRejection>(body) else { return false };
+        let expected_slug = match self.reason.as_deref() {
+            Some(reason) if self.status == PurchaseStatus::Rejected => reason,
+            _ => ProblemKind::PurchaseCancelled.slug(),
+        };
+        // A reason that is not shown to buyers appears as `purchase-refused`.
+        let slug = rejection.r#type.strip_prefix("/problems/");
+        let slug_matches = slug == Some(expected_slug) || slug == Some(ProblemKind::PurchaseRefused.slug());
+
+        slug_matches
+            && Some(rejection.status) == self.purchase.answer_status
+            && rejection.purchase_id == self.purchase.id
+    }
+
+    fn matches_sale(&self, body: &str) -> bool {
+        let Ok(sale) = serde_json::from_str::<PurchaseView>(body) else { return false };
+        let Purchase { id, order, terms, saga, .. } = &self.purchase;
+        let tickets_match =
+            sale.tickets.iter().map(ticket_identity).eq(saga.tickets().iter().map(ticket_identity));
+        let tickets_are_valid = sale.tickets.iter().all(|ticket| !ticket.invalid);
         let is_cancelled = self.status == PurchaseStatus::Cancelled || self.purchase.cancel_requested;
-        *answer_status == Some(SOLD)
-            && serde_json::from_str(body).is_ok_and(|sold: PurchaseView| {
-                (&sold.id, sold.status, &sold.buyer) == (id, PurchaseStatus::Completed, &order.buyer)
-                    && sold.items == order.items
-                    && sold.tickets.iter().map(seat).eq(saga.tickets().iter().map(seat))
-                    && (is_cancelled || sold.tickets.iter().all(|ticket| !ticket.invalid))
-                    && sold.amount == saga.amount()
-                    && sold.charge_strategy.is_none_or(|strategy| strategy == terms.charge_strategy)
-            })
+        // Responses from version 0.1 have no charge strategy.
+        let strategy_matches = sale.charge_strategy.is_none_or(|strategy| strategy == terms.charge_strategy);
+
+        sale.id == *id
+            && sale.status == PurchaseStatus::Completed
+            && sale.buyer == order.buyer
+            && sale.items == order.items
+            && sale.amount == saga.amount()
+            && tickets_match
+            && (tickets_are_valid || is_cancelled)
+            && strategy_matches
     }
 
     fn into_record(self, event_id: &EventId) -> PurchaseRecord {
@@ -255,6 +284,7 @@ impl Row {
         let tickets = saga.tickets().iter().filter(|ticket| ticket.event_id == *event_id);
         let mut ticket_ids: Vec<_> = tickets.map(|ticket| ticket.id.as_str().to_owned()).collect();
         ticket_ids.sort_unstable();
+
         PurchaseRecord {
             id: self.purchase_id,
             buyer: self.buyer,

@@ -9,21 +9,26 @@ use ticketing_types::counts::{ChargeTerms, PendingCounts};
 
 use super::Store;
 
-/// The first condition matches the partial index `purchase_unfinished`, so finished purchases are not read.
+/// Selects the number of pending purchases, the oldest time of last progress among them, and how many have
+/// the reason `$1`. The first condition matches the partial index `purchase_unfinished`, so finished
+/// purchases are not read.
 const PENDING: &str = "
     select count(*), min(coalesce(changed_at, created_at)), count(*) filter (where reason = $1) from purchase
     where (status = 'pending' or cancel_requested) and status = 'pending'";
 
-/// One row for each key with several purchases. The groups need only the index `purchase_by_key`.
+/// Selects one row of space-separated ids for each key with several purchases. The groups need only the index
+/// `purchase_by_key`.
 const REPEATED: &str = "
     select (select string_agg(p.purchase_id, ' ') from purchase p
             where p.buyer = k.buyer and p.idempotency_key = k.idempotency_key)
     from purchase k group by k.buyer, k.idempotency_key having count(*) > 1";
 
+/// Selects [`ChargeTerms`]. A payment has the same id as its purchase.
 const TERMS: &str =
     "select purchase_id as payment_id, buyer, idempotency_key, charge_strategy, payment_key from purchase";
 
 impl Store {
+    /// Counts the pending purchases, and those of them that need an operator's decision.
     pub(crate) async fn count_pending(&self) -> sqlx::Result<PendingCounts> {
         let (purchases, oldest_progress, need_decision): (i64, Option<DateTime<Utc>>, i64) =
             with_reader!(self.db, c => sqlx::query_as(PENDING).bind(NEEDS_DECISION).fetch_one(c).await)?;

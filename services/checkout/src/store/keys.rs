@@ -20,10 +20,10 @@ const BATCH_MAX: usize = 1024;
 /// How long a request waits for others that can share its statement.
 const BATCHING_DELAY: Duration = Duration::from_millis(50);
 
-// The parameter is a JSON list of keys.
+/// Selects the keys that are in use. The parameter is a JSON list of keys.
 const ON_SQLITE: &str = "select buyer, idempotency_key from json_each($1) as asked \
     cross join purchase where buyer = asked.value ->> 0 and idempotency_key = asked.value ->> 1";
-// With `limit`, each key is looked up in the index, whatever size the planner expects the table to have.
+/// With `limit`, each key is looked up in the index, whatever size the planner expects the table to have.
 const ON_POSTGRES: &str = "select found.* from json_array_elements($1::json) as asked, lateral \
     (select buyer, idempotency_key from purchase \
      where buyer = asked.value ->> 0 and idempotency_key = asked.value ->> 1 limit 1) as found";
@@ -31,10 +31,11 @@ const ON_POSTGRES: &str = "select found.* from json_array_elements($1::json) as 
 /// A buyer and an idempotency key.
 type Key = (String, String);
 
+/// A request to the lookup task, which replies whether the key is in use.
 struct KeyLookup {
     key: Key,
     batching: Batching,
-    reply: oneshot::Sender<bool>,
+    reply_tx: oneshot::Sender<bool>,
 }
 
 /// When the batch with this lookup is read.
@@ -48,15 +49,17 @@ pub(crate) enum Batching {
 
 /// A handle to the lookup task, which stops when the last clone is dropped.
 #[derive(Debug, Clone)]
-pub(super) struct KeyReader(mpsc::Sender<KeyLookup>);
+pub(super) struct KeyReader {
+    queue: mpsc::Sender<KeyLookup>,
+}
 
 impl Store {
     /// Whether a purchase has the buyer and the key of this order. `None` if the database has failed.
     pub(crate) async fn is_key_in_use(&self, order: &Order, batching: Batching) -> Option<bool> {
         let key = (order.buyer.to_string(), order.idempotency_key.clone());
-        let (reply, result) = oneshot::channel();
-        self.keys.0.send(KeyLookup { key, batching, reply }).await.ok()?;
-        result.await.ok()
+        let (reply_tx, reply_rx) = oneshot::channel();
+        self.key_reader.queue.send(KeyLookup { key, batching, reply_tx }).await.ok()?;
+        reply_rx.await.ok()
     }
 }
 
@@ -64,23 +67,25 @@ impl KeyReader {
     pub(super) fn start(db: Db) -> Self {
         let (queue, receiver) = mpsc::channel(BATCH_MAX);
         tokio::spawn(serve_lookups(db, receiver));
-        Self(queue)
+        Self { queue }
     }
 }
 
+/// The lookup task: reads one batch of keys at a time.
 async fn serve_lookups(db: Db, mut receiver: mpsc::Receiver<KeyLookup>) {
     while let Some(mut batch) = next_batch(&mut receiver).await {
         // A request that was admitted meanwhile reads its key itself.
-        batch.retain(|lookup| !lookup.reply.is_closed());
+        batch.retain(|lookup| !lookup.reply_tx.is_closed());
         if batch.is_empty() {
             continue;
         }
         match keys_in_use(&db, &batch).await {
             Ok(in_use) => {
-                for KeyLookup { key, reply, .. } in batch {
-                    _ = reply.send(in_use.contains(&key));
+                for KeyLookup { key, reply_tx, .. } in batch {
+                    _ = reply_tx.send(in_use.contains(&key));
                 }
             }
+            // Dropping the batch closes its reply channels, so each caller gets `None`.
             Err(error) => tracing::debug!(%error, "idempotency key lookup failed"),
         }
     }
@@ -96,6 +101,8 @@ async fn next_batch(receiver: &mut mpsc::Receiver<KeyLookup>) -> Option<Vec<KeyL
     {
         batch.push(lookup);
     }
+
+    // Add the lookups that are already queued, which needs no waiting.
     while batch.len() < BATCH_MAX
         && let Ok(lookup) = receiver.try_recv()
     {
@@ -106,12 +113,12 @@ async fn next_batch(receiver: &mut mpsc::Receiver<KeyLookup>) -> Option<Vec<KeyL
 
 async fn keys_in_use(db: &Db, batch: &[KeyLookup]) -> sqlx::Result<HashSet<Key>> {
     let keys: Vec<_> = batch.iter().map(|lookup| &lookup.key).collect();
-    let keys = serde_json::to_string(&keys).expect("a list of texts");
+    let keys_json = serde_json::to_string(&keys).expect("a list of texts");
     let sql = match db.engine() {
         Engine::Sqlite => ON_SQLITE,
         Engine::Postgres => ON_POSTGRES,
     };
-    let found: Vec<Key> = with_reader!(db, c => sqlx::query_as(sql).bind(&keys).fetch_all(c).await)?;
+    let found: Vec<Key> = with_reader!(db, c => sqlx::query_as(sql).bind(&keys_json).fetch_all(c).await)?;
     Ok(found.into_iter().collect())
 }
 
@@ -130,7 +137,7 @@ mod tests {
         let started = Instant::now();
         let send = async {
             for batching in lookups {
-                let lookup = KeyLookup { key: Key::default(), batching, reply: oneshot::channel().0 };
+                let lookup = KeyLookup { key: Key::default(), batching, reply_tx: oneshot::channel().0 };
                 queue.try_send(lookup).unwrap();
                 if !gap.is_zero() {
                     sleep(gap).await;
@@ -138,7 +145,8 @@ mod tests {
             }
         };
         let receive = async { (next_batch(&mut receiver).await.unwrap().len(), started.elapsed()) };
-        tokio::join!(send, receive).1
+        let ((), size_and_delay) = tokio::join!(send, receive);
+        size_and_delay
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,5 +1,7 @@
 //! The statements that acquire and renew purchase leases (*claims*), and those that cancel, announce and list
 //! purchases.
+//!
+//! A lease entitles one driver to run a purchase's steps. When it expires, any instance can take over.
 
 use service_db::{Engine, with_reader, with_writer};
 use sqlx::AssertSqlSafe;
@@ -8,12 +10,14 @@ use ticketing_types::{Buyer, PurchaseId};
 use super::{BACKOFF_MAX, Store};
 use crate::domain::purchase::{Purchase, now};
 
-macro_rules! claim {
-    ($set:literal, $condition:literal) => {
+/// Builds a statement that takes over a lease if the condition holds. `$1` is the purchase's id, `$2` the new
+/// owner, `$3` the new expiry and `$4` the current time.
+macro_rules! claim_sql {
+    ($extra_assignments:literal, $condition:literal) => {
         concat!(
             "update purchase \
              set claimed_by = $2, claimed_until = $3, claim_no = claim_no + 1, updated_at = $4",
-            $set,
+            $extra_assignments,
             " where purchase_id = $1 and ",
             $condition,
             " returning *"
@@ -25,7 +29,8 @@ impl Store {
     /// Takes over an unfinished purchase whose lease has expired. Returns `None` if there is no such
     /// purchase.
     pub async fn claim(&self, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
-        const CLAIM: &str = claim!("", "(status = 'pending' or cancel_requested) and claimed_until <= $4");
+        const CLAIM: &str =
+            claim_sql!("", "(status = 'pending' or cancel_requested) and claimed_until <= $4");
         self.claim_with(CLAIM, id).await
     }
 
@@ -33,7 +38,7 @@ impl Store {
     /// driver, but a repeated one needs a released or expired lease. Returns `None` if it cannot take over,
     /// or if the purchase is missing, rejected or already cancelled.
     pub async fn cancel(&self, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
-        const CANCEL: &str = claim!(
+        const CANCEL: &str = claim_sql!(
             ", cancel_requested = true",
             "status in ('pending', 'completed') \
              and (not cancel_requested or claimed_by is null or claimed_until <= $4)"
@@ -41,13 +46,14 @@ impl Store {
         self.claim_with(CANCEL, id).await
     }
 
+    /// Runs a statement from `claim_sql!`, and prepares the purchase for its new driver.
     async fn claim_with(&self, sql: &'static str, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
-        let at = now();
+        let now = now();
         let claimed: Option<Purchase> = with_writer!(self.db, c => sqlx::query_as(sql)
             .bind(id)
-            .bind(&self.driving.claimed_by)
-            .bind(at + self.driving.claim_ttl)
-            .bind(at)
+            .bind(&self.lease_settings.claimed_by)
+            .bind(now + self.lease_settings.claim_ttl)
+            .bind(now)
             .fetch_optional(c)
             .await
         )?;
@@ -63,21 +69,21 @@ impl Store {
         })
     }
 
-    /// Renews this process's leases, except those past [`super::Driving::silence_max`]. Returns how many it
-    /// renewed.
+    /// Renews this process's leases, except on purchases that were not written for
+    /// [`super::Driving::silence_max`]. Returns how many it renewed.
     pub async fn renew(&self) -> sqlx::Result<u64> {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
             from purchase where claimed_by = $2 and (status = 'pending' or cancel_requested) \
             and updated_at > $3";
-        let end = self.skip_locked_suffix();
-        let at = now();
-        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
-            .bind(at + self.driving.claim_ttl)
-            .bind(&self.driving.claimed_by)
-            .bind(at - self.driving.silence_max)
+        let skip_locked = self.skip_locked_suffix();
+        let now = now();
+        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{skip_locked}")))
+            .bind(now + self.lease_settings.claim_ttl)
+            .bind(&self.lease_settings.claimed_by)
+            .bind(now - self.lease_settings.silence_max)
             .execute(c)
             .await
-            .map(|done| done.rows_affected())
+            .map(|result| result.rows_affected())
         )
     }
 
@@ -87,16 +93,20 @@ impl Store {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
             from purchase where (status = 'pending' or cancel_requested) and claimed_until > $2 \
             and (claimed_by is not null or claimed_until > $3)";
-        let end = self.skip_locked_suffix();
-        let ttl = self.driving.claim_ttl;
-        let until = now() + ttl;
-        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{end}")))
-            .bind(until)
-            .bind(until + ttl)
-            .bind(until + BACKOFF_MAX)
+        let skip_locked = self.skip_locked_suffix();
+        let ttl = self.lease_settings.claim_ttl;
+        let new_expiry = now() + ttl;
+        // Each threshold allows a margin of one TTL.
+        let lease_end_max = new_expiry + ttl;
+        let backoff_end_max = new_expiry + BACKOFF_MAX;
+
+        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{skip_locked}")))
+            .bind(new_expiry)
+            .bind(lease_end_max)
+            .bind(backoff_end_max)
             .execute(c)
             .await
-            .map(|done| done.rows_affected())
+            .map(|result| result.rows_affected())
         )
     }
 
@@ -113,7 +123,8 @@ impl Store {
     pub(crate) async fn touch(&self, id: &PurchaseId) -> sqlx::Result<()> {
         const SQL: &str = "update purchase set updated_at = $3 where purchase_id = $1 and claimed_by = $2";
         with_writer!(self.db, c => {
-            sqlx::query(SQL).bind(id).bind(&self.driving.claimed_by).bind(now()).execute(c).await.map(|_| ())
+            let query = sqlx::query(SQL).bind(id).bind(&self.lease_settings.claimed_by).bind(now());
+            query.execute(c).await.map(|_| ())
         })
     }
 
@@ -122,20 +133,27 @@ impl Store {
     pub(crate) async fn announce(&self, id: &PurchaseId) -> sqlx::Result<bool> {
         const SQL: &str = "update purchase set is_announced = true where purchase_id = $1";
         with_writer!(self.db, c => {
-            sqlx::query(SQL).bind(id).execute(c).await.map(|done| done.rows_affected() == 1)
+            sqlx::query(SQL).bind(id).execute(c).await.map(|result| result.rows_affected() == 1)
         })
     }
 
     /// Returns the newest purchases, of one buyer or of all.
     pub async fn list(&self, buyer: Option<&Buyer>, limit: u32) -> sqlx::Result<Vec<Purchase>> {
         // An id starts with a timestamp, so the primary key is in chronological order.
-        const OF_ALL: &str = "select * from purchase order by purchase_id desc limit $1";
-        const OF_BUYER: &str = "select * from purchase where buyer in ($2, $3) \
+        const ALL_PURCHASES: &str = "select * from purchase order by purchase_id desc limit $1";
+        const BUYER_PURCHASES: &str = "select * from purchase where buyer in ($2, $3) \
             order by created_at desc, purchase_id desc limit $1";
         let limit = i64::from(limit);
-        with_reader!(self.db, c => match buyer {
-            Some(buyer) => sqlx::query_as(OF_BUYER).bind(limit).bind(buyer).bind(buyer.normalized().ok()),
-            None => sqlx::query_as(OF_ALL).bind(limit),
-        }.fetch_all(c).await)
+        with_reader!(self.db, c => {
+            let query = match buyer {
+                Some(buyer) => {
+                    // Version 0.1 stored names as they were sent, so look for both spellings.
+                    let normalized = buyer.normalized().ok();
+                    sqlx::query_as(BUYER_PURCHASES).bind(limit).bind(buyer).bind(normalized)
+                }
+                None => sqlx::query_as(ALL_PURCHASES).bind(limit),
+            };
+            query.fetch_all(c).await
+        })
     }
 }

@@ -34,7 +34,8 @@ const ONE_PURCHASE_PER_ID: UniqueIndex =
 /// The longest backoff before an unfinished purchase is retried.
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
-/// The lease settings for the purchases that this process drives.
+/// The settings for this process's leases. A driver holds a lease on the purchase whose steps it runs. The
+/// columns and these fields call it a *claim*.
 #[derive(Debug, Clone)]
 pub struct Driving {
     /// The lease owner's id, which is unique to each process start.
@@ -45,20 +46,22 @@ pub struct Driving {
     pub silence_max: Duration,
 }
 
+/// A handle to checkout's database. Clones share its connections.
 #[derive(Debug, Clone)]
 pub struct Store {
     pub db: Db,
-    driving: Driving,
+    lease_settings: Driving,
+    /// Combines concurrent updates into one statement.
     updates: Arc<Batch<Update, PurchaseWrite>>,
-    keys: KeyReader,
+    key_reader: KeyReader,
 }
 
 impl Store {
-    pub async fn open(database_url: &str, driving: Driving) -> anyhow::Result<Self> {
+    pub async fn open(database_url: &str, lease_settings: Driving) -> anyhow::Result<Self> {
         let db = Db::connect(database_url, MIGRATIONS).await?;
         let updates = Batch::start(db.clone(), |db, updates| Box::pin(update_all(db, updates)));
-        let keys = KeyReader::start(db.clone());
-        Ok(Self { db, driving, updates, keys })
+        let key_reader = KeyReader::start(db.clone());
+        Ok(Self { db, lease_settings, updates, key_reader })
     }
 
     /// Finds the purchase with this order's buyer and idempotency key. If a race has left several, returns
@@ -101,16 +104,17 @@ impl Store {
     ) -> sqlx::Result<fence::Write> {
         match self.try_insert(rule, purchase).await {
             // Retry once. If that fails too, keep the first error, because the outcome is still unknown.
-            Err(unknown) if is_outcome_unknown(&unknown) => {
-                self.try_insert(rule, purchase).await.or(Err(unknown))
+            Err(first_error) if is_outcome_unknown(&first_error) => {
+                self.try_insert(rule, purchase).await.or(Err(first_error))
             }
-            inserted => inserted,
+            result => result,
         }
     }
 
+    /// Attempts the insert once. Repeating it for the same purchase is safe.
     async fn try_insert(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<fence::Write> {
         let Purchase { id, order, terms, .. } = purchase;
-        let at = now();
+        let inserted_at = now();
         let row = NewRow::of("purchase")
             .set("purchase_id", id.as_str())
             .set("buyer", order.buyer.as_str())
@@ -125,16 +129,17 @@ impl Store {
             .set("status", "pending")
             .set("saga", Value::json(&purchase.saga))
             .set("timings", Value::json(&purchase.timings))
-            .set("claimed_by", self.driving.claimed_by.as_str())
-            .set("claimed_until", at + self.driving.claim_ttl)
+            .set("claimed_by", self.lease_settings.claimed_by.as_str())
+            .set("claimed_until", inserted_at + self.lease_settings.claim_ttl)
             .set("claim_no", purchase.claim_no)
             .set("created_at", purchase.created_at)
-            .set("updated_at", at);
+            .set("updated_at", inserted_at);
+
         // If an earlier attempt inserted this purchase, either the fence or the primary key rejects this one.
         match fence::write(&self.db, &order.fence_name(), rule, id.as_str(), row).await {
             Ok(fence::Write::Refused) if self.get(id).await?.is_some() => Ok(fence::Write::Saved),
             Err(error) if ONE_PURCHASE_PER_ID.violated_by(&error) => Ok(fence::Write::Saved),
-            written => written,
+            result => result,
         }
     }
 }

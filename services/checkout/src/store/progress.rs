@@ -1,7 +1,8 @@
 //! A driver's writes: updating its purchase, deleting it, or releasing its lease.
 //!
-//! Each write is conditional on the lease's `claim_no`, so a replaced driver changes nothing. [`Update::of`]
-//! computes the new column values. Concurrent updates are batched into one statement, [`UPDATE`].
+//! A driver runs one purchase's steps under a lease, which the columns call a *claim*. Each write is
+//! conditional on the lease's `claim_no`, so a replaced driver changes nothing. [`Update::new`] computes the
+//! new column values. Concurrent updates are batched into one statement, [`UPDATE`].
 
 use std::time::Duration;
 
@@ -16,8 +17,11 @@ use ticketing_types::{Money, PurchaseId};
 
 use super::{BACKOFF_MAX, Driving, Store};
 use crate::domain::purchase::{Purchase, now};
-use crate::domain::response::answer_of;
+use crate::domain::response::build_response;
 use crate::domain::saga::{Saga, State};
+
+/// The first backoff after a driver gives up is the lease's TTL divided by this.
+const FIRST_BACKOFF_DIVISOR: u32 = 5;
 
 /// The result of a driver's write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,8 +35,8 @@ pub enum PurchaseWrite {
 impl Store {
     /// Saves a purchase's progress, and its response if it has one. The write is rejected if another driver
     /// has taken over.
-    pub async fn update(&self, purchase: &Purchase, at: DateTime<Utc>) -> sqlx::Result<PurchaseWrite> {
-        self.updates.write(Update::of(purchase, Lease::Keep(&self.driving), at)).await
+    pub async fn update(&self, purchase: &Purchase, saved_at: DateTime<Utc>) -> sqlx::Result<PurchaseWrite> {
+        self.updates.write(Update::new(purchase, Lease::Keep(&self.lease_settings), saved_at)).await
     }
 
     /// Deletes a purchase that had no effect, so that its key can be reused. The write is rejected if another
@@ -40,12 +44,12 @@ impl Store {
     pub async fn delete(&self, purchase: &Purchase) -> sqlx::Result<PurchaseWrite> {
         const DELETE: &str =
             "delete from purchase where purchase_id = $1 and claim_no = $2 and not is_announced";
-        let deleted = with_writer!(self.db, c => {
+        let deleted_rows = with_writer!(self.db, c => {
             let deleted = sqlx::query(DELETE).bind(&purchase.id).bind(purchase.claim_no).execute(c).await;
-            deleted.map(|done| done.rows_affected())
+            deleted.map(|result| result.rows_affected())
         })?;
         fence::delete_unused(&self.db, &purchase.order.fence_name()).await;
-        Ok(if deleted == 1 { PurchaseWrite::Done } else { PurchaseWrite::Refused })
+        Ok(if deleted_rows == 1 { PurchaseWrite::Done } else { PurchaseWrite::Refused })
     }
 
     /// Saves a purchase, and releases its lease. The next takeover is delayed with exponential backoff, so
@@ -59,13 +63,17 @@ impl Store {
             purchase.answer_status = None;
             purchase.answer_body = None;
         }
-        purchase.set_response(answer_of, now());
-        let claims = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);
-        let lease = Lease::Release { backoff: pause_after(claims, self.driving.claim_ttl / 5, BACKOFF_MAX) };
-        let mut attempts = Attempts::within(self.driving.silence_max);
-        while let Err(error) = self.updates.write(Update::of(&purchase, lease, now())).await {
+        purchase.set_response(build_response, now());
+
+        let drivers_so_far = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);
+        let first_backoff = self.lease_settings.claim_ttl / FIRST_BACKOFF_DIVISOR;
+        let lease = Lease::Release { backoff: pause_after(drivers_so_far, first_backoff, BACKOFF_MAX) };
+
+        let mut attempts = Attempts::within(self.lease_settings.silence_max);
+        while let Err(error) = self.updates.write(Update::new(&purchase, lease, now())).await {
             if !attempts.again().await {
-                return tracing::warn!(purchase.id = %purchase.id, %error, "a claim could not be ended");
+                tracing::warn!(purchase.id = %purchase.id, %error, "a claim could not be ended");
+                return;
             }
         }
     }
@@ -85,6 +93,7 @@ enum Lease<'a> {
 #[derive(Debug)]
 pub(super) struct Update {
     id: PurchaseId,
+    /// The `claim_no` of the driver that writes.
     claim: i64,
     status: PurchaseStatus,
     reason: Option<String>,
@@ -103,7 +112,7 @@ pub(super) struct Update {
 }
 
 impl Update {
-    fn of(purchase: &Purchase, lease: Lease<'_>, at: DateTime<Utc>) -> Self {
+    fn new(purchase: &Purchase, lease: Lease<'_>, saved_at: DateTime<Utc>) -> Self {
         let saga = &purchase.saga;
 
         // 1. A sold purchase stays pending until its money is captured, so that the recovery worker
@@ -116,9 +125,11 @@ impl Update {
 
         // 3. Release the lease if nothing is left to do, or if the driver gives up.
         let (claimed_by, claimed_until) = match lease {
-            _ if saga.is_over() && !cancel_requested => (None, at),
-            Lease::Release { backoff } => (None, at + backoff),
-            Lease::Keep(driving) => (Some(driving.claimed_by.clone()), at + driving.claim_ttl),
+            _ if saga.is_over() && !cancel_requested => (None, saved_at),
+            Lease::Release { backoff } => (None, saved_at + backoff),
+            Lease::Keep(lease_settings) => {
+                (Some(lease_settings.claimed_by.clone()), saved_at + lease_settings.claim_ttl)
+            }
         };
 
         // 4. Giving up does not count as progress. Otherwise a purchase that fails again and again
@@ -139,8 +150,8 @@ impl Update {
             cancel_requested,
             claimed_by,
             claimed_until,
-            saved_at: at,
-            progressed_at: has_progressed.then_some(at),
+            saved_at,
+            progressed_at: has_progressed.then_some(saved_at),
         }
     }
 }
@@ -188,6 +199,7 @@ pub(super) async fn update_all(db: &Db, updates: &[Update]) -> sqlx::Result<Vec<
         }
         sql.push(") returning purchase_id, claim_no").build_query_as().fetch_all(c).await
     })?;
+
     // The id is not enough: two drivers of one purchase may save it at the same moment.
     let result_of = |update: &Update| {
         let is_updated = updated.iter().any(|(id, claim)| *id == update.id && *claim == update.claim);

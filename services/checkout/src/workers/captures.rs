@@ -1,14 +1,14 @@
 //! Batched capture: a background worker that captures the payments of sold purchases, many per call to
 //! billing.
 //!
-//! The buyers already have their responses. If a capture fails here, the recovery worker retries it on its
-//! own.
+//! A capture takes the money that is reserved on a card. The buyers already have their responses by then. If
+//! a capture fails here, the recovery worker retries it individually.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use service_kit::traces;
-use ticketing_types::{CallContext, PaymentKey};
+use ticketing_types::{CallContext, PaymentId, PaymentKey};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -32,19 +32,20 @@ const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
 /// The interval between calls, unless the next batch is full. A call costs five SQL statements, however small
 /// its batch.
-const CALL_EVERY: Duration = Duration::from_millis(100);
+const CALL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs until shutdown, and then drains the queue.
-pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
+pub async fn run(checkout: Checkout, mut queue: mpsc::Receiver<Purchase>) {
     let mut batch = Vec::new();
     let mut calls = JoinSet::new();
-    let mut next_call = Instant::now();
+    let mut next_call_at = Instant::now();
     loop {
+        // 1. Wait for purchases.
         let received = tokio::select! {
-            count = sold.recv_many(&mut batch, BATCH_MAX) => count,
+            count = queue.recv_many(&mut batch, BATCH_MAX) => count,
             // A closed queue accepts no more purchases, but still yields those that it has.
-            () = checkout.shutdown.cancelled(), if !sold.is_closed() => {
-                sold.close();
+            () = checkout.shutdown.cancelled(), if !queue.is_closed() => {
+                queue.close();
                 continue;
             }
         };
@@ -52,19 +53,23 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
         if received == 0 {
             return;
         }
+
+        // 2. Let the batch fill up.
         if batch.len() < BATCH_MAX {
-            sleep_until(next_call.max(Instant::now() + BATCHING_DELAY)).await;
+            sleep_until(next_call_at.max(Instant::now() + BATCHING_DELAY)).await;
         }
-        next_call = Instant::now() + CALL_EVERY;
+        next_call_at = Instant::now() + CALL_INTERVAL;
         while batch.len() < BATCH_MAX
-            && let Ok(purchase) = sold.try_recv()
+            && let Ok(purchase) = queue.try_recv()
         {
             batch.push(purchase);
         }
-        // If the next batch is already full, this worker is falling behind, so it does not await this call.
-        let may_stay_open = if sold.len() >= BATCH_MAX { CALLS_MAX - 1 } else { 0 };
+
+        // 3. Call billing. If the next batch is already full, this worker is falling behind, so it lets
+        //    calls overlap.
+        let in_flight_max = if queue.len() >= BATCH_MAX { CALLS_MAX - 1 } else { 0 };
         calls.spawn(capture_batch(checkout.clone(), std::mem::take(&mut batch)));
-        while calls.len() > may_stay_open {
+        while calls.len() > in_flight_max {
             if let Some(Err(error)) = calls.join_next().await
                 && let Ok(panic) = error.try_into_panic()
             {
@@ -77,8 +82,8 @@ pub async fn run(checkout: Checkout, mut sold: mpsc::Receiver<Purchase>) {
 async fn capture_batch(checkout: Checkout, mut batch: Vec<Purchase>) {
     // A call has only one `Payment-Key` header, so split the batch by that setting.
     for &payment_key in PaymentKey::ALL {
-        let these = batch.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
-        capture(&checkout, payment_key, these).await;
+        let purchases = batch.extract_if(.., |purchase| purchase.terms.payment_key == payment_key).collect();
+        capture(&checkout, payment_key, purchases).await;
     }
 }
 
@@ -87,23 +92,36 @@ async fn capture(checkout: &Checkout, payment_key: PaymentKey, purchases: Vec<Pu
     if purchases.is_empty() {
         return;
     }
+
     let context = &CallContext { payment_key: Some(payment_key), ..CallContext::default() };
     let payment_ids = purchases.iter().map(|purchase| purchase.id.payment()).collect();
-    let captured = steps::upstream(checkout, context).capture_all(payment_ids).await;
-    let captured = &captured.map(|answer| answer.payment_ids).unwrap_or_else(|error| {
-        let trace_ids = purchases.iter().filter_map(|it| traces::trace_id(it.terms.traceparent.as_deref()?));
-        let trace_ids = trace_ids.collect::<Vec<_>>().join(" ");
-        tracing::warn!(%error, trace.ids = trace_ids, "payments are captured one by one");
-        Vec::new()
-    });
-    join_all(purchases.into_iter().map(|purchase| async move {
-        let mut driver = Driver::new(checkout, purchase, CallContext::default(), Instant::now().into());
-        if captured.contains(&driver.purchase.id.payment()) {
-            driver.purchase.saga.record(steps::done(None));
-            driver.run().await
-        } else {
-            driver.give_up().await
+    let captured_ids = match steps::upstream(checkout, context).capture_all(payment_ids).await {
+        Ok(response) => response.payment_ids,
+        Err(error) => {
+            let trace_ids = join_trace_ids(&purchases);
+            tracing::warn!(%error, trace.ids = trace_ids, "payments are captured one by one");
+            Vec::new()
         }
-    }))
-    .await;
+    };
+
+    let saves = purchases.into_iter().map(|purchase| save_result(checkout, purchase, &captured_ids));
+    join_all(saves).await;
+}
+
+/// Completes the purchase if its payment was captured. Otherwise releases it to the recovery worker.
+async fn save_result(checkout: &Checkout, purchase: Purchase, captured_ids: &[PaymentId]) {
+    let mut driver = Driver::new(checkout, purchase, CallContext::default(), Instant::now().into());
+    if captured_ids.contains(&driver.purchase.id.payment()) {
+        driver.purchase.saga.record(steps::done(None));
+        driver.run().await;
+    } else {
+        driver.give_up().await;
+    }
+}
+
+/// Returns the purchases' trace ids, separated by spaces.
+fn join_trace_ids(purchases: &[Purchase]) -> String {
+    let traceparents = purchases.iter().filter_map(|purchase| purchase.terms.traceparent.as_deref());
+    let trace_ids: Vec<_> = traceparents.filter_map(traces::trace_id).collect();
+    trace_ids.join(" ")
 }

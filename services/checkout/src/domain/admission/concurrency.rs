@@ -18,7 +18,8 @@ pub(super) const RUNNING_MAX: usize = 250;
 /// The limit while the scheduler lags. It exceeds the permits of one event, to leave room for other events.
 pub(super) const RUNNING_MAX_UNDER_LAG: usize = 36;
 
-pub(super) const PROBE_EVERY: Duration = Duration::from_millis(50);
+/// The pause between two measurements (*probes*) of the scheduler lag.
+pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// A probe runs this many timers of a millisecond in a row, because a single one may be on time by luck.
 const PROBE_TIMERS: u32 = 4;
 /// The scheduler lags if a probe takes longer.
@@ -27,7 +28,7 @@ const PROBE_TIME_MAX: Duration = Duration::from_millis(60);
 /// A fair semaphore whose size can change.
 #[derive(Debug)]
 pub(super) struct ConcurrencyLimit {
-    pub(super) permits: Arc<Semaphore>,
+    pub(super) semaphore: Arc<Semaphore>,
     size: Mutex<Size>,
 }
 
@@ -38,40 +39,46 @@ struct Size {
     limit: usize,
 }
 
+/// Allows one purchase to run. When dropped, it returns to the semaphore, unless too many permits exist.
 #[derive(Debug)]
 pub(super) struct InstancePermit {
+    /// Always `Some` until `drop` takes it.
     permit: Option<OwnedSemaphorePermit>,
     owner: Arc<ConcurrencyLimit>,
 }
 
 impl ConcurrencyLimit {
-    /// Also starts the lag monitor, which ends when the limit is dropped.
+    /// Starts with the lower limit, and spawns the lag monitor, which ends when this value is dropped.
     pub(super) fn start() -> Arc<Self> {
         let limit = RUNNING_MAX_UNDER_LAG;
-        let permits = Arc::new(Semaphore::new(limit));
-        let this = Arc::new(Self { permits, size: Mutex::new(Size { permits: limit, limit }) });
-        tokio::spawn(monitor_lag(Arc::downgrade(&this)));
-        this
+        let semaphore = Arc::new(Semaphore::new(limit));
+        let size = Mutex::new(Size { permits: limit, limit });
+        let concurrency = Arc::new(Self { semaphore, size });
+        tokio::spawn(monitor_lag(Arc::downgrade(&concurrency)));
+        concurrency
     }
 
     pub(super) async fn acquire(self: &Arc<Self>) -> InstancePermit {
-        let permit = self.permits.clone().acquire_owned().await.expect("the semaphore is never closed");
+        let permit = self.semaphore.clone().acquire_owned().await.expect("the semaphore is never closed");
         InstancePermit { permit: Some(permit), owner: self.clone() }
     }
 
+    /// Returns the number of permits that are held.
     pub(super) fn running(&self) -> usize {
         let size = self.size.lock();
-        size.permits.saturating_sub(self.permits.available_permits())
+        size.permits.saturating_sub(self.semaphore.available_permits())
     }
 
-    fn set(&self, limit: usize) {
+    fn set_limit(&self, limit: usize) {
         let mut size = self.size.lock();
         size.limit = limit;
         if size.permits < limit {
-            self.permits.add_permits(limit - size.permits);
+            self.semaphore.add_permits(limit - size.permits);
             size.permits = limit;
         } else {
-            size.permits -= self.permits.forget_permits(size.permits - limit);
+            // Only free permits can be removed now. The rest are removed when their holders drop them.
+            let excess = size.permits - limit;
+            size.permits -= self.semaphore.forget_permits(excess);
         }
     }
 }
@@ -88,23 +95,24 @@ impl Drop for InstancePermit {
     }
 }
 
-async fn monitor_lag(limit: Weak<ConcurrencyLimit>) {
-    while let Some(limit) = limit.upgrade() {
-        let running = limit.running();
+/// Adjusts the limit to the scheduler lag. An idle instance returns to the lower limit without a probe.
+async fn monitor_lag(concurrency: Weak<ConcurrencyLimit>) {
+    while let Some(concurrency) = concurrency.upgrade() {
+        let running = concurrency.running();
         if running == 0 || is_scheduler_lagging().await {
-            limit.set(RUNNING_MAX_UNDER_LAG);
+            concurrency.set_limit(RUNNING_MAX_UNDER_LAG);
         } else {
             // The probe shows only that the CPU copes with the present load, so the limit rises in steps.
-            limit.set(RUNNING_MAX.min(running + RUNNING_MAX_UNDER_LAG));
+            concurrency.set_limit(RUNNING_MAX.min(running + RUNNING_MAX_UNDER_LAG));
         }
-        sleep(PROBE_EVERY).await;
+        sleep(PROBE_INTERVAL).await;
     }
 }
 
 async fn is_scheduler_lagging() -> bool {
-    let began = Instant::now();
+    let started = Instant::now();
     for _ in 0..PROBE_TIMERS {
         sleep(Duration::from_millis(1)).await;
     }
-    began.elapsed() > PROBE_TIME_MAX
+    started.elapsed() > PROBE_TIME_MAX
 }

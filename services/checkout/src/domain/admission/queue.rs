@@ -1,6 +1,7 @@
 //! [`Queues`]: a bounded FIFO queue for each event, and the event permits that it hands out.
 //!
-//! The order is that of tokio's fair semaphore. This file counts the waiters, and limits their number.
+//! Admission control lets a purchase start only with one of its event's permits. Purchases wait for them in
+//! tokio's fair semaphore, which keeps the order. This file counts the waiters, and limits their number.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,33 +23,44 @@ pub(super) const BURST_ALLOWANCE: usize = 512;
 pub(super) const WAITING_MAX: i64 = 1280;
 /// Long queues stop growing at this total, or two stuck events would keep out the buyers of all others.
 const WAITING_MAX_FOR_LONG_QUEUES: i64 = 1024;
-pub(super) const LONG_QUEUE: usize = 64;
+/// A queue with at least this many waiters counts as long.
+pub(super) const LONG_QUEUE_MIN: usize = 64;
 
 /// Each strategy has its own queue for an event. So `atomic` still sells while the lock cluster is down.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct QueueName(pub(super) EventId, Strategy, ChargeStrategy);
+pub(super) struct QueueName {
+    pub(super) event_id: EventId,
+    strategy: Strategy,
+    charge_strategy: ChargeStrategy,
+}
 
 impl QueueName {
     /// A cart uses the queue of its first event.
-    pub(super) fn of(purchase: &Purchase) -> Self {
-        let event = purchase.order.items.lines()[0].event_id.clone();
-        Self(event, purchase.terms.strategy, purchase.terms.charge_strategy)
+    pub(super) fn for_purchase(purchase: &Purchase) -> Self {
+        Self {
+            event_id: purchase.order.items.lines()[0].event_id.clone(),
+            strategy: purchase.terms.strategy,
+            charge_strategy: purchase.terms.charge_strategy,
+        }
     }
 }
 
+/// The queues that are in use.
 #[derive(Debug, Default)]
 pub(super) struct Queues {
     pub(super) by_name: Mutex<HashMap<QueueName, Queue>>,
+    /// The number of waiters in all queues.
     pub(super) waiting: Gauge,
 }
 
 #[derive(Debug)]
 pub(super) struct Queue {
     permits: Arc<Semaphore>,
-    guards: usize,
+    /// The number of [`QueueGuard`]s for this queue.
+    guard_count: usize,
     waiting: usize,
     /// What is left of [`BURST_ALLOWANCE`].
-    allowance: usize,
+    burst_allowance: usize,
 }
 
 /// Keeps a queue in the map. Dropping the last guard removes the queue.
@@ -58,6 +70,7 @@ pub(super) struct QueueGuard {
     name: QueueName,
 }
 
+/// Allows one purchase of the event to start, and keeps the queue in the map until it is dropped.
 #[derive(Debug)]
 pub(crate) struct EventPermit {
     _permit: OwnedSemaphorePermit,
@@ -76,11 +89,11 @@ impl Queues {
         let mut queues = self.by_name.lock();
         let queue = queues.entry(name.clone()).or_insert_with(|| Queue {
             permits: Arc::new(Semaphore::new(EVENT_PERMITS)),
-            guards: 0,
+            guard_count: 0,
             waiting: 0,
-            allowance: BURST_ALLOWANCE,
+            burst_allowance: BURST_ALLOWANCE,
         });
-        queue.guards += 1;
+        queue.guard_count += 1;
         Arc::new(QueueGuard { queues: self.clone(), name: name.clone() })
     }
 }
@@ -92,17 +105,19 @@ impl QueueGuard {
         EventPermit { _permit: permit, _queue: self.clone() }
     }
 
-    /// Returns `None` if the queue is full.
+    /// Counts one more waiter. Returns `None` if this queue is full, or if all queues together are.
     pub(super) fn add_waiter(&self) -> Option<Waiter<'_>> {
         let mut queue = self.lock();
         let position = queue.waiting;
-        let total_max = if position < LONG_QUEUE { WAITING_MAX } else { WAITING_MAX_FOR_LONG_QUEUES };
+
+        let total_max = if position < LONG_QUEUE_MIN { WAITING_MAX } else { WAITING_MAX_FOR_LONG_QUEUES };
         if self.queues.waiting.get() >= total_max {
             return None;
         }
         if position >= QUEUE_MAX {
-            queue.allowance = queue.allowance.checked_sub(1)?;
+            queue.burst_allowance = queue.burst_allowance.checked_sub(1)?;
         }
+
         queue.waiting += 1;
         self.queues.waiting.inc();
         Some(Waiter { queue: self, position })
@@ -118,8 +133,8 @@ impl Drop for QueueGuard {
     fn drop(&mut self) {
         let mut queues = self.queues.by_name.lock();
         let queue = queues.get_mut(&self.name).expect("a guard keeps its queue");
-        queue.guards -= 1;
-        if queue.guards == 0 {
+        queue.guard_count -= 1;
+        if queue.guard_count == 0 {
             queues.remove(&self.name);
         }
     }
@@ -131,7 +146,7 @@ impl Drop for Waiter<'_> {
         queue.waiting -= 1;
         self.queue.queues.waiting.dec();
         if queue.waiting <= QUEUE_MAX / 2 {
-            queue.allowance = BURST_ALLOWANCE;
+            queue.burst_allowance = BURST_ALLOWANCE;
         }
     }
 }

@@ -9,12 +9,17 @@ use ticketing_types::inventory::Ticket;
 use super::model::{CallFault, FAULTS, Model, done, price, rejected, tickets};
 use super::{Outcome, Rejection, Saga, State};
 
+/// A saga that has not ended after this many steps is assumed to loop forever.
+const STEPS_MAX: usize = 100;
+/// The steps at which the exhaustive tests inject a fault: the four of a sale, and two more.
+const FAULT_POSITIONS: usize = 6;
+
 /// Serializes the saga as the database does. Only this survives a crash.
-fn write(saga: &Saga) -> String {
+fn serialize(saga: &Saga) -> String {
     serde_json::to_string(saga).expect("a saga is plain data")
 }
 
-fn read(saved: &str) -> Saga {
+fn deserialize(saved: &str) -> Saga {
     serde_json::from_str(saved).expect("what was written can be read")
 }
 
@@ -37,14 +42,35 @@ enum Crash {
     Replaced(usize),
 }
 
-/// Takes one step as the real driver does. Returns whether the saga must be saved now; `None` at the end.
-fn take_step(saga: &mut Saga, model: &mut Model, fault: CallFault) -> Option<bool> {
+/// What a driver must do after [`take_step`].
+#[derive(Debug, PartialEq, Eq)]
+enum Next {
+    Continue,
+    Save,
+    /// The saga was already over, so no step was taken.
+    Stop,
+}
+
+/// The result of driving a purchase to its end.
+struct Finished {
+    saga: Saga,
+    model: Model,
+    steps: usize,
+}
+
+/// Takes one step as the real driver does.
+fn take_step(saga: &mut Saga, model: &mut Model, fault: CallFault) -> Next {
     if saga.is_over() {
-        return None;
+        return Next::Stop;
     }
     let before = saga.state();
-    saga.record(model.call(saga.state(), fault));
-    Some(saga.must_be_saved(before))
+    saga.record(model.call(before, fault));
+    if saga.must_be_saved(before) { Next::Save } else { Next::Continue }
+}
+
+/// Lets each replaced driver take one step. Removes those that have ended or must save, which they cannot.
+fn step_old_drivers(old_drivers: &mut Vec<Saga>, model: &mut Model, fault: CallFault) {
+    old_drivers.retain_mut(|saga| take_step(saga, model, fault) == Next::Continue);
 }
 
 /// Drives a purchase to its end, and checks the invariants. `fault_at(n)` is injected into the n-th step.
@@ -55,63 +81,69 @@ fn drive_concurrently(
     crash: Crash,
     cancel_before: Option<usize>,
     old_steps: impl Fn(usize) -> usize,
-) -> (Saga, Model, usize) {
+) -> Finished {
     let mut model = Model::new();
     let mut saga = Saga::default();
-    let mut saved = write(&saga);
-    let mut replaced: Vec<Saga> = Vec::new();
-    let mut cancelled = false;
-    let mut begins = false;
-    for steps in 0..100 {
-        if crash == Crash::Replaced(steps) || cancel_before == Some(steps) {
-            replaced.push(saga.clone());
-            begins = true;
+    let mut saved = serialize(&saga);
+    let mut old_drivers = Vec::new();
+    let mut cancel_requested = false;
+    let mut crashed_during_step = false;
+
+    for step in 0..STEPS_MAX {
+        // 1. After a takeover or a crash, a new driver resumes from the saved state.
+        let cancels_now = cancel_before == Some(step);
+        let is_replaced = cancels_now || crash == Crash::Replaced(step);
+        if is_replaced {
+            old_drivers.push(saga.clone());
         }
-        cancelled |= cancel_before == Some(steps);
-        begins |= crash == Crash::Before(steps);
-        if begins {
-            saga = read(&saved).resume();
+        let is_new_driver = is_replaced || crashed_during_step || crash == Crash::Before(step);
+        if is_new_driver {
+            saga = deserialize(&saved).resume();
         }
-        for _ in 0..old_steps(steps) {
-            replaced.retain_mut(|old| take_step(old, &mut model, fault_at(steps)) == Some(false));
+        for _ in 0..old_steps(step) {
+            step_old_drivers(&mut old_drivers, &mut model, fault_at(step));
         }
-        // A driver checks for a cancellation when it starts and when it finishes.
-        if cancelled && (begins || saga.is_over()) && saga.cancel() {
-            saved = write(&saga);
+
+        // 2. A driver checks for a cancellation when it starts and when it finishes.
+        cancel_requested |= cancels_now;
+        if cancel_requested && (is_new_driver || saga.is_over()) && saga.cancel() {
+            saved = serialize(&saga);
         }
-        begins = crash == Crash::During(steps);
-        match take_step(&mut saga, &mut model, fault_at(steps)) {
-            _ if begins => {}
-            Some(true) => {
+
+        // 3. Take the step. A crash loses its result.
+        let next = take_step(&mut saga, &mut model, fault_at(step));
+        crashed_during_step = crash == Crash::During(step);
+        if crashed_during_step {
+            continue;
+        }
+        match next {
+            Next::Continue => {}
+            Next::Save => {
                 assert!(saga.tickets().is_empty() || saga.amount().is_some(), "a sale without its price");
-                saved = write(&saga);
+                saved = serialize(&saga);
             }
-            Some(false) => {}
-            None => {
-                assert_eq!(read(&saved), saga);
-                while !replaced.is_empty() {
-                    replaced.retain_mut(|old| take_step(old, &mut model, CallFault::None) == Some(false));
+            Next::Stop => {
+                assert_eq!(deserialize(&saved), saga);
+                while !old_drivers.is_empty() {
+                    step_old_drivers(&mut old_drivers, &mut model, CallFault::None);
                 }
                 model.deliver_delayed();
-                model.check(&saga);
-                return (saga, model, steps);
+                model.assert_invariants(&saga);
+                return Finished { saga, model, steps: step };
             }
         }
     }
     panic!("goes round in circles: {saga:?}");
 }
 
-fn drive(
-    fault_at: impl Fn(usize) -> CallFault,
-    crash: Crash,
-    cancel_before: Option<usize>,
-) -> (Saga, Model, usize) {
+/// Like [`drive_concurrently`], but a replaced driver continues only after its successor has finished.
+fn drive(fault_at: impl Fn(usize) -> CallFault, crash: Crash, cancel_before: Option<usize>) -> Finished {
     drive_concurrently(fault_at, crash, cancel_before, |_| 0)
 }
 
 #[test]
 fn without_faults_a_purchase_takes_four_steps() {
-    let (saga, model, steps) = drive(|_| CallFault::None, Crash::Never, None);
+    let Finished { saga, model, steps } = drive(|_| CallFault::None, Crash::Never, None);
     assert_eq!(saga.status(), PurchaseStatus::Completed);
     assert_eq!(steps, 4);
     assert_eq!(model.captures, 1);
@@ -119,17 +151,12 @@ fn without_faults_a_purchase_takes_four_steps() {
 
 #[test]
 fn failing_at_any_step_leaves_either_a_sale_or_nothing() {
-    for failing in 0..6 {
+    for first in 0..FAULT_POSITIONS {
         for fault in FAULTS {
-            for also in 0..6 {
+            for second in 0..FAULT_POSITIONS {
                 // The second fault can hit a retry or a compensation that the first one caused.
-                drive(
-                    |n| {
-                        if n == failing || n == also { fault } else { CallFault::None }
-                    },
-                    Crash::Never,
-                    None,
-                );
+                let fault_at = |step| if step == first || step == second { fault } else { CallFault::None };
+                drive(fault_at, Crash::Never, None);
             }
         }
     }
@@ -137,11 +164,11 @@ fn failing_at_any_step_leaves_either_a_sale_or_nothing() {
 
 #[test]
 fn repeating_any_step_changes_nothing() {
-    let (expected, ..) = drive(|_| CallFault::None, Crash::Never, None);
+    let expected = drive(|_| CallFault::None, Crash::Never, None).saga;
     for repeated in 0..4 {
         for fault in [CallFault::LostReply, CallFault::Duplicate, CallFault::Late, CallFault::LostRequest] {
             let fault_at = |n| if n == repeated { fault } else { CallFault::None };
-            let (saga, model, _) = drive(fault_at, Crash::Never, None);
+            let Finished { saga, model, .. } = drive(fault_at, Crash::Never, None);
             assert_eq!(saga.view(), expected.view(), "{fault:?} at {repeated}");
             assert_eq!(model.captures, 1, "{fault:?} at {repeated}");
         }
@@ -150,12 +177,14 @@ fn repeating_any_step_changes_nothing() {
 
 #[test]
 fn a_crash_at_any_step_is_recovered_from_the_saved_state() {
-    for at in 0..6 {
-        for crash in [Crash::Before(at), Crash::During(at), Crash::Replaced(at)] {
-            let (saga, model, _) = drive_concurrently(|_| CallFault::None, crash, None, |_| 1);
+    for step in 0..FAULT_POSITIONS {
+        for crash in [Crash::Before(step), Crash::During(step), Crash::Replaced(step)] {
+            let Finished { saga, model, .. } = drive_concurrently(|_| CallFault::None, crash, None, |_| 1);
             assert_eq!(saga.status(), PurchaseStatus::Completed, "{crash:?}");
             assert_eq!(model.captures, 1, "{crash:?}");
-            for failing in 0..6 {
+
+            // The invariants also hold if a call fails as well.
+            for failing in 0..FAULT_POSITIONS {
                 for fault in FAULTS {
                     drive(|n| if n == failing { fault } else { CallFault::None }, crash, None);
                 }
@@ -166,12 +195,15 @@ fn a_crash_at_any_step_is_recovered_from_the_saved_state() {
 
 #[test]
 fn cancelling_before_the_pivot_rejects_and_after_it_refunds() {
-    let status = |at| drive(|_| CallFault::None, Crash::Never, Some(at)).0.status();
-    assert_eq!(status(0), PurchaseStatus::Rejected);
-    assert_eq!(status(1), PurchaseStatus::Rejected);
-    assert_eq!(status(2), PurchaseStatus::Rejected);
-    assert_eq!(status(3), PurchaseStatus::Cancelled);
-    assert_eq!(status(4), PurchaseStatus::Cancelled);
+    let status_if_cancelled_before =
+        |step| drive(|_| CallFault::None, Crash::Never, Some(step)).saga.status();
+
+    // Step 2 is the pivot, which confirms the hold and commits the sale.
+    assert_eq!(status_if_cancelled_before(0), PurchaseStatus::Rejected);
+    assert_eq!(status_if_cancelled_before(1), PurchaseStatus::Rejected);
+    assert_eq!(status_if_cancelled_before(2), PurchaseStatus::Rejected);
+    assert_eq!(status_if_cancelled_before(3), PurchaseStatus::Cancelled);
+    assert_eq!(status_if_cancelled_before(4), PurchaseStatus::Cancelled);
 }
 
 #[test]
@@ -204,31 +236,37 @@ fn undo_after_an_unknown_authorization_still_voids_it() {
 
 #[test]
 fn a_purchase_found_after_a_crash_is_undone_only_if_its_hold_is_not_confirmed() {
-    let mut found = Saga::default().resume();
-    assert!(found.cancel());
-    assert_eq!(found.state(), State::ReleasingHold);
-    let mut released = found.clone();
+    let mut resumed = Saga::default().resume();
+    assert!(resumed.cancel());
+    assert_eq!(resumed.state(), State::ReleasingHold);
+
+    // If the release succeeds, the compensation continues.
+    let mut released = resumed.clone();
     released.record(done(None));
     assert_eq!(released.state(), State::VoidingPayment);
 
-    found.record(rejected("hold-confirmed"));
-    assert_eq!(found.state(), State::ConfirmingHold);
-    found.record(Outcome::Done { amount: None, tickets: tickets() });
-    assert!(!found.cancel(), "it must first be completed");
-    found.record(done(Some(price())));
-    assert_eq!((found.status(), found.amount()), (PurchaseStatus::Completed, Some(price())));
-    assert!(found.cancel());
-    assert_eq!(found.state(), State::Refunding);
+    // If the hold is already confirmed, the sale is completed and then refunded.
+    resumed.record(rejected("hold-confirmed"));
+    assert_eq!(resumed.state(), State::ConfirmingHold);
+    resumed.record(Outcome::Done { amount: None, tickets: tickets() });
+    assert!(!resumed.cancel(), "it must first be completed");
+    resumed.record(done(Some(price())));
+    assert_eq!(resumed.status(), PurchaseStatus::Completed);
+    assert_eq!(resumed.amount(), Some(price()));
+    assert!(resumed.cancel());
+    assert_eq!(resumed.state(), State::Refunding);
 }
 
 #[test]
 fn tickets_are_saved_as_invalid_before_they_are_revoked() {
-    let (mut saga, mut model) = (Saga::default(), Model::new());
+    let mut saga = Saga::default();
+    let mut model = Model::new();
     while saga.state() != State::Capturing {
         take_step(&mut saga, &mut model, CallFault::None);
     }
     assert!(!saga.has_invalid_tickets());
-    assert_eq!(take_step(&mut saga, &mut model, CallFault::Refused), Some(true));
+
+    assert_eq!(take_step(&mut saga, &mut model, CallFault::Rejected), Next::Save);
     assert_eq!(saga.state(), State::RevokingTickets);
     assert!(saga.has_invalid_tickets());
 }
@@ -240,9 +278,9 @@ fn busy_ends_a_purchase_only_while_nothing_can_have_happened() {
     fresh.record(busy());
     assert_eq!(fresh.state(), State::Busy);
 
-    let mut found = Saga::default().resume();
-    found.record(busy());
-    assert_eq!(found.state(), State::PlacingHold);
+    let mut resumed = Saga::default().resume();
+    resumed.record(busy());
+    assert_eq!(resumed.state(), State::PlacingHold);
 }
 
 proptest! {
