@@ -8,24 +8,26 @@ use std::time::Duration;
 use testkit::{DEADLINE, TestDb, eventually, for_each_engine};
 
 use crate::mock::{Call, Fault};
-use crate::shop::{LONG_LIMIT, Shop, order};
+use crate::shop::{LONG_TIMEOUT, Shop, order};
 
 /// Opens a shop whose requests wait up to `budget` for their purchase.
-async fn open(db: TestDb, budget: Duration) -> Shop {
+async fn open_shop(db: TestDb, budget: Duration) -> Shop {
     Shop::open_with(db, 100, 1, |config| {
-        (config.budget, config.lock_wait) = (budget, Duration::ZERO);
+        config.budget = budget;
+        config.lock_wait = Duration::ZERO;
         // The recovery worker continues a purchase after a fifth of this time.
         config.recovery_stale = Duration::from_secs(1);
     })
     .await
 }
 
-async fn assert_that_it_survives_a_busy_inventory(shop: &Shop, id: &str) {
+/// Lets the stuck hold fail as "busy", and asserts that the purchase is completed rather than deleted.
+async fn assert_survives_busy_inventory(shop: &Shop, id: &str) {
     shop.mock.unblock();
     eventually(DEADLINE, "the purchase to be completed", async || {
-        let shown = shop.get(&format!("/v1/purchases/{id}")).await;
-        assert_ne!(shown.status, 404, "a buyer has the id of a purchase that was deleted");
-        (shown.state() == "completed").then_some(())
+        let reply = shop.get(&format!("/v1/purchases/{id}")).await;
+        assert_ne!(reply.status, 404, "a buyer has the id of a purchase that was deleted");
+        (reply.state() == "completed").then_some(())
     })
     .await;
 }
@@ -34,28 +36,32 @@ for_each_engine! {
     on_postgres: #[thorough::only];
 
     async fn an_id_returned_to_a_retry_stays_valid(db: TestDb) {
-        let shop = open(db, LONG_LIMIT).await;
+        let shop = open_shop(db, LONG_TIMEOUT).await;
         // The second fault is for the recovery worker, in case the lease expires on a busy machine.
         shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy).inject(Call::PlaceHold, Fault::Stuck);
         tokio::spawn(shop.buy_request("k-1", &order("ann", 1)).send());
         let is_waiting = async || (shop.mock.calls(Call::PlaceHold) > 0).then_some(());
         eventually(DEADLINE, "a hold that waits", is_waiting).await;
+
         let retry = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(retry.outcome(), (409, "purchase-in-progress"));
-        assert_that_it_survives_a_busy_inventory(&shop, &retry.id()).await;
+
+        assert_survives_busy_inventory(&shop, &retry.id()).await;
     }
 
     async fn an_id_that_came_with_202_stays_valid(db: TestDb) {
-        let shop = open(db, Duration::from_millis(100)).await;
+        let shop = open_shop(db, Duration::from_millis(100)).await;
+
         // On a busy machine, the budget may run out before the purchase is saved. That response has no id.
         let mut key = 0;
         let pending = eventually(DEADLINE, "the answer 202", async || {
             key += 1;
             shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy);
-            Some(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await)
-                .filter(|reply| reply.status == 202)
+            let reply = shop.buy_retrying(&key.to_string(), &order("ann", 1)).await;
+            (reply.status == 202).then_some(reply)
         })
         .await;
-        assert_that_it_survives_a_busy_inventory(&shop, &pending.id()).await;
+
+        assert_survives_busy_inventory(&shop, &pending.id()).await;
     }
 }

@@ -1,4 +1,7 @@
 //! A single purchase from request to response, with and without faults.
+//!
+//! The *pivot* is the step that commits a sale: inventory confirms the hold. The payment is authorized before
+//! it, and captured after it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +12,7 @@ use service_db::interception::{Decide, WriteFault, intercept_writes};
 use testkit::{DEADLINE, TestDb, for_each_engine, send};
 
 use crate::mock::{Call, Fault, HoldState, PRICE_MINOR, PaymentState};
-use crate::shop::{LONG_LIMIT, Shop, order};
+use crate::shop::{LONG_TIMEOUT, Shop, order};
 
 for_each_engine! {
     on_postgres: #[thorough::only];
@@ -18,7 +21,8 @@ for_each_engine! {
         let shop = Shop::open(db, 10).await;
         let bought = shop.buy_retrying("k-1", &order("ann", 2)).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
-        let (id, body) = (bought.id(), bought.body.clone());
+        let id = bought.id();
+        let body = bought.body.clone();
         assert_eq!(bought.header("location"), Some(format!("/v1/purchases/{id}").as_str()));
         assert_eq!(body["status"], "completed");
         assert_eq!(body["tickets"].as_array().unwrap().len(), 2);
@@ -27,11 +31,12 @@ for_each_engine! {
         assert!(body["timings"]["payment_ms"].as_f64().unwrap() > 0.0);
         assert!(body["timings"]["total_ms"].as_f64().unwrap() > 0.0);
 
-        let mut shown = shop.get(&format!("/v1/purchases/{id}")).await.body;
-        let created_at = shown.as_object_mut().unwrap().remove("created_at").expect("a time");
-        assert_eq!(shown, body, "the stored response has no time, and is otherwise the same");
+        let mut fetched = shop.get(&format!("/v1/purchases/{id}")).await.body;
+        let created_at = fetched.as_object_mut().unwrap().remove("created_at").expect("a time");
+        assert_eq!(fetched, body, "the stored response has no time, and is otherwise the same");
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(created_at, records["purchases"][0]["created_at"]);
+
         shop.wait_until_idle().await;
         assert_eq!(shop.mock.sold(), 2);
         assert_eq!(shop.mock.captures(), 1);
@@ -42,23 +47,27 @@ for_each_engine! {
     }
 
     async fn a_steady_sale_captures_at_most_ten_times_a_second(db: TestDb) {
-        let (shop, began) = (Shop::open(db, 30).await, std::time::Instant::now());
+        let shop = Shop::open(db, 30).await;
+        let started = std::time::Instant::now();
         for key in 0..30 {
             assert_eq!(shop.buy_retrying(&key.to_string(), &order("ann", 1)).await.status, 201);
         }
         shop.wait_until_idle().await;
         assert_eq!(shop.mock.captures(), 30);
-        let (calls, took) = (shop.mock.capture_calls(), began.elapsed());
-        assert!((1..=took.as_millis() / 100 + 1).contains(&calls), "{calls} calls in {took:?}");
+
+        // The first call can start at once, and each further one at least 100 ms later.
+        let calls = shop.mock.batch_capture_calls();
+        let elapsed = started.elapsed();
+        assert!((1..=elapsed.as_millis() / 100 + 1).contains(&calls), "{calls} calls in {elapsed:?}");
     }
 
     async fn a_payment_that_its_batch_has_not_captured_does_not_count_as_captured(db: TestDb) {
-        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_LIMIT).await;
+        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_TIMEOUT).await;
         // While the first batch is stuck, the next two purchases wait for the same one.
         shop.mock.inject(Call::Capture, Fault::Stuck);
         shop.buy_retrying("first", &order("ann", 1)).await.is(201);
-        let is_stuck = async || (shop.mock.calls(Call::Capture) == 1).then_some(());
-        testkit::eventually(DEADLINE, "a capture that is stuck", is_stuck).await;
+        shop.mock.wait_for_first_call(Call::Capture).await;
+
         let paid = shop.buy_retrying("paid", &order("ann", 1)).await.is(201).id();
         let unpaid = shop.buy_retrying("unpaid", &order("ann", 1)).await.is(201).id();
         shop.mock.expire_payment(&unpaid);
@@ -73,9 +82,12 @@ for_each_engine! {
         // The first insert commits without a response, and its retry fails.
         let faults = Mutex::new(vec![WriteFault::Before, WriteFault::After]);
         let is_insert = |writer: &str| writer.contains("ConditionalWrite");
-        let decide: Arc<Decide> = Arc::new(move |writer| is_insert(writer).then(|| faults.lock().pop())?);
+        // The faults are taken from the end of the list.
+        let decide: Arc<Decide> =
+            Arc::new(move |writer| if is_insert(writer) { faults.lock().pop() } else { None });
         intercept_writes(db.url(), &decide);
         let shop = Shop::open(db, 10).await;
+
         assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.outcome(), (503, "outcome-unknown"));
 
         shop.wait_until_idle().await;
@@ -88,6 +100,7 @@ for_each_engine! {
         let shop = Shop::open(db, 10).await;
         let mut body = order("ann", 2);
         body["card"] = "card_declined".into();
+
         let declined = shop.buy_retrying("k-1", &body).await;
         assert_eq!(declined.outcome(), (402, "payment-declined"));
         assert_eq!(declined.header("content-type"), Some("application/problem+json"));
@@ -98,10 +111,12 @@ for_each_engine! {
 
     async fn sold_out_says_which_lines_were_short(db: TestDb) {
         let shop = Shop::open(db, 1).await;
-        let refused = shop.buy_retrying("k-1", &order("ann", 2)).await;
-        assert_eq!(refused.outcome(), (409, "sold-out"));
-        let lines = refused.body["lines"].clone();
-        assert_eq!((&lines[0]["requested"], &lines[0]["available"]), (&json!(2), &json!(1)));
+
+        let rejected = shop.buy_retrying("k-1", &order("ann", 2)).await;
+        assert_eq!(rejected.outcome(), (409, "sold-out"));
+        let lines = rejected.body["lines"].clone();
+        assert_eq!(lines[0]["requested"], json!(2));
+        assert_eq!(lines[0]["available"], json!(1));
         assert_eq!(shop.mock.calls(Call::Authorize), 0);
     }
 
@@ -110,27 +125,32 @@ for_each_engine! {
         let bought = shop.buy_retrying("first", &order("ann", 1)).await;
         assert_eq!(bought.status, 201);
         shop.wait_until_idle().await;
+
         // The sold-out cache entry lasts a second, so it may expire during a machine stall.
-        let mut turn = 0;
-        let (told, remembered, again) =
+        let mut attempt = 0;
+        let (uncached, cached, retry) =
             testkit::repeat_until("refusals without a call", async || {
-                turn += 1;
-                let told = shop.buy_retrying(&format!("told-{turn}"), &order("ann", 1)).await;
-                let (key, calls) = (format!("remembered-{turn}"), shop.mock.seen().len());
-                let remembered = shop.buy_retrying(&key, &order("ann", 1)).await;
+                attempt += 1;
+                let uncached = shop.buy_retrying(&format!("uncached-{attempt}"), &order("ann", 1)).await;
+                let key = format!("cached-{attempt}");
+                let calls_before = shop.mock.recorded_calls().len();
+                let cached = shop.buy_retrying(&key, &order("ann", 1)).await;
                 // A ticket holder's retry still gets the stored response.
-                let again = shop.buy_retrying("first", &order("ann", 1)).await;
-                (shop.mock.seen().len() == calls).then_some((told, remembered, again))
+                let retry = shop.buy_retrying("first", &order("ann", 1)).await;
+                (shop.mock.recorded_calls().len() == calls_before).then_some((uncached, cached, retry))
             })
             .await;
-        assert_eq!(remembered.outcome(), told.outcome());
-        assert_eq!(remembered.body["lines"], told.body["lines"]);
-        assert!(again.replayed());
-        assert_eq!(again.text, bought.text);
+
+        assert_eq!(cached.outcome(), uncached.outcome());
+        assert_eq!(cached.body["lines"], uncached.body["lines"]);
+        assert!(retry.replayed());
+        assert_eq!(retry.text, bought.text);
+
+        // At most the sale and one uncached rejection per attempt are saved.
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert!(
-            records["purchases"].as_array().unwrap().len() <= 1 + turn,
-            "the remembered refusal is not saved"
+            records["purchases"].as_array().unwrap().len() <= 1 + attempt,
+            "the cached rejection is not saved"
         );
     }
 
@@ -139,17 +159,18 @@ for_each_engine! {
         for call in [Call::PlaceHold, Call::Authorize, Call::ConfirmHold, Call::Capture] {
             shop.mock.inject(call, Fault::LostReply).inject(call, Fault::Busy);
         }
+
         let bought = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(bought.status, 201, "{}", bought.text);
         shop.wait_until_idle().await;
-        assert_eq!(shop.mock.calls(Call::Capture), 3);
+        assert_eq!(shop.mock.calls(Call::Capture), 3, "one lost reply, one busy and one success");
         assert_eq!(shop.mock.sold(), 1);
         assert_eq!(shop.mock.captures(), 1);
         shop.mock.assert_consistent();
     }
 
     async fn a_busy_inventory_is_503_and_the_same_key_may_start_again(db: TestDb) {
-        let shop = Shop::open_with(db, 10, 2, |_| {}).await;
+        let shop = Shop::open_two_instances(db, 10).await;
         shop.mock.inject(Call::PlaceHold, Fault::Busy);
         let busy = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(busy.outcome(), (503, "lock-wait-timeout"), "as inventory says");
@@ -167,51 +188,59 @@ for_each_engine! {
 
     async fn a_lock_lost_in_inventory_is_taken_again(db: TestDb) {
         let shop = Shop::open(db, 10).await;
+
+        // Checkout retries a lost lock twice.
         shop.mock.inject(Call::PlaceHold, Fault::StaleToken).inject(Call::PlaceHold, Fault::StaleToken);
         assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
+
+        // After the third loss, it gives up.
         for _ in 0..3 {
             shop.mock.inject(Call::PlaceHold, Fault::StaleToken);
         }
-        let refused = shop.buy_retrying("k-2", &order("ann", 1)).await;
-        assert_eq!(refused.outcome(), (503, "lock-unavailable"));
+        let rejected = shop.buy_retrying("k-2", &order("ann", 1)).await;
+        assert_eq!(rejected.outcome(), (503, "lock-unavailable"));
     }
 
     async fn a_hold_that_ran_out_before_the_pivot_voids_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.mock.inject(Call::ConfirmHold, Fault::HoldExpires);
-        let late = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!(late.outcome(), (409, "hold-expired"));
-        assert_eq!(shop.mock.payment(&late.id()), Some(PaymentState::Voided));
+
+        let rejected = shop.buy_retrying("k-1", &order("ann", 1)).await;
+        assert_eq!(rejected.outcome(), (409, "hold-expired"));
+        assert_eq!(shop.mock.payment(&rejected.id()), Some(PaymentState::Voided));
         shop.mock.assert_consistent();
     }
 
     async fn the_id_of_a_purchase_that_was_listed_while_it_waited_stays_valid(db: TestDb) {
-        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_LIMIT).await;
+        let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_TIMEOUT).await;
         shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy);
         let buyer = tokio::spawn(send(shop.buy_request("k-1", &order("ann", 1))));
-        let is_waiting = async || (shop.mock.calls(Call::PlaceHold) == 1).then_some(());
-        testkit::eventually(DEADLINE, "a hold that waits", is_waiting).await;
-        let listed = shop.get("/v1/purchases").await.body["purchases"][0]["id"].take();
+        shop.mock.wait_for_first_call(Call::PlaceHold).await;
+
+        let listed_id = shop.get("/v1/purchases").await.body["purchases"][0]["id"].take();
         shop.mock.unblock();
+
         assert_ne!(buyer.await.unwrap().status, 503, "that would say that there is no purchase");
-        shop.wait_for_status(listed.as_str().unwrap(), "completed").await;
+        shop.wait_for_status(listed_id.as_str().unwrap(), "completed").await;
     }
 
     async fn a_list_fails_rather_than_leave_out_a_purchase_that_waits(db: TestDb) {
-        let cannot_write: Arc<Decide> =
+        // Listing an unfinished purchase needs a write, `announce`, which protects it from deletion.
+        let fail_announce: Arc<Decide> =
             Arc::new(|writer| writer.contains("::announce").then_some(WriteFault::Before));
-        intercept_writes(db.url(), &cannot_write);
+        intercept_writes(db.url(), &fail_announce);
         let shop = Shop::open_with(db, 10, 1, |config| {
-            config.call_timeout = LONG_LIMIT;
-            config.recovery_stale = LONG_LIMIT;
+            config.call_timeout = LONG_TIMEOUT;
+            config.recovery_stale = LONG_TIMEOUT;
         })
         .await;
         shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy);
         let buyer = tokio::spawn(send(shop.buy_request("k-1", &order("ann", 1))));
-        let is_waiting = async || (shop.mock.calls(Call::PlaceHold) == 1).then_some(());
-        testkit::eventually(DEADLINE, "a hold that waits", is_waiting).await;
+        shop.mock.wait_for_first_call(Call::PlaceHold).await;
+
         assert_eq!(shop.get("/v1/purchases").await.outcome(), (503, "database-busy"));
-        drop(cannot_write);
+
+        drop(fail_announce);
         assert_eq!(shop.get("/v1/purchases").await.body["purchases"][0]["status"], "pending");
         shop.mock.unblock();
         buyer.await.unwrap();
@@ -220,8 +249,12 @@ for_each_engine! {
     async fn a_misrouted_call_does_not_reject_the_purchase(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.mock.inject(Call::PlaceHold, Fault::Misrouted).inject(Call::Authorize, Fault::Misrouted);
-        let refused = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!(refused.outcome(), (503, "inventory-unavailable"));
+
+        // A misrouted hold leaves the key free.
+        let rejected = shop.buy_retrying("k-1", &order("ann", 1)).await;
+        assert_eq!(rejected.outcome(), (503, "inventory-unavailable"));
+
+        // Checkout itself retries the misrouted authorization.
         assert_eq!(shop.buy_retrying("k-1", &order("ann", 1)).await.status, 201);
         assert_eq!(shop.mock.calls(Call::Authorize), 2);
     }
@@ -234,6 +267,7 @@ for_each_engine! {
             let bought = shop.buy_retrying(key, &order("ann", 1)).await;
             assert_eq!(bought.status, 201, "{fault:?}: {}", bought.text);
         }
+
         shop.wait_until_idle().await;
         assert_eq!(shop.mock.calls(Call::Void), 0);
         assert_eq!(shop.mock.sold(), 2);
@@ -245,27 +279,33 @@ for_each_engine! {
     async fn a_hold_that_was_closed_before_the_pivot_voids_the_payment(db: TestDb) {
         let shop = Shop::open(db, 10).await;
         shop.mock.inject(Call::ConfirmHold, Fault::HoldCloses);
-        let refused = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!(refused.outcome(), (422, "purchase-refused"));
-        assert_eq!(shop.mock.payment(&refused.id()), Some(PaymentState::Voided));
+
+        let rejected = shop.buy_retrying("k-1", &order("ann", 1)).await;
+        assert_eq!(rejected.outcome(), (422, "purchase-refused"));
+        assert_eq!(shop.mock.payment(&rejected.id()), Some(PaymentState::Voided));
         shop.mock.assert_consistent();
     }
 
     async fn a_purchase_over_its_budget_gets_202_and_continues_in_the_background(db: TestDb) {
         let shop = Shop::open_with(db, 10, 2, |config| {
             config.lock_wait = Duration::ZERO;
-            (config.budget, config.call_timeout) = (Duration::from_secs(3), LONG_LIMIT);
+            config.budget = Duration::from_secs(3);
+            config.call_timeout = LONG_TIMEOUT;
         })
         .await;
         shop.mock.inject(Call::Authorize, Fault::Stuck);
+
         let pending = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!((pending.status, pending.state()), (202, "pending"));
-        let (id, location) = (pending.id(), pending.header("location").unwrap().to_owned());
+        assert_eq!(pending.status, 202);
+        assert_eq!(pending.state(), "pending");
+        let id = pending.id();
+        let location = pending.header("location").unwrap().to_owned();
         assert_eq!(location, format!("/v1/purchases/{id}"));
         assert!(pending.header("retry-after").is_some());
-        let again = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!(again.outcome(), (409, "purchase-in-progress"));
-        assert!(again.header("retry-after").is_some());
+
+        let retry = shop.buy_retrying("k-1", &order("ann", 1)).await;
+        assert_eq!(retry.outcome(), (409, "purchase-in-progress"));
+        assert!(retry.header("retry-after").is_some());
 
         shop.mock.unblock();
         shop.wait_for_status(&id, "completed").await;
@@ -284,16 +324,21 @@ for_each_engine! {
         let request = request.header("lock-strategy", "optimistic").header("payment-key", "fresh");
         assert_eq!(send(request).await.status, 201);
         assert_eq!(shop.buy_retrying("k-2", &order("ann", 1)).await.status, 201);
+
         // Exclude the captures, which are sent later in batches.
-        let seen: Vec<_> = shop.mock.seen().into_iter().filter(|seen| seen.call != Call::Capture).collect();
-        let (first, second) = seen.split_at(3);
-        for seen in first {
-            let terms = (seen.strategy.as_str(), seen.payment_key.as_str(), seen.traceparent.as_str());
-            assert_eq!(terms, ("optimistic", "fresh", trace));
+        let mut calls = shop.mock.recorded_calls();
+        calls.retain(|recorded| recorded.call != Call::Capture);
+        // Each purchase places a hold, authorizes the payment and confirms the hold.
+        let (with_headers, with_defaults) = calls.split_at(3);
+        for call in with_headers {
+            assert_eq!(call.strategy, "optimistic");
+            assert_eq!(call.payment_key, "fresh");
+            assert_eq!(call.traceparent, trace);
         }
-        for seen in second {
-            assert_eq!((seen.strategy.as_str(), seen.payment_key.as_str()), ("atomic", "stable"));
-            assert_eq!(seen.traceparent.len(), trace.len());
+        for call in with_defaults {
+            assert_eq!(call.strategy, "atomic");
+            assert_eq!(call.payment_key, "stable");
+            assert_eq!(call.traceparent.len(), trace.len());
         }
     }
 
@@ -306,17 +351,18 @@ for_each_engine! {
         ]);
         assert_eq!(shop.buy_retrying("k-1", &two_lines).await.status, 201);
         assert_eq!(shop.buy_retrying("k-2", &order("bob", 1)).await.slug(), "sold-out");
+
         let records = shop.get("/v1/audit-records/gala").await.body;
         let purchases = records["purchases"].as_array().unwrap();
         assert_eq!(purchases.len(), 2);
-        assert_eq!((&purchases[0]["quantity"], &purchases[0]["quantity_all"]), (&json!(2), &json!(3)));
+        assert_eq!(purchases[0]["quantity"], json!(2));
+        assert_eq!(purchases[0]["quantity_all"], json!(3));
         assert_eq!(purchases[0]["amount_minor"], 3 * PRICE_MINOR);
-        assert_eq!(
-            (&purchases[1]["status"], &purchases[1]["reason"]),
-            (&json!("rejected"), &json!("sold-out"))
-        );
-        let none = shop.get("/v1/audit-records/nothing").await.body;
-        assert_eq!(none["purchases"], json!([]));
+        assert_eq!(purchases[1]["status"], json!("rejected"));
+        assert_eq!(purchases[1]["reason"], json!("sold-out"));
+
+        let no_records = shop.get("/v1/audit-records/nothing").await.body;
+        assert_eq!(no_records["purchases"], json!([]));
     }
 }
 
@@ -329,6 +375,8 @@ for_each_engine! {
             config.recovery_every = Duration::from_millis(20);
         })
         .await;
+
+        // The delay outlasts the lease, so only its renewal prevents a takeover.
         let request =
             shop.buy_request("k-1", &order("ann", 1)).header("fault", "checkout.after-hold=delay=5500ms");
         let bought = send(request).await;
@@ -340,15 +388,17 @@ for_each_engine! {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_connections_for_writes_are_open_before_the_first_buyer() {
-    const OTHERS: &str = "select count(*) from pg_stat_activity where datname = current_database() \
-        and pid <> pg_backend_pid()";
+    const COUNT_OTHER_CONNECTIONS: &str = "select count(*) from pg_stat_activity \
+        where datname = current_database() and pid <> pg_backend_pid()";
     let Some(db) = testkit::postgres().await else { return };
     let url = db.url().to_owned();
     let shop = Shop::open(db, 1).await;
     let mut observer = <sqlx_postgres::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
     // Four for writes, and one for the reads of the workers.
     testkit::eventually(DEADLINE, "five connections", async || {
-        (sqlx::query_scalar::<_, i64>(OTHERS).fetch_one(&mut observer).await.unwrap() >= 5).then_some(())
+        let connections: i64 =
+            sqlx::query_scalar(COUNT_OTHER_CONNECTIONS).fetch_one(&mut observer).await.unwrap();
+        (connections >= 5).then_some(())
     })
     .await;
     drop(observer);

@@ -1,4 +1,6 @@
 //! The recovery worker finishes a purchase whose driver crashed at any step.
+//!
+//! A *driver* runs a purchase's saga. Its third step, the *pivot*, confirms the hold and so commits the sale.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +15,16 @@ use ticketing_types::{CallContext, Strategy};
 use tokio_util::sync::CancellationToken;
 
 use crate::mock::{Call, Fault, MockServices, PaymentState};
-use crate::shop::{LONG_LIMIT, config};
+use crate::shop::{LONG_TIMEOUT, config};
 use crate::store::{open, purchase};
 
-async fn instance(db: &TestDb, mock: &MockServices) -> Checkout {
+/// The steps of a sale: place the hold, authorize the payment, confirm the hold and capture the payment.
+const SALE_STEPS: usize = 4;
+/// The most purchases that one worker recovers at once.
+const DRIVERS_MAX: usize = 64;
+
+/// Builds an instance with short timeouts, and without an HTTP server or workers.
+async fn assemble_instance(db: &TestDb, mock: &MockServices) -> Checkout {
     let mut config = config(db, mock);
     config.lock_wait = Duration::ZERO;
     config.budget = Duration::from_millis(200);
@@ -24,15 +32,16 @@ async fn instance(db: &TestDb, mock: &MockServices) -> Checkout {
     assemble(&config, &CancellationToken::new()).await.unwrap()
 }
 
-async fn worker(db: &TestDb, mock: &MockServices) -> Recovery {
-    Recovery::new(instance(db, mock).await, Duration::from_millis(50), 64)
+async fn new_worker(db: &TestDb, mock: &MockServices) -> Recovery {
+    Recovery::new(assemble_instance(db, mock).await, Duration::from_millis(50), DRIVERS_MAX)
 }
 
 /// Simulates a driver that executes this many steps and then crashes.
 async fn abandon(store: &Store, db: &TestDb, mock: &MockServices, key: &str, steps: usize) -> Purchase {
     let mut purchase = purchase("ann", key, Strategy::Optimistic);
     purchase.terms.traceparent = Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into());
-    let (checkout, context) = (instance(db, mock).await, purchase.terms.apply(CallContext::default()));
+    let checkout = assemble_instance(db, mock).await;
+    let context = purchase.terms.apply(CallContext::default());
     assert!(store.insert(&purchase).await.unwrap(), "the key is free");
     for _ in 0..steps {
         let outcome = checkout::domain::steps::call(&checkout, &mut purchase, &context).await;
@@ -55,21 +64,24 @@ async fn status(store: &Store, purchase: &Purchase) -> PurchaseStatus {
 
 for_each_engine! {
     async fn a_purchase_abandoned_at_any_step_is_finished_with_its_original_terms(db: TestDb) {
-        for steps_taken in 0..=4 {
+        for steps_taken in 0..=SALE_STEPS {
             let mock = MockServices::with_stock(5).await;
             let store = open(&db).await;
             let key = format!("k-{steps_taken}");
             let abandoned = abandon(&store, &db, &mock, &key, steps_taken).await;
-            let mut worker = worker(&db, &mock).await;
+
+            let mut worker = new_worker(&db, &mock).await;
             recover(&mut worker, 1).await;
-            let found = store.get(&abandoned.id).await.unwrap().unwrap();
-            assert_eq!(found.saga.status(), PurchaseStatus::Completed, "{key}");
+
+            let recovered = store.get(&abandoned.id).await.unwrap().unwrap();
+            assert_eq!(recovered.saga.status(), PurchaseStatus::Completed, "{key}");
             assert_eq!(mock.sold(), 1, "{key}");
             assert_eq!(mock.captures(), 1, "{key}");
-            assert_eq!(found.answer_status, Some(201));
-            for seen in mock.seen() {
-                assert_eq!((seen.strategy.as_str(), seen.payment_key.as_str()), ("optimistic", "stable"));
-                assert_eq!(Some(seen.traceparent), abandoned.terms.traceparent);
+            assert_eq!(recovered.answer_status, Some(201));
+            for call in mock.recorded_calls() {
+                assert_eq!(call.strategy, "optimistic");
+                assert_eq!(call.payment_key, "stable");
+                assert_eq!(Some(call.traceparent), abandoned.terms.traceparent);
             }
             assert_eq!(worker.run_once().await.unwrap(), 0);
             mock.assert_consistent();
@@ -81,29 +93,37 @@ for_each_engine! {
         let store = open(&db).await;
         let mut abandoned = Vec::new();
         for n in 0..20 {
-            abandoned.push(abandon(&store, &db, &mock, &format!("k-{n}"), n % 4).await);
+            abandoned.push(abandon(&store, &db, &mock, &format!("k-{n}"), n % SALE_STEPS).await);
         }
-        let calls = mock.seen().len();
+        let calls_before = mock.recorded_calls().len();
+
         // Nothing renews the leases here, so make them long. If one expired, the other worker would repeat
         // its steps.
-        let mut patient = config(&db, &mock);
-        patient.recovery_stale = LONG_LIMIT;
+        let mut long_leases = config(&db, &mock);
+        long_leases.recovery_stale = LONG_TIMEOUT;
         let shutdown = CancellationToken::new();
-        let mut one = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), LONG_LIMIT, 64);
-        let mut two = Recovery::new(assemble(&patient, &shutdown).await.unwrap(), LONG_LIMIT, 64);
+        let build_worker = async || {
+            let checkout = assemble(&long_leases, &shutdown).await.unwrap();
+            Recovery::new(checkout, LONG_TIMEOUT, DRIVERS_MAX)
+        };
+        let mut first = build_worker().await;
+        let mut second = build_worker().await;
         let finished = testkit::eventually(DEADLINE, "something to recover", async || {
-            let (one, two) = tokio::join!(one.run_once(), two.run_once());
-            let finished = one.unwrap() + two.unwrap();
+            let (first, second) = tokio::join!(first.run_once(), second.run_once());
+            let finished = first.unwrap() + second.unwrap();
             (finished > 0).then_some(finished)
         })
         .await;
+
         assert_eq!(finished, 20);
         for purchase in &abandoned {
             assert_eq!(status(&store, purchase).await, PurchaseStatus::Completed);
         }
         assert_eq!(mock.captures(), 20);
         assert_eq!(mock.sold(), 20);
-        assert_eq!(mock.seen().len() - calls, 20 * 4);
+
+        // No step was saved before the crash, so each purchase runs all its steps once more.
+        assert_eq!(mock.recorded_calls().len() - calls_before, 20 * SALE_STEPS);
     }
 
     #[thorough::only]
@@ -113,23 +133,28 @@ for_each_engine! {
         for n in 0..10 {
             abandon(&store, &db, &mock, &format!("k-{n}"), 1).await;
         }
+
+        // On average, each of the 10 purchases fails three times.
         for _ in 0..30 {
             mock.inject(Call::Authorize, Fault::Busy);
         }
-        let mut worker = worker(&db, &mock).await;
-        let began = Instant::now();
+
+        let mut worker = new_worker(&db, &mock).await;
+        let started = Instant::now();
         testkit::eventually(DEADLINE, "something to recover", async || {
             (worker.run_once().await.unwrap() > 0).then_some(())
         })
         .await;
+
         // On a slow machine, a backoff may already have ended. They last 400, 800 and 1600 ms.
-        let (tries, took) = (mock.calls(Call::Authorize), began.elapsed());
-        let rounds = match took.as_millis() {
+        let attempts = mock.calls(Call::Authorize);
+        let elapsed = started.elapsed();
+        let attempts_each = match elapsed.as_millis() {
             0..1200 => 2,
             1200..2800 => 3,
             _ => 4,
         };
-        assert!(tries <= 10 * rounds, "{tries} tries for 10 purchases in {took:?}");
+        assert!(attempts <= 10 * attempts_each, "{attempts} tries for 10 purchases in {elapsed:?}");
 
         testkit::eventually(DEADLINE, "the end of all", async || {
             worker.run_once().await.unwrap();
@@ -142,12 +167,14 @@ for_each_engine! {
     async fn a_cancelled_purchase_found_after_a_crash_is_undone_before_the_pivot_and_refunded_after_it(
         db: TestDb
     ) {
-        for steps_taken in 0..=4 {
+        for steps_taken in 0..=SALE_STEPS {
             let mock = MockServices::with_stock(5).await;
             let store = open(&db).await;
             let abandoned = abandon(&store, &db, &mock, &format!("k-{steps_taken}"), steps_taken).await;
+
             store.cancel(&abandoned.id).await.unwrap().expect("it is not over");
-            recover(&mut worker(&db, &mock).await, 1).await;
+            recover(&mut new_worker(&db, &mock).await, 1).await;
+
             // The third step confirms the hold.
             let (expected, sold) = match steps_taken {
                 0..3 => (PurchaseStatus::Rejected, 0),
@@ -164,9 +191,13 @@ for_each_engine! {
     async fn a_purchase_whose_hold_ran_out_after_a_crash_is_undone_with_its_payment(db: TestDb) {
         let mock = MockServices::with_stock(5).await;
         let store = open(&db).await;
+
+        // The driver crashes after the hold and the authorization.
         let abandoned = abandon(&store, &db, &mock, "k", 2).await;
         mock.inject(Call::PlaceHold, Fault::HoldExpires);
-        recover(&mut worker(&db, &mock).await, 1).await;
+
+        recover(&mut new_worker(&db, &mock).await, 1).await;
+
         assert_eq!(status(&store, &abandoned).await, PurchaseStatus::Rejected);
         assert_eq!(mock.payment(abandoned.id.as_str()), Some(PaymentState::Voided));
         mock.assert_consistent();

@@ -15,10 +15,10 @@ use tokio_util::sync::CancellationToken;
 use crate::mock::{Call, MockServices};
 
 /// A timeout that no test reaches. It is the maximum for `--call-timeout-ms`.
-pub(crate) const LONG_LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Checkout's connect timeout.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Running checkout instances, and the mock services that they call.
 pub(crate) struct Shop {
@@ -26,7 +26,7 @@ pub(crate) struct Shop {
     _db: TestDb,
     instances: Vec<Running>,
     http: reqwest::Client,
-    next: AtomicUsize,
+    next_instance: AtomicUsize,
     shutdown: CancellationToken,
 }
 
@@ -55,6 +55,11 @@ impl Shop {
         Self::open_with(db, stock, 1, |_| {}).await
     }
 
+    /// Starts two instances on one database, with `stock` seats.
+    pub(crate) async fn open_two_instances(db: TestDb, stock: i64) -> Self {
+        Self::open_with(db, stock, 2, |_| {}).await
+    }
+
     /// Starts several instances, with settings changed by `adjust`.
     pub(crate) async fn open_with(
         db: TestDb,
@@ -71,13 +76,20 @@ impl Shop {
             adjust(&mut config);
             running.push(start(config, shutdown.clone()).await.expect("checkout starts"));
         }
-        Self { mock, _db: db, instances: running, http: http_client(), next: AtomicUsize::new(0), shutdown }
+        Self {
+            mock,
+            _db: db,
+            instances: running,
+            http: http_client(),
+            next_instance: AtomicUsize::new(0),
+            shutdown,
+        }
     }
 
     /// Builds a request to the next instance, round-robin.
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        let turn = self.next.fetch_add(1, Relaxed) % self.instances.len();
-        self.http.request(method, format!("http://{}{path}", self.instances[turn].addr))
+        let index = self.next_instance.fetch_add(1, Relaxed) % self.instances.len();
+        self.http.request(method, format!("http://{}{path}", self.instances[index].addr))
     }
 
     /// Sets a breakpoint between the read and the write of the critical section, in all instances.
@@ -93,17 +105,18 @@ impl Shop {
         request.header("idempotency-key", key)
     }
 
+    /// Sends a purchase request. Retries once if the machine stalled while checkout was connecting to
+    /// inventory, in which case nothing was done.
     pub(crate) async fn buy_retrying(&self, key: &str, order: &Value) -> Reply {
-        let calls = self.mock.calls(Call::PlaceHold);
-        let watch = testkit::StallWatch::start();
-        let sent = Instant::now();
+        let holds_before = self.mock.calls(Call::PlaceHold);
+        let stall_watch = testkit::StallWatch::start();
+        let sent_at = Instant::now();
         let reply = send(self.buy_request(key, order)).await;
-        // If the machine stalls while checkout connects to inventory, nothing is done, and a buyer retries.
-        if reply.outcome() == (503, "inventory-unavailable")
-            && sent.elapsed() >= CONNECT_MAX
-            && self.mock.calls(Call::PlaceHold) == calls
-            && watch.excuses("checkout could not connect to inventory")
-        {
+
+        let connect_timed_out = reply.outcome() == (503, "inventory-unavailable")
+            && sent_at.elapsed() >= CONNECT_TIMEOUT
+            && self.mock.calls(Call::PlaceHold) == holds_before;
+        if connect_timed_out && stall_watch.excuses("checkout could not connect to inventory") {
             return send(self.buy_request(key, order)).await;
         }
         reply
@@ -117,6 +130,7 @@ impl Shop {
         send(self.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await
     }
 
+    /// Returns a purchase's status, such as `completed`.
     pub(crate) async fn status(&self, id: &str) -> String {
         let reply = self.get(&format!("/v1/purchases/{id}")).await;
         reply.state().to_owned()
@@ -130,8 +144,8 @@ impl Shop {
     pub(crate) async fn wait_until_idle(&self) {
         testkit::eventually(DEADLINE, "the end of all purchases", async || {
             let records = self.get("/v1/audit-records/gala").await.body;
-            let ended = |purchase: &Value| purchase["status"] != "pending";
-            records["purchases"].as_array()?.iter().all(ended).then_some(())
+            let has_ended = |purchase: &Value| purchase["status"] != "pending";
+            records["purchases"].as_array()?.iter().all(has_ended).then_some(())
         })
         .await;
     }

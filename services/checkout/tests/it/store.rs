@@ -1,4 +1,6 @@
 //! Tests of the store's individual statements.
+//!
+//! A *driver* runs a purchase's steps. It holds a lease on the purchase, which the store calls a *claim*.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -19,12 +21,12 @@ use crate::shop;
 
 /// Opens a store whose leases expire immediately.
 pub(crate) async fn open(db: &TestDb) -> Store {
-    let driving = Driving {
+    let lease_settings = Driving {
         claimed_by: "test".to_owned(),
         claim_ttl: Duration::ZERO,
         silence_max: Duration::from_secs(60),
     };
-    Store::open(db.url(), driving).await.unwrap()
+    Store::open(db.url(), lease_settings).await.unwrap()
 }
 
 /// A purchase that has not begun.
@@ -49,7 +51,8 @@ for_each_engine! {
         let amount = Money::new(1250, Currency::parse("EUR").unwrap()).unwrap();
         written.saga.record(Outcome::Done { amount: Some(amount), tickets: vec![] });
         written.timings.lock_wait_ms = 0.125;
-        (written.answer_status, written.answer_body) = (Some(409), Some("sorry".into()));
+        written.answer_status = Some(409);
+        written.answer_body = Some("sorry".into());
         assert_eq!(store.update(&written, now()).await.unwrap(), Done);
         assert_eq!(store.get(&written.id).await.unwrap(), Some(written));
     }
@@ -59,10 +62,12 @@ for_each_engine! {
         for &strategy in Strategy::ALL {
             let first = purchase("ann", strategy.name(), strategy);
             assert!(store.insert(&first).await.unwrap());
+
             let mut second = purchase("ann", strategy.name(), strategy);
             second.created_at = first.created_at + Duration::from_millis(1);
             let is_inserted = store.insert(&second).await.unwrap();
-            assert_eq!(is_inserted, matches!(strategy, Strategy::None | Strategy::Process), "{strategy}");
+            let allows_duplicates = matches!(strategy, Strategy::None | Strategy::Process);
+            assert_eq!(is_inserted, allows_duplicates, "{strategy}");
             let found = store.find(&first.order).await.unwrap().unwrap();
             assert_eq!(found.id, first.id, "the first one is found");
         }
@@ -71,9 +76,9 @@ for_each_engine! {
     async fn inserting_the_same_purchase_again_succeeds(db: TestDb) {
         let store = open(&db).await;
         for strategy in [Strategy::None, Strategy::Raft, Strategy::Atomic] {
-            let ours = purchase("ann", strategy.name(), strategy);
-            assert!(store.insert(&ours).await.unwrap());
-            assert!(store.insert(&ours).await.unwrap());
+            let repeated = purchase("ann", strategy.name(), strategy);
+            assert!(store.insert(&repeated).await.unwrap());
+            assert!(store.insert(&repeated).await.unwrap());
         }
     }
 
@@ -81,9 +86,11 @@ for_each_engine! {
         let store = open(&db).await;
         let mut ended = purchase("ann", "k", Strategy::Raft);
         assert!(store.insert(&ended).await.unwrap());
+
         ended.saga.record(busy());
         assert_eq!(store.delete(&ended).await.unwrap(), Done);
         assert_eq!(store.find(&ended.order).await.unwrap(), None);
+
         assert!(store.insert(&purchase("ann", "k", Strategy::Raft)).await.unwrap());
         let event_id = &ended.order.items.lines()[0].event_id;
         assert_eq!(store.records(event_id).await.unwrap().purchases.len(), 1);
@@ -91,41 +98,49 @@ for_each_engine! {
 
     async fn a_replaced_driver_cannot_write(db: TestDb) {
         let store = open(&db).await;
-        let mut slow = purchase("ann", "k", Strategy::Atomic);
-        assert!(store.insert(&slow).await.unwrap());
-        let found = store.claim(&slow.id).await.unwrap().expect("its claim has run out");
-        assert!(found.claim_no > slow.claim_no);
-        let at_once = futures::join!(store.update(&slow, now()), store.update(&found, now()));
-        assert!(matches!(at_once, (Ok(Refused), Ok(Done))), "{at_once:?}");
-        slow.saga.record(busy());
-        assert_eq!(store.delete(&slow).await.unwrap(), Refused);
-        let standing = store.get(&slow.id).await.unwrap().unwrap();
-        assert_eq!(standing.saga.resume(), found.saga);
+        let mut replaced = purchase("ann", "k", Strategy::Atomic);
+        assert!(store.insert(&replaced).await.unwrap());
+        let successor = store.claim(&replaced.id).await.unwrap().expect("its claim has run out");
+        assert!(successor.claim_no > replaced.claim_no);
+
+        // Both drivers save at the same moment.
+        let results = futures::join!(store.update(&replaced, now()), store.update(&successor, now()));
+        assert!(matches!(results, (Ok(Refused), Ok(Done))), "{results:?}");
+
+        replaced.saga.record(busy());
+        assert_eq!(store.delete(&replaced).await.unwrap(), Refused);
+        let stored = store.get(&replaced.id).await.unwrap().unwrap();
+        assert_eq!(stored.saga.resume(), successor.saga);
     }
 
     async fn a_claim_that_is_renewed_cannot_be_taken(db: TestDb) {
-        let mut driving = Driving {
+        let mut lease_settings = Driving {
             claimed_by: "alive".to_owned(),
             claim_ttl: Duration::from_secs(60),
             silence_max: Duration::from_secs(60),
         };
-        let alive = Store::open(db.url(), driving.clone()).await.unwrap();
+        let owner = Store::open(db.url(), lease_settings.clone()).await.unwrap();
         let other = open(&db).await;
+
         let held = purchase("ann", "k", Strategy::Atomic);
         assert!(other.insert(&held).await.unwrap());
         assert_eq!(other.stale(10).await.unwrap(), vec![held.id.clone()]);
-        alive.claim(&held.id).await.unwrap().unwrap();
+
+        // The new owner takes over the expired claim, and renews it.
+        owner.claim(&held.id).await.unwrap().unwrap();
         assert_eq!(other.stale(10).await.unwrap(), vec![]);
-        assert_eq!(alive.renew().await.unwrap(), 1);
+        assert_eq!(owner.renew().await.unwrap(), 1);
         assert!(other.claim(&held.id).await.unwrap().is_none());
-        other.give_up(&held).await; // it has lost its claim
+
+        // The replaced driver cannot release the new owner's claim.
+        other.give_up(&held).await;
         assert!(other.claim(&held.id).await.unwrap().is_none());
 
         // A lease is not renewed if its driver has not written for `silence_max`.
-        driving.silence_max = Duration::ZERO;
-        let impatient = Store::open(db.url(), driving).await.unwrap();
+        lease_settings.silence_max = Duration::ZERO;
+        let silent_owner = Store::open(db.url(), lease_settings).await.unwrap();
         testkit::eventually(DEADLINE, "silence", async || {
-            (impatient.renew().await.unwrap() == 0).then_some(())
+            (silent_owner.renew().await.unwrap() == 0).then_some(())
         })
         .await;
     }
@@ -140,11 +155,13 @@ async fn renewing_claims_does_not_wait_for_a_purchase_that_is_being_saved() {
     for key in ["1", "2"] {
         assert!(store.insert(&purchase("ann", key, Strategy::Raft)).await.unwrap());
     }
+
+    // Lock one of the two rows, so that only the other can be renewed.
     let lock = "begin; set local idle_in_transaction_session_timeout = 0; \
         select 1 from purchase where idempotency_key = '1' for update";
-    let saving = store.db.begin_with(lock).await.unwrap();
+    let transaction = store.db.begin_with(lock).await.unwrap();
     assert_eq!(store.renew().await.unwrap(), 1);
-    drop(saving);
+    drop(transaction);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -153,11 +170,13 @@ async fn a_driver_that_gives_up_retries_until_the_database_answers() {
     let store = open(&db).await;
     let pending = purchase("ann", "k", Strategy::Raft);
     assert!(store.insert(&pending).await.unwrap());
+
     break_commits(db.url(), "purchase").await;
-    let mut given_up = pin!(store.give_up(&pending));
-    assert!(timeout(Duration::from_millis(300), &mut given_up).await.is_err(), "no commit can succeed");
+    let mut giving_up = pin!(store.give_up(&pending));
+    assert!(timeout(Duration::from_millis(300), &mut giving_up).await.is_err(), "no commit can succeed");
+
     mend_commits(db.url(), "purchase").await;
-    given_up.await;
+    giving_up.await;
 }
 
 #[tokio::test]
@@ -168,9 +187,13 @@ async fn a_batch_update_uses_the_index_even_if_planned_for_a_small_table() {
     for purchase in &purchases {
         assert!(store.insert(purchase).await.unwrap());
     }
+
+    // Tell the planner how small the table is, and then run a batch update.
     with_writer!(store.db, c => sqlx::query("analyze purchase").execute(c).await.map(drop)).unwrap();
-    let saved = join_all(purchases.iter().map(async |it| store.update(it, now()).await.unwrap())).await;
+    let saved =
+        join_all(purchases.iter().map(async |purchase| store.update(purchase, now()).await.unwrap())).await;
     assert_eq!(saved, [Done; 20]);
+
     let plan: Vec<String> = with_writer!(store.db, c => {
         let explain: String =
             sqlx::query_scalar(EXPLAIN_PREPARED).bind("with saved").fetch_one(&mut *c).await?;

@@ -13,6 +13,7 @@ use axum::routing::{post, put};
 use axum::{Router, middleware};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
+use testkit::{DEADLINE, eventually};
 use tokio::sync::watch;
 
 /// What one ticket costs, in cents.
@@ -94,15 +95,17 @@ struct Payment {
     refunded_minor: i64,
 }
 
+/// The mock's state. Holds and payments are keyed by their purchase's id.
 #[derive(Debug, Default)]
 struct Records {
+    /// The free seats, which all events share.
     stock: i64,
     holds: BTreeMap<String, Hold>,
     payments: BTreeMap<String, Payment>,
     /// The number of batch capture calls.
-    capture_calls: u128,
-    seen: Vec<RecordedCall>,
-    script: Vec<(Call, Fault)>,
+    batch_capture_calls: u128,
+    recorded_calls: Vec<RecordedCall>,
+    pending_faults: Vec<(Call, Fault)>,
 }
 
 /// The server and its records.
@@ -139,7 +142,7 @@ impl MockServices {
 
     /// Queues a fault for the next call of this kind.
     pub(crate) fn inject(&self, call: Call, fault: Fault) -> &Self {
-        self.records().script.push((call, fault));
+        self.records().pending_faults.push((call, fault));
         self
     }
 
@@ -150,12 +153,18 @@ impl MockServices {
 
     /// Calls of this kind so far.
     pub(crate) fn calls(&self, call: Call) -> usize {
-        self.records().seen.iter().filter(|seen| seen.call == call).count()
+        self.records().recorded_calls.iter().filter(|recorded| recorded.call == call).count()
+    }
+
+    /// Waits until exactly one call of this kind has arrived.
+    pub(crate) async fn wait_for_first_call(&self, call: Call) {
+        let has_arrived = async || (self.calls(call) == 1).then_some(());
+        eventually(DEADLINE, &format!("the first {call:?} call"), has_arrived).await;
     }
 
     /// All calls so far.
-    pub(crate) fn seen(&self) -> Vec<RecordedCall> {
-        self.records().seen.clone()
+    pub(crate) fn recorded_calls(&self) -> Vec<RecordedCall> {
+        self.records().recorded_calls.clone()
     }
 
     pub(crate) fn hold(&self, id: &str) -> Option<HoldState> {
@@ -191,8 +200,8 @@ impl MockServices {
         self.records().payments.values().map(|payment| payment.captures).sum()
     }
 
-    pub(crate) fn capture_calls(&self) -> u128 {
-        self.records().capture_calls
+    pub(crate) fn batch_capture_calls(&self) -> u128 {
+        self.records().batch_capture_calls
     }
 
     /// Asserts that no hold or authorization is open, and that no payment was captured twice.
@@ -204,6 +213,22 @@ impl MockServices {
             "{records:?}"
         );
         assert!(records.payments.values().all(|payment| payment.captures <= 1), "{records:?}");
+    }
+
+    /// Records a call, and takes the oldest fault that is queued for its kind.
+    fn record_call(&self, call: Call, id: &str, headers: &HeaderMap) -> Option<Fault> {
+        let mut records = self.records();
+        records.recorded_calls.push(RecordedCall {
+            call,
+            id: id.to_owned(),
+            strategy: header(headers, "lock-strategy"),
+            payment_key: header(headers, "payment-key"),
+            traceparent: header(headers, "traceparent"),
+        });
+
+        let index = records.pending_faults.iter().position(|(target, _)| *target == call)?;
+        let (_, fault) = records.pending_faults.remove(index);
+        Some(fault)
     }
 
     fn end_hold(&self, id: &str, state: HoldState) {
@@ -219,33 +244,11 @@ impl MockServices {
 
 /// Middleware that records the call, and applies its scripted fault.
 async fn intercept(State(mock): State<MockServices>, request: Request, next: middleware::Next) -> Response {
-    let path = request.uri().path().to_owned();
-    let call = match (request.method().as_str(), path.rsplit('/').next().unwrap()) {
-        ("POST", "confirm") => Call::ConfirmHold,
-        ("POST", "cancel") => Call::CancelTickets,
-        ("POST", "capture" | "captures") => Call::Capture,
-        ("POST", "void") => Call::Void,
-        ("POST", "refunds") => Call::Refund,
-        // A read, which no test scripts.
-        ("GET", _) => return next.run(request).await,
-        ("DELETE", _) => Call::ReleaseHold,
-        _ if path.starts_with("/v1/holds") => Call::PlaceHold,
-        _ => Call::Authorize,
-    };
-    // A call for many payments has no id.
-    let id = path.split('/').nth(3).unwrap_or_default().to_owned();
-    let fault = {
-        let mut records = mock.records();
-        records.seen.push(RecordedCall {
-            call,
-            id: id.clone(),
-            strategy: header(request.headers(), "lock-strategy"),
-            payment_key: header(request.headers(), "payment-key"),
-            traceparent: header(request.headers(), "traceparent"),
-        });
-        let at = records.script.iter().position(|(scripted, _)| *scripted == call);
-        at.map(|at| records.script.remove(at).1)
-    };
+    let Some(call) = classify(&request) else { return next.run(request).await };
+    // The path starts with `/v1/<collection>/<id>`. A call for many payments has no id.
+    let id = request.uri().path().split('/').nth(3).unwrap_or_default().to_owned();
+    let fault = mock.record_call(call, &id, request.headers());
+
     match fault {
         None => next.run(request).await,
         Some(Fault::LostReply) => {
@@ -272,12 +275,31 @@ async fn intercept(State(mock): State<MockServices>, request: Request, next: mid
     }
 }
 
+/// Returns the kind of call, or `None` for a read, which no test scripts.
+fn classify(request: &Request) -> Option<Call> {
+    let path = request.uri().path();
+    let last_segment = path.rsplit('/').next().unwrap();
+    let call = match (request.method().as_str(), last_segment) {
+        ("GET", _) => return None,
+        ("POST", "confirm") => Call::ConfirmHold,
+        ("POST", "cancel") => Call::CancelTickets,
+        ("POST", "capture" | "captures") => Call::Capture,
+        ("POST", "void") => Call::Void,
+        ("POST", "refunds") => Call::Refund,
+        ("DELETE", _) => Call::ReleaseHold,
+        _ if path.starts_with("/v1/holds") => Call::PlaceHold,
+        _ => Call::Authorize,
+    };
+    Some(call)
+}
+
 fn busy() -> Response {
     let mut response = problem(503, "lock-wait-timeout", json!({}));
     response.headers_mut().insert("retry-after", "1".parse().unwrap());
     response
 }
 
+/// Builds an error response. `members` is a JSON object with its further fields.
 fn problem(status: u16, slug: &str, mut members: Value) -> Response {
     members["type"] = format!("/problems/{slug}").into();
     let content_type = [("content-type", "application/problem+json")];

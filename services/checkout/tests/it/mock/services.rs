@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::{Hold, HoldState, MockServices, PRICE_MINOR, Payment, PaymentState, problem};
 
+/// Reserves seats. Every event exists, except for `nowhere`.
 pub(super) async fn place_hold(
     State(mock): State<MockServices>,
     Path(id): Path<String>,
@@ -19,6 +20,7 @@ pub(super) async fn place_hold(
         return problem(422, "unknown-event", json!({ "detail": "there is no event nowhere" }));
     }
     let quantity: i64 = lines.iter().map(|line| line["quantity"].as_i64().unwrap()).sum();
+
     let mut records = mock.records();
     match records.holds.get(&id).map(|hold| hold.state) {
         Some(HoldState::Placed | HoldState::Confirmed) => {}
@@ -38,6 +40,7 @@ pub(super) async fn place_hold(
             records.holds.insert(id.clone(), Hold { state, quantity });
         }
     }
+
     let amount = json!({ "amount_minor": quantity * PRICE_MINOR, "currency": "EUR" });
     let timings = json!({ "lock_wait_ms": 2.0, "section_ms": 1.0 });
     Json(json!({
@@ -69,6 +72,7 @@ pub(super) async fn cancel_tickets(State(mock): State<MockServices>, Path(id): P
     }
 }
 
+/// Frees the seats. An unknown id is stored as released, so that a delayed hold is rejected.
 pub(super) async fn release_hold(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
     let mut records = mock.records();
     let released = Hold { state: HoldState::Released, quantity: 0 };
@@ -77,23 +81,24 @@ pub(super) async fn release_hold(State(mock): State<MockServices>, Path(id): Pat
         HoldState::Confirmed => return problem(409, "hold-confirmed", json!({})),
         HoldState::Placed => {
             hold.state = HoldState::Released;
-            let returned = hold.quantity;
-            records.stock += returned;
+            let freed_seats = hold.quantity;
+            records.stock += freed_seats;
         }
         HoldState::Released | HoldState::Expired => {}
     }
     StatusCode::NO_CONTENT.into_response()
 }
 
+/// Reserves the money. Every card is accepted, except for `card_declined`.
 pub(super) async fn authorize(
     State(mock): State<MockServices>,
     Path(id): Path<String>,
     Json(body): Json<Value>,
 ) -> Response {
     let mut records = mock.records();
-    let declined = body["card"] == "card_declined";
+    let is_declined = body["card"] == "card_declined";
     let payment = records.payments.entry(id.clone()).or_insert(Payment {
-        state: if declined { PaymentState::Declined } else { PaymentState::Authorized },
+        state: if is_declined { PaymentState::Declined } else { PaymentState::Authorized },
         amount_minor: body["amount"]["amount_minor"].as_i64().unwrap(),
         captures: 0,
         refunded_minor: 0,
@@ -101,13 +106,14 @@ pub(super) async fn authorize(
     match payment.state {
         PaymentState::Declined => problem(402, "payment-declined", json!({})),
         PaymentState::Voided => problem(409, "payment-voided", json!({})),
-        PaymentState::Authorized => view(&id, "authorized", payment),
-        PaymentState::Captured => view(&id, "captured", payment),
+        PaymentState::Authorized => payment_response(&id, "authorized", payment),
+        PaymentState::Captured => payment_response(&id, "captured", payment),
     }
 }
 
+/// Returns a payment. Checkout reads only its amount, so the status is fixed.
 pub(super) async fn payment(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
-    view(&id, "authorized", &mock.records().payments[&id])
+    payment_response(&id, "authorized", &mock.records().payments[&id])
 }
 
 pub(super) async fn capture(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
@@ -116,16 +122,19 @@ pub(super) async fn capture(State(mock): State<MockServices>, Path(id): Path<Str
         Some(payment) if payment.state == PaymentState::Authorized => {
             payment.state = PaymentState::Captured;
             payment.captures += 1;
-            view(&id, "captured", payment)
+            payment_response(&id, "captured", payment)
         }
-        Some(payment) if payment.state == PaymentState::Captured => view(&id, "captured", payment),
+        Some(payment) if payment.state == PaymentState::Captured => {
+            payment_response(&id, "captured", payment)
+        }
         Some(payment) if payment.state == PaymentState::Voided => problem(409, "payment-voided", json!({})),
         _ => problem(409, "payment-not-authorized", json!({})),
     }
 }
 
+/// Captures a batch, and responds with the ids that succeeded.
 pub(super) async fn capture_many(State(mock): State<MockServices>, Json(body): Json<Value>) -> Response {
-    mock.records().capture_calls += 1;
+    mock.records().batch_capture_calls += 1;
     let mut captured = Vec::new();
     for id in body["payment_ids"].as_array().unwrap() {
         let path = Path(id.as_str().unwrap().to_owned());
@@ -136,6 +145,7 @@ pub(super) async fn capture_many(State(mock): State<MockServices>, Json(body): J
     Json(json!({ "payment_ids": captured })).into_response()
 }
 
+/// Ends an authorization. An unknown id is stored as voided, so that a delayed authorization is rejected.
 pub(super) async fn void(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
     let mut records = mock.records();
     let payment = records.payments.entry(id.clone()).or_insert(Payment {
@@ -148,7 +158,7 @@ pub(super) async fn void(State(mock): State<MockServices>, Path(id): Path<String
         return problem(409, "payment-captured", json!({}));
     }
     payment.state = PaymentState::Voided;
-    view(&id, "voided", payment)
+    payment_response(&id, "voided", payment)
 }
 
 pub(super) async fn refund(
@@ -159,14 +169,15 @@ pub(super) async fn refund(
     let mut records = mock.records();
     let payment = records.payments.get_mut(&id).unwrap();
     assert_eq!(payment.state, PaymentState::Captured);
-    assert!(body.get("amount").is_none(), "all that is left");
+    assert!(body.get("amount").is_none(), "checkout always refunds the whole remainder");
+
     payment.refunded_minor = payment.amount_minor;
     let amount = json!({ "amount_minor": payment.amount_minor, "currency": "EUR" });
     Json(json!({ "id": body["id"], "payment_id": id, "amount": amount, "refundable_minor": 0 }))
         .into_response()
 }
 
-fn view(id: &str, status: &str, payment: &Payment) -> Response {
+fn payment_response(id: &str, status: &str, payment: &Payment) -> Response {
     let amount = json!({ "amount_minor": payment.amount_minor, "currency": "EUR" });
     let timings = json!({ "lock_wait_ms": 1.0, "section_ms": 1.0 });
     let created_at = "2026-01-01T00:00:00Z";
