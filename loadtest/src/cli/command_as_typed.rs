@@ -25,7 +25,7 @@ const SHOP_FLAGS: [&str; 8] = [
 ];
 
 /// A wrapper script, such as the one for Compose, sets this variable to the command that invokes it.
-const STARTED_AS: &str = "LOADTEST_STARTED_AS";
+const STARTED_AS_VAR: &str = "LOADTEST_STARTED_AS";
 
 /// The flags that were typed on the command line, excluding defaults and environment variables.
 #[derive(Debug, Clone, Default)]
@@ -37,36 +37,40 @@ pub struct Typed {
 /// A builder for a suggested `loadtest` invocation.
 #[derive(Debug, Clone)]
 pub(crate) struct CommandLine {
-    command: &'static str,
+    subcommand: &'static str,
     /// The long name of each flag, and its value if it takes one.
     flags: Vec<(String, Option<String>)>,
     /// The current run's report folder.
-    reports: PathBuf,
+    report_folder: PathBuf,
 }
 
 impl Typed {
     /// Builds an invocation of a subcommand, such as `sale`, from the typed flags.
     pub(super) fn command_line(&self, name: &'static str, definition: &Command) -> CommandLine {
-        let flags = self.flags.iter().filter_map(|(id, value)| {
-            let flag = definition.get_arguments().find(|flag| flag.get_id() == id)?;
+        let mut line = CommandLine::new(name);
+        for (id, value) in &self.flags {
+            let Some(flag) = definition.get_arguments().find(|flag| flag.get_id() == id) else { continue };
+            let Some(long_name) = flag.get_long() else { continue };
             let value = flag.get_action().takes_values().then(|| strip_link_secret(id, value));
-            Some((flag.get_long()?.to_owned(), value))
-        });
-        let line = CommandLine { flags: flags.collect(), ..CommandLine::new(name) };
+            line.flags.push((long_name.to_owned(), value));
+        }
+        // This flag's whole value is a secret.
         line.without(&["dashboard-auth-token"])
     }
 }
 
 impl CommandLine {
     /// Returns a subcommand without flags.
-    pub(crate) fn new(command: &'static str) -> Self {
-        Self { command, flags: Vec::new(), reports: PathBuf::new() }
+    pub(crate) fn new(subcommand: &'static str) -> Self {
+        Self { subcommand, flags: Vec::new(), report_folder: PathBuf::new() }
     }
 
+    /// Whether the flag is present. Flags are identified by their long name, without the leading `--`.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.flags.iter().any(|(flag, _)| flag == name)
     }
 
+    /// Removes the named flags.
     pub(crate) fn without(mut self, names: &[&str]) -> Self {
         self.flags.retain(|(flag, _)| !names.contains(&flag.as_str()));
         self
@@ -79,18 +83,19 @@ impl CommandLine {
 
     /// Whether the command is written with `***` in place of a password.
     pub(crate) fn hides_password(&self) -> bool {
-        self.flags.iter().flat_map(|(_, value)| value).any(|value| without_password(value) != *value)
+        let mut values = self.flags.iter().flat_map(|(_, value)| value);
+        values.any(|value| without_password(value) != *value)
     }
 
     /// Records the current run's report folder, which may come from an environment variable instead of a
     /// flag.
     pub(crate) fn with_reports_in(self, folder: &Path) -> Self {
-        Self { reports: folder.to_owned(), ..self }
+        Self { report_folder: folder.to_owned(), ..self }
     }
 
     /// Points `--out` at an unused subfolder of the current run's report folder.
     pub(crate) fn in_new_folder(self, name: &str) -> Self {
-        let mut folder = self.reports.join(name);
+        let mut folder = self.report_folder.join(name);
         let mut number = 1;
         while folder.exists() {
             number += 1;
@@ -103,7 +108,10 @@ impl CommandLine {
     /// or if `LOADTEST_TARGET` would still select a running shop, as under Compose.
     pub(crate) fn for_own_shop(self) -> Option<Self> {
         let has_variable = env::var_os("LOADTEST_TARGET").is_some_and(|url| !url.is_empty());
-        (self.has("target") && !has_variable).then(|| self.without(&["target"]))
+        if has_variable || !self.has("target") {
+            return None;
+        }
+        Some(self.without(&["target"]))
     }
 
     /// Keeps only the flags that choose the shop.
@@ -141,10 +149,11 @@ impl CommandLine {
 
 impl fmt::Display for CommandLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", program(), self.command)?;
+        write!(f, "{} {}", program(), self.subcommand)?;
         for (name, value) in &self.flags {
             match value {
                 None => write!(f, " --{name}")?,
+                // Without the `=`, this value would be parsed as another flag.
                 Some(value) if value.starts_with('-') => write!(f, " --{name}={}", quoted(value))?,
                 Some(value) => write!(f, " --{name} {}", quoted(&without_password(value)))?,
             }
@@ -156,22 +165,26 @@ impl fmt::Display for CommandLine {
 /// Reduces a shop's address from a browser to its base URL, because a presenter's link contains a secret.
 fn strip_link_secret(flag_id: &str, value: &str) -> String {
     let is_link = matches!(flag_id, "target" | "host") && value.contains(['#', '?']);
-    shop_url(value).ok().filter(|_| is_link).unwrap_or_else(|| value.to_owned())
+    match shop_url(value) {
+        Ok(base_url) if is_link => base_url,
+        _ => value.to_owned(),
+    }
 }
 
 /// Returns the command that the user ran to start this program, without its arguments.
 fn program() -> String {
     const NAME: &str = "loadtest";
-    if let Ok(words) = env::var(STARTED_AS) {
-        return words;
+    if let Ok(wrapper_command) = env::var(STARTED_AS_VAR) {
+        return wrapper_command;
     }
     // Cargo sets this variable for a program that it runs.
     if env::var_os("CARGO").is_some() {
         return format!("{} --bin {NAME} --", profile::cargo("run"));
     }
-    let started = env::args_os().next().and_then(|word| word.into_string().ok());
-    let started = started.filter(|word| Path::new(word).ends_with(NAME));
-    quoted(started.as_deref().unwrap_or(NAME))
+    match env::args_os().next().and_then(|arg| arg.into_string().ok()) {
+        Some(path) if Path::new(&path).ends_with(NAME) => quoted(&path),
+        _ => quoted(NAME),
+    }
 }
 
 /// Quotes `text` as a single shell word, if necessary.
@@ -222,6 +235,7 @@ mod tests {
                      --dashboard-auth-token hunter2 --target http://me:hunter2@shop/#token=hunter2";
         let line = testkit::parse_flags::<SaleArgs>(words.split(' ')).command_line();
         let flags = |line: super::CommandLine| line.to_string().split_once(" sale ").unwrap().1.to_owned();
+
         assert_eq!(
             flags(line.clone().with("strategy", "raft")),
             r"--users 3 --threshold 'p95<9' --threshold 'it'\''s' --details --notes=-x --target 'http://me:***@shop' --strategy raft"

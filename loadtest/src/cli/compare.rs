@@ -1,4 +1,7 @@
 //! The flags of `loadtest compare`.
+//!
+//! Comma-separated lists are spelled `std::vec::Vec`, so that clap takes the whole list from one call of the
+//! value parser. A plain `Vec` is a repeatable flag.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,6 +17,7 @@ use super::parse::{self, strategies};
 use super::shop::ShopArgs;
 use crate::experiment::Experiment;
 
+/// The text that follows the flags in `--help`.
 pub(super) const HELP: &str = "\
 Examples:
   Run the six experiments:
@@ -125,7 +129,7 @@ pub struct CompareArgs {
         value_name = "LIST",
         help = Strategy::help("Strategies for last-tickets or --script, comma-separated, or `all`")
     )]
-    pub strategies: std::vec::Vec<Strategy>, // the long path makes clap pass on the parser's own Vec
+    pub strategies: std::vec::Vec<Strategy>,
 
     /// Arrival rates for traffic, in buyers per second, comma-separated (up to 10 rates, each 1 to 1000)
     #[arg(
@@ -246,25 +250,24 @@ impl CompareArgs {
     }
 
     /// Returns the delay fault that implements `--widen-ms`.
-    pub(crate) fn widening(&self) -> Option<FaultSpec> {
-        let effect = Effect::Delay(Duration::from_millis(self.widen_ms));
+    pub(crate) fn widening_fault(&self) -> Option<FaultSpec> {
         if self.widen_ms == 0 {
             return None;
         }
+        let effect = Effect::Delay(Duration::from_millis(self.widen_ms));
         Some(FaultSpec { point: "inventory.critical-section".to_owned(), effect, percent: 100 })
     }
 
-    /// Returns the charge strategy for experiments that do not vary it.
+    /// Returns the charge strategy for experiments that do not vary it. The default uses the lock cluster
+    /// only if the run needs the cluster anyway.
     pub(crate) fn charge_strategy(&self) -> ChargeStrategy {
-        let needs_cluster = self.experiments != [Experiment::LastTickets]
-            || self
-                .strategies
-                .iter()
-                .any(|strategy| strategy.default_charge_strategy() == ChargeStrategy::Raft);
-        self.charge_strategy.unwrap_or(if needs_cluster {
-            ChargeStrategy::Raft
-        } else {
-            ChargeStrategy::Unique
-        })
+        if let Some(explicit) = self.charge_strategy {
+            return explicit;
+        }
+
+        let has_other_experiments = self.experiments != [Experiment::LastTickets];
+        let implies_raft = |strategy: &Strategy| strategy.default_charge_strategy() == ChargeStrategy::Raft;
+        let needs_cluster = has_other_experiments || self.strategies.iter().any(implies_raft);
+        if needs_cluster { ChargeStrategy::Raft } else { ChargeStrategy::Unique }
     }
 }

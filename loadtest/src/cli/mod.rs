@@ -115,11 +115,12 @@ mod tests {
         assert_eq!(args.capacity, 100);
         assert_eq!(args.buyers, 1000);
         assert_eq!(args.rounds, 5);
-        let names: Vec<_> = args.strategies.iter().map(|s| s.name()).collect();
+        let names: Vec<_> = args.strategies.iter().map(|strategy| strategy.name()).collect();
         assert_eq!(names, ["none", "process", "raft-unfenced", "raft", "atomic", "optimistic"]);
         assert_eq!(args.widen_ms, 0);
-        let all = testkit::parse_flags::<Args>(["loadtest", "compare", "--strategies", "all"]).command;
-        assert!(matches!(all, Command::Compare(args) if args.strategies == Strategy::ALL));
+
+        let command = testkit::parse_flags::<Args>(["loadtest", "compare", "--strategies", "all"]).command;
+        assert!(matches!(command, Command::Compare(args) if args.strategies == Strategy::ALL));
     }
 
     #[test]
@@ -135,21 +136,32 @@ mod tests {
 
     #[test]
     fn traffic_runs_only_if_it_is_named() {
-        let has_traffic = ["--seed=1", "--quick", "--experiments=all", "--experiments=All, traffic"]
-            .map(|flag| testkit::parse_flags::<CompareArgs>(["compare", flag]).experiments)
-            .map(|experiments| (experiments.len(), experiments.contains(&Experiment::Traffic)));
-        assert_eq!(has_traffic, [(6, false), (6, false), (6, false), (7, true)]);
+        // (flag, number of experiments, whether `traffic` is among them)
+        let cases = [
+            ("--seed=1", 6, false),
+            ("--quick", 6, false),
+            ("--experiments=all", 6, false),
+            ("--experiments=All, traffic", 7, true),
+        ];
+        for (flag, count, has_traffic) in cases {
+            let experiments = testkit::parse_flags::<CompareArgs>(["compare", flag]).experiments;
+            assert_eq!(experiments.len(), count, "{flag}");
+            assert_eq!(experiments.contains(&Experiment::Traffic), has_traffic, "{flag}");
+        }
+
+        // Its rates are sorted, deduplicated whole numbers.
         assert_eq!(testkit::parse_flags::<CompareArgs>(["compare", "--rates=30, 2,30"]).rates, [2, 30]);
         assert!(testkit::try_parse_flags::<CompareArgs>(["compare", "--rates=0.5"]).is_err());
     }
 
     #[test]
     fn the_strategies_flag_implies_details() {
-        let flags = ["--seed=1", "--quick", "--details", "--strategies=raft"];
-        assert_eq!(
-            flags.map(|flag| testkit::parse_flags::<CompareArgs>(["compare", flag]).details),
-            [false, false, true, true]
-        );
+        let has_details = |flag| testkit::parse_flags::<CompareArgs>(["compare", flag]).details;
+
+        assert!(!has_details("--seed=1"));
+        assert!(!has_details("--quick"));
+        assert!(has_details("--details"));
+        assert!(has_details("--strategies=raft"));
     }
 
     #[test]
@@ -172,6 +184,8 @@ mod tests {
         ] {
             assert_eq!(format!("{:?}", parse(alias).unwrap()), format!("{:?}", parse(original).unwrap()));
         }
+
+        // Buyers and users are not the same: a virtual user of `sale` acts as many buyers in turn.
         for words in ["sale --buyers 5", "compare --users 5"] {
             assert!(parse(words).is_err(), "{words}");
         }
@@ -180,7 +194,7 @@ mod tests {
     #[test]
     fn the_help_has_a_line_for_each_strategy_and_experiment() {
         let strategies: Vec<_> = Strategy::ALL.iter().map(Strategy::to_string).collect();
-        let experiments = Experiment::value_variants().iter().map(|it| it.name()).collect();
+        let experiments = Experiment::value_variants().iter().map(|experiment| experiment.name()).collect();
         for (command, names) in [
             ("compare", &experiments),
             ("compare", &strategies),
@@ -205,22 +219,20 @@ mod tests {
         assert_eq!(args.strategies, [Strategy::None, Strategy::Raft]);
         assert_eq!(args.widen_ms, 1500);
         assert_eq!(args.max_p99_ms, Some(90_000.0));
-        assert_eq!(
-            testkit::parse_flags::<ThroughputArgs>(["throughput", "--seconds=500ms"]).time.as_millis(),
-            500
-        );
+
+        let args = testkit::parse_flags::<ThroughputArgs>(["throughput", "--seconds=500ms"]);
+        assert_eq!(args.time.as_millis(), 500);
+
         assert!(testkit::try_parse_flags::<CompareArgs>(["compare", "--max-p99-ms=nan"]).is_err());
     }
 
     #[test]
     fn invalid_values_are_rejected() {
-        for bad in
-            [["--buyers", "0"], ["--rounds", "0"], ["--capacity", "1000001"], ["--strategies", "mutex"]]
-        {
-            assert!(
-                testkit::try_parse_flags::<Args>(["loadtest", "compare"].into_iter().chain(bad)).is_err(),
-                "{bad:?}"
-            );
+        let invalid_flags =
+            [["--buyers", "0"], ["--rounds", "0"], ["--capacity", "1000001"], ["--strategies", "mutex"]];
+        for [flag, value] in invalid_flags {
+            let result = testkit::try_parse_flags::<Args>(["loadtest", "compare", flag, value]);
+            assert!(result.is_err(), "{flag} {value}");
         }
     }
 }

@@ -10,15 +10,20 @@ use ticketing_types::{Invalid, Strategy};
 
 use crate::experiment::Experiment;
 
-const TIME_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const DURATION_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 const MEASURING_TIME_MAX: Duration = Duration::from_secs(600);
+/// The highest arrival rate, in buyers per second.
+const RATE_MAX: u32 = 1000;
+const RATE_COUNT_MAX: usize = 10;
 
 /// Parses comma-separated names, or `all`.
 pub(crate) fn list<T: ValueEnum>(text: &str) -> Result<Vec<T>, String> {
     if text.trim().eq_ignore_ascii_case("all") {
         return Ok(T::value_variants().to_vec());
     }
-    let values: Result<_, _> = text.split(',').map(|name| T::from_str(name.trim(), true)).collect();
+
+    let ignore_case = true;
+    let values: Result<_, _> = text.split(',').map(|name| T::from_str(name.trim(), ignore_case)).collect();
     values.map_err(|_| {
         let known = T::value_variants().iter().filter_map(T::to_possible_value);
         let known: Vec<_> = known.map(|value| value.get_name().to_owned()).collect();
@@ -39,26 +44,33 @@ pub(crate) fn list_help<T: ValueEnum>(intro: &str) -> String {
 pub(crate) fn experiments(text: &str) -> Result<Vec<Experiment>, String> {
     let mut experiments = Vec::new();
     for name in text.split(',') {
-        let named = list::<Experiment>(name)?;
-        let is_all = named.len() > 1;
-        experiments.extend(named.into_iter().filter(|it| !is_all || *it != Experiment::Traffic));
+        let mut selected = list::<Experiment>(name)?;
+        let is_all = selected.len() > 1;
+        if is_all {
+            selected.retain(|experiment| *experiment != Experiment::Traffic);
+        }
+        experiments.extend(selected);
     }
     Ok(experiments)
 }
 
 /// Parses comma-separated arrival rates in buyers per second, then sorts and deduplicates them.
 pub(crate) fn rates(text: &str) -> Result<Vec<u32>, String> {
-    let rates = text.split(',').map(|rate| rate.trim().parse().ok().filter(|rate| (1..=1000).contains(rate)));
-    let rates: Option<BTreeSet<u32>> = rates.collect();
-    let rates = rates.filter(|rates| rates.len() <= 10).map(Vec::from_iter);
-    rates.ok_or_else(|| "expected up to 10 whole numbers from 1 to 1000, such as 1,10,1000".to_owned())
+    let parse_rate = |text: &str| text.trim().parse().ok().filter(|rate| (1..=RATE_MAX).contains(rate));
+    let rates: Option<BTreeSet<u32>> = text.split(',').map(parse_rate).collect();
+    match rates {
+        Some(rates) if rates.len() <= RATE_COUNT_MAX => Ok(rates.into_iter().collect()),
+        _ => Err("expected up to 10 whole numbers from 1 to 1000, such as 1,10,1000".to_owned()),
+    }
 }
 
 /// Parses a whole percentage, with or without `%`.
 pub(crate) fn percent(text: &str) -> Result<u32, String> {
     let number = text.trim().trim_end_matches('%').trim_end();
-    let percent = number.parse().ok().filter(|percent| *percent <= 100);
-    percent.ok_or_else(|| "expected a whole percentage from 0 to 100, such as 20".to_owned())
+    match number.parse() {
+        Ok(percent) if percent <= 100 => Ok(percent),
+        _ => Err("expected a whole percentage from 0 to 100, such as 20".to_owned()),
+    }
 }
 
 /// Parses comma-separated strategies, or `all`.
@@ -90,18 +102,22 @@ pub(crate) fn measuring_time(text: &str) -> Result<Duration, String> {
 
 /// Parses the steps of `--test-plan`. goose's own parser accepts only whole seconds.
 pub(crate) fn test_plan(text: &str) -> Result<TestPlan, String> {
-    let step = |step: &str| {
-        let parts = step.split_once(',').and_then(|(users, time)| Some((users.trim().parse().ok()?, time)));
-        let (users, time) = parts.ok_or("expected USERS,DURATION steps, such as 50,10s;50,1m;0,0s")?;
-        Ok((users, seconds(time)?.as_millis() as usize))
-    };
-    let steps: Result<_, String> = text.trim().trim_end_matches(';').split(';').map(step).collect();
-    Ok(TestPlan { steps: steps?, current: 0 })
+    const SYNTAX_ERROR: &str = "expected USERS,DURATION steps, such as 50,10s;50,1m;0,0s";
+
+    let mut steps = Vec::new();
+    for step in text.trim().trim_end_matches(';').split(';') {
+        let (users, time) = step.split_once(',').ok_or(SYNTAX_ERROR)?;
+        let users = users.trim().parse().map_err(|_| SYNTAX_ERROR)?;
+        let duration_ms = seconds(time)?.as_millis() as usize;
+        steps.push((users, duration_ms));
+    }
+    Ok(TestPlan { steps, current: 0 })
 }
 
+/// Parses a duration such as `1m30s`. A bare number is in `default_unit`.
 fn duration(text: &str, default_unit: &str) -> Result<Duration, String> {
     let text = text.trim();
     let unit = if text.parse::<f64>().is_ok() { default_unit } else { "" };
     let time = input::duration(&format!("{text}{unit}"))?;
-    if time > TIME_MAX { Err("a duration is at most 30 days".to_owned()) } else { Ok(time) }
+    if time > DURATION_MAX { Err("a duration is at most 30 days".to_owned()) } else { Ok(time) }
 }

@@ -7,6 +7,7 @@ use clap::builder::{ArgPredicate, FalseyValueParser};
 /// The first word of a browser's "Copy as cURL".
 pub(crate) const CURL: &str = "curl";
 
+/// The text that follows the flags in `--help`.
 pub(super) const HELP: &str = r#"This buys every seat. Use a test copy of your shop, and reset it before each run.
 
 Placeholders in the URL, body, headers and cookies:

@@ -11,6 +11,7 @@ use super::flag_or_default::Given;
 use super::parse;
 use super::shop::ShopArgs;
 
+/// The text that follows the flags in `--help`.
 pub(super) const HELP: &str = "\
 Examples:
   loadtest sale --events 1 --capacity 500 --report-file sale.html

@@ -1,4 +1,6 @@
 //! The flags of `loadtest throughput`.
+//!
+//! Lists are spelled `std::vec::Vec`, so that clap takes the whole list from one call of the value parser.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,6 +11,7 @@ use ticketing_types::{ChargeStrategy, Strategy};
 use super::parse::{self, list, strategies};
 use super::shop::ShopArgs;
 
+/// The text that follows the flags in `--help`.
 pub(super) const HELP: &str = "\
 Examples:
   Measure a temporary shop on SQLite:

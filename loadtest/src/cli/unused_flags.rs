@@ -9,7 +9,7 @@ use super::compare::CompareArgs;
 use crate::experiment::Experiment::{self, *};
 
 /// The flags that only some experiments use.
-const USED_BY: [(&str, &[Experiment]); 9] = [
+const EXPERIMENTS_BY_FLAG: [(&str, &[Experiment]); 9] = [
     ("strategies", &[LastTickets]),
     ("events", &[LastTickets]),
     ("capacity", &[LastTickets, Traffic]),
@@ -33,15 +33,18 @@ impl CompareArgs {
             // Every experiment runs at least one round, so `--rounds 1` is never misleading.
             line = line.without(&["rounds"]);
         }
+
         let mut warnings = Vec::new();
-        for (flag, users) in USED_BY {
-            if !line.has(flag) || users.iter().any(|it| self.experiments.contains(it)) {
+        for (flag, used_by) in EXPERIMENTS_BY_FLAG {
+            let is_used = used_by.iter().any(|experiment| self.experiments.contains(experiment));
+            if is_used || !line.has(flag) {
                 continue;
             }
-            let names: Vec<_> = users.iter().map(|it| it.name()).collect();
+
+            let names: Vec<_> = used_by.iter().map(|experiment| experiment.name()).collect();
             let problem =
                 format!("--{flag} has no effect in this run, because it is only for {}", names.join(", "));
-            if users == [Traffic] || self.experiments == [Traffic] {
+            if used_by == [Traffic] || self.experiments == [Traffic] {
                 bail!("{problem}: leave it out, or change --experiments");
             }
             warnings.push(problem);
@@ -61,22 +64,26 @@ mod tests {
 
     #[test]
     fn an_unused_flag_causes_a_warning_or_an_error() {
+        // No warning if each flag is used by at least one experiment.
         for flags in [
             "--experiments traffic --capacity 100 --rates 1 --widen-ms 5 --rounds 1 --quick --seed 2",
             "--experiments all,traffic --buyers 5 --rates 1 --rounds 2 --events 2 --strategies none",
             "--experiments paused-holder --rounds 1",
         ] {
-            assert_eq!(check(flags).expect(flags), [""; 0]);
+            let warnings = check(flags).expect(flags);
+            assert!(warnings.is_empty(), "{flags}: {warnings:?}");
         }
+
+        // An error if only `traffic` runs, or if the flag is only for `traffic`.
         for flag in ["--buyers 5", "--events 2", "--rounds 2", "--strategies none", "--retry-ms 0"] {
             let error = check(&format!("--experiments traffic {flag}")).expect_err(flag).to_string();
             assert!(error.starts_with(flag.split(' ').next().unwrap()), "{error}");
         }
         assert!(check("--rates 5").unwrap_err().to_string().contains("only for traffic"));
+
+        // A warning in any other case.
         let warnings = check("--experiments double-click --capacity 5 --buyers 5").unwrap();
-        assert!(
-            matches!(&warnings[..], [only] if only.starts_with("--capacity has no effect")),
-            "{warnings:?}"
-        );
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
+        assert!(warnings[0].starts_with("--capacity has no effect"), "{warnings:?}");
     }
 }

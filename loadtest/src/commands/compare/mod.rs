@@ -1,4 +1,5 @@
-//! `loadtest compare`: runs the experiments, and compares the sides of each.
+//! `loadtest compare`: runs the experiments, and compares the *sides* of each: variants that differ in one
+//! setting, such as the lock strategy.
 //!
 //! `round_plans` plans an experiment's sides, and `rounds` runs them (`rounds_by_rate` for `traffic`). With
 //! `--details` or redirected output, each experiment's details are printed as it finishes. The final summary
@@ -33,16 +34,19 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
             errln!("loadtest: {warning}");
         }
     }
+
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
     if let Some(script) = &args.script {
         return scripted::run(args, script).await;
     }
+
     let mut reserved = ReservedFiles::reserve(report::files(&args.out).into(), EXIT_INCOMPLETE)?;
     let status = compare(args, &mut reserved).await;
     reserved.record_error(status)
 }
 
+/// Runs the experiments, evaluates them, and writes the reports to the `reserved` files.
 async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Result<u8> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
@@ -50,26 +54,28 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
     let mut surroundings = Surroundings::default();
     let run = async |at_start: &_| run_experiments(args, &target, at_start, has_details).await;
     let (experiments, timelines) = super::health_probe::watch(&target, &mut surroundings, run).await?;
-    let last_tickets = experiments.iter().filter(|it| it.name == Experiment::LastTickets);
+
+    let last_tickets = experiments.iter().filter(|report| report.name == Experiment::LastTickets);
     let comparison = Comparison {
         version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),
         profiles,
         machine: Machine::describe(),
-        settings: settings(args, &target.name),
+        settings: describe_settings(args, &target.name),
         surroundings,
-        strategies: last_tickets.flat_map(|it| &it.sides).map(|side| side.result.clone()).collect(),
+        strategies: last_tickets.flat_map(|report| &report.sides).map(|side| side.result.clone()).collect(),
         experiments,
         timelines,
     };
-    let line = args.command_line().with_reports_in(&args.out);
-    let conclusion = comparison.conclude(args.max_p99_ms, &line);
-    let written = reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some));
-    if written.is_err() {
+    let command_line = args.command_line().with_reports_in(&args.out);
+    let conclusion = comparison.conclude(args.max_p99_ms, &command_line);
+
+    let write_result = reserved.write(&conclusion, report::contents(&comparison, &conclusion)?.map(Some));
+    if write_result.is_err() {
         // The reports could not be written, so print the results rather than lose minutes of work.
         out!("{}{}", conclusion.explanation_text(), report::summary(&comparison.experiments));
     }
-    written?;
-    print(&comparison, &conclusion, &args.out, has_details);
+    write_result?;
+    print_summary(&comparison, &conclusion, &args.out, has_details);
     Ok(conclusion.status())
 }
 
@@ -82,26 +88,28 @@ async fn run_experiments(
 ) -> anyhow::Result<(Vec<ExperimentReport>, Vec<Timeline>)> {
     let mut experiments = Vec::new();
     let mut timelines = Vec::new();
-    let rounds = args
-        .experiments
-        .iter()
-        .map(|&it| round_plans::sides(it, args).len() as u64 * u64::from(round_plans::rounds(it, args)));
-    let meter = ProgressMeter::new(rounds.sum());
+    let mut total_rounds = 0;
+    for &experiment in &args.experiments {
+        let sides = round_plans::sides(experiment, args).len() as u64;
+        total_rounds += sides * u64::from(round_plans::rounds(experiment, args));
+    }
+    let meter = ProgressMeter::new(total_rounds);
+
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, surroundings, meter: &meter };
-        let (report, first_rounds) = rounds.run().await?;
+        let (report, first_round_timelines) = rounds.run().await?;
         if has_details {
             meter.print(&(report::experiment(&report) + "\n"));
         }
         if experiment == Experiment::LastTickets {
-            timelines = first_rounds;
+            timelines = first_round_timelines;
         }
         experiments.push(report);
     }
     Ok((experiments, timelines))
 }
 
-fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
+fn print_summary(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
     if has_details {
         for file in report::files(folder) {
             errln!("wrote {}", report::host_path(&file.path).display());
@@ -113,24 +121,27 @@ fn print(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_de
     out!("{}", report::terminal_summary(comparison, conclusion, folder, has_details, Colors::of_stdout()));
 }
 
-fn settings(args: &CompareArgs, target: &str) -> String {
-    let in_rounds = args.experiments.iter().filter(|it| **it != Experiment::Traffic);
-    let rounds = in_rounds.map(|&it| round_plans::rounds(it, args)).max().unwrap_or(1);
+/// Describes the number and size of the rounds in a few sentences. `target` is the shop's name.
+fn describe_settings(args: &CompareArgs, target: &str) -> String {
+    // `traffic` runs once per arrival rate, and is described separately.
+    let except_traffic = args.experiments.iter().filter(|experiment| **experiment != Experiment::Traffic);
+    let rounds = except_traffic.map(|&experiment| round_plans::rounds(experiment, args)).max().unwrap_or(1);
     let mut text = format!("{} of each side", plural(rounds, "round"));
-    let mut staged = Vec::new();
+    let mut single_round_notes = Vec::new();
     if args.experiments.contains(&Experiment::PausedHolder) {
-        staged.push("1 of the paused holder");
+        single_round_notes.push("1 of the paused holder");
     }
     if args.experiments.contains(&Experiment::LeaderFails) {
-        staged.push("1 of the failing leader");
+        single_round_notes.push("1 of the failing leader");
     }
-    if rounds > 1 && !staged.is_empty() {
-        text += &format!(" ({})", staged.join(", "));
+    if rounds > 1 && !single_round_notes.is_empty() {
+        text += &format!(" ({})", single_round_notes.join(", "));
     }
     if args.experiments.contains(&Experiment::Traffic) {
         text +=
             if args.experiments.len() == 1 { " at each rate" } else { ", and 1 at each rate of the traffic" };
     }
+
     text += &format!(", seed {}, {target}", args.seed);
     if args.experiments.contains(&Experiment::LastTickets) {
         let events =
@@ -147,5 +158,6 @@ fn settings(args: &CompareArgs, target: &str) -> String {
     if let Some(key) = args.payment_key {
         text += &format!(", payment keys: {key}");
     }
+
     text + if rounds > 1 { ". Counts are lowest–highest, times and speeds are medians." } else { "." }
 }

@@ -30,14 +30,14 @@ pub(crate) fn rounds(experiment: Experiment, args: &CompareArgs) -> u32 {
 
 /// Returns a short label for the experiment, such as "50 buyers click twice".
 pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
-    let plan = plan(experiment, args);
+    let plan = base_plan(experiment, args);
     let buyers = plural(plan.buyers, "buyer");
-    let s = if plan.buyers == 1 { "s" } else { "" };
+    let verb_ending = if plan.buyers == 1 { "s" } else { "" };
     match experiment {
         Experiment::LastTickets => {
-            format!("{buyers} want{s} {}", plural(plan.events * plan.capacity, "seat"))
+            format!("{buyers} want{verb_ending} {}", plural(plan.events * plan.capacity, "seat"))
         }
-        Experiment::DoubleClick => format!("{buyers} click{s} twice"),
+        Experiment::DoubleClick => format!("{buyers} click{verb_ending} twice"),
         Experiment::DeliveredTwice => {
             format!("{} sent twice, {} keys", plural(plan.buyers, "payment"), plan.payment_key())
         }
@@ -51,7 +51,7 @@ pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
 
 /// Returns each side's name (its value of the varied setting) and plan.
 pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static str, Plan)> {
-    let plan = plan(experiment, args);
+    let plan = base_plan(experiment, args);
     let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
     match experiment {
         Experiment::LastTickets => args.strategies.iter().map(with_strategy).collect(),
@@ -72,16 +72,17 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
             [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect()
         }
         Experiment::DoubleClick | Experiment::DeliveredTwice => {
-            let locks = match plan.charge_strategy() {
+            let charge_strategies = match plan.charge_strategy() {
                 ChargeStrategy::None => vec![ChargeStrategy::None],
                 ChargeStrategy::Raft => {
                     vec![ChargeStrategy::None, ChargeStrategy::RaftUnfenced, ChargeStrategy::Raft]
                 }
                 other => vec![ChargeStrategy::None, other],
             };
-            let side =
-                |lock: ChargeStrategy| (lock.name(), Plan { charge_strategy: Some(lock), ..plan.clone() });
-            locks.into_iter().map(side).collect()
+            let side = |strategy: ChargeStrategy| {
+                (strategy.name(), Plan { charge_strategy: Some(strategy), ..plan.clone() })
+            };
+            charge_strategies.into_iter().map(side).collect()
         }
         Experiment::LostReply => {
             let side = |key: PaymentKey| (key.name(), Plan { payment_key: Some(key), ..plan.clone() });
@@ -92,8 +93,8 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
 
 /// Describes the settings that all sides share. For `leader-fails`, these are the settings of its sale.
 pub(crate) fn shared_settings(experiment: Experiment, args: &CompareArgs) -> String {
-    let plan = plan(experiment, args);
-    let seats = format!("inventory's strategy {}", plan.strategy);
+    let plan = base_plan(experiment, args);
+    let inventory = format!("inventory's strategy {}", plan.strategy);
     let charges = format!("charge strategy {}", plan.charge_strategy());
     let keys = format!("{} payment keys", plan.payment_key());
     let settings = match experiment {
@@ -101,16 +102,17 @@ pub(crate) fn shared_settings(experiment: Experiment, args: &CompareArgs) -> Str
         | Experiment::PausedHolder
         | Experiment::LeaderFails
         | Experiment::Traffic => [charges, keys],
-        Experiment::DoubleClick | Experiment::DeliveredTwice => [seats, keys],
-        Experiment::LostReply => [seats, charges],
+        Experiment::DoubleClick | Experiment::DeliveredTwice => [inventory, keys],
+        Experiment::LostReply => [inventory, charges],
     };
+
     let seats = plural(plan.events * plan.capacity, "seat");
     let each = if experiment == Experiment::Traffic { " for each event" } else { "" };
     format!("{}, {seats}{each}, {}", plural(plan.buyers, "buyer"), settings.join(", "))
 }
 
 /// Returns the plan that the sides start from.
-fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
+fn base_plan(experiment: Experiment, args: &CompareArgs) -> Plan {
     let fault = |point: &str, effect| FaultSpec { point: point.to_owned(), effect, percent: 100 };
     let buyers = args.buyers.min(PAYING_BUYERS_MAX);
     let plan = Plan {
@@ -135,7 +137,7 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
             capacity: args.capacity,
             buyers: args.buyers,
             storm: (!args.no_storm && !args.quick).then(StormPlan::default),
-            fault: args.widening(),
+            fault: args.widening_fault(),
             ..plan
         },
         Experiment::DoubleClick => Plan { clicks: 2, ..plan },
@@ -153,7 +155,7 @@ fn plan(experiment: Experiment, args: &CompareArgs) -> Plan {
             charge_strategy: args.charge_strategy.or(Some(ChargeStrategy::Unique)),
             buyers: traffic::BUYERS,
             capacity: traffic::SEATS,
-            fault: args.widening(),
+            fault: args.widening_fault(),
             ..plan
         },
     }
@@ -167,18 +169,21 @@ mod tests {
     fn the_sides_of_an_experiment_differ_in_one_setting() {
         let args = testkit::parse_flags::<CompareArgs>(["compare"]);
         assert_eq!(args.experiments.len(), 6);
-        let comparisons = args.experiments.iter().filter(|it| **it != Experiment::LeaderFails);
+
+        let comparisons =
+            args.experiments.iter().filter(|experiment| **experiment != Experiment::LeaderFails);
         for &experiment in comparisons.chain([&Experiment::Traffic]) {
             let sides = sides(experiment, &args);
             assert!(sides.len() >= 2, "{experiment:?}");
-            let first = &sides[0].1;
+            let (_, first) = &sides[0];
             for (name, plan) in &sides[1..] {
                 let differs = [
                     plan.strategy != first.strategy,
                     plan.charge_strategy() != first.charge_strategy(),
                     plan.payment_key() != first.payment_key(),
                 ];
-                assert_eq!(differs.map(u8::from).iter().sum::<u8>(), 1, "{experiment:?}, {name}");
+                let differences = differs.into_iter().filter(|&differs| differs).count();
+                assert_eq!(differences, 1, "{experiment:?}, {name}");
             }
         }
     }
@@ -188,7 +193,9 @@ mod tests {
         let args = testkit::parse_flags::<CompareArgs>(["compare"]);
         for experiment in [Experiment::LastTickets, Experiment::DoubleClick, Experiment::DeliveredTwice] {
             let settings: Vec<_> = sides(experiment, &args).into_iter().map(|(setting, _)| setting).collect();
-            assert!(["none", "raft-unfenced", "raft"].iter().all(|it| settings.contains(it)), "{settings:?}");
+            for expected in ["none", "raft-unfenced", "raft"] {
+                assert!(settings.contains(&expected), "{expected} is not in {settings:?}");
+            }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Runs the rounds of one experiment.
 //!
-//! The sides are interleaved, and their order rotates each round, so that a machine slowdown affects them
-//! all.
+//! An experiment compares *sides*: variants that differ in one setting. Most rounds are a *burst*, in which
+//! all buyers arrive at once. The sides' bursts are interleaved, and their order rotates each round, so that
+//! a machine slowdown affects them all.
 
 use anyhow::bail;
 use buyers::failover::{self, Failover};
@@ -22,12 +23,14 @@ pub(super) struct Rounds<'a> {
     pub(super) experiment: Experiment,
     pub(super) args: &'a CompareArgs,
     pub(super) shop: &'a Shop,
+    /// The injected faults and unreachable instances that were found before the run.
     pub(super) surroundings: &'a Surroundings,
     pub(super) meter: &'a ProgressMeter,
 }
 
 /// One side of an experiment, and its rounds so far.
 pub(super) struct Side {
+    /// This side's value of the varied setting, such as `raft`.
     pub(super) setting: &'static str,
     pub(super) plan: Plan,
     pub(super) rounds: Vec<RoundReport>,
@@ -39,15 +42,17 @@ impl Rounds<'_> {
     /// Runs all rounds. Returns the report and, for burst experiments, each side's first-round timeline.
     pub(super) async fn run(&self) -> anyhow::Result<(ExperimentReport, Vec<Timeline>)> {
         let Self { experiment, args, .. } = *self;
-        self.meter.begin(experiment.title());
+        self.meter.start_experiment(experiment.title());
+
         let side = |(setting, plan)| Side { setting, plan, rounds: Vec::new(), unavailable: None };
         let mut sides: Vec<_> = round_plans::sides(experiment, args).into_iter().map(side).collect();
         if sides.iter().any(|side| side.plan.fault.is_some()) && self.shop.ignores_faults().await {
-            let why = "this shop does not allow faults, and the round needs one";
+            let reason = "this shop does not allow faults, and the round needs one";
             for side in sides.iter_mut() {
-                side.unavailable = Some(why.to_owned());
+                side.unavailable = Some(reason.to_owned());
             }
         }
+
         let mut timelines = Vec::new();
         let mut failover = None;
         let mut traffic = None;
@@ -60,6 +65,7 @@ impl Rounds<'_> {
             Experiment::Traffic => traffic = self.send_traffic(&mut sides).await?,
             _ => timelines = self.send_bursts(&mut sides).await?,
         }
+
         let report = ExperimentReport {
             name: experiment,
             scenario: round_plans::scenario(experiment, args),
@@ -72,32 +78,35 @@ impl Rounds<'_> {
         Ok((report, timelines))
     }
 
+    /// Runs `--rounds` bursts for each side. Returns the timelines of the first round.
     async fn send_bursts(&self, sides: &mut [Side]) -> anyhow::Result<Vec<Timeline>> {
         let mut timelines = Vec::new();
-        for n in 0..self.args.rounds {
-            let round = format!("round {}/{}", n + 1, self.args.rounds);
-            let (later, sooner) = sides.split_at_mut(n as usize % sides.len().max(1));
-            for side in sooner.iter_mut().chain(later) {
+        for round_index in 0..self.args.rounds {
+            let round = format!("round {}/{}", round_index + 1, self.args.rounds);
+            let first_side = round_index as usize % sides.len().max(1);
+            let (head, tail) = sides.split_at_mut(first_side);
+            for side in tail.iter_mut().chain(head) {
                 if side.unavailable.is_none() {
-                    let seed = self.args.seed.wrapping_add(n.into());
+                    let seed = self.args.seed.wrapping_add(round_index.into());
                     let plan = Plan { run: RunId::fresh(), seed, ..side.plan.clone() };
                     let label = format!("{} {}, {round}", self.experiment.name(), side.setting);
                     match self.send_burst(&plan, &label).await {
                         Ok((report, timeline)) => {
                             side.rounds.push(report);
-                            if n == 0 {
+                            if round_index == 0 {
                                 timelines.push(timeline);
                             }
                         }
-                        Err(error) => side.unavailable = Some(why_unavailable(error.downcast()?)?),
+                        Err(error) => side.unavailable = Some(unavailable_reason(error.downcast()?)?),
                     }
                 }
-                self.meter.count(&round, side.setting, side.rounds.get(n as usize));
+                self.meter.finish_round(&round, side.setting, side.rounds.get(round_index as usize));
             }
         }
         Ok(timelines)
     }
 
+    /// Runs and judges one burst. `label` is shown beside the progress bar.
     async fn send_burst(&self, plan: &Plan, label: &str) -> anyhow::Result<(RoundReport, Timeline)> {
         let progress = Progress::default();
         let mut goose_requests = None;
@@ -106,16 +115,18 @@ impl Rounds<'_> {
             goose_requests = Some(sent.goose_requests);
             anyhow::Ok(sent.burst)
         };
-        let evidence =
-            self.meter.during(label, &progress, round::play(self.shop, plan, &progress, burst)).await?;
+        let round = round::play(self.shop, plan, &progress, burst);
+        let evidence = self.meter.show_during(label, &progress, round).await?;
+
         if self.used_other_protection(&evidence) {
-            let wanted = plan.charge_strategy();
+            let expected = plan.charge_strategy();
             let detail = format!(
-                "the shop did not use the charge strategy {wanted}: it is too old, or a service has no \
+                "the shop did not use the charge strategy {expected}: it is too old, or a service has no \
                  --lock-urls"
             );
             bail!(ShopError::StrategyUnavailable { detail });
         }
+
         let report = if self.surroundings.pauses_holders_in(self.experiment.service()) {
             judge::experiment_with_pauses(&evidence, self.experiment.race())
         } else {
@@ -128,11 +139,14 @@ impl Rounds<'_> {
     /// Whether the shop used a different protection than the lock under test. The result would then be
     /// wrongly credited to that lock.
     fn used_other_protection(&self, evidence: &Evidence) -> bool {
-        matches!(self.experiment, Experiment::DoubleClick | Experiment::DeliveredTwice)
-            && (evidence.charge_strategy() != evidence.plan.charge_strategy()
-                || evidence.lock_use.without_lock.contains(self.experiment.service()))
+        if !matches!(self.experiment, Experiment::DoubleClick | Experiment::DeliveredTwice) {
+            return false;
+        }
+        let used_other_strategy = evidence.charge_strategy() != evidence.plan.charge_strategy();
+        used_other_strategy || evidence.lock_use.without_lock.contains(self.experiment.service())
     }
 
+    /// Runs the first test of `leader-fails`: a sale during which the lock cluster's leader is partitioned.
     async fn partition_leader(&self, side: &mut Side) -> anyhow::Result<Option<Failover>> {
         let plan = Plan { seed: self.args.seed, ..side.plan.clone() };
         let progress = Progress::default();
@@ -144,57 +158,60 @@ impl Rounds<'_> {
             goose_requests = Some(sent.goose_requests);
             anyhow::Ok(sent.burst)
         };
+
         let round = failover::run(self.shop, &plan, &progress, send);
-        match self.meter.during(&self.experiment.name(), &progress, round).await {
-            Ok((report, seen)) => {
+        match self.meter.show_during(&self.experiment.name(), &progress, round).await {
+            Ok((report, failover)) => {
                 side.rounds.push(RoundReport { goose_requests, ..report });
-                timeline = Some(seen);
+                timeline = Some(failover);
             }
-            Err(error) => side.unavailable = Some(why_unavailable(error.downcast()?)?),
+            Err(error) => side.unavailable = Some(unavailable_reason(error.downcast()?)?),
         }
-        self.meter.count("round 1/1", side.setting, side.rounds.first());
+        self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
         Ok(timeline)
     }
 
+    /// Runs the second test of `leader-fails`: a purchase holds the lock while a new leader is elected.
     async fn hold_lock_across_election(&self, side: &mut Side) -> anyhow::Result<()> {
         let plan = Plan { run: RunId::fresh(), seed: self.args.seed, ..side.plan.clone() };
         let progress = Progress::default();
         let label = "leader-fails, while the lock is held";
-        match self.meter.during(label, &progress, held_lock::run(self.shop, &plan, &progress)).await {
+        match self.meter.show_during(label, &progress, held_lock::run(self.shop, &plan, &progress)).await {
             Ok(report) => side.rounds.push(report),
-            Err(error) => side.unavailable = Some(why_unavailable(error)?),
+            Err(error) => side.unavailable = Some(unavailable_reason(error)?),
         }
-        self.meter.count("round 1/1", side.setting, side.rounds.first());
+        self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
         Ok(())
     }
 
+    /// Runs `paused-holder` for all sides together: each lock holder is paused until its lock expires.
     async fn pause_holders(&self, sides: &mut [Side]) -> anyhow::Result<()> {
         let plan = |side: &Side| Plan { run: RunId::fresh(), seed: self.args.seed, ..side.plan.clone() };
         let plans: Vec<_> = sides.iter().map(plan).collect();
         let progress = Progress::default();
         let label = "paused-holder, until the lock expires";
-        match self.meter.during(label, &progress, paused::run(self.shop, &plans, &progress)).await {
+        match self.meter.show_during(label, &progress, paused::run(self.shop, &plans, &progress)).await {
             Ok(reports) => {
                 for (side, report) in sides.iter_mut().zip(reports) {
                     side.rounds.push(report);
                 }
             }
             Err(error) => {
-                let why = why_unavailable(error)?;
+                let reason = unavailable_reason(error)?;
                 for side in sides.iter_mut() {
-                    side.unavailable = Some(why.clone());
+                    side.unavailable = Some(reason.clone());
                 }
             }
         }
         for side in sides.iter() {
-            self.meter.count("round 1/1", side.setting, side.rounds.first());
+            self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
         }
         Ok(())
     }
 }
 
 /// Returns why the shop cannot run a side. Any other error ends the comparison.
-pub(super) fn why_unavailable(error: ShopError) -> Result<String, ShopError> {
+pub(super) fn unavailable_reason(error: ShopError) -> Result<String, ShopError> {
     match error {
         ShopError::StrategyUnavailable { detail } => Ok(detail),
         error => Err(error),
@@ -211,6 +228,7 @@ fn served_too_few(round: &RoundReport) -> bool {
 }
 
 impl Side {
+    /// Combines this side's rounds into one verdict.
     fn judge(self, experiment: Experiment) -> SideReport {
         let mut result = judge::strategy(self.plan.strategy, self.rounds);
         let is_clean = matches!(result.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
@@ -218,12 +236,14 @@ impl Side {
             result.verdict = StrategyVerdict::Unknown;
             result.reason = "too few buyers were served to oversell any seat".to_owned();
         }
+
         match (self.unavailable, result.verdict) {
+            // A violation stands, even if the side became unavailable later.
             (None, _) | (_, StrategyVerdict::Fail) => {}
-            (Some(why), StrategyVerdict::Skipped) => result.reason = why,
-            (Some(why), _) => {
+            (Some(reason), StrategyVerdict::Skipped) => result.reason = reason,
+            (Some(reason), _) => {
                 result.verdict = StrategyVerdict::Unknown;
-                result.reason = format!("not available after round {}: {why}", result.rounds.len());
+                result.reason = format!("not available after round {}: {reason}", result.rounds.len());
             }
         }
         SideReport { setting: self.setting, result }

@@ -1,39 +1,44 @@
 //! Runs the [`traffic`] experiment: one round per arrival rate.
 //!
-//! Both sides run concurrently, each with its own events. A brief machine slowdown then affects both, which
-//! matters because the lock adds only a few milliseconds.
+//! The experiment compares two *sides*: the strategies `none` (no lock) and `raft`. They run concurrently,
+//! each with its own events. A brief machine slowdown then affects both, which matters because the lock adds
+//! only a few milliseconds.
 
 use std::time::{Duration, Instant};
 
 use buyers::{Burst, Evidence, Order, Plan, Progress, RunId, Shop, ShopError, judge};
 use futures::future::join_all;
 
-use super::rounds::{Rounds, Side, why_unavailable};
+use super::rounds::{Rounds, Side, unavailable_reason};
 use crate::drive_goose::send_buyers;
 use crate::measurements::traffic::{self, BUYERS, Curve, HALL_SEATS, Load, Point, SEATS};
 
 /// Concurrency and duration of the calibration run, which measures the shop's peak throughput.
-const CLIENTS: u32 = 16;
+const CALIBRATION_CLIENTS: u32 = 16;
 const CALIBRATION_TIME: Duration = Duration::from_secs(2);
+/// More seats per event than the calibration run can sell.
+const CALIBRATION_SEATS: u32 = 1_000_000;
 
 impl Rounds<'_> {
     /// Runs the rates on two `sides`: `none`, then `raft`. Returns `None` if the shop cannot run them.
     pub(super) async fn send_traffic(&self, sides: &mut [Side]) -> anyhow::Result<Option<Curve>> {
         let [none, raft] = sides else { return Ok(None) };
+
         let label = "traffic: choosing a load that the shop can serve";
         let progress = Progress::default();
         let load = match raft.unavailable.clone() {
             Some(detail) => Err(ShopError::StrategyUnavailable { detail }),
-            None => self.meter.during(label, &progress, choose_load(self.shop, &raft.plan)).await,
+            None => self.meter.show_during(label, &progress, choose_load(self.shop, &raft.plan)).await,
         };
         let load = match load {
             Ok(load) => load,
             Err(error) => {
-                raft.unavailable = Some(why_unavailable(error)?);
+                raft.unavailable = Some(unavailable_reason(error)?);
                 none.unavailable.clone_from(&raft.unavailable);
                 return Ok(None);
             }
         };
+
         let mut curve = Curve {
             load: load.buyers_per_s,
             seats: SEATS,
@@ -48,18 +53,22 @@ impl Rounds<'_> {
             let label = format!("traffic, {rate} per second");
             let progress = Progress::default();
             let round = self.send_rate([none, raft], rate, load, &progress);
-            curve.points.insert(0, self.meter.during(&label, &progress, round).await?);
+            let point = self.meter.show_during(&label, &progress, round).await?;
+            curve.points.insert(0, point);
         }
+
         // Order the rounds like the points, lowest rate first.
         none.rounds.reverse();
         raft.rounds.reverse();
         Ok(Some(curve))
     }
 
+    /// Returns the venue size that the report's estimate assumes.
     fn hall_seats(&self) -> u32 {
         if self.args.given.capacity { self.args.capacity } else { HALL_SEATS }
     }
 
+    /// Runs one round on both sides. Each event's buyers arrive at `rate` per second.
     async fn send_rate(
         &self,
         sides: [&mut Side; 2],
@@ -71,15 +80,16 @@ impl Rounds<'_> {
         let shop = self.shop;
         let seed = self.args.seed;
         let arrivals = load.arrivals(rate, traffic::seconds(rate, self.args.quick), seed);
+        // Both sides have the same number of buyers, with `BUYERS` for each event.
         let buyers = arrivals[0].len() as u32;
-        let events = arrivals[0].len() as u32 / BUYERS;
+        let events = buyers / BUYERS;
         let plans = sides.each_ref().map(|side| Plan { seed, events, buyers, ..with_fresh_ids(&side.plan) });
         let mut schedule = Vec::new();
-        for (plan, times) in plans.iter().zip(&arrivals) {
+        for (plan, arrival_times) in plans.iter().zip(&arrivals) {
             shop.prepare(plan).await?;
             let orders =
-                plan.burst_orders().into_iter().map(|it| Order { group: plan.strategy.name(), ..it });
-            schedule.extend(orders.zip(times.iter().copied()));
+                plan.burst_orders().into_iter().map(|order| Order { group: plan.strategy.name(), ..order });
+            schedule.extend(orders.zip(arrival_times.iter().copied()));
         }
 
         // 2. Send the buyers.
@@ -89,13 +99,13 @@ impl Rounds<'_> {
 
         // 3. Audit and judge each side.
         let mut measured = Vec::new();
-        for ((side, plan), times) in sides.into_iter().zip(&plans).zip(&arrivals) {
-            let own = records.iter().filter(|record| record.group == plan.strategy.name());
-            let burst = Burst::of(own.cloned().collect());
+        for ((side, plan), arrival_times) in sides.into_iter().zip(&plans).zip(&arrivals) {
+            let side_records = records.iter().filter(|record| record.group == plan.strategy.name());
+            let burst = Burst::of(side_records.cloned().collect());
             let evidence = Evidence::gather(shop, plan, burst, None, Vec::new(), progress).await;
             let report = judge::round(&evidence);
-            self.meter.count(&format!("rate {rate:>4}"), side.setting, Some(&report));
-            measured.push(load.measure(times, &evidence, &report, self.hall_seats()));
+            self.meter.finish_round(&format!("rate {rate:>4}"), side.setting, Some(&report));
+            measured.push(load.measure(arrival_times, &evidence, &report, self.hall_seats()));
             side.rounds.push(report);
         }
         let raft = measured.remove(1);
@@ -114,24 +124,28 @@ fn with_fresh_ids(plan: &Plan) -> Plan {
 /// Briefly measures peak throughput with the lock, and derives the load from it. Each client has its own
 /// event.
 async fn choose_load(shop: &Shop, with_lock: &Plan) -> Result<Load, ShopError> {
-    let plan = Plan { events: CLIENTS, capacity: 1_000_000, ..with_fresh_ids(with_lock) };
+    let plan = Plan { events: CALIBRATION_CLIENTS, capacity: CALIBRATION_SEATS, ..with_fresh_ids(with_lock) };
     shop.probe(&plan).await?;
     shop.prepare(&plan).await?;
-    let began = Instant::now();
-    let clients = (0..CLIENTS).map(async |client| {
-        let mut times_ms = Vec::new();
-        for buyer in (client..).step_by(CLIENTS as usize) {
-            let sent = Instant::now();
-            if sent - began > CALIBRATION_TIME {
+
+    let started_at = Instant::now();
+    let clients = (0..CALIBRATION_CLIENTS).map(async |client| {
+        let mut latencies_ms = Vec::new();
+        // Buyer `n` wants event `n mod events`, so this step keeps the client on its own event.
+        for buyer in (client..).step_by(CALIBRATION_CLIENTS as usize) {
+            let sent_at = Instant::now();
+            if sent_at - started_at > CALIBRATION_TIME {
                 break;
             }
             if shop.buy(&plan.burst_order(buyer), plan.request_timeout).await.is_completed() {
-                times_ms.push(sent.elapsed().as_secs_f64() * 1000.0);
+                latencies_ms.push(sent_at.elapsed().as_secs_f64() * 1000.0);
             }
         }
-        times_ms
+        latencies_ms
     });
-    let load = Load::of(join_all(clients).await.concat(), began.elapsed());
+    let latencies_ms = join_all(clients).await.concat();
+    let load = Load::of(latencies_ms, started_at.elapsed());
+
     // The shop captures payments after it responds. Wait for that, or it would slow down the first rate.
     shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
     Ok(load)

@@ -15,10 +15,11 @@ use tokio::runtime::Handle;
 
 /// Maximum events per run.
 const EVENTS_MAX: usize = 10_000;
-/// How long a purchase waits for its event's baseline audit. Shorter than a VU's busy limit.
-const BASELINE_AUDIT_WAIT: Duration = Duration::from_secs(10);
+/// How long a purchase waits for its event's baseline audit. This blocks the script's virtual user (VU), so
+/// it is shorter than the default `--busy-limit`.
+const BASELINE_AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last audit waits for purchases that continue in the background.
-const LAST_AUDIT_WAIT: Duration = Duration::from_secs(60);
+const LAST_AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An event's state before the script's first purchase.
 #[derive(Debug, Clone)]
@@ -27,28 +28,33 @@ pub(super) enum Baseline {
     New,
     /// The event did not exist.
     Absent,
+    /// The event already existed, and had this audit.
     Audited(Box<AuditReport>),
     /// The event could not be audited, or other purchases were still in progress.
     Unknown,
 }
 
 /// An event before and after a run.
-pub(super) struct Audited {
+pub(super) struct AuditedEvent {
     pub(super) before: Baseline,
     pub(super) after: AuditReport,
 }
 
-pub(super) struct Events {
+/// The events of one run, shared by all VUs.
+pub(super) struct EventTracker {
     shop: Shop,
+    /// Runs the baseline audits while a VU's thread is blocked.
     runtime: Handle,
+    /// Concurrent first purchases of an event wait on its `OnceLock`, so the baseline is taken only once.
     events: Mutex<BTreeMap<EventId, Arc<OnceLock<Baseline>>>>,
 }
 
-impl Events {
+impl EventTracker {
     pub(super) fn new(shop: &Shop) -> Self {
         Self { shop: shop.clone(), runtime: Handle::current(), events: Mutex::default() }
     }
 
+    /// Registers an event that the script has created.
     pub(super) fn after_creation(&self, id: EventId) {
         self.track(id, || Baseline::New);
     }
@@ -57,11 +63,15 @@ impl Events {
     pub(super) fn before_purchase(&self, id: EventId) {
         self.track(id.clone(), || {
             let shop = self.shop.clone();
-            let (sender, before) = mpsc::channel();
+            let (baseline_tx, baseline_rx) = mpsc::channel();
             self.runtime.spawn(async move {
-                sender.send(tokio::time::timeout(BASELINE_AUDIT_WAIT, baseline_audit(&shop, id)).await)
+                let result = tokio::time::timeout(BASELINE_AUDIT_TIMEOUT, baseline_audit(&shop, id)).await;
+                baseline_tx.send(result)
             });
-            before.recv().ok().and_then(Result::ok).unwrap_or(Baseline::Unknown)
+            match baseline_rx.recv() {
+                Ok(Ok(baseline)) => baseline,
+                _ => Baseline::Unknown,
+            }
         });
     }
 
@@ -72,18 +82,20 @@ impl Events {
     }
 
     /// Audits all tracked events that exist. If the audits are incomplete, also returns the reason.
-    pub(super) async fn audit(&self) -> (Vec<Audited>, Option<String>) {
-        let events = std::mem::take(&mut *self.events());
+    pub(super) async fn audit(&self) -> (Vec<AuditedEvent>, Option<String>) {
+        let events = std::mem::take(&mut *self.lock_events());
         let is_within_limit = events.len() <= EVENTS_MAX;
+
+        // Leave out the events that the script asked for, but that do not exist.
         let mut ids = Vec::new();
         let mut baselines = Vec::new();
-        let mut is_down = false;
+        let mut is_shop_down = false;
         for (id, before) in events {
             let before = before.get().cloned().unwrap_or(Baseline::Unknown);
             // Stop probing once the shop is down, or every remaining request would wait for it.
-            if !is_down && matches!(before, Baseline::Absent | Baseline::Unknown) {
+            if !is_shop_down && matches!(before, Baseline::Absent | Baseline::Unknown) {
                 let audit = self.shop.audit(&id).await;
-                is_down = matches!(audit, Err(ShopError::Unreachable { .. }));
+                is_shop_down = matches!(audit, Err(ShopError::Unreachable { .. }));
                 if is_absent(&audit) {
                     continue;
                 }
@@ -91,45 +103,52 @@ impl Events {
             ids.push(id);
             baselines.push(before);
         }
-        let (audits, is_at_rest) = self.shop.audit_at_rest(&ids, LAST_AUDIT_WAIT).await;
-        let doubt = if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
+
+        let (audits, is_at_rest) = self.shop.audit_at_rest(&ids, LAST_AUDIT_TIMEOUT).await;
+        let incomplete_reason = if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
             Some("the shop stopped responding, so nothing could be audited".to_owned())
         } else if audits.is_none() {
             Some("an audit could not be read, so nothing was counted".to_owned())
         } else if !is_at_rest {
-            Some(format!("purchases or holds had not ended {} s after the script", LAST_AUDIT_WAIT.as_secs()))
+            Some(format!(
+                "purchases or holds had not ended {} s after the script",
+                LAST_AUDIT_TIMEOUT.as_secs()
+            ))
         } else if !is_within_limit {
             Some(format!("the script has more than {EVENTS_MAX} events"))
         } else {
             None
         };
+
         let audits = baselines.into_iter().zip(audits.unwrap_or_default());
-        (audits.map(|(before, after)| Audited { before, after }).collect(), doubt)
+        (audits.map(|(before, after)| AuditedEvent { before, after }).collect(), incomplete_reason)
     }
 
-    fn track(&self, id: EventId, before: impl FnOnce() -> Baseline) {
-        let mut events = self.events();
+    /// Registers an event, and calls `find_baseline` if the event has no baseline yet.
+    fn track(&self, id: EventId, find_baseline: impl FnOnce() -> Baseline) {
+        let mut events = self.lock_events();
         // Allow one extra entry, so that `audit` can tell that the limit was exceeded.
         if events.len() <= EVENTS_MAX || events.contains_key(&id) {
             let event = Arc::clone(events.entry(id).or_default());
+            // Unlock first, so that a slow audit does not block the purchases of other events.
             drop(events);
-            event.get_or_init(before);
+            event.get_or_init(find_baseline);
         }
     }
 
-    fn events(&self) -> MutexGuard<'_, BTreeMap<EventId, Arc<OnceLock<Baseline>>>> {
+    fn lock_events(&self) -> MutexGuard<'_, BTreeMap<EventId, Arc<OnceLock<Baseline>>>> {
         self.events.lock().expect("no VU panics while it holds the lock")
     }
 }
 
+/// Audits an event once it is *at rest*: no purchase is pending, and no seat is on hold.
 async fn baseline_audit(shop: &Shop, id: EventId) -> Baseline {
     if is_absent(&shop.audit(&id).await) {
         return Baseline::Absent;
     }
-    match shop.audit_at_rest(&[id], BASELINE_AUDIT_WAIT / 2).await {
-        (Some(mut audits), true) => {
-            audits.pop().map_or(Baseline::Unknown, |audit| Baseline::Audited(Box::new(audit)))
-        }
+    let (audits, is_at_rest) = shop.audit_at_rest(&[id], BASELINE_AUDIT_TIMEOUT / 2).await;
+    match audits.unwrap_or_default().pop() {
+        Some(audit) if is_at_rest => Baseline::Audited(Box::new(audit)),
         _ => Baseline::Unknown,
     }
 }

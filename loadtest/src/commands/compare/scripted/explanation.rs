@@ -19,32 +19,47 @@ const SENTENCES: [(State, &str); 6] = [
     (State::Skipped, "the shop cannot run the script"),
 ];
 
-/// `runs` holds each run's strategy and verdict, sorted by strategy. `line` is the current command line.
-pub(super) fn explanation(runs: &[(Strategy, State)], caveats: &Caveats, line: CommandLine) -> Explanation {
+/// The verdict on one run of the script.
+pub(super) struct RunVerdict {
+    pub(super) strategy: Strategy,
+    pub(super) state: State,
+}
+
+/// Says what happened with each strategy, and suggests a follow-up to the current `command_line`. `runs` must
+/// be grouped by strategy.
+pub(super) fn explanation(runs: &[RunVerdict], caveats: &Caveats, command_line: CommandLine) -> Explanation {
     // A strategy with several rounds gets its most important verdict.
     let rank = |state| SENTENCES.iter().position(|(other, _)| *other == state);
-    let strategies = runs.chunk_by(|a, b| a.0 == b.0);
-    let worst: Vec<_> = strategies.filter_map(|rounds| rounds.iter().min_by_key(|run| rank(run.1))).collect();
+    let worst_runs: Vec<_> = runs
+        .chunk_by(|a, b| a.strategy == b.strategy)
+        .filter_map(|rounds| rounds.iter().min_by_key(|run| rank(run.state)))
+        .collect();
+
     let mut sentences = Vec::new();
-    for (state, words) in &SENTENCES {
-        let names: Vec<_> = worst.iter().filter(|run| run.1 == *state).map(|run| run.0.name()).collect();
+    for (state, wording) in &SENTENCES {
+        let matching_runs = worst_runs.iter().filter(|run| run.state == *state);
+        let names: Vec<_> = matching_runs.map(|run| run.strategy.name()).collect();
         if !names.is_empty() {
-            sentences.push(format!("With the strategy {}, {words}.", names.join(" or ")));
+            sentences.push(format!("With the strategy {}, {wording}.", names.join(" or ")));
         }
     }
-    let cause = "In a race, two requests read the same data, and both sell or charge.";
-    let has_damage = worst.iter().any(|run| run.1 == State::Damage);
-    let why = if has_damage { vec![cause.to_owned()] } else { Vec::new() };
-    let line = line.for_same_shop().with_switch("quick").in_new_folder("experiments");
-    let next = SuggestedCommand::new("To see which protection prevents which damage", &line);
-    Explanation::new(sentences.join(" "), caveats, why, caveats.next(None, Some(next)))
+
+    let mut causes = Vec::new();
+    if worst_runs.iter().any(|run| run.state == State::Damage) {
+        causes.push("In a race, two requests read the same data, and both sell or charge.".to_owned());
+    }
+
+    let command_line = command_line.for_same_shop().with_switch("quick").in_new_folder("experiments");
+    let next = SuggestedCommand::new("To see which protection prevents which damage", &command_line);
+    Explanation::new(sentences.join(" "), caveats, causes, caveats.next(None, Some(next)))
 }
 
 /// Collects the runs' caveats. Buyers are not counted, because only the script knows which requests belong to
 /// the same buyer.
-pub(super) fn caveats(runs: &[(Strategy, State)], surroundings: Surroundings) -> Caveats {
-    let gaps = runs.iter().filter(|run| matches!(run.1, State::Unknown | State::Untested | State::Skipped));
-    let mut untested: Vec<_> = gaps.map(|(strategy, _)| format!("the strategy {strategy}")).collect();
+pub(super) fn caveats(runs: &[RunVerdict], surroundings: Surroundings) -> Caveats {
+    let inconclusive =
+        runs.iter().filter(|run| matches!(run.state, State::Unknown | State::Untested | State::Skipped));
+    let mut untested: Vec<_> = inconclusive.map(|run| format!("the strategy {}", run.strategy)).collect();
     untested.dedup();
     Caveats { surroundings, untested, ..Caveats::default() }
 }

@@ -28,8 +28,9 @@ use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::plural;
 
-use self::request_watcher::RequestWatcher;
-use self::verdict::Added;
+use self::explanation::RunVerdict;
+use self::request_watcher::{Observations, RequestWatcher};
+use self::verdict::AuditDelta;
 use crate::cli::CompareArgs;
 use crate::commands::health_probe;
 use crate::drive_goose::output_filter::OutputFilter;
@@ -48,7 +49,7 @@ struct Run {
     /// The audits of the events that existed before the run.
     audits_before: Vec<AuditReport>,
     /// `None` if no event was audited, or if an audit was inconclusive.
-    added: Option<Added>,
+    added: Option<AuditDelta>,
     /// Whether the script met its own thresholds and did not mark itself as failed.
     script_passed: bool,
     notes: Vec<String>,
@@ -58,24 +59,42 @@ struct Run {
 }
 
 impl Run {
+    /// Returns the entry for a strategy that the shop does not support.
+    fn skipped(strategy: Strategy, reason: String) -> Self {
+        Self {
+            strategy,
+            verdict: StrategyVerdict::Skipped,
+            audits: Vec::new(),
+            audits_before: Vec::new(),
+            added: None,
+            script_passed: false,
+            checks: vec![Check::audit(format!("audit ({strategy})"), State::Skipped, reason.clone())],
+            notes: vec![reason],
+            result: None,
+        }
+    }
+
     /// Returns the verdict to display. It comes from the audit, which is always the last check.
     fn state(&self) -> State {
         self.checks.last().map_or(self.verdict.into(), |audit| audit.verdict)
     }
 }
 
+/// Runs the comparison, writes `script.json`, and returns the exit status.
 pub(super) async fn run(args: &CompareArgs, script: &Path) -> anyhow::Result<u8> {
     ensure!(script.is_file(), "cannot read {}: the script must be an existing file", script.display());
     ensure!(
-        script.extension().is_none_or(|kind| kind != "toml"),
+        script.extension().is_none_or(|extension| extension != "toml"),
         "a TOML script is for `loadtest sale --script`"
     );
+
     let file = args.out.join("script.json");
     let mut reserved = ReservedFiles::reserve(vec![ReportFile::new(&file, Format::Json)], EXIT_INCOMPLETE)?;
     let status = compare(args, script, &file, &mut reserved).await;
     reserved.record_error(status)
 }
 
+/// Runs all rounds, prints the summary, and writes the runs to `file`, which is already `reserved`.
 async fn compare(
     args: &CompareArgs,
     script: &Path,
@@ -89,13 +108,15 @@ async fn compare(
         for &strategy in &strategies {
             errln!("round {round}/{} {strategy}", args.rounds);
             let target = Target::open(&args.shop).await?;
-            let run = async |_: &_| one_run(args, &target, script, strategy).await;
+            let run = async |_: &_| run_and_audit(args, &target, script, strategy).await;
             runs.push(health_probe::watch(&target, &mut surroundings, run).await?);
         }
+        // Each round starts with a different strategy.
         strategies.rotate_left(1);
     }
     runs.sort_by_key(|run| args.strategies.iter().position(|&strategy| strategy == run.strategy));
-    let money = match args.charge_strategy {
+
+    let charge_note = match args.charge_strategy {
         Some(strategy) => format!("All runs have the charge strategy {strategy}."),
         None => {
             "Each strategy also brings its own charge strategy, unless the script names one. To change only \
@@ -103,17 +124,9 @@ async fn compare(
                 .to_owned()
         }
     };
+    let conclusion = conclude(args, &runs, surroundings);
+    out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&charge_note, 0));
 
-    let side =
-        |run: &Run| StrategyReport { verdict: run.verdict, ..judge::strategy(run.strategy, Vec::new()) };
-    let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
-    let conclusion = Conclusion::of_shop(&runs.iter().map(side).collect::<Vec<_>>(), checks);
-    let verdicts: Vec<_> = runs.iter().map(|run| (run.strategy, run.state())).collect();
-    let caveats = explanation::caveats(&verdicts, surroundings);
-    let line = args.command_line().with_reports_in(&args.out);
-    let conclusion =
-        conclusion.with_explanation(explanation::explanation(&verdicts, &caveats, line), &caveats);
-    out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&money, 0));
     let result = Conclusion { checks: Vec::new(), ..conclusion.clone() };
     for run in &mut runs {
         run.result = Some(result.clone());
@@ -124,7 +137,25 @@ async fn compare(
     Ok(conclusion.status())
 }
 
-async fn one_run(
+/// Combines the runs into the command's verdict and its explanation.
+fn conclude(args: &CompareArgs, runs: &[Run], surroundings: Surroundings) -> Conclusion {
+    let reports: Vec<_> = runs
+        .iter()
+        .map(|run| StrategyReport { verdict: run.verdict, ..judge::strategy(run.strategy, Vec::new()) })
+        .collect();
+    let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
+    let conclusion = Conclusion::of_shop(&reports, checks);
+
+    let verdicts: Vec<_> =
+        runs.iter().map(|run| RunVerdict { strategy: run.strategy, state: run.state() }).collect();
+    let caveats = explanation::caveats(&verdicts, surroundings);
+    let command_line = args.command_line().with_reports_in(&args.out);
+    let explanation = explanation::explanation(&verdicts, &caveats, command_line);
+    conclusion.with_explanation(explanation, &caveats)
+}
+
+/// Runs the script once with `strategy`, and judges the audits of its events.
+async fn run_and_audit(
     args: &CompareArgs,
     target: &Target,
     script: &Path,
@@ -133,55 +164,37 @@ async fn one_run(
     let plan = Plan {
         charge_strategy: args.charge_strategy,
         payment_key: args.payment_key,
-        fault: args.widening(),
+        fault: args.widening_fault(),
         ..Plan::new(RunId::fresh(), strategy)
     };
     match target.shop.probe(&plan).await {
-        Err(ShopError::StrategyUnavailable { detail }) => {
-            let verdict = StrategyVerdict::Skipped;
-            return Ok(Run {
-                strategy,
-                verdict,
-                audits: Vec::new(),
-                audits_before: Vec::new(),
-                added: None,
-                script_passed: false,
-                checks: vec![Check::audit(format!("audit ({strategy})"), State::Skipped, detail.clone())],
-                notes: vec![detail],
-                result: None,
-            });
-        }
-        probed => probed?,
+        Err(ShopError::StrategyUnavailable { detail }) => return Ok(Run::skipped(strategy, detail)),
+        result => result?,
     }
+
     let (outcome, watcher) = run_script(args, script, &target.shop, &plan).await?;
-    let (events, why_incomplete) = watcher.events.audit().await;
-    let seen = watcher.seen();
-    let added = Added::to(&events);
+    let (events, incomplete_reason) = watcher.events.audit().await;
+    let observations = watcher.observations();
+    let added = AuditDelta::sum_over(&events);
     let is_counted = !events.is_empty() && events.iter().all(|event| event.after.verdict != Verdict::Unknown);
 
-    let mut notes = Vec::from_iter(why_incomplete);
-    notes.extend(seen.responses.evidence_gaps(is_counted.then_some(added.sold)));
-    if seen.elsewhere > 0 {
-        let purchases = plural(seen.elsewhere, "purchase");
-        notes.push(format!(
-            "{purchases} went to an address other than BASE_URL, and only that shop is audited"
-        ));
-    }
-    if outcome.broken_iterations > 0 {
-        notes.push(format!("{} did not finish", plural(outcome.broken_iterations, "iteration")));
-    }
-    let money = plan.charge_strategy().never_charges_twice() && !seen.allows_double_charge;
-    let promises = Promises { seats: strategy.never_oversells(), purchases: money, charges: money };
-    let (verdict, notes_on_events) = verdict::judge(&events, promises, !notes.is_empty());
+    let mut notes = Vec::from_iter(incomplete_reason);
+    notes.extend(evidence_gaps(&observations, &outcome, is_counted.then_some(added.sold)));
+    let lacks_evidence = !notes.is_empty();
+    let charges_once = plan.charge_strategy().never_charges_twice() && !observations.allows_double_charge;
+    let promises =
+        Promises { seats: strategy.never_oversells(), purchases: charges_once, charges: charges_once };
+    let (verdict, notes_on_events) = verdict::judge(&events, promises, lacks_evidence);
+
     notes.extend(notes_on_events);
-    if added.double_charged > 0 && seen.allows_double_charge {
+    if added.double_charged > 0 && observations.allows_double_charge {
         notes.push(
             "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice \
              regardless of inventory's lock"
                 .to_owned(),
         );
     }
-    let is_untested = added.sold > 0 && !seen.responses.have_overlapped;
+    let is_untested = added.sold > 0 && !observations.responses.has_overlap;
     if is_untested {
         notes.push(
             "no two purchases of one event overlapped, so this run did not test the lock: give each event \
@@ -189,6 +202,7 @@ async fn one_run(
                 .to_owned(),
         );
     }
+
     let state =
         if verdict == StrategyVerdict::Pass && is_untested { State::Untested } else { verdict.into() };
     let observed = notes.first().map_or(verdict.name(), String::as_str);
@@ -206,6 +220,21 @@ async fn one_run(
         checks,
         result: None,
     })
+}
+
+/// Returns the reasons why a clean audit would prove nothing. `sold` is the number of new tickets, if known.
+fn evidence_gaps(observations: &Observations, outcome: &Outcome, sold: Option<i64>) -> Vec<String> {
+    let mut gaps = observations.responses.evidence_gaps(sold);
+    if observations.purchases_elsewhere > 0 {
+        let purchases = plural(observations.purchases_elsewhere, "purchase");
+        gaps.push(format!(
+            "{purchases} went to an address other than BASE_URL, and only that shop is audited"
+        ));
+    }
+    if outcome.broken_iterations > 0 {
+        gaps.push(format!("{} did not finish", plural(outcome.broken_iterations, "iteration")));
+    }
+    gaps
 }
 
 /// Returns the script's checks followed by `audit`, each labelled with the strategy.
@@ -234,25 +263,28 @@ async fn run_script(
 ) -> anyhow::Result<(Outcome, Arc<RequestWatcher>)> {
     // Parse, so that the environment variables of `loadtest run`, such as its limits, apply here too.
     #[expect(clippy::disallowed_methods, reason = "not a test")]
-    let mut run = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
+    let mut run_args = RunArgs::try_parse_from([Path::new("run"), Path::new("--"), script])?;
     // Each run would overwrite these files, and none of them would have the audit.
-    run.report_file = Vec::new();
-    run.summary_export = None;
-    run.out = Vec::new();
+    run_args.report_file = Vec::new();
+    run_args.summary_export = None;
+    run_args.out = Vec::new();
     let token = args.shop.presenter.presenter_token.as_ref().map_or("", |token| token.expose());
-    let own = [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
-    run.env = args.env.iter().cloned().chain(own.map(|(name, value)| format!("{name}={value}"))).collect();
+    let variables =
+        [("BASE_URL", shop.base()), ("STRATEGY", plan.strategy.name()), ("PRESENTER_TOKEN", token)];
+    run_args.env = args.env.clone();
+    run_args.env.extend(variables.map(|(name, value)| format!("{name}={value}")));
 
     let watcher = Arc::new(RequestWatcher::new(shop, plan)?);
     let hook = Arc::clone(&watcher);
-    let (done, outcome) = tokio::sync::oneshot::channel();
+    let (outcome_tx, outcome_rx) = tokio::sync::oneshot::channel();
     let _filter = OutputFilter::hide_all()?;
     // Not `spawn_blocking`: after Ctrl-C, the runtime would wait for it.
     std::thread::spawn(move || {
-        let outcome = goose_k6::run(run, Some(hook), &AtomicBool::new(false));
-        let _ = done.send(outcome);
+        let outcome = goose_k6::run(run_args, Some(hook), &AtomicBool::new(false));
+        let _ = outcome_tx.send(outcome);
     });
-    let outcome = outcome.await?;
+    let outcome = outcome_rx.await?;
+
     if let Some(failure) = &outcome.failure
         && !matches!(failure.exit, Exit::Thresholds | Exit::MarkedFailed)
     {
@@ -263,17 +295,17 @@ async fn run_script(
         );
         bail!("{message}");
     }
-    if let Some(header) = &watcher.seen().conflict {
+    if let Some(header) = &watcher.observations().conflict {
         bail!("the script sends {header}: leave this header out");
     }
     Ok((outcome, watcher))
 }
 
+/// Formats one row per run, followed by the runs' notes.
 fn table(runs: &[Run]) -> String {
-    let mut table = service_kit::table_of_numbers(
-        ["verdict", "strategy", "seats", "sold", "oversold", "extra charges", "thresholds"],
-        2,
-    );
+    let headers = ["verdict", "strategy", "seats", "sold", "oversold", "extra charges", "thresholds"];
+    let text_columns = 2;
+    let mut table = service_kit::table_of_numbers(headers, text_columns);
     let mut notes = String::new();
     for run in runs {
         let mut row = vec![run.state().name().to_owned(), run.strategy.to_string()];

@@ -10,28 +10,33 @@ use std::sync::{Mutex, MutexGuard};
 use buyers::{Answer, Order, Plan};
 use goose_k6::{Hook, Request};
 use reqwest::header::HeaderValue;
-use reqwest::{Method, Url};
+use reqwest::{Method, StatusCode, Url};
 use serde::Deserialize;
 use service_kit::extract;
 use ticketing_types::{ChargeStrategy, EventId, PaymentKey, header};
 
-use super::events::Events;
+use super::events::EventTracker;
 use super::responses::ResponseTally;
 
-const EVENTS: &str = "/v1/events";
+const EVENTS_PATH: &str = "/v1/events";
+/// The status that k6 reports for a request without a response.
+const NO_RESPONSE: u16 = 0;
 
+/// The hook that the k6 runner calls around each request of the script's virtual users (VUs).
 pub(super) struct RequestWatcher {
     shop: Url,
+    /// The comparison's settings, which every purchase must carry.
     headers: Vec<(&'static str, HeaderValue)>,
-    seen: Mutex<Observations>,
-    pub(super) events: Events,
+    observations: Mutex<Observations>,
+    pub(super) events: EventTracker,
 }
 
+/// What the watcher has seen of the script's purchases.
 #[derive(Default)]
 pub(super) struct Observations {
     pub(super) responses: ResponseTally,
     /// Purchases that were sent to an origin other than `BASE_URL`.
-    pub(super) elsewhere: u64,
+    pub(super) purchases_elsewhere: u64,
     /// Whether any purchase used a setting that does not guarantee a single charge.
     pub(super) allows_double_charge: bool,
     /// A header from the script that conflicts with the comparison's settings.
@@ -46,7 +51,7 @@ struct Cart {
 
 /// The response to `POST /v1/events`. The shop chooses the id if the request has none.
 #[derive(Deserialize)]
-struct Created {
+struct CreatedEvent {
     id: EventId,
 }
 
@@ -64,11 +69,16 @@ impl RequestWatcher {
                 headers.push((name, value.parse()?));
             }
         }
-        Ok(Self { shop: shop.base().parse()?, headers, seen: Mutex::default(), events: Events::new(shop) })
+        Ok(Self {
+            shop: shop.base().parse()?,
+            headers,
+            observations: Mutex::default(),
+            events: EventTracker::new(shop),
+        })
     }
 
-    pub(super) fn seen(&self) -> MutexGuard<'_, Observations> {
-        self.seen.lock().expect("no VU panics while it holds the lock")
+    pub(super) fn observations(&self) -> MutexGuard<'_, Observations> {
+        self.observations.lock().expect("no VU panics while it holds the lock")
     }
 
     fn is_for_shop(&self, request: &Request) -> bool {
@@ -82,54 +92,67 @@ impl Hook for RequestWatcher {
             return;
         }
         if !self.is_for_shop(request) {
-            self.seen().elsewhere += 1;
+            self.observations().purchases_elsewhere += 1;
             return;
         }
-        for (name, wanted) in &self.headers {
-            let sent = request.headers.entry(*name).or_insert(wanted.clone());
-            if !sent.as_bytes().eq_ignore_ascii_case(wanted.as_bytes()) {
-                self.seen().conflict = Some(format!("{name}: {sent:?} instead of {wanted:?}"));
+
+        for (name, expected) in &self.headers {
+            let sent = request.headers.entry(*name).or_insert(expected.clone());
+            if !sent.as_bytes().eq_ignore_ascii_case(expected.as_bytes()) {
+                self.observations().conflict = Some(format!("{name}: {sent:?} instead of {expected:?}"));
             }
         }
-        let sent = |name| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let has_fresh_key =
-            sent(header::PAYMENT_KEY).parse().is_ok_and(|key: PaymentKey| key == PaymentKey::Fresh);
-        let may_charge_twice = sent(header::CHARGE_STRATEGY)
-            .parse()
-            .is_ok_and(|money: ChargeStrategy| !money.never_charges_twice());
-        if has_fresh_key || may_charge_twice {
-            self.seen().allows_double_charge = true;
+        if allows_double_charge(request) {
+            self.observations().allows_double_charge = true;
         }
-        let events = events_of(request);
+
+        let events = event_ids(request);
         for event in &events {
             self.events.before_purchase(event.clone());
         }
-        self.seen().responses.send(events);
+        self.observations().responses.record_request(events);
     }
 
     fn after(&self, _request: &Request, _status: u16) {}
 
     fn reads_body(&self, request: &Request) -> bool {
-        self.is_for_shop(request) && (is_post(request, Order::PATH) || is_post(request, EVENTS))
+        self.is_for_shop(request) && (is_post(request, Order::PATH) || is_post(request, EVENTS_PATH))
     }
 
     fn after_body(&self, request: &Request, status: u16, body: &[u8]) {
         if is_post(request, Order::PATH) {
-            let answer =
-                if status == 0 { Answer::default() } else { Answer::parse(status, false, None, body) };
+            let answer = if status == NO_RESPONSE {
+                Answer::default()
+            } else {
+                Answer::parse(status, false, None, body)
+            };
             for ticket in &answer.tickets {
                 self.events.after_sale(ticket.event_id.clone());
             }
+            // A retry has the same key and body, so these identify the purchase.
             let purchase = (request.headers.get(header::IDEMPOTENCY_KEY), &request.body);
-            self.seen().responses.receive(purchase, &events_of(request), &answer);
-        } else if let (201, Ok(Created { id })) = (status, serde_json::from_slice(body)) {
+            self.observations().responses.record_response(purchase, &event_ids(request), &answer);
+        } else if status == StatusCode::CREATED
+            && let Ok(CreatedEvent { id }) = serde_json::from_slice(body)
+        {
             self.events.after_creation(id);
         }
     }
 }
 
-fn events_of(purchase: &Request) -> BTreeSet<EventId> {
-    let items = extract::parse(&purchase.body).map_or_else(|_| Vec::new(), |cart: Cart| cart.items);
+/// Whether a purchase asks for fresh payment keys or an unsafe charge strategy.
+fn allows_double_charge(purchase: &Request) -> bool {
+    let header_value =
+        |name| purchase.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let payment_key = header_value(header::PAYMENT_KEY).parse::<PaymentKey>();
+    let charge_strategy = header_value(header::CHARGE_STRATEGY).parse::<ChargeStrategy>();
+    matches!(payment_key, Ok(PaymentKey::Fresh))
+        || charge_strategy.is_ok_and(|strategy| !strategy.never_charges_twice())
+}
+
+/// Returns the events in a purchase's cart, as far as they can be parsed.
+fn event_ids(purchase: &Request) -> BTreeSet<EventId> {
+    let Ok(Cart { items }) = extract::parse(&purchase.body) else { return BTreeSet::new() };
     items.iter().filter_map(|item| EventId::deserialize(&item["event_id"]).ok()).collect()
 }
 

@@ -11,75 +11,86 @@ use buyers::Answer;
 use ticketing_types::{EventId, ProblemKind};
 
 /// Maximum purchases tracked while they await a retry. Any more count as failed immediately.
-const BUSY_MAX: usize = 100_000;
+const AWAITING_RETRY_MAX: usize = 100_000;
 /// Limits for a note: how many kinds of response it lists, and the length of each reason in characters.
-const KINDS_SHOWN: usize = 3;
+const KINDS_SHOWN_MAX: usize = 3;
 const REASON_LEN_MAX: usize = 200;
 
 /// Response counts by label.
 type Counts = BTreeMap<String, u64>;
 
+/// The purchase requests and responses of one script run.
 #[derive(Default)]
 pub(super) struct ResponseTally {
     sent: u64,
     /// In-flight purchases per event. Events without any are removed.
-    in_progress: HashMap<EventId, u64>,
+    in_flight: HashMap<EventId, u64>,
     answered: u64,
     /// Purchases that got tickets, or that continue in the background.
     accepted: u64,
     /// Whether any response contained tickets.
     has_tickets: bool,
     /// Whether two purchases of one event were in progress at the same time.
-    pub(super) have_overlapped: bool,
+    pub(super) has_overlap: bool,
     /// Normal rejections, such as "sold out".
     rejected: Counts,
     /// Purchases that did not compete for a seat. These are the ones that a note calls "rejected".
     failed: Counts,
     /// Labels of the purchases that got 429 or 503 and have not been served since, by request hash.
-    busy: HashMap<u64, String>,
+    awaiting_retry: HashMap<u64, String>,
     /// The shop's first reason for each label.
     reasons: BTreeMap<String, String>,
 }
 
 impl ResponseTally {
-    pub(super) fn send(&mut self, events: BTreeSet<EventId>) {
+    /// Counts a purchase request for seats of `events`.
+    pub(super) fn record_request(&mut self, events: BTreeSet<EventId>) {
         self.sent += 1;
         for event in events {
-            let count = self.in_progress.entry(event).or_default();
+            let count = self.in_flight.entry(event).or_default();
             *count += 1;
-            self.have_overlapped |= *count > 1;
+            self.has_overlap |= *count > 1;
         }
     }
 
     /// Counts a response. `purchase` must be the same for a request and its retries.
-    pub(super) fn receive(&mut self, purchase: impl Hash, events: &BTreeSet<EventId>, answer: &Answer) {
-        self.in_progress.retain(|event, count| {
+    pub(super) fn record_response(
+        &mut self,
+        purchase: impl Hash,
+        events: &BTreeSet<EventId>,
+        answer: &Answer,
+    ) {
+        self.in_flight.retain(|event, count| {
             if events.contains(event) {
                 *count -= 1;
             }
             *count > 0
         });
+
         let Some(status) = answer.status else { return };
         self.answered += 1;
-        let purchase = self.busy.hasher().hash_one(purchase);
+        let purchase = self.awaiting_retry.hasher().hash_one(purchase);
         let label = answer.label();
         if let Some(reason) = &answer.detail {
             // The reason may echo the script's input and is printed to a terminal, so sanitize it.
             let printable = || reason.chars().filter(|c| !c.is_control()).take(REASON_LEN_MAX).collect();
             self.reasons.entry(label.clone()).or_insert_with(printable);
         }
+
         match (status, answer.problem_kind()) {
             (201 | 202, _) => {
-                self.busy.remove(&purchase);
+                self.awaiting_retry.remove(&purchase);
                 self.accepted += 1;
                 self.has_tickets |= answer.is_completed();
             }
+            // A declined card, a conflict such as "sold out", or the per-buyer limit.
             (402 | 409, _) | (422, Some(ProblemKind::LimitReached)) => {
-                self.busy.remove(&purchase);
+                self.awaiting_retry.remove(&purchase);
                 *self.rejected.entry(label).or_default() += 1;
             }
-            (429 | 503, _) if self.busy.len() < BUSY_MAX => {
-                self.busy.insert(purchase, label);
+            // The shop is busy. This counts as a failure only if no retry is served.
+            (429 | 503, _) if self.awaiting_retry.len() < AWAITING_RETRY_MAX => {
+                self.awaiting_retry.insert(purchase, label);
             }
             _ => *self.failed.entry(label).or_default() += 1,
         }
@@ -90,8 +101,9 @@ impl ResponseTally {
     pub(super) fn evidence_gaps(&self, sold: Option<i64>) -> Vec<String> {
         let sent = self.sent;
         let mut evidence_gaps = Vec::new();
+
         let mut failed = self.failed.clone();
-        for label in self.busy.values() {
+        for label in self.awaiting_retry.values() {
             *failed.entry(label.clone()).or_default() += 1;
         }
         if !failed.is_empty() {
@@ -99,6 +111,7 @@ impl ResponseTally {
             evidence_gaps
                 .push(format!("{count} of {sent} purchases were rejected: {}", self.describe(&failed)));
         }
+
         if sent > self.answered {
             evidence_gaps.push(format!("{} of {sent} purchases got no response", sent - self.answered));
         }
@@ -111,27 +124,37 @@ impl ResponseTally {
         evidence_gaps
     }
 
+    /// Explains a run without new tickets. Returns `None` if purchases were accepted, unless the audit counts
+    /// no ticket for them.
     fn why_nothing_was_sold(&self, sold: Option<i64>) -> Option<String> {
-        Some(match (self.accepted, sold) {
-            (0, Some(1..) | None) if !self.busy.is_empty() => "no response had a ticket".to_owned(),
-            (0, _) if self.rejected.is_empty() => "the script bought nothing".to_owned(),
-            (0, _) => format!("the script bought nothing: {}", self.describe(&self.rejected)),
-            (_, Some(0)) if self.has_tickets => {
-                "the audit counts no new ticket: are the keys those of earlier purchases?".to_owned()
+        let reason = if self.accepted == 0 {
+            let may_have_sold = sold.is_none_or(|sold| sold > 0);
+            if may_have_sold && !self.awaiting_retry.is_empty() {
+                "no response had a ticket".to_owned()
+            } else if self.rejected.is_empty() {
+                "the script bought nothing".to_owned()
+            } else {
+                format!("the script bought nothing: {}", self.describe(&self.rejected))
             }
-            (_, Some(0)) => "the purchases that returned 202 got no ticket".to_owned(),
-            _ => return None,
-        })
+        } else if sold != Some(0) {
+            return None;
+        } else if self.has_tickets {
+            "the audit counts no new ticket: are the keys those of earlier purchases?".to_owned()
+        } else {
+            "the purchases that returned 202 got no ticket".to_owned()
+        };
+        Some(reason)
     }
 
     /// Lists the most frequent responses, each with the shop's reason.
     fn describe(&self, counts: &Counts) -> String {
         let mut kinds: Vec<_> = counts.iter().collect();
         kinds.sort_by_key(|(_, count)| Reverse(**count));
-        let kinds = kinds.into_iter().take(KINDS_SHOWN).map(|(label, count)| match self.reasons.get(label) {
-            Some(reason) => format!("{count} × {label} ({reason})"),
-            None => format!("{count} × {label}"),
-        });
+        let kinds =
+            kinds.into_iter().take(KINDS_SHOWN_MAX).map(|(label, count)| match self.reasons.get(label) {
+                Some(reason) => format!("{count} × {label} ({reason})"),
+                None => format!("{count} × {label}"),
+            });
         kinds.collect::<Vec<_>>().join(", ")
     }
 }
@@ -142,17 +165,19 @@ mod tests {
 
     #[test]
     fn the_script_is_blamed_only_if_the_responses_and_the_audit_are_known() {
-        for (status, sold, evidence_gaps) in [
+        // (response status, new tickets in the audit, expected gaps)
+        let cases = [
             (Some(201), None, ""),
             (Some(201), Some(0), "the audit counts no new ticket: are the keys those of earlier purchases?"),
             (Some(202), Some(0), "the purchases that returned 202 got no ticket"),
             (Some(503), None, "1 of 1 purchases were rejected: 1 × 503; no response had a ticket"),
             (None, None, "1 of 1 purchases got no response"),
-        ] {
+        ];
+        for (status, sold, expected) in cases {
             let mut responses = ResponseTally::default();
-            responses.send(BTreeSet::new());
-            responses.receive("key", &BTreeSet::new(), &Answer { status, ..Answer::default() });
-            assert_eq!(responses.evidence_gaps(sold).join("; "), evidence_gaps);
+            responses.record_request(BTreeSet::new());
+            responses.record_response("key", &BTreeSet::new(), &Answer { status, ..Answer::default() });
+            assert_eq!(responses.evidence_gaps(sold).join("; "), expected);
         }
     }
 }

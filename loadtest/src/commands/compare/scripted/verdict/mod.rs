@@ -1,7 +1,8 @@
 //! Derives the verdict for one script run from its events' audits. Performs no I/O.
 //!
-//! A run is responsible only for what it changed. Pre-existing damage is reported, and makes the affected
-//! checks *unknown*: even a correct strategy oversells if the stock is already wrong.
+//! A run is responsible only for what it changed. Pre-existing damage (oversold seats or double charges) is
+//! reported, and makes the affected checks *unknown*: even a correct strategy oversells if the stock is
+//! already wrong.
 
 use buyers::StrategyVerdict;
 use buyers::judge::{Promises, Subject};
@@ -9,27 +10,27 @@ use serde::Serialize;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::plural;
 
-use super::events::{Audited, Baseline};
+use super::events::{AuditedEvent, Baseline};
 
 /// Maximum number of per-event notes.
 const NOTES_MAX: usize = 3;
 
 /// How much a run increased its events' audit counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub(super) struct Added {
+pub(super) struct AuditDelta {
     /// Includes tickets that were cancelled later.
     pub(super) sold: i64,
     pub(super) oversold: i64,
     pub(super) double_charged: i64,
 }
 
-impl Added {
-    pub(super) fn to(events: &[Audited]) -> Self {
-        let sum = |of: fn(&AuditReport) -> i64| events.iter().map(|event| event.growth(of)).sum();
+impl AuditDelta {
+    pub(super) fn sum_over(events: &[AuditedEvent]) -> Self {
+        let sum = |count: fn(&AuditReport) -> i64| events.iter().map(|event| event.increase(count)).sum();
         Self {
-            sold: sum(|a| a.sold + a.returned),
-            oversold: sum(|a| a.oversold),
-            double_charged: sum(|a| a.double_charged),
+            sold: sum(|audit| audit.sold + audit.returned),
+            oversold: sum(|audit| audit.oversold),
+            double_charged: sum(|audit| audit.double_charged),
         }
     }
 }
@@ -37,18 +38,24 @@ impl Added {
 /// Returns the verdict and per-event notes. Damage takes precedence over missing evidence, and missing
 /// evidence over a clean audit.
 pub(super) fn judge(
-    events: &[Audited],
+    events: &[AuditedEvent],
     promises: Promises,
-    is_in_doubt: bool,
+    lacks_evidence: bool,
 ) -> (StrategyVerdict, Vec<String>) {
-    let doubt = (is_in_doubt || events.is_empty()).then_some(StrategyVerdict::Unknown);
-    let verdict = events.iter().map(|event| event.verdict(promises)).chain(doubt).max();
+    // Verdicts are ordered by precedence.
+    let worst_verdict = events.iter().map(|event| event.verdict(promises)).max();
+    let mut verdict = worst_verdict.unwrap_or(StrategyVerdict::Unknown);
+    if lacks_evidence {
+        verdict = verdict.max(StrategyVerdict::Unknown);
+    }
+
     let mut notes: Vec<_> = events.iter().flat_map(|event| event.notes(promises)).collect();
     if notes.len() > NOTES_MAX {
-        let more = notes.drain(NOTES_MAX..).count();
-        notes.push(format!("{more} more notes on events are left out; script.json has all audits"));
+        let omitted = notes.drain(NOTES_MAX..).count();
+        notes.push(format!("{omitted} more notes on events are left out; script.json has all audits"));
     }
-    let returned: i64 = events.iter().map(|event| event.growth(|audit| audit.returned)).sum();
+
+    let returned: i64 = events.iter().map(|event| event.increase(|audit| audit.returned)).sum();
     if returned > 0 {
         notes.push(format!(
             "cancellations have put {} back on sale (resell_cancelled). \"sold\" includes cancelled tickets, \
@@ -56,10 +63,10 @@ pub(super) fn judge(
             plural(returned, "seat")
         ));
     }
-    (verdict.unwrap_or(StrategyVerdict::Unknown), notes)
+    (verdict, notes)
 }
 
-impl Audited {
+impl AuditedEvent {
     pub(super) fn audit_before(&self) -> Option<&AuditReport> {
         match &self.before {
             Baseline::Audited(audit) => Some(audit),
@@ -67,37 +74,46 @@ impl Audited {
         }
     }
 
-    fn growth(&self, of: fn(&AuditReport) -> i64) -> i64 {
-        (of(&self.after) - self.audit_before().map_or(0, of)).max(0)
+    /// Returns how much one of the audit's counts rose during the run, or 0 if it fell.
+    fn increase(&self, count: fn(&AuditReport) -> i64) -> i64 {
+        let before = self.audit_before().map_or(0, count);
+        (count(&self.after) - before).max(0)
     }
 
+    /// Returns the worst verdict over this event's invariants, given what the strategy `promises`.
     fn verdict(&self, promises: Promises) -> StrategyVerdict {
-        let verdicts = self.after.invariants.keys().map(|check| promises.verdict(check, self.result(check)));
+        let verdicts =
+            self.after.invariants.keys().map(|check| promises.verdict(check, self.invariant_verdict(check)));
         verdicts.max().unwrap_or(StrategyVerdict::Unknown)
     }
 
     /// Returns an invariant's verdict, or `Unknown` if it cannot be attributed to this run.
-    fn result(&self, check: &str) -> Verdict {
-        let now = self.after.invariants[check].verdict;
+    fn invariant_verdict(&self, check: &str) -> Verdict {
+        let current_verdict = self.after.invariants[check].verdict;
         let before = match &self.before {
-            Baseline::New | Baseline::Absent => return now,
+            Baseline::New | Baseline::Absent => return current_verdict,
             Baseline::Unknown => return Verdict::Unknown,
             Baseline::Audited(before) => before,
         };
+
+        // An earlier violation matters only if it concerns the same subject: seats or money.
         let subject = Subject::of(check);
         let was_clean = before.invariants.iter().all(|(other, result)| {
-            result.verdict == Verdict::Pass || (subject != Subject::Both && Subject::of(other) != subject)
+            let is_unrelated = subject != Subject::Both && Subject::of(other) != subject;
+            result.verdict == Verdict::Pass || is_unrelated
         });
+
         // An old double charge cannot cause a new one, so any increase is due to this run.
         let has_charged_twice = subject == Subject::Money
             && before.invariants.get(check).is_some_and(|result| result.verdict != Verdict::Unknown)
-            && self.growth(|audit| audit.double_charged) > 0;
-        if was_clean || has_charged_twice { now } else { Verdict::Unknown }
+            && self.increase(|audit| audit.double_charged) > 0;
+        if was_clean || has_charged_twice { current_verdict } else { Verdict::Unknown }
     }
 
+    /// Returns up to two notes: the invariant that caused the verdict, and any problem with the baseline.
     fn notes(&self, promises: Promises) -> Vec<String> {
         let id = &self.after.event_id;
-        let earlier = match &self.before {
+        let baseline_note = match &self.before {
             Baseline::Unknown => Some(format!(
                 "{id} could not be audited before this run, so its counts may include earlier sales"
             )),
@@ -110,18 +126,28 @@ impl Audited {
             )),
             _ => None,
         };
+
         let verdict = self.verdict(promises);
-        let is_in_table = self.growth(|audit| audit.oversold + audit.double_charged) > 0;
-        let cause = self.after.invariants.iter().find(|(check, result)| {
-            let needs_reason = verdict == StrategyVerdict::Fail
-                || (verdict == StrategyVerdict::RaceReproduced && !is_in_table)
-                || (verdict == StrategyVerdict::Unknown && earlier.is_none());
-            needs_reason
-                && result.verdict != Verdict::Pass
-                && promises.verdict(check, self.result(check)) == verdict
-        });
-        let cause = cause.map(|(check, result)| format!("{id}: {check}: {}", result.detail));
-        cause.into_iter().chain(earlier).collect()
+        let is_in_table = self.increase(|audit| audit.oversold + audit.double_charged) > 0;
+        let needs_cause = match verdict {
+            StrategyVerdict::Fail => true,
+            StrategyVerdict::RaceReproduced => !is_in_table,
+            StrategyVerdict::Unknown => baseline_note.is_none(),
+            _ => false,
+        };
+
+        let mut notes = Vec::new();
+        if needs_cause {
+            let cause = self.after.invariants.iter().find(|(check, result)| {
+                result.verdict != Verdict::Pass
+                    && promises.verdict(check, self.invariant_verdict(check)) == verdict
+            });
+            if let Some((check, result)) = cause {
+                notes.push(format!("{id}: {check}: {}", result.detail));
+            }
+        }
+        notes.extend(baseline_note);
+        notes
     }
 }
 

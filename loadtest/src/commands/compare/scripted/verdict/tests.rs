@@ -10,12 +10,14 @@ use super::*;
 
 const CASES: u64 = 3000;
 
-fn audit(Added { sold, oversold, double_charged }: Added, is_moving: bool) -> AuditReport {
-    let result = |damage: i64| if damage > 0 { "fail" } else { "pass" };
-    let whole = if is_moving && oversold + double_charged == 0 {
+/// Builds an audit with these counts. I2 is about seats, I4 about money, and the made-up I99 about both. An
+/// unsettled event without damage has the verdict "unknown".
+fn audit(AuditDelta { sold, oversold, double_charged }: AuditDelta, is_unsettled: bool) -> AuditReport {
+    let verdict_for = |damage: i64| if damage > 0 { "fail" } else { "pass" };
+    let overall = if is_unsettled && oversold + double_charged == 0 {
         "unknown"
     } else {
-        result(oversold + double_charged)
+        verdict_for(oversold + double_charged)
     };
     let check = |verdict| json!({ "verdict": verdict, "detail": "" });
     let report = json!({
@@ -27,85 +29,126 @@ fn audit(Added { sold, oversold, double_charged }: Added, is_moving: bool) -> Au
             "sold_out": 0,
             "pending": 0,
             "other": 0
-        }, "charged": sold,
+        },
+        "charged": sold,
         "double_charged": double_charged, "charged_without_ticket": 0,
         "ticket_without_charge": 0, "stale_tokens_rejected": 0,
         "invariants": {
-            "I2": check(result(oversold)),
-            "I4": check(result(double_charged)),
-            "I99": check(whole)
+            "I2": check(verdict_for(oversold)),
+            "I4": check(verdict_for(double_charged)),
+            "I99": check(overall)
         },
-        "verdict": whole,
+        "verdict": overall,
     });
     serde_json::from_value(report).expect("an audit")
 }
 
-fn sale(random: &mut StdRng) -> Added {
-    let mut damage = || if random.random_ratio(1, 6) { random.random_range(1..30) } else { 0 };
-    Added { oversold: damage(), double_charged: damage(), sold: random.random_range(30..60) }
+fn random_sale(rng: &mut StdRng) -> AuditDelta {
+    let mut damage = || if rng.random_ratio(1, 6) { rng.random_range(1..30) } else { 0 };
+    AuditDelta { oversold: damage(), double_charged: damage(), sold: rng.random_range(30..60) }
 }
 
-fn plus(a: Added, b: Added) -> Added {
-    Added {
+fn add(a: AuditDelta, b: AuditDelta) -> AuditDelta {
+    AuditDelta {
         sold: a.sold + b.sold,
         oversold: a.oversold + b.oversold,
         double_charged: a.double_charged + b.double_charged,
     }
 }
 
+/// The events of a generated run, and the truth about them.
+#[derive(Default)]
+struct GeneratedRun {
+    events: Vec<AuditedEvent>,
+    added: AuditDelta,
+    /// Whether the run oversold an event that is known to have had no oversold seats.
+    has_oversold: bool,
+    /// Whether the run charged twice for an event whose baseline is known.
+    has_charged_twice: bool,
+    has_earlier_damage: bool,
+    /// Whether an event has an unknown baseline, or is unsettled after the run.
+    has_unclear_audit: bool,
+}
+
+fn random_run(rng: &mut StdRng) -> GeneratedRun {
+    let mut run = GeneratedRun::default();
+    for _ in 0..rng.random_range(1..4) {
+        let baseline_roll = rng.random_range(0..10);
+        let sale = random_sale(rng);
+        let is_unsettled = rng.random_ratio(1, 12);
+        let mut earlier_sale = AuditDelta::default();
+        let before = match baseline_roll {
+            0..5 => {
+                earlier_sale = random_sale(rng);
+                Baseline::Audited(Box::new(audit(earlier_sale, false)))
+            }
+            5..7 => Baseline::New,
+            7..9 => Baseline::Absent,
+            _ => Baseline::Unknown,
+        };
+        let after = audit(add(earlier_sale, sale), is_unsettled);
+
+        let is_baseline_known = !matches!(before, Baseline::Unknown);
+        run.has_oversold |= is_baseline_known && earlier_sale.oversold == 0 && sale.oversold > 0;
+        run.has_charged_twice |= is_baseline_known && sale.double_charged > 0;
+        run.has_earlier_damage |= earlier_sale.oversold + earlier_sale.double_charged > 0;
+        run.has_unclear_audit |= !is_baseline_known || is_unsettled;
+        run.added = add(run.added, sale);
+        run.events.push(AuditedEvent { before, after });
+    }
+    run
+}
+
 #[test]
 fn only_new_damage_is_attributed_to_a_run_and_earlier_damage_is_reported() {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut verdicts_seen = std::collections::BTreeSet::new();
     for seed in 0..CASES {
-        let random = &mut StdRng::seed_from_u64(seed);
-        let (seats, money, is_in_doubt) = (random.random(), random.random(), random.random_ratio(1, 8));
-        let (mut events, mut added) = (Vec::new(), Added::default());
-        let (mut breaks_seats, mut breaks_money, mut is_unclear, mut had_damage) =
-            (false, false, is_in_doubt, false);
-        for _ in 0..random.random_range(1..4) {
-            let (kind, run, is_moving) =
-                (random.random_range(0..10), sale(random), random.random_ratio(1, 12));
-            let past = if kind < 5 { sale(random) } else { Added::default() };
-            let before = match kind {
-                0..5 => Baseline::Audited(Box::new(audit(past, false))),
-                5..7 => Baseline::New,
-                7..9 => Baseline::Absent,
-                _ => Baseline::Unknown,
-            };
-            let is_known = kind < 9;
-            breaks_seats |= is_known && past.oversold == 0 && run.oversold > 0;
-            breaks_money |= is_known && run.double_charged > 0;
-            had_damage |= past.oversold + past.double_charged > 0;
-            is_unclear |= !is_known || is_moving || had_damage;
-            added = plus(added, run);
-            events.push(Audited { before, after: audit(plus(past, run), is_moving) });
-        }
-        let expected = match () {
-            () if (breaks_seats && seats) || (breaks_money && money) => Fail,
-            () if breaks_seats || breaks_money => RaceReproduced,
-            () if is_unclear => Unknown,
-            () if seats && money => Pass,
-            () => RaceNotReproduced,
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let protects_seats = rng.random();
+        let protects_money = rng.random();
+        let lacks_evidence = rng.random_ratio(1, 8);
+        let run = random_run(rng);
+        let promises = Promises { seats: protects_seats, purchases: protects_money, charges: protects_money };
+
+        let (verdict, notes) = judge(&run.events, promises, lacks_evidence);
+
+        let expected = if (run.has_oversold && protects_seats) || (run.has_charged_twice && protects_money) {
+            Fail
+        } else if run.has_oversold || run.has_charged_twice {
+            RaceReproduced
+        } else if lacks_evidence || run.has_unclear_audit || run.has_earlier_damage {
+            Unknown
+        } else if protects_seats && protects_money {
+            Pass
+        } else {
+            RaceNotReproduced
         };
-        let (verdict, notes) =
-            judge(&events, Promises { seats, purchases: money, charges: money }, is_in_doubt);
         assert_eq!(verdict, expected, "seed {seed}");
-        assert_eq!(Added::to(&events), added, "seed {seed}");
-        let is_named =
-            notes.iter().any(|note| note.starts_with("before this run") || note.contains("left out"));
-        assert!(is_named || !had_damage, "seed {seed}: {notes:?}");
-        seen.insert(verdict);
+        assert_eq!(AuditDelta::sum_over(&run.events), run.added, "seed {seed}");
+        if run.has_earlier_damage {
+            let is_reported =
+                notes.iter().any(|note| note.starts_with("before this run") || note.contains("left out"));
+            assert!(is_reported, "seed {seed}: {notes:?}");
+        }
+        verdicts_seen.insert(verdict);
     }
-    assert_eq!(seen.len(), 5);
+    assert_eq!(verdicts_seen.len(), 5, "the cases must cover every verdict except `Skipped`");
 }
 
 #[test]
 fn a_run_without_an_audit_is_unknown() {
-    assert_eq!(judge(&[], Promises { seats: true, purchases: true, charges: true }, false).0, Unknown);
+    let promises = Promises { seats: true, purchases: true, charges: true };
+    let lacks_evidence = false;
+
+    let (verdict, _) = judge(&[], promises, lacks_evidence);
+
+    assert_eq!(verdict, Unknown);
 }
 
 #[test]
 fn a_ticket_whose_seat_has_returned_counts_as_sold() {
-    let after = AuditReport { returned: 10, ..audit(Added::default(), false) };
-    assert_eq!(Added::to(&[Audited { before: Baseline::New, after }]).sold, 10);
+    let after = AuditReport { returned: 10, ..audit(AuditDelta::default(), false) };
+    let event = AuditedEvent { before: Baseline::New, after };
+
+    assert_eq!(AuditDelta::sum_over(&[event]).sold, 10);
 }
