@@ -8,7 +8,11 @@ use crate::evaluation::threshold::Threshold;
 
 /// The number of users in a suggested load. It is also the number of events, because each last seat is
 /// another chance to hit a narrow race window.
-const USERS: u64 = 20;
+const SUGGESTED_USERS: u64 = 20;
+/// Seats are suggested for half the buyers, so this leaves each event at least two.
+const BUYERS_PER_EVENT_MIN: u64 = 4;
+/// The limit of `--capacity`.
+const CAPACITY_MAX: u64 = 1_000_000;
 
 /// A sale's load settings.
 #[derive(Debug, Clone, Copy)]
@@ -16,15 +20,17 @@ pub(super) struct Load {
     pub(super) users_max: u64,
     /// Percentage of buyers who click twice.
     pub(super) double_clicks: u32,
+    /// Whether `--throttle-requests` limits the request rate.
     pub(super) is_throttled: bool,
 }
 
 /// Why a sale tested nothing, and which flags would fix that.
 pub(super) struct Advice {
-    pub(super) why: String,
+    pub(super) reason: String,
+    /// The long name and the value of each suggested flag.
     flags: Vec<(&'static str, String)>,
     /// The load that `flags` replaces, or `None` if they only change the events and seats.
-    replaces: Option<Load>,
+    replaced_load: Option<Load>,
 }
 
 impl Advice {
@@ -32,59 +38,68 @@ impl Advice {
     pub(super) fn for_contention(load: Load, report: &RoundReport) -> Self {
         let buyers = &report.account;
         let served = buyers.served();
-        let had_enough = buyers.sold_out == 0 && report.oversold == 0;
-        let Some(advice) = Self::fewer_seats(load, served).filter(|_| had_enough) else {
+        let had_enough_seats = buyers.sold_out == 0 && report.oversold == 0;
+        if !had_enough_seats {
+            return Self::more_rivals(load);
+        }
+        let Some(advice) = Self::fewer_seats(load, served) else {
             return Self::more_rivals(load);
         };
-        let whom = match buyers.not_served() {
+
+        let served_buyers = match buyers.not_served() {
             0 => format!("all {served} buyers"),
             _ => format!("the {served} buyers who were served"),
         };
-        Self { why: format!("{} were enough for {whom}", plural(report.capacity, "seat")), ..advice }
+        Self {
+            reason: format!("{} were enough for {served_buyers}", plural(report.capacity, "seat")),
+            ..advice
+        }
     }
 
     /// Suggests enough seats for half the buyers, or `None` if the load is too light for contention. The
-    /// caller fills in `why`.
+    /// caller fills in `reason`.
     pub(super) fn fewer_seats(load: Load, buyers: u64) -> Option<Self> {
-        if buyers < 4 || load.users_max <= 1 || load.is_throttled {
+        if buyers < BUYERS_PER_EVENT_MIN || load.users_max <= 1 || load.is_throttled {
             return None;
         }
-        let events = (buyers / 4).min(USERS);
-        let capacity = (buyers / 2 / events).min(1_000_000);
+
+        let events = (buyers / BUYERS_PER_EVENT_MIN).min(SUGGESTED_USERS);
+        let capacity = (buyers / 2 / events).min(CAPACITY_MAX);
         Some(Self {
-            why: String::new(),
+            reason: String::new(),
             flags: vec![("events", events.to_string()), ("capacity", capacity.to_string())],
-            replaces: None,
+            replaced_load: None,
         })
     }
 
     /// Suggests many small events, with enough buyers to compete for each last seat.
     pub(super) fn more_rivals(load: Load) -> Self {
-        Self::with_users(USERS, "5s", load)
+        Self::with_users(SUGGESTED_USERS, "5s", load)
     }
 
     /// Suggests a load of about half the measured ticket rate, or `None` if that would not mean fewer users.
     pub(super) fn fewer_users(load: Load, report: &RoundReport) -> Option<Self> {
         // Each user buys about once a second.
         let tickets_per_s = report.account.with_ticket as f64 / (report.wall_ms / 1000.0);
-        let users = ((tickets_per_s / 2.0) as u64).clamp(2, USERS);
+        let users = ((tickets_per_s / 2.0) as u64).clamp(2, SUGGESTED_USERS);
         (users < load.users_max).then(|| Self::with_users(users, "10s", load))
     }
 
+    /// Suggests replacing `load` with `users` users, and as many events of two seats each.
     fn with_users(users: u64, run_time: &str, load: Load) -> Self {
         let users = users.to_string();
         let flags =
             [("users", users.as_str()), ("run-time", run_time), ("events", &users), ("capacity", "2")];
         Self {
-            why: "no two of the served buyers wanted a last seat at the same moment".to_owned(),
+            reason: "no two of the served buyers wanted a last seat at the same moment".to_owned(),
             flags: flags.map(|(flag, value)| (flag, value.to_owned())).into(),
-            replaces: Some(load),
+            replaced_load: Some(load),
         }
     }
 
     /// Applies the advice to `line`, the command line that produced `plan`.
     pub(super) fn apply(&self, plan: &Plan, thresholds: &[Threshold], mut line: CommandLine) -> CommandLine {
-        if let Some(load) = self.replaces {
+        if let Some(load) = self.replaced_load {
             // `--script` is dropped, so settings that may have come from it become explicit flags.
             line = line.for_same_shop_with(&["timeout", "strict"]).with_each("threshold", thresholds);
             line = line.with("strategy", plan.strategy);
@@ -108,16 +123,17 @@ impl Advice {
 
     /// Returns the reason, and the words that lead to the flags.
     pub(super) fn introduction(&self) -> String {
-        let change = match self.replaces {
+        let change = match self.replaced_load {
             None => "offer fewer seats",
             Some(Load { is_throttled: false, .. }) => "use this load instead",
             Some(Load { is_throttled: true, .. }) => {
                 "leave out --throttle-requests, and use this load instead"
             }
         };
-        format!("{}. To test the protection, {change}:", self.why)
+        format!("{}. To test the protection, {change}:", self.reason)
     }
 
+    /// Formats the suggested flags, such as `--events 20 --capacity 2`.
     pub(super) fn flags(&self) -> String {
         let flags: Vec<_> = self.flags.iter().map(|(flag, value)| format!("--{flag} {value}")).collect();
         flags.join(" ")

@@ -11,25 +11,28 @@ use buyers::{Burst, Plan, Record, Request};
 use crate::drive_goose::purchases::{is_error, is_sale};
 
 /// Counts the events whose last seats were contested.
-pub(super) fn contested(plan: &Plan, sent: &Burst) -> usize {
-    let mut events = vec![Vec::new(); plan.events as usize];
+pub(super) fn contested_events(plan: &Plan, sent: &Burst) -> usize {
     // Ignore replays, and failed requests, which may never have reached inventory.
-    let has_competed =
-        |it: &Request| !it.answer.replayed && (it.answer.is_completed() || it.answer.is_sold_out());
+    let has_competed = |request: &Request| {
+        !request.answer.replayed && (request.answer.is_completed() || request.answer.is_sold_out())
+    };
     // Requests sent after the last ticket cannot compete. In a long sale, these are the majority.
-    let tickets = sent.requests().filter(|it| is_sale(it.answer));
-    let last_ticket_ms = tickets.map(|it| it.answered_ms()).fold(0.0, f64::max);
-    for record in sent.requests().filter(has_competed).filter(|it| it.sent_ms < last_ticket_ms) {
-        let moments = &mut events[(record.index % plan.events) as usize];
-        let tickets = if record.answer.is_completed() { 1 } else { 0 };
-        moments.push(Moment { at_ms: record.sent_ms, in_flight_delta: 1, tickets: 0 });
-        moments.push(Moment { at_ms: record.answered_ms(), in_flight_delta: -1, tickets });
+    let tickets = sent.requests().filter(|request| is_sale(request.answer));
+    let last_ticket_ms = tickets.map(|request| request.answered_ms()).fold(0.0, f64::max);
+
+    let mut moments_by_event = vec![Vec::new(); plan.events as usize];
+    for request in sent.requests().filter(has_competed).filter(|request| request.sent_ms < last_ticket_ms) {
+        // Buyer `n` wants event `n mod events`.
+        let moments = &mut moments_by_event[(request.index % plan.events) as usize];
+        let tickets = if request.answer.is_completed() { 1 } else { 0 };
+        moments.push(Moment { at_ms: request.sent_ms, in_flight_delta: 1, tickets: 0 });
+        moments.push(Moment { at_ms: request.answered_ms(), in_flight_delta: -1, tickets });
     }
-    for moments in &mut events {
+    for moments in &mut moments_by_event {
         // On a tie, responses sort first, so that back-to-back requests do not overlap.
         moments.sort_by(|a, b| a.at_ms.total_cmp(&b.at_ms).then(a.in_flight_delta.cmp(&b.in_flight_delta)));
     }
-    events.iter().filter(|moments| is_contested(moments, plan.capacity)).count()
+    moments_by_event.iter().filter(|moments| is_contested(moments, plan.capacity)).count()
 }
 
 /// The start or end of a request for one event.
@@ -37,6 +40,7 @@ pub(super) fn contested(plan: &Plan, sent: &Burst) -> usize {
 struct Moment {
     at_ms: f64,
     in_flight_delta: i64,
+    /// 1 at the end of a request that got a ticket, and otherwise 0.
     tickets: i64,
 }
 
@@ -59,7 +63,8 @@ pub(super) fn double_clicks(records: &[Record]) -> usize {
     let mut first_clicks = HashMap::new();
     let mut count = 0;
     // A click that found no seat cannot be charged under any charge strategy.
-    for second in records.iter().filter(|it| !is_error(&it.answer) && !it.answer.is_sold_out()) {
+    for second in records.iter().filter(|click| !is_error(&click.answer) && !click.answer.is_sold_out()) {
+        // `insert` returns the same buyer's earlier click, if there was one.
         let Some(first) = first_clicks.insert(second.index, second) else { continue };
         let overlap = first.sent_ms < second.answered_ms() && second.sent_ms < first.answered_ms();
         if overlap && (is_sale(&first.answer) || is_sale(&second.answer)) {
@@ -81,6 +86,14 @@ mod tests {
 
     use super::*;
 
+    /// The latency of every request in these tests.
+    const LATENCY_MS: u64 = 10;
+
+    fn record(plan: &Plan, buyer: u32, sent_ms: u64, answer: Answer) -> Record {
+        let sent = Duration::from_millis(sent_ms);
+        Record::new(&plan.burst_order(buyer), 0, sent, Duration::from_millis(LATENCY_MS), answer)
+    }
+
     /// How the buyers of one event arrive.
     #[derive(Debug, Clone, Copy, PartialEq)]
     enum Pattern {
@@ -88,7 +101,7 @@ mod tests {
         PairWithSeatsForBoth,
         PairAtTheLastSeat,
         PairAfterTheLastSeat,
-        RivalIsTurnedAway,
+        RivalGets503,
         RivalIsASecondClick,
     }
 
@@ -97,27 +110,28 @@ mod tests {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
         let answer =
             |status, slug| Answer::parse(status, false, None, format!(r#"{{"type": "{slug}"}}"#).as_bytes());
-        let [sale, sold_out, waits, busy] = [
-            answer(201, ""),
-            answer(409, "sold-out"),
-            answer(409, "purchase-in-progress"),
-            answer(503, "busy"),
-        ];
-        for (answers, second_buyer, second_sent_ms, tested) in [
+        let sale = answer(201, "");
+        let sold_out = answer(409, "sold-out");
+        let in_progress = answer(409, "purchase-in-progress");
+        let busy = answer(503, "busy");
+
+        // Buyer 0 sends the first request at 0 ms.
+        let cases = [
+            // (both responses, buyer of the second request, when it is sent, expected double clicks)
             ([&sale, &sale], 0, 9, 1),
-            ([&waits, &sale], 0, 0, 1),
+            ([&in_progress, &sale], 0, 0, 1),
             ([&sale, &sale], 0, 10, 0),
             ([&sale, &sale], 1, 0, 0),
             ([&sale, &busy], 0, 0, 0),
             ([&sale, &sold_out], 0, 0, 0),
-            ([&sold_out, &waits], 0, 0, 0),
-        ] {
-            let record = |buyer, sent_ms, answer: &Answer| {
-                let [sent, latency] = [sent_ms, 10].map(Duration::from_millis);
-                Record::new(&plan.burst_order(buyer), 0, sent, latency, answer.clone())
-            };
-            let records = [record(0, 0, answers[0]), record(second_buyer, second_sent_ms, answers[1])];
-            assert_eq!(double_clicks(&records), tested, "{records:?}");
+            ([&sold_out, &in_progress], 0, 0, 0),
+        ];
+        for ([first, second], second_buyer, second_sent_ms, expected) in cases {
+            let records = [
+                record(&plan, 0, 0, first.clone()),
+                record(&plan, second_buyer, second_sent_ms, second.clone()),
+            ];
+            assert_eq!(double_clicks(&records), expected, "{records:?}");
         }
     }
 
@@ -125,48 +139,52 @@ mod tests {
     fn an_event_is_contested_only_if_concurrent_buyers_outnumber_its_remaining_seats() {
         use Pattern::*;
         for seed in 0..300 {
-            let mut random = StdRng::seed_from_u64(seed);
-            let (events, capacity) = (random.random_range(1..5), random.random_range(2..9));
+            let mut rng = StdRng::seed_from_u64(seed);
+            let events = rng.random_range(1..5);
+            let capacity = rng.random_range(2..9);
             let plan = Plan { events, capacity, ..Plan::new(RunId::named("a"), Strategy::Raft) };
             let patterns = [
                 OneByOne,
                 PairWithSeatsForBoth,
                 PairAtTheLastSeat,
                 PairAfterTheLastSeat,
-                RivalIsTurnedAway,
+                RivalGets503,
                 RivalIsASecondClick,
             ];
-            let patterns: Vec<_> = (0..events).map(|_| patterns[random.random_range(0..6)]).collect();
+            let patterns: Vec<_> = (0..events).map(|_| patterns[rng.random_range(0..6)]).collect();
+
             let mut records = Vec::new();
             // All events sell at the same times, so buyers of different events always overlap.
             for (event, &pattern) in (0..).zip(&patterns) {
-                let early = match pattern {
+                // Buyers arrive back to back, except for this one, who overlaps with the previous buyer.
+                let overlapping_buyer = match pattern {
                     OneByOne => u32::MAX,
-                    PairWithSeatsForBoth => random.random_range(1..capacity),
-                    PairAtTheLastSeat | RivalIsTurnedAway | RivalIsASecondClick => capacity,
+                    PairWithSeatsForBoth => rng.random_range(1..capacity),
+                    PairAtTheLastSeat | RivalGets503 | RivalIsASecondClick => capacity,
                     PairAfterTheLastSeat => capacity + 1,
                 };
-                for n in 0..capacity + 2 {
+                for buyer in 0..capacity + 2 {
                     let answer = match pattern {
-                        _ if n < capacity => Answer::parse(201, false, None, b"{}"),
-                        RivalIsTurnedAway if n == early => Answer::parse(503, false, Some(1), b"{}"),
-                        RivalIsASecondClick if n == early => Answer::parse(201, true, None, b"{}"),
+                        _ if buyer < capacity => Answer::parse(201, false, None, b"{}"),
+                        RivalGets503 if buyer == overlapping_buyer => {
+                            Answer::parse(503, false, Some(1), b"{}")
+                        }
+                        RivalIsASecondClick if buyer == overlapping_buyer => {
+                            Answer::parse(201, true, None, b"{}")
+                        }
                         _ => Answer::parse(409, false, None, br#"{"type": "/problems/sold-out"}"#),
                     };
-                    let sent = u64::from(n) * 10 - if n == early { random.random_range(1..=10) } else { 0 };
-                    let [sent, latency] = [sent, 10].map(Duration::from_millis);
-                    records.push(Record::new(
-                        &plan.burst_order(n * events + event),
-                        0,
-                        sent,
-                        latency,
-                        answer,
-                    ));
+                    let mut sent_ms = u64::from(buyer) * LATENCY_MS;
+                    if buyer == overlapping_buyer {
+                        sent_ms -= rng.random_range(1..=LATENCY_MS);
+                    }
+                    records.push(record(&plan, buyer * events + event, sent_ms, answer));
                 }
             }
-            records.shuffle(&mut random);
+            records.shuffle(&mut rng);
+
             let expected = patterns.iter().filter(|pattern| **pattern == PairAtTheLastSeat).count();
-            assert_eq!(contested(&plan, &Burst::of(records)), expected, "seed {seed}: {patterns:?}");
+            assert_eq!(contested_events(&plan, &Burst::of(records)), expected, "seed {seed}: {patterns:?}");
         }
     }
 }

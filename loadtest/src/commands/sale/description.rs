@@ -13,9 +13,11 @@ use crate::drive_goose::purchases;
 use crate::measurements::stats::{Latencies, PercentileMethod, RunStats, TicketStats};
 use crate::report::{Profiles, Surroundings};
 
-pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &RoundReport) -> TicketStats {
-    let times_of = |is_wanted: fn(&Answer) -> bool| {
-        Latencies::of(latencies_ms(burst, is_wanted), PercentileMethod::NearestRank)
+/// Combines the audit's counts with the buyers' latencies. Counts that the audit lacks are `None`.
+pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats {
+    let Evidence { plan, burst, audits, .. } = evidence;
+    let latencies_of = |predicate: fn(&Answer) -> bool| {
+        Latencies::of(latencies_ms(burst, predicate), PercentileMethod::NearestRank)
     };
     TicketStats {
         events: plan.events,
@@ -24,18 +26,18 @@ pub(super) fn tickets(Evidence { plan, burst, audits, .. }: &Evidence, report: &
         oversold: report.is_counted().then_some(report.oversold),
         sold_but_offered: audits.iter().flatten().map(sold_but_offered).sum(),
         sold_out: report.sold_out,
-        contested: contention::contested(plan, burst),
+        contested: contention::contested_events(plan, burst),
         double_clicks: contention::double_clicks(&burst.records),
         double_charged: report.is_counted().then_some(report.double_charged),
-        ticket_ms: times_of(purchases::is_sale),
-        sold_out_ms: times_of(Answer::is_sold_out),
+        ticket_ms: latencies_of(purchases::is_sale),
+        sold_out_ms: latencies_of(Answer::is_sold_out),
     }
 }
 
-/// Returns the latencies of the wanted responses.
-pub(super) fn latencies_ms(burst: &Burst, is_wanted: fn(&Answer) -> bool) -> Vec<f64> {
-    let wanted = burst.requests().filter(|request| is_wanted(request.answer));
-    wanted.map(|request| request.latency_ms).collect()
+/// Returns the latencies of the responses that match `predicate`.
+pub(super) fn latencies_ms(burst: &Burst, predicate: fn(&Answer) -> bool) -> Vec<f64> {
+    let matching = burst.requests().filter(|request| predicate(request.answer));
+    matching.map(|request| request.latency_ms).collect()
 }
 
 /// Counts the seats that the stock still lists as available although they are sold or held.
@@ -61,6 +63,7 @@ pub(super) fn add_settings(
         plural(plan.capacity, "seat"),
         if plan.events > 1 { " each" } else { "" },
     );
+
     let faults: Vec<_> = surroundings.unscoped_faults().map(ToString::to_string).collect();
     let options = [
         ("strategy", plan.strategy.to_string()),

@@ -1,4 +1,6 @@
 //! Explains a sale's result in prose: what happened, why, whether that was expected, and what to run next.
+//!
+//! *Damage* means oversold seats, a wrong stock or double charges. It is expected with an unsafe strategy.
 
 use buyers::{Plan, RoundReport};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
@@ -55,7 +57,15 @@ pub(super) struct AuditedSale<'a> {
     pub(super) is_cut_short: bool,
 }
 
+/// A sale to suggest next.
+struct FollowUp {
+    /// The words that introduce the command, such as "To test double clicks, too".
+    purpose: &'static str,
+    line: CommandLine,
+}
+
 impl AuditedSale<'_> {
+    /// Collects what limits the result: disruptions, unserved buyers, and races that the sale did not test.
     pub(super) fn caveats(&self, surroundings: Surroundings, is_debug_build: bool) -> Caveats {
         let TicketStats { contested, double_clicks, oversold, double_charged, .. } = *self.tickets;
         // Damage is always a result. Zero damage counts only after contention, and with a protection that
@@ -65,6 +75,7 @@ impl AuditedSale<'_> {
             Some(0) => chances > 0 && is_promised && self.verdict != State::Unknown,
             Some(_) => true,
         };
+
         let wrong_seats = oversold.map(|count| count + self.tickets.sold_but_offered);
         let mut untested = Vec::new();
         if !is_tested(wrong_seats, contested, self.plan.strategy.never_oversells()) {
@@ -73,6 +84,7 @@ impl AuditedSale<'_> {
         if !is_tested(double_charged, double_clicks, self.charge_strategy().never_charges_twice()) {
             untested.push(DOUBLE_CHARGES.to_owned());
         }
+
         let mut caveats = Caveats { surroundings, untested, is_debug_build, ..Caveats::default() };
         caveats.add_buyers_of(self.report);
         caveats
@@ -82,12 +94,12 @@ impl AuditedSale<'_> {
     pub(super) fn explanation(&self, caveats: &Caveats, line: CommandLine) -> Explanation {
         let line = line.for_same_shop_with(&SALE_FLAGS);
         let reason = truncate_reason(&self.report.reason);
-        let (mut why, usual) = match self.verdict {
+        let (mut reasons, follow_up) = match self.verdict {
             State::Fail => (vec![format!("This was not expected. The shop's records show: {reason}.")], None),
-            State::Damage => (self.causes(), self.protected(line.clone())),
+            State::Damage => (self.explain_damage(), self.suggest_protection(line.clone())),
             State::Pass | State::Untested => {
-                let (why, next) = self.explain_no_damage(line.clone());
-                (why, Some(next))
+                let (reasons, next) = self.explain_no_damage(line.clone());
+                (reasons, Some(next))
             }
             _ => {
                 let reason = why_unknown(self.report).unwrap_or(reason);
@@ -96,18 +108,24 @@ impl AuditedSale<'_> {
         };
         // If some buyers were not served, a warning already gives these counts.
         if caveats.buyers.not_served() == 0 {
-            why.push(caveats.describe_buyers() + ".");
+            reasons.push(caveats.describe_buyers() + ".");
         }
+
         // Never suggest the command that just ran.
-        let usual = usual.filter(|(_, next)| !next.is_same_as(&line));
-        let usual = usual.map(|(purpose, next)| SuggestedCommand::new(purpose, &next));
-        let lighter = Advice::fewer_users(self.load, self.report).map(|it| {
-            SuggestedCommand::new("To try a smaller sale, with fewer buyers", &self.follow(&it, line))
+        let follow_up = follow_up
+            .filter(|next| !next.line.is_same_as(&line))
+            .map(|next| SuggestedCommand::new(next.purpose, &next.line));
+        let smaller_sale = Advice::fewer_users(self.load, self.report).map(|advice| {
+            SuggestedCommand::new(
+                "To try a smaller sale, with fewer buyers",
+                &self.apply_advice(&advice, line),
+            )
         });
-        Explanation::new(self.happened(), caveats, why, caveats.next(lighter, usual))
+        Explanation::new(self.describe_outcome(), caveats, reasons, caveats.next(smaller_sale, follow_up))
     }
 
-    fn happened(&self) -> String {
+    /// Returns the opening sentences, on the tickets sold and the cards charged.
+    fn describe_outcome(&self) -> String {
         let TicketStats { seats, sold, oversold, double_charged, sold_but_offered, .. } = *self.tickets;
         let mut sentences = match sold.zip(oversold) {
             Some((sold, oversold)) => vec![self.describe_seats(sold, oversold)],
@@ -146,6 +164,7 @@ impl AuditedSale<'_> {
         text
     }
 
+    /// Returns `None` if there were neither double clicks nor double charges.
     fn describe_charges(&self, double_charged: i64) -> Option<String> {
         let damage = match double_charged {
             0 => "charged no card twice".to_owned(),
@@ -171,15 +190,15 @@ impl AuditedSale<'_> {
     }
 
     /// Explains damage that the settings allow.
-    fn causes(&self) -> Vec<String> {
-        let mut why = Vec::new();
+    fn explain_damage(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
         let mut settings = Vec::new();
         if self.has_seat_race() {
-            why.push(WHY_OVERSOLD.to_owned());
+            reasons.push(WHY_OVERSOLD.to_owned());
             settings.push(format!("--strategy {}", self.plan.strategy));
         }
         if self.has_charge_race() {
-            why.push(WHY_CHARGED_TWICE.to_owned());
+            reasons.push(WHY_CHARGED_TWICE.to_owned());
             // Without an explicit charge strategy, `--strategy` determines it.
             settings.push(match self.plan.charge_strategy {
                 Some(strategy) => format!("--charge-strategy {strategy}"),
@@ -187,63 +206,70 @@ impl AuditedSale<'_> {
             });
             settings.dedup();
         }
-        if why.is_empty() {
-            why.push(format!("The shop's records show: {}.", truncate_reason(&self.report.reason)));
+        if reasons.is_empty() {
+            reasons.push(format!("The shop's records show: {}.", truncate_reason(&self.report.reason)));
         }
+
         let settings = if settings.is_empty() { "these settings".to_owned() } else { settings.join(" and ") };
-        why.push(format!("This damage is expected with {settings}."));
-        why
+        reasons.push(format!("This damage is expected with {settings}."));
+        reasons
     }
 
     /// Explains what a sale without damage proves. Also returns a follow-up command and its purpose.
-    fn explain_no_damage(&self, line: CommandLine) -> (Vec<String>, (&'static str, CommandLine)) {
+    fn explain_no_damage(&self, line: CommandLine) -> (Vec<String>, FollowUp) {
         const MORE_CHANCES: &str = "To give the race more chances";
+
         if self.tickets.contested == 0 {
             let advice = Advice::for_contention(self.load, self.report);
-            let why = format!("No seat was oversold, but that proves nothing: {}.", advice.why);
-            return (vec![why], ("To let buyers compete for the last seats", self.follow(&advice, line)));
+            let reason = format!("No seat was oversold, but that proves nothing: {}.", advice.reason);
+            let line = self.apply_advice(&advice, line);
+            return (vec![reason], FollowUp { purpose: "To let buyers compete for the last seats", line });
         }
         if !self.plan.strategy.never_oversells() {
-            let why = format!(
+            let reason = format!(
                 "No seat was oversold, but --strategy {} does not guarantee that. The race did not happen in \
                  this sale.",
                 self.plan.strategy
             );
-            return (vec![why], (MORE_CHANCES, self.follow(&Advice::more_rivals(self.load), line)));
+            let line = self.apply_advice(&Advice::more_rivals(self.load), line);
+            return (vec![reason], FollowUp { purpose: MORE_CHANCES, line });
         }
-        let mut why =
+
+        // The protection of the seats was tested, and held. That leaves the charges.
+        let mut reasons =
             vec!["Several buyers wanted a last seat at the same moment, and only one got it.".to_owned()];
         if self.tickets.double_clicks == 0 {
             // If double clicks were enabled but none tested the protection, suggest the maximum.
-            let share = if self.load.double_clicks > 0 { 100 } else { SUGGESTED_DOUBLE_CLICKS };
-            let line = line.without(&["throttle-requests"]).with("double-clicks", share);
-            return (why, ("To test double clicks, too", line));
+            let percent = if self.load.double_clicks > 0 { 100 } else { SUGGESTED_DOUBLE_CLICKS };
+            let line = line.without(&["throttle-requests"]).with("double-clicks", percent);
+            return (reasons, FollowUp { purpose: "To test double clicks, too", line });
         }
         if !self.charge_strategy().never_charges_twice() {
-            why.push(format!(
+            reasons.push(format!(
                 "But the charge strategy {} does not guarantee one charge. That race did not happen in \
                  this sale.",
                 self.charge_strategy()
             ));
-            return (why, (MORE_CHANCES, line.with("double-clicks", 100)));
+            return (reasons, FollowUp { purpose: MORE_CHANCES, line: line.with("double-clicks", 100) });
         }
-        why.push("The shop recognized each second click as a repeat.".to_owned());
+
+        reasons.push("The shop recognized each second click as a repeat.".to_owned());
         let mut line = line.with("strategy", Strategy::None);
         if self.plan.charge_strategy.is_some() {
             line = line.with("charge-strategy", ChargeStrategy::None);
         }
-        (why, ("To see the same sale without any protection", line))
+        (reasons, FollowUp { purpose: "To see the same sale without any protection", line })
     }
 
     /// If a race caused the damage, returns the same command with each unsafe strategy replaced by `raft`.
-    fn protected(&self, mut line: CommandLine) -> Option<(&'static str, CommandLine)> {
+    fn suggest_protection(&self, mut line: CommandLine) -> Option<FollowUp> {
         if !self.has_seat_race() && !self.has_charge_race() {
             return None;
         }
         if !self.plan.strategy.never_oversells() {
             // Resize the sale too: without contention, the lock would have nothing to prevent.
             if self.tickets.contested == 0 {
-                line = self.follow(&Advice::for_contention(self.load, self.report), line);
+                line = self.apply_advice(&Advice::for_contention(self.load, self.report), line);
             }
             line = line.with("strategy", Strategy::Raft);
         }
@@ -251,13 +277,14 @@ impl AuditedSale<'_> {
         if self.plan.charge_strategy.is_some_and(|strategy| !strategy.never_charges_twice()) {
             line = line.with("charge-strategy", ChargeStrategy::Raft);
         }
-        Some(("To see the lock and check prevent this", line))
+        Some(FollowUp { purpose: "To see the lock and check prevent this", line })
     }
 
-    fn follow(&self, advice: &Advice, line: CommandLine) -> CommandLine {
+    fn apply_advice(&self, advice: &Advice, line: CommandLine) -> CommandLine {
         advice.apply(self.plan, self.thresholds, line)
     }
 
+    /// Returns the charge strategy in the report, or else the planned one.
     fn charge_strategy(&self) -> ChargeStrategy {
         self.report.charge_strategy.unwrap_or(self.plan.charge_strategy())
     }

@@ -19,7 +19,7 @@ struct Forecast {
 
 /// Returns a warning with better flags if there are too few buyers to reach any event's last seat.
 pub(super) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<Advice> {
-    let buyers = Forecast::of(schedule)?;
+    let buyers = Forecast::from_schedule(schedule)?;
     let can_buy_twice = load.double_clicks > 0 && !plan.charge_strategy().never_charges_twice();
     let tickets_per_buyer = if can_buy_twice { 2 } else { 1 };
     // Buyers are assigned to the events round-robin.
@@ -27,22 +27,24 @@ pub(super) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<Ad
     if buyers_per_event.saturating_mul(tickets_per_buyer) >= plan.capacity.into() {
         return None;
     }
-    let why = format!(
+
+    let reason = format!(
         "about {} cannot sell out {}, so this sale will not test the last seat",
         plural(buyers.expected, "buyer"),
         plural(plan.events * plan.capacity, "seat")
     );
     let mut advice = Advice::fewer_seats(load, buyers.expected).unwrap_or_else(|| Advice::more_rivals(load));
-    advice.why = why;
+    advice.reason = reason;
     Some(advice)
 }
 
 impl Forecast {
     /// Returns `None` for a sale without a planned end.
-    fn of(schedule: &Schedule) -> Option<Self> {
+    fn from_schedule(schedule: &Schedule) -> Option<Self> {
         if let Some(buyers) = schedule.buyers {
             return Some(Self { expected: buyers as u64, at_most: buyers as u64 });
         }
+
         let length_s = schedule.time?.as_secs_f64();
         let think_time_s = (THINK_TIME_MIN + THINK_TIME_MAX).as_secs_f64() / 2.0;
         let mut expected = 0.0;
@@ -50,7 +52,8 @@ impl Forecast {
         let mut running = 0;
         for &(users, ms) in &schedule.steps {
             let purchases_per_user = ms as f64 / 1000.0 / think_time_s;
-            expected += (running + users) as f64 / 2.0 * purchases_per_user;
+            let mean_users = (running + users) as f64 / 2.0;
+            expected += mean_users * purchases_per_user;
             // A user buys as soon as it starts, which adds half a purchase on average and one at most. It may
             // buy again while it is being stopped.
             let started = users.saturating_sub(running) as f64;
@@ -62,6 +65,8 @@ impl Forecast {
             }
             running = users;
         }
+
+        // Every user buys at least once, unless the throttle prevents it.
         expected = expected.max(schedule.users_max as f64);
         if let Some(per_s) = schedule.throttle_per_s {
             expected = expected.min(per_s as f64 * length_s.max(1.0));
@@ -81,7 +86,7 @@ mod tests {
 
     fn warning(flags: &str) -> Option<String> {
         let args = testkit::parse_flags::<SaleArgs>(format!("sale {flags}").split_whitespace());
-        let settings = super::super::settings(&args, None).unwrap();
+        let settings = super::super::merge_settings(&args, None).unwrap();
         super::warning(&settings.schedule, &settings.plan, settings.load()).map(|advice| advice.text())
     }
 
@@ -89,12 +94,15 @@ mod tests {
     fn the_default_load_gets_a_warning_with_flags_that_sell_out() {
         let text = warning("").unwrap();
         assert!(text.starts_with("about 1650 buyers cannot sell out 2000 seats"), "{text}");
-        assert_eq!(warning(text.rsplit_once(": ").unwrap().1), None);
+
+        let (_, suggested_flags) = text.rsplit_once(": ").unwrap();
+        assert_eq!(warning(suggested_flags), None);
     }
 
     #[test]
     fn only_a_load_that_cannot_reach_a_last_seat_gets_a_warning() {
-        for (flags, warns) in [
+        // (flags, whether they get a warning)
+        let cases = [
             ("--events 1 --capacity 500", false),
             ("--events 1 --capacity 500 --throttle-requests 2", true),
             ("--users 6 --iterations 1 --events 5 --capacity 2", false),
@@ -103,7 +111,8 @@ mod tests {
             ("--double-clicks 50 --charge-strategy none", false),
             ("--test-plan 1,1s", false),
             ("--test-plan 1,60s;0,0s --events 1 --capacity 60", false),
-        ] {
+        ];
+        for (flags, warns) in cases {
             assert_eq!(warning(flags).is_some(), warns, "{flags}");
         }
     }
@@ -111,16 +120,22 @@ mod tests {
     #[test]
     fn simulated_users_never_sell_out_after_a_warning() {
         for seed in 0..100 {
-            let mut random = StdRng::seed_from_u64(seed);
-            let [users, ramp_s, run_s] = [100, 20, 60].map(|most| random.random_range(1..most));
+            let mut rng = StdRng::seed_from_u64(seed);
+            let users = rng.random_range(1..100);
+            let ramp_s = rng.random_range(1..20);
+            let run_s = rng.random_range(1..60);
+
+            // Users start evenly over the ramp-up, and then buy with random think times until the end.
             let mut buyers = 0;
             for user in 0..users {
                 let mut now_s = f64::from(user * ramp_s) / f64::from(users);
                 while now_s < f64::from(ramp_s + run_s) {
                     buyers += 1;
-                    now_s += random.random_range(0.5..1.5);
+                    now_s += rng.random_range(0.5..1.5);
                 }
             }
+
+            // There is no warning if these buyers can take all seats, but one if there are far more seats.
             let load = format!("--users {users} --increase-time {ramp_s} --run-time {run_s} --events 1");
             assert_eq!(warning(&format!("{load} --capacity {buyers}")), None, "{load}");
             assert!(warning(&format!("{load} --capacity {}", 3 * buyers + 10)).is_some(), "{load}");

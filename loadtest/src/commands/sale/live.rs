@@ -20,16 +20,20 @@ use super::tally::Tally;
 use crate::drive_goose::purchases::is_sale;
 use crate::measurements::stats::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
 
-const DRAW_EVERY: Duration = Duration::from_millis(200);
-const LOG_EVERY_S: u64 = 5;
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+const LOG_INTERVAL_S: u64 = 5;
 /// The sliding window for the request rate and latencies.
-const RECENT_S: f64 = 3.0;
+const WINDOW_S: f64 = 3.0;
 
 const LOG_NOTE: &str = "live counts come from the responses; the shop's records are counted at the end";
 
 /// Minimum terminal height: the display, the empty line above it, and one line for the shell command.
-const ROWS_NEEDED: u16 = 12;
-const ERASE_BELOW: &str = "\r\x1b[J";
+const ROWS_MIN: u16 = 12;
+const BAR_WIDTH_MAX: usize = 70;
+
+// ANSI escape sequences. Both of these erase from the cursor onwards.
+const ERASE_LINE: &str = "\x1b[K";
+const ERASE_BELOW: &str = "\x1b[J";
 /// Disables line wrapping, because a line that wraps during a resize would move the cursor.
 const WRAP_OFF: &str = "\x1b[?7l";
 const WRAP_ON: &str = "\x1b[?7h";
@@ -37,8 +41,10 @@ const WRAP_ON: &str = "\x1b[?7h";
 pub(super) struct LiveView<'a> {
     sale: &'a SaleState,
     schedule: &'a Schedule,
+    /// `None` if the view cannot redraw in place, and logs lines instead.
     terminal: Option<Term>,
     is_quiet: bool,
+    /// Whether the display is currently on the screen.
     is_drawn: bool,
     tally: Tally,
 }
@@ -47,7 +53,7 @@ pub(super) struct LiveView<'a> {
 struct Snapshot {
     elapsed: Duration,
     users: usize,
-    per_s: f64,
+    requests_per_s: f64,
     ticket_ms: Option<Percentiles>,
     sold_out_ms: Option<Percentiles>,
 }
@@ -60,8 +66,8 @@ impl<'a> LiveView<'a> {
         let terminal = Term::read_write_pair(std::io::stdin(), kit_output::stderr());
         let can_draw = terminal.is_term() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
         // With these options, goose prints its tables during the sale.
-        let is_alone = config.running_metrics.is_none() && !config.no_autostart;
-        let terminal = (can_draw && is_alone).then_some(terminal);
+        let goose_prints = config.running_metrics.is_some() || config.no_autostart;
+        let terminal = (can_draw && !goose_prints).then_some(terminal);
         Self {
             sale,
             schedule,
@@ -73,13 +79,13 @@ impl<'a> LiveView<'a> {
     }
 
     /// Awaits `selling` while displaying its progress.
-    pub(super) async fn during<T>(&mut self, selling: impl Future<Output = T>) -> T {
+    pub(super) async fn show_during<T>(&mut self, selling: impl Future<Output = T>) -> T {
         if self.is_quiet {
             return selling.await;
         }
         let result = tokio::select! {
             result = selling => result,
-            never = self.show() => never,
+            never = self.refresh_forever() => never,
         };
         if let Some(snapshot) = self.snapshot()
             && self.is_drawn
@@ -89,20 +95,23 @@ impl<'a> LiveView<'a> {
         result
     }
 
-    async fn show<T>(&mut self) -> T {
-        let mut logged = None;
+    /// Redraws or logs until the future is dropped. It never returns, so `T` can be any type.
+    async fn refresh_forever<T>(&mut self) -> T {
+        let mut logged_period = None;
         loop {
-            tokio::time::sleep(DRAW_EVERY).await;
+            tokio::time::sleep(REDRAW_INTERVAL).await;
             let Some(snapshot) = self.snapshot() else { continue };
-            if self.terminal.as_ref().is_some_and(|terminal| terminal.size().0 >= ROWS_NEEDED) {
+            let size = self.terminal.as_ref().map(Term::size);
+            if size.is_some_and(|(rows, _)| rows >= ROWS_MIN) {
                 self.draw(&snapshot, "Counted from the responses so far. Ctrl-C ends the sale early.");
                 continue;
             }
+
             self.erase();
-            let period = snapshot.elapsed.as_secs() / LOG_EVERY_S;
-            match logged.replace(period) {
+            let period = snapshot.elapsed.as_secs() / LOG_INTERVAL_S;
+            match logged_period.replace(period) {
                 None => errln!("the sale has begun{}; Ctrl-C ends it early\n{LOG_NOTE}", self.ramp_up()),
-                Some(last) if last < period => errln!("{}", self.line(&snapshot)),
+                Some(last) if last < period => errln!("{}", self.log_line(&snapshot)),
                 Some(_) => {}
             }
         }
@@ -114,33 +123,40 @@ impl<'a> LiveView<'a> {
         let users = self.sale.users();
         let sent = self.sale.purchases.so_far();
         let Burst { records, sold_out, .. } = &*sent;
-        for record in records.iter().skip(self.tally.answers) {
+        for record in records.iter().skip(self.tally.responses) {
             self.tally.add(record);
         }
-        let recent_s = elapsed.as_secs_f64().min(RECENT_S);
-        let since_ms = (elapsed.as_secs_f64() - recent_s) * 1000.0;
+
+        // Both lists are in response order, so the requests in the window are at their ends.
+        let window_s = elapsed.as_secs_f64().min(WINDOW_S);
+        let since_ms = (elapsed.as_secs_f64() - window_s) * 1000.0;
         let is_recent = |request: &Request| request.answered_ms() >= since_ms;
         let mut recent: Vec<_> = records.iter().rev().map(Request::from).take_while(is_recent).collect();
         let sold_out: &[Request] = sold_out;
         recent.extend(sold_out.iter().rev().copied().take_while(is_recent));
-        let times_of = |is_wanted: fn(&Answer) -> bool| {
-            let times: Vec<_> =
-                recent.iter().filter(|it| is_wanted(it.answer)).map(|it| it.latency_ms).collect();
+
+        let percentiles_of = |predicate: fn(&Answer) -> bool| {
+            let times: Vec<_> = recent
+                .iter()
+                .filter(|request| predicate(request.answer))
+                .map(|request| request.latency_ms)
+                .collect();
             (!times.is_empty()).then(|| Percentiles::of(times))
         };
-        let per_s = recent.len() as f64 / recent_s.max(1.0);
+        let requests_per_s = recent.len() as f64 / window_s.max(1.0);
         Some(Snapshot {
             elapsed,
             users,
-            per_s,
-            ticket_ms: times_of(is_sale),
-            sold_out_ms: times_of(Answer::is_sold_out),
+            requests_per_s,
+            ticket_ms: percentiles_of(is_sale),
+            sold_out_ms: percentiles_of(Answer::is_sold_out),
         })
     }
 
-    fn line(&self, snapshot: &Snapshot) -> String {
+    /// Formats the metrics as a single line, for when the display cannot be drawn.
+    fn log_line(&self, snapshot: &Snapshot) -> String {
         let Tally { tickets, oversold, double_charged, errors, .. } = self.tally;
-        let cards = if self.sale.double_clicks > 0 {
+        let extra_charges = if self.sale.double_clicks > 0 {
             format!("{}, ", plural(double_charged, "extra charge"))
         } else {
             String::new()
@@ -151,65 +167,71 @@ impl<'a> LiveView<'a> {
         let medians =
             median(TIME_TO_TICKET, snapshot.ticket_ms) + &median(TIME_TO_SOLD_OUT, snapshot.sold_out_ms);
         format!(
-            "{}: {}, {} for {}, {oversold} oversold, {cards}{:.0} requests/s, {medians}{}",
-            self.time(snapshot),
+            "{}: {}, {} for {}, {oversold} oversold, {extra_charges}{:.0} requests/s, {medians}{}",
+            self.elapsed_text(snapshot),
             plural(snapshot.users, "buyer"),
             plural(tickets, "ticket"),
             plural(self.tally.seats(), "seat"),
-            snapshot.per_s,
+            snapshot.requests_per_s,
             plural(errors, "error")
         )
     }
 
+    /// Redraws the display in place, with `note` as its last line.
     fn draw(&mut self, snapshot: &Snapshot, note: &str) {
-        let Some(columns) = self.terminal.as_ref().map(|terminal| usize::from(terminal.size().1)) else {
-            return;
-        };
-        let lines =
-            self.lines(snapshot, columns).into_iter().chain([style(note).for_stderr().dim().to_string()]);
-        let lines: Vec<_> =
-            lines.map(|line| format!("\n\x1b[K{}", truncate_str(&line, columns, "…"))).collect();
+        let Some(terminal) = &self.terminal else { return };
+        let (_, columns) = terminal.size();
+        let columns = usize::from(columns);
+        let mut lines = self.display_lines(snapshot, columns);
+        lines.push(style(note).for_stderr().dim().to_string());
+
         // Erase line by line, because clearing the whole display first would flicker.
-        let text = lines.concat();
-        let count = lines.len();
-        kit_output::stderr().print(format_args!("{WRAP_OFF}\r\x1b[K{text}\x1b[J\x1b[{count}A\r{WRAP_ON}"));
+        let mut frame = format!("\r{ERASE_LINE}");
+        for line in &lines {
+            frame += &format!("\n{ERASE_LINE}{}", truncate_str(line, columns, "…"));
+        }
+        let cursor_up = format!("\x1b[{}A", lines.len());
+        kit_output::stderr().print(format_args!("{WRAP_OFF}{frame}{ERASE_BELOW}{cursor_up}\r{WRAP_ON}"));
         self.is_drawn = true;
     }
 
-    fn lines(&self, snapshot: &Snapshot, columns: usize) -> Vec<String> {
+    /// Formats the display's lines for a terminal that is `columns` wide.
+    fn display_lines(&self, snapshot: &Snapshot, columns: usize) -> Vec<String> {
         let Tally { tickets, oversold, double_charged, errors, last_error, .. } = &self.tally;
         let seats = self.tally.seats();
-        let alarm = |text: String, is_bad: bool| {
+        let red_if = |text: String, is_bad: bool| {
             if is_bad { style(text).for_stderr().red().bold().to_string() } else { text }
         };
         let seats_text = plural(seats, "seat");
         // The bar keeps its length while the number beside it grows.
-        let room = columns.saturating_sub(LABEL_WIDTH + 2 * seats_text.len() + 4).min(70);
-        let count = alarm(format!("{tickets} for {seats_text}"), *oversold > 0);
+        let bar_width = columns.saturating_sub(LABEL_WIDTH + 2 * seats_text.len() + 4).min(BAR_WIDTH_MAX);
+        let count = red_if(format!("{tickets} for {seats_text}"), *oversold > 0);
         let times = |ms: Option<Percentiles>| match ms {
             Some(ms) => format!("median {} ms, p95 {} ms", time(ms.p50), time(ms.p95)),
-            None => format!("no such response in the last {RECENT_S} s"),
+            None => format!("no such response in the last {WINDOW_S} s"),
         };
         let last_error = last_error.as_ref().map(|label| format!(", most recent: {}", label.escape_debug()));
+
         let mut rows = vec![
-            ("time", self.time(snapshot) + &self.ramp_up()),
+            ("time", self.elapsed_text(snapshot) + &self.ramp_up()),
             ("buyers at once", snapshot.users.to_string()),
-            ("tickets", bar(*tickets, seats, room) + &count),
-            ("oversold", alarm(oversold.to_string(), *oversold > 0)),
+            ("tickets", bar(*tickets, seats, bar_width) + &count),
+            ("oversold", red_if(oversold.to_string(), *oversold > 0)),
         ];
         if self.sale.double_clicks > 0 {
-            rows.push(("extra charges", alarm(double_charged.to_string(), *double_charged > 0)));
+            rows.push(("extra charges", red_if(double_charged.to_string(), *double_charged > 0)));
         }
         rows.extend([
-            ("requests", format!("{:.0} per second", snapshot.per_s)),
+            ("requests", format!("{:.0} per second", snapshot.requests_per_s)),
             (TIME_TO_TICKET, times(snapshot.ticket_ms)),
             (TIME_TO_SOLD_OUT, times(snapshot.sold_out_ms)),
-            ("errors", alarm(format!("{errors}{}", last_error.unwrap_or_default()), *errors > 0)),
+            ("errors", red_if(format!("{errors}{}", last_error.unwrap_or_default()), *errors > 0)),
         ]);
         rows.iter().map(|(label, text)| format!("{label:LABEL_WIDTH$}{text}")).collect()
     }
 
-    fn time(&self, snapshot: &Snapshot) -> String {
+    /// Formats the elapsed and the planned time, such as "12 s of 35 s".
+    fn elapsed_text(&self, snapshot: &Snapshot) -> String {
         let planned = self.schedule.time.map(|time| format!(" of {:.0} s", time.as_secs_f64().ceil()));
         format!("{} s{}", snapshot.elapsed.as_secs(), planned.unwrap_or_default())
     }
@@ -225,7 +247,7 @@ impl<'a> LiveView<'a> {
     fn erase(&mut self) {
         if self.is_drawn {
             self.is_drawn = false;
-            kit_output::stderr().print(ERASE_BELOW);
+            kit_output::stderr().print(format_args!("\r{ERASE_BELOW}"));
         }
     }
 }
@@ -243,16 +265,20 @@ fn bar(tickets: u64, seats: u64, width: usize) -> String {
     if width < WIDTH_MIN {
         return String::new();
     }
+
+    // The mark and the trailing space take one column each.
     let cells = width as u64 - 2;
+    // The full bar stands for 25 % more tickets than seats, or for all tickets if there are more.
     let scale = (seats as f64 * 1.25).max(tickets as f64);
     let mark = ((seats as f64 / scale * cells as f64) as u64).clamp(1, cells - 1);
     // Round so that only the last seat reaches the mark, and the first oversold ticket passes it.
     let sold = tickets.min(seats) * mark / seats;
-    let beyond = (tickets.saturating_sub(seats) * mark).div_ceil(seats).min(cells - mark);
-    let part = |sign: &str, count: u64| style(sign.repeat(count as usize)).for_stderr();
-    let free = part("░", mark - sold).dim();
-    let rest = part(" ", cells - mark - beyond);
-    format!("{}{free}│{}{rest} ", part("█", sold).green(), part("█", beyond).red())
+    let oversold = (tickets.saturating_sub(seats) * mark).div_ceil(seats).min(cells - mark);
+
+    let segment = |symbol: &str, count: u64| style(symbol.repeat(count as usize)).for_stderr();
+    let free = segment("░", mark - sold).dim();
+    let padding = segment(" ", cells - mark - oversold);
+    format!("{}{free}│{}{padding} ", segment("█", sold).green(), segment("█", oversold).red())
 }
 
 #[cfg(test)]
@@ -261,12 +287,12 @@ mod tests {
 
     #[test]
     fn the_bar_passes_its_mark_exactly_when_there_are_more_tickets_than_seats() {
-        let shown = |tickets, seats| console::strip_ansi_codes(&bar(tickets, seats, 12)).into_owned();
-        assert_eq!(shown(0, 500), "░░░░░░░░│   ");
-        assert_eq!(shown(499, 500), "███████░│   ");
-        assert_eq!(shown(500, 500), "████████│   ");
-        assert_eq!(shown(501, 500), "████████│█  ");
-        assert_eq!(shown(1000, 500), "█████│█████ ");
-        assert_eq!(shown(1000, 1), "█│█████████ ");
+        let render = |tickets, seats| console::strip_ansi_codes(&bar(tickets, seats, 12)).into_owned();
+        assert_eq!(render(0, 500), "░░░░░░░░│   ");
+        assert_eq!(render(499, 500), "███████░│   ");
+        assert_eq!(render(500, 500), "████████│   ");
+        assert_eq!(render(501, 500), "████████│█  ");
+        assert_eq!(render(1000, 500), "█████│█████ ");
+        assert_eq!(render(1000, 1), "█│█████████ ");
     }
 }

@@ -50,7 +50,7 @@ use self::live::LiveView;
 use self::schedule::Schedule;
 use self::signals::Signals;
 use self::state::SaleState;
-use self::toml_script::{Count, Script};
+use self::toml_script::{Count, Percent, Script};
 use crate::cli::{SaleArgs, parse};
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::drive_goose::{purchases, runner};
@@ -62,7 +62,10 @@ use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Profiles, Surroundings};
 use crate::target::Target;
 
-const CUT_SHORT: &str = "the sale was stopped early";
+const CUT_SHORT_MESSAGE: &str = "the sale was stopped early";
+
+/// The port of goose's dashboard, unless `--dashboard-port` is given.
+const DEFAULT_DASHBOARD_PORT: u16 = 5118;
 
 /// A sale's validated settings, merged from its flags and script.
 struct Settings {
@@ -96,60 +99,75 @@ struct FinishedSale {
 /// Runs the sale and the audit, and returns the exit status.
 pub async fn run(args: SaleArgs) -> anyhow::Result<u8> {
     let signals = Signals::watch().context("cannot watch for signals")?;
-    let begun = Arc::new(AtomicU32::new(0));
+    let buyers_started = Arc::new(AtomicU32::new(0));
     // Dropping the sale stops the shop that it started.
     tokio::select! {
         biased;
-        () = signals.interruption(&begun) => bail!("interrupted"),
-        status = check_and_sell(args, Arc::clone(&begun)) => status,
+        () = signals.interruption(&buyers_started) => bail!("interrupted"),
+        status = check_and_sell(args, Arc::clone(&buyers_started)) => status,
     }
 }
 
-async fn check_and_sell(args: SaleArgs, begun: Arc<AtomicU32>) -> anyhow::Result<u8> {
+/// Validates the flags and the script, reserves the report files, and runs the sale.
+async fn check_and_sell(args: SaleArgs, buyers_started: Arc<AtomicU32>) -> anyhow::Result<u8> {
     let goose = &args.goose;
     // With these options goose sends no buyer, so it needs no shop.
     if goose.list || goose.scenarios_list || goose.version {
-        let nothing = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
-        runner::run(args.goose, state::scenario(nothing)).await?;
+        let no_op = Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) })));
+        runner::run(args.goose, state::scenario(no_op)).await?;
         return Ok(0);
     }
     if let Some(source) = &goose.render_report {
         GooseReports::render_again(goose.clone(), Path::new(source)).await?;
         return Ok(0);
     }
+
     // An invalid flag or a missing script leaves existing reports untouched. An error inside a script must
     // replace them, so it is deferred until the files are reserved.
-    let (script, readable) = match args.script.as_deref().map(Script::read).transpose() {
+    let (script, script_result) = match args.script.as_deref().map(Script::read).transpose() {
         Err(error) if args.script.as_deref().is_some_and(Path::exists) => (None, Err(error)),
         script => (script?, Ok(())),
     };
-    let mut settings = settings(&args, script)?;
+    let mut settings = merge_settings(&args, script)?;
     let reports = GooseReports::take_over(&mut settings.config).await?;
     let mut reserved = ReservedFiles::reserve(reports.files.clone(), EXIT_INCOMPLETE)?;
-    reserved.record_error(readable)?;
-    let status = async {
-        let finished = sell_and_audit(&args, settings, begun).await?;
-        let conclusion = &finished.conclusion;
-        out!("{}", terminal::text(&args, &finished, &reports));
-        reserved.write(conclusion, reports.render(conclusion, Some(&finished.stats))?)?;
-        for file in &reports.files {
-            errln!("wrote {}", report::host_path(&file.path).display());
-        }
-        // In a terminal, this would repeat the explanation just above.
-        if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
-            errln!("loadtest: {CUT_SHORT}");
-        }
-        out!("\n{}", conclusion.text());
-        Ok(conclusion.status())
-    }
-    .await;
+    reserved.record_error(script_result)?;
+
+    let finished = sell_and_audit(&args, settings, buyers_started).await;
+    let status = finished.and_then(|finished| report_results(&args, &finished, &reports, &mut reserved));
     reserved.record_error(status)
 }
 
-fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
+/// Prints the summary, writes the reports, and returns the exit status.
+fn report_results(
+    args: &SaleArgs,
+    finished: &FinishedSale,
+    reports: &GooseReports,
+    reserved: &mut ReservedFiles,
+) -> anyhow::Result<u8> {
+    let conclusion = &finished.conclusion;
+    out!("{}", terminal::text(args, finished, reports));
+
+    let contents = reports.render(conclusion, Some(&finished.stats))?;
+    reserved.write(conclusion, contents)?;
+    for file in &reports.files {
+        errln!("wrote {}", report::host_path(&file.path).display());
+    }
+
+    // In a terminal, this would repeat the explanation just above.
+    if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
+        errln!("loadtest: {CUT_SHORT_MESSAGE}");
+    }
+    out!("\n{}", conclusion.text());
+    Ok(conclusion.status())
+}
+
+/// Merges the flags with the script, and validates the result.
+fn merge_settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
     let mut config = schedule::apply(args.goose.clone(), script.as_ref())?;
     // Do not abort on a missed threshold, so that the audit covers a complete sale.
     config.no_threshold_abort = true;
+
     // Precedence: an explicit flag, then the script, then the flag's default.
     let events = match script.as_ref().and_then(|script| script.events) {
         Some(Count(events)) if !args.given.events => events,
@@ -170,29 +188,34 @@ fn settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings>
         plan.request_timeout = parse::seconds(&time).map_err(|why| anyhow!("--timeout {time}: {why}"))?;
         ensure!(!plan.request_timeout.is_zero(), "--timeout must be longer than 0 seconds");
     }
-    let of_script = script.as_ref().and_then(|script| script.double_clicks).map(|share| share.0);
-    let double_clicks = args.double_clicks.or(of_script).unwrap_or(0);
+    let script_double_clicks =
+        script.as_ref().and_then(|script| script.double_clicks).map(|Percent(percent)| percent);
+    let double_clicks = args.double_clicks.or(script_double_clicks).unwrap_or(0);
+
     let mut thresholds = script.map(|script| script.thresholds).unwrap_or_default();
     for rule in config.threshold {
         thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
     }
     config.threshold = thresholds.iter().filter_map(Threshold::goose_rule).collect();
-    Ok(Settings { schedule: Schedule::of(&config)?, config, plan, double_clicks, thresholds })
+    Ok(Settings { schedule: Schedule::from_config(&config)?, config, plan, double_clicks, thresholds })
 }
 
+/// Opens the shop, sends the buyers, and evaluates the result.
 async fn sell_and_audit(
     args: &SaleArgs,
     settings: Settings,
-    begun: Arc<AtomicU32>,
+    buyers_started: Arc<AtomicU32>,
 ) -> anyhow::Result<FinishedSale> {
     let load = settings.load();
     let Settings { mut config, schedule, plan, double_clicks, thresholds } = settings;
+
     let mut shop = args.shop.clone();
     shop.target = shop.target.or(config.host.take());
     let target = Target::open(&shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
     let host = without_password(target.shop.base());
     config.host = Some(host.clone());
+
     let options = description::load_options(&schedule, load);
     announce_dashboard(&mut config)?;
     // With --no-autostart, a controller can still change the load.
@@ -204,13 +227,19 @@ async fn sell_and_audit(
     }
 
     // 1. Sell, and let the shop audit its events.
-    let sale =
-        Arc::new(SaleState::new(&target.shop, &plan, &config, schedule.users_max, double_clicks, begun));
+    let sale = Arc::new(SaleState::new(
+        &target.shop,
+        &plan,
+        &config,
+        schedule.users_max,
+        double_clicks,
+        buyers_started,
+    ));
     let mut live = LiveView::new(&sale, &config, &schedule);
     let mut metrics = GooseMetrics::default();
     let mut stats = RunStats::default();
     let send_buyers = async || {
-        metrics = live.during(run_goose(config, &sale)).await?;
+        metrics = live.show_during(run_goose(config, &sale)).await?;
         stats = RunStats { options, series: sale.series(), ..RunStats::of_goose(&metrics, sale.seconds()) };
         let burst = sale.purchases.finish();
         ensure!(burst.requests().next().is_some(), "no buyer received a response");
@@ -241,7 +270,7 @@ async fn sell_and_audit(
     }
     checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
     if is_cut_short {
-        checks.push(Check::end(State::Incomplete, CUT_SHORT));
+        checks.push(Check::end(State::Incomplete, CUT_SHORT_MESSAGE));
         stats.options.insert("length".to_owned(), format!("stopped after {:.1} s", stats.seconds));
     }
     let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
@@ -257,8 +286,8 @@ async fn sell_and_audit(
         is_cut_short,
     };
     let caveats = audited.caveats(surroundings, profiles.is_debug_shop());
-    let mut conclusion =
-        conclusion.with_explanation(audited.explanation(&caveats, args.command_line()), &caveats);
+    let explanation = audited.explanation(&caveats, args.command_line());
+    let mut conclusion = conclusion.with_explanation(explanation, &caveats);
     if args.strict {
         strict::apply(&mut conclusion);
     }
@@ -273,6 +302,7 @@ fn judge_audit(report: RoundReport, tickets: &TicketStats, advice: &Advice) -> S
         // A sale has one round.
         audit.reason = audit.rounds[0].reason.clone();
     }
+
     let is_clean = matches!(audit.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
     if is_clean && tickets.contested == 0 {
         audit.verdict = StrategyVerdict::RaceNotReproduced;
@@ -285,7 +315,7 @@ fn judge_audit(report: RoundReport, tickets: &TicketStats, advice: &Advice) -> S
 fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
     if config.dashboard {
         let host = config.dashboard_host.as_deref().unwrap_or("127.0.0.1").trim_matches(['[', ']']);
-        let port = config.dashboard_port.unwrap_or(5118);
+        let port = config.dashboard_port.unwrap_or(DEFAULT_DASHBOARD_PORT);
         let address = TcpListener::bind((host, port)).and_then(|listener| listener.local_addr());
         let address = address.with_context(|| {
             format!(
@@ -301,18 +331,19 @@ fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
 
 /// Runs goose. Its output is hidden unless an option asks for tables during the run.
 async fn run_goose(config: GooseConfiguration, sale: &Arc<SaleState>) -> anyhow::Result<GooseMetrics> {
-    let prints = prints_tables_itself(&config);
-    let seen = Arc::clone(sale);
+    let shows_tables = prints_tables_itself(&config);
+    let sale_for_filter = Arc::clone(sale);
     let mut tables = Tables::default();
     let _filter = OutputFilter::show_only(move |line| {
-        if !prints || line.contains("users launched") {
+        if !shows_tables || line.contains("users launched") {
             return None;
         }
-        Some(tables.correct(line, || seen.seconds()))
+        Some(tables.correct(line, || sale_for_filter.seconds()))
     })?;
     runner::run(config, sale.scenario()).await
 }
 
+/// Whether goose prints its own tables during the sale.
 fn prints_tables_itself(config: &GooseConfiguration) -> bool {
     config.running_metrics.is_some() || config.no_autostart
 }
@@ -321,5 +352,9 @@ fn prints_tables_itself(config: &GooseConfiguration) -> bool {
 /// finish as "canceling", so the number of buyers decides.
 fn is_cut_short(metrics: &GooseMetrics, planned_buyers: Option<usize>, buyers: usize) -> bool {
     let is_canceled = metrics.history.iter().any(|step| matches!(step.action, TestPlanStepAction::Canceling));
-    goose::is_killswitch_triggered() || planned_buyers.map_or(is_canceled, |planned| buyers < planned)
+    let ended_early = match planned_buyers {
+        Some(planned) => buyers < planned,
+        None => is_canceled,
+    };
+    goose::is_killswitch_triggered() || ended_early
 }

@@ -15,6 +15,11 @@ use crate::cli::parse;
 /// Maximum user starts over all steps. goose allocates every user before the sale.
 const STARTS_MAX: u64 = 50_000;
 
+const DEFAULT_USERS: usize = 50;
+const DEFAULT_RUN_TIME: &str = "30s";
+/// Users started per second. goose keeps this option as text.
+const DEFAULT_INCREASE_RATE: &str = "10";
+
 /// Each step's target number of users, and its duration in milliseconds.
 type Steps = Vec<(u64, u64)>;
 
@@ -35,41 +40,52 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Reads the schedule from a configuration returned by [`apply`].
-    pub(super) fn of(config: &GooseConfiguration) -> anyhow::Result<Self> {
+    pub(super) fn from_config(config: &GooseConfiguration) -> anyhow::Result<Self> {
         let throttle_per_s = config.throttle_requests.filter(|&per_s| per_s > 0);
-        if let Some(steps) = test_plan(config)? {
-            let users_max = steps.iter().map(|&(users, _)| users).max().unwrap_or(0);
-            let time = Duration::from_millis(steps.iter().map(|&(_, ms)| ms).sum());
-            let ends = steps.last().is_some_and(|&(users, _)| users == 0);
-            let ramp_up = match steps.first() {
-                Some(&(users, ms)) if users > 0 => Duration::from_millis(ms),
-                _ => Duration::ZERO,
-            };
-            return Ok(Self {
-                users_max,
-                time: ends.then_some(time),
-                ramp_up,
-                buyers: None,
-                steps,
-                throttle_per_s,
-            });
-        }
+        Ok(match test_plan(config)? {
+            Some(steps) => Self::from_steps(steps, throttle_per_s),
+            None => Self::from_ramp_flags(config, throttle_per_s),
+        })
+    }
+
+    fn from_steps(steps: Steps, throttle_per_s: Option<usize>) -> Self {
+        let users_max = steps.iter().map(|&(users, _)| users).max().unwrap_or(0);
+        let time = Duration::from_millis(steps.iter().map(|&(_, ms)| ms).sum());
+        let has_end = steps.last().is_some_and(|&(users, _)| users == 0);
+        let ramp_up = match steps.first() {
+            Some(&(users, ms)) if users > 0 => Duration::from_millis(ms),
+            _ => Duration::ZERO,
+        };
+        Self { users_max, time: has_end.then_some(time), ramp_up, buyers: None, steps, throttle_per_s }
+    }
+
+    /// Derives three steps from `--users` and the related flags: a ramp-up, a plateau and a ramp-down.
+    fn from_ramp_flags(config: &GooseConfiguration, throttle_per_s: Option<usize>) -> Self {
         let users = config.users.unwrap_or(0);
-        let number = |text: &Option<String>| text.as_ref()?.parse::<f64>().ok().filter(|it| *it > 0.0);
-        let ramp_s =
-            |time, rate| number(time).or(number(rate).map(|rate| users as f64 / rate)).unwrap_or(0.0);
+        let positive_number =
+            |text: &Option<String>| text.as_ref()?.parse::<f64>().ok().filter(|number| *number > 0.0);
+        // A ramp is given either as a duration, or as a rate in users per second.
+        let ramp_s = |time, rate| match (positive_number(time), positive_number(rate)) {
+            (Some(seconds), _) => seconds,
+            (None, Some(per_s)) => users as f64 / per_s,
+            (None, None) => 0.0,
+        };
+
         let ramp_up_s = ramp_s(&config.increase_time, &config.increase_rate);
-        let run_s = number(&config.run_time);
+        let run_s = positive_number(&config.run_time);
         let ramp_down_s = ramp_s(&config.decrease_time, &config.decrease_rate);
         let steps = [(users, ramp_up_s), (users, run_s.unwrap_or(0.0)), (0, ramp_down_s)];
-        Ok(Self {
+        Self {
             users_max: users as u64,
             time: run_s.and_then(|run_s| Duration::try_from_secs_f64(ramp_up_s + run_s + ramp_down_s).ok()),
             ramp_up: Duration::try_from_secs_f64(ramp_up_s).unwrap_or_default(),
-            buyers: config.iterations.filter(|&n| n > 0).map(|n| n.saturating_mul(users)),
+            buyers: config
+                .iterations
+                .filter(|&iterations| iterations > 0)
+                .map(|iterations| iterations.saturating_mul(users)),
             steps: steps.map(|(users, seconds)| (users as u64, (seconds * 1000.0) as u64)).into(),
             throttle_per_s,
-        })
+        }
     }
 }
 
@@ -84,8 +100,9 @@ pub(super) fn apply(
     );
     let steps = match test_plan(&config)?.or(script.map(Script::steps)) {
         Some(steps) => Some(steps),
-        None => ramp(&mut config)?,
+        None => normalize_ramp_flags(&mut config)?,
     };
+
     let mut running = 0;
     let mut starts = 0;
     let users_of_steps = steps.iter().flatten().map(|&(users, _)| users);
@@ -95,35 +112,34 @@ pub(super) fn apply(
         running = users;
     }
     ensure!(starts <= STARTS_MAX, "all stages together start {starts} users: at most {STARTS_MAX}");
+
+    // The test plan is a private field of goose, so it is set through JSON.
     let mut fields = serde_json::to_value(config)?;
     fields["test_plan"] = steps.map(|steps| json!({ "steps": steps, "current": 0 })).into();
     Ok(serde_json::from_value(fields)?)
 }
 
-/// The test plan is a private field of goose, so it is read and written as JSON.
+/// Returns the test plan's steps. The plan is a private field of goose, so it is read through JSON.
 fn test_plan(config: &GooseConfiguration) -> serde_json::Result<Option<Steps>> {
     serde_json::from_value(serde_json::to_value(config)?["test_plan"]["steps"].take())
 }
 
 /// Fills in defaults for `--users`, the ramp-up and the run time. goose accepts only whole seconds here, so
 /// if any duration is fractional, returns equivalent test plan steps instead.
-fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
-    let users = *config.users.get_or_insert(50) as u64;
+fn normalize_ramp_flags(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
+    let users = *config.users.get_or_insert(DEFAULT_USERS) as u64;
     if config.iterations.is_none() {
-        config.run_time.get_or_insert_with(|| "30s".to_owned());
+        config.run_time.get_or_insert_with(|| DEFAULT_RUN_TIME.to_owned());
     }
     if config.increase_time.is_none() {
-        config.increase_rate.get_or_insert_with(|| "10".to_owned());
+        config.increase_rate.get_or_insert_with(|| DEFAULT_INCREASE_RATE.to_owned());
     }
-    let take = |flag: &str, text: &mut Option<String>| {
-        text.take()
-            .map(|text| parse::seconds(&text).map_err(|why| anyhow!("{flag} {text}: {why}")))
-            .transpose()
-    };
-    let increase = take("--increase-time", &mut config.increase_time)?;
-    let run = take("--run-time", &mut config.run_time)?;
-    let decrease = take("--decrease-time", &mut config.decrease_time)?;
-    if [increase, run, decrease].iter().flatten().all(|time| time.subsec_nanos() == 0) {
+
+    let increase = take_duration("--increase-time", &mut config.increase_time)?;
+    let run = take_duration("--run-time", &mut config.run_time)?;
+    let decrease = take_duration("--decrease-time", &mut config.decrease_time)?;
+    let are_whole_seconds = [increase, run, decrease].iter().flatten().all(|time| time.subsec_nanos() == 0);
+    if are_whole_seconds {
         let whole_seconds = |time: Duration| time.as_secs().to_string();
         config.increase_time = increase.map(whole_seconds);
         config.run_time = run.map(whole_seconds);
@@ -132,20 +148,30 @@ fn ramp(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
         config.no_reset_metrics |= config.iterations.is_none();
         return Ok(None);
     }
+
     ensure!(config.iterations.is_none(), "with --iterations, durations must be whole seconds");
-    let step_ms = |time: Option<Duration>, rate: Option<String>| {
-        let Some(rate) = rate else { return Ok(time.unwrap_or_default().as_millis() as u64) };
-        ensure!(time.is_none(), "a ramp takes either a rate or a time, not both");
-        let per_s = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
-        Ok((users as f64 * 1000.0 / per_s.context("a ramp rate must be above 0 users per second")?) as u64)
-    };
     config.users = None;
     config.no_reset_metrics = false;
-    Ok(Some(vec![
-        (users, step_ms(increase, config.increase_rate.take())?),
-        (users, step_ms(run, None)?),
-        (0, step_ms(decrease, config.decrease_rate.take())?),
-    ]))
+    let ramp_up_ms = ramp_ms(users, increase, config.increase_rate.take())?;
+    let run_ms = run.unwrap_or_default().as_millis() as u64;
+    let ramp_down_ms = ramp_ms(users, decrease, config.decrease_rate.take())?;
+    Ok(Some(vec![(users, ramp_up_ms), (users, run_ms), (0, ramp_down_ms)]))
+}
+
+/// Takes a duration out of one of goose's options, and parses it. `flag` names the option in an error.
+fn take_duration(flag: &str, option: &mut Option<String>) -> anyhow::Result<Option<Duration>> {
+    let Some(text) = option.take() else { return Ok(None) };
+    let duration = parse::seconds(&text).map_err(|error| anyhow!("{flag} {text}: {error}"))?;
+    Ok(Some(duration))
+}
+
+/// Returns how long it takes to start or stop `users`, given either a `time` or a `rate` in users per second.
+fn ramp_ms(users: u64, time: Option<Duration>, rate: Option<String>) -> anyhow::Result<u64> {
+    let Some(rate) = rate else { return Ok(time.unwrap_or_default().as_millis() as u64) };
+    ensure!(time.is_none(), "a ramp takes either a rate or a time, not both");
+    let per_s = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
+    let per_s = per_s.context("a ramp rate must be above 0 users per second")?;
+    Ok((users as f64 * 1000.0 / per_s) as u64)
 }
 
 #[cfg(test)]
@@ -155,15 +181,17 @@ mod tests {
 
     #[test]
     fn the_planned_time_includes_the_ramps() {
-        for (words, users, ms) in [
+        // (command, peak users, total milliseconds). By default, 50 users start in 5 s and run for 30 s.
+        let cases = [
             ("sale", 50, Some(35_000)),
             ("sale --users 4 --increase-time 2 --run-time 1m --decrease-rate 2", 4, Some(64_000)),
             ("sale --test-plan 9,500ms;5,1s;0,0", 9, Some(1500)),
             ("sale --test-plan 9,1s", 9, None),
             ("sale --users 3 --iterations 2", 3, None),
-        ] {
+        ];
+        for (words, users, ms) in cases {
             let config = apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
-            let Schedule { users_max, time, .. } = Schedule::of(&config).unwrap();
+            let Schedule { users_max, time, .. } = Schedule::from_config(&config).unwrap();
             assert_eq!(users_max, users, "{words}");
             assert_eq!(time, ms.map(Duration::from_millis), "{words}");
         }

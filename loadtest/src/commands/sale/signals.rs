@@ -16,23 +16,24 @@ pub(super) struct Signals {
 }
 
 impl Signals {
+    /// Installs the signal handlers.
     pub(super) fn watch() -> io::Result<Self> {
         goose_k6::keep_ctrl_c_from_goose();
-        let signals =
-            Self { ctrl_c: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? };
+        let ctrl_c = signal(SignalKind::interrupt())?;
+        let terminate = signal(SignalKind::terminate())?;
         kit_output::watch_signals()?;
-        Ok(signals)
+        Ok(Self { ctrl_c, terminate })
     }
 
-    /// Resolves when the program must exit without an audit. `buyers` counts the buyers started so far.
-    pub(super) async fn interruption(mut self, buyers: &AtomicU32) {
+    /// Resolves when the program must exit without an audit.
+    pub(super) async fn interruption(mut self, buyers_started: &AtomicU32) {
         let last_ctrl_c = async {
             self.ctrl_c.recv().await;
-            if buyers.load(Ordering::Relaxed) > 0 {
+            if buyers_started.load(Ordering::Relaxed) > 0 {
                 goose::trigger_killswitch("Ctrl-C");
                 // Overwrite the "^C" that a terminal echoes.
-                let start = if kit_output::stderr().is_terminal() { "\r" } else { "" };
-                errln!("{start}stopping the sale and counting its tickets; a second Ctrl-C skips that");
+                let line_start = if kit_output::stderr().is_terminal() { "\r" } else { "" };
+                errln!("{line_start}stopping the sale and counting its tickets; a second Ctrl-C skips that");
                 self.ctrl_c.recv().await;
             }
         };

@@ -26,25 +26,31 @@ pub(super) struct SaleState {
     pub(super) double_clicks: u32,
     dispatcher: Dispatcher,
     /// Whether goose's transaction metrics are enabled.
-    is_timed: bool,
+    reports_transactions: bool,
     /// The number of buyers started so far.
-    begun: Arc<AtomicU32>,
-    users: Mutex<Users>,
+    buyers_started: Arc<AtomicU32>,
+    users: Mutex<UserHistory>,
 }
 
 #[derive(Default)]
-struct Users {
+struct UserHistory {
     /// Each change in the number of running users: seconds since the first request, and the new count.
     changes: Vec<(f64, usize)>,
-    /// The start of goose's latest run, as an instant and as an offset from the sale's first request. A
-    /// controller can start several runs.
-    run: Option<(Instant, Duration)>,
+    latest_run: Option<RunStart>,
+}
+
+/// The start of a goose run. Through goose's telnet or WebSocket controller, one sale can have several runs.
+#[derive(Clone, Copy)]
+struct RunStart {
+    at: Instant,
+    /// The time since the sale's first request.
+    offset: Duration,
 }
 
 /// A virtual user's session data. goose drops it when the user stops, which decrements the user count.
-struct User {
+struct UserSession {
     sale: Arc<SaleState>,
-    /// Whether this user's previous buyer waited for a rival.
+    /// Whether this user's previous buyer waited for a rival, a second buyer for the same last seat.
     has_waited: AtomicBool,
 }
 
@@ -55,17 +61,17 @@ impl SaleState {
         config: &GooseConfiguration,
         users_max: u64,
         double_clicks: u32,
-        begun: Arc<AtomicU32>,
+        buyers_started: Arc<AtomicU32>,
     ) -> Self {
         // If there is another user, it will arrive within the maximum think time.
-        let wait_max = if users_max > 1 { THINK_TIME_MAX } else { Duration::ZERO };
+        let rival_wait_max = if users_max > 1 { THINK_TIME_MAX } else { Duration::ZERO };
         Self {
             plan: plan.clone(),
             purchases: Purchases::new(shop, plan.request_timeout).compact(),
             double_clicks,
-            dispatcher: Dispatcher::new(plan, wait_max),
-            is_timed: !config.no_metrics && !config.no_transaction_metrics,
-            begun,
+            dispatcher: Dispatcher::new(plan, rival_wait_max),
+            reports_transactions: !config.no_metrics && !config.no_transaction_metrics,
+            buyers_started,
             users: Mutex::default(),
         }
     }
@@ -75,16 +81,18 @@ impl SaleState {
         scenario(Transaction::new(Arc::new(move |user| Box::pin(Arc::clone(&sale).buy(user)))))
     }
 
+    /// Makes one purchase as a new buyer. This is the transaction that each virtual user repeats.
     async fn buy(self: Arc<Self>, user: &mut GooseUser) -> TransactionResult {
-        let arrival = self.begun.fetch_add(1, Relaxed);
+        let arrival = self.buyers_started.fetch_add(1, Relaxed);
         let session = self.session(user);
         let buyer = self.dispatcher.next().await;
         let order = self.plan.burst_order(buyer.number);
 
-        // With --co-mitigation, goose would mistake the previous buyer's wait for a stalled shop.
+        // Suspend --co-mitigation (for coordinated omission), or goose would mistake the previous buyer's
+        // wait for a stalled shop.
         let follows_wait = session.has_waited.swap(buyer.has_waited, Relaxed);
         let mitigation = if follows_wait { user.config.co_mitigation.take() } else { None };
-        let began = Instant::now();
+        let started_at = Instant::now();
         let answers = if clicks_twice(arrival, self.double_clicks) {
             self.purchases.send_twice(user, &order).await?.into()
         } else {
@@ -94,27 +102,30 @@ impl SaleState {
             user.config.co_mitigation = mitigation;
         }
 
-        if self.is_timed {
-            transaction_time::report(user, began);
+        if self.reports_transactions {
+            transaction_time::report(user, started_at);
         }
         let tickets = answers.iter().filter(|answer| is_sale(answer)).count();
-        self.dispatcher.answered(buyer.number, tickets as u32);
+        self.dispatcher.record_tickets(buyer.number, tickets as u32);
         Ok(())
     }
 
     /// Returns a user's session data, creating it on the first purchase.
-    fn session(self: &Arc<Self>, user: &mut GooseUser) -> Arc<User> {
-        if let Some(session) = user.get_session_data::<Arc<User>>() {
+    fn session(self: &Arc<Self>, user: &mut GooseUser) -> Arc<UserSession> {
+        if let Some(session) = user.get_session_data::<Arc<UserSession>>() {
             return Arc::clone(session);
         }
-        let is_new_run = self.lock_users().run.is_none_or(|(started, _)| started != user.started);
+
+        let is_new_run = self.lock_users().latest_run.is_none_or(|start| start.at != user.started);
         if is_new_run {
-            self.lock_users().run = Some((user.started, self.purchases.elapsed().unwrap_or_default()));
+            let offset = self.purchases.elapsed().unwrap_or_default();
+            self.lock_users().latest_run = Some(RunStart { at: user.started, offset });
         }
-        self.change_users(1);
+        self.change_user_count(1);
+
         // `transaction_time` reports the transactions instead.
         user.config.no_transaction_metrics = true;
-        let session = Arc::new(User { sale: Arc::clone(self), has_waited: AtomicBool::new(false) });
+        let session = Arc::new(UserSession { sale: Arc::clone(self), has_waited: AtomicBool::new(false) });
         user.set_session_data(Arc::clone(&session));
         session
     }
@@ -126,57 +137,62 @@ impl SaleState {
 
     /// Returns the duration of goose's latest run, from its first request to the last response.
     pub(super) fn seconds(&self) -> f64 {
-        let run_ms = self.lock_users().run.map_or(0.0, |(_, since)| since.as_secs_f64() * 1000.0);
+        let run_start_ms =
+            self.lock_users().latest_run.map_or(0.0, |start| start.offset.as_secs_f64() * 1000.0);
         let sent = self.purchases.so_far();
-        let of_run = sent.requests().filter(|request| request.answered_ms() >= run_ms);
-        let first_ms = of_run.map(|request| request.sent_ms).reduce(f64::min);
-        first_ms.map_or(0.0, |ms| sent.wall.as_secs_f64() - ms / 1000.0)
+        let run_requests = sent.requests().filter(|request| request.answered_ms() >= run_start_ms);
+        let first_sent_ms = run_requests.map(|request| request.sent_ms).reduce(f64::min);
+        first_sent_ms.map_or(0.0, |ms| sent.wall.as_secs_f64() - ms / 1000.0)
     }
 
     /// Builds the time series for the whole sale.
     pub(super) fn series(&self) -> TimeSeries {
         let changes = self.lock_users().changes.clone();
-        let all = self.purchases.so_far();
+        let sent = self.purchases.so_far();
         let at_s = |request: Request| request.answered_ms() / 1000.0;
-        let samples = all.requests().map(|it| Sample {
-            at_s: at_s(it),
-            ms: it.latency_ms,
-            is_error: is_error(it.answer),
+        let samples = sent.requests().map(|request| Sample {
+            at_s: at_s(request),
+            ms: request.latency_ms,
+            is_error: is_error(request.answer),
         });
         let mut series =
-            TimeSeries::of(all.wall.as_secs_f64(), samples, &changes, PercentileMethod::NearestRank);
+            TimeSeries::of(sent.wall.as_secs_f64(), samples, &changes, PercentileMethod::NearestRank);
+
+        // Give each interval the running totals at its end. The records are in response order.
         let mut tally = Tally::new(&self.plan);
-        let mut records = all.records.iter().peekable();
-        for at in 0..series.intervals.len() {
-            while let Some(record) = records.next_if(|&record| series.position(at_s(record.into())) <= at) {
+        let mut records = sent.records.iter().peekable();
+        for index in 0..series.intervals.len() {
+            while let Some(record) = records.next_if(|&record| series.position(at_s(record.into())) <= index)
+            {
                 tally.add(record);
             }
-            series.intervals[at].tickets = tally.tickets;
-            series.intervals[at].oversold = tally.oversold;
+            series.intervals[index].tickets = tally.tickets;
+            series.intervals[index].oversold = tally.oversold;
         }
-        let times_of = |is_wanted: fn(&Answer) -> bool| {
-            let wanted = all.requests().filter(move |it| is_wanted(it.answer));
-            wanted.map(move |it| (at_s(it), it.latency_ms))
+
+        let latencies_of = |predicate: fn(&Answer) -> bool| {
+            let matching = sent.requests().filter(move |request| predicate(request.answer));
+            matching.map(move |request| (at_s(request), request.latency_ms))
         };
-        series.add_sale_latencies(times_of(is_sale), times_of(Answer::is_sold_out));
+        series.add_sale_latencies(latencies_of(is_sale), latencies_of(Answer::is_sold_out));
         series
     }
 
-    fn change_users(&self, change: isize) {
+    fn change_user_count(&self, change: isize) {
         let now_s = self.purchases.elapsed().unwrap_or_default().as_secs_f64();
         let changes = &mut self.lock_users().changes;
         let users = changes.last().map_or(0, |&(_, users)| users);
         changes.push((now_s, users.saturating_add_signed(change)));
     }
 
-    fn lock_users(&self) -> MutexGuard<'_, Users> {
+    fn lock_users(&self) -> MutexGuard<'_, UserHistory> {
         self.users.lock().expect("no user panics while it holds the list")
     }
 }
 
-impl Drop for User {
+impl Drop for UserSession {
     fn drop(&mut self) {
-        self.sale.change_users(-1);
+        self.sale.change_user_count(-1);
     }
 }
 

@@ -8,7 +8,7 @@ use crate::drive_goose::purchases::{is_error, is_sale};
 
 pub(super) struct Tally {
     /// The number of responses added. Callers may skip "sold out", which affects no other count.
-    pub(super) answers: usize,
+    pub(super) responses: usize,
     pub(super) tickets: u64,
     /// Tickets beyond their event's capacity. This can be positive while other events still have seats.
     pub(super) oversold: u64,
@@ -16,6 +16,7 @@ pub(super) struct Tally {
     pub(super) double_charged: u64,
     pub(super) errors: u64,
     pub(super) last_error: Option<String>,
+    /// Seats per event.
     capacity: u64,
     tickets_per_event: Vec<u64>,
     buyers_with_ticket: HashSet<u32>,
@@ -24,7 +25,7 @@ pub(super) struct Tally {
 impl Tally {
     pub(super) fn new(plan: &Plan) -> Self {
         Self {
-            answers: 0,
+            responses: 0,
             tickets: 0,
             oversold: 0,
             double_charged: 0,
@@ -36,17 +37,19 @@ impl Tally {
         }
     }
 
-    pub(super) fn add(&mut self, Record { index, answer, .. }: &Record) {
-        self.answers += 1;
+    pub(super) fn add(&mut self, record: &Record) {
+        let Record { index: buyer, answer, .. } = record;
+        self.responses += 1;
         if is_sale(answer) {
-            // `index` is the buyer's number, and buyer `n` wants event `n mod events`.
-            let event = *index as usize % self.tickets_per_event.len();
+            // Buyer `n` wants event `n mod events`.
+            let event = *buyer as usize % self.tickets_per_event.len();
             self.tickets_per_event[event] += 1;
             self.tickets += 1;
             if self.tickets_per_event[event] > self.capacity {
                 self.oversold += 1;
             }
-            let is_first_ticket = self.buyers_with_ticket.insert(*index);
+
+            let is_first_ticket = self.buyers_with_ticket.insert(*buyer);
             if !is_first_ticket {
                 self.double_charged += 1;
             }
@@ -56,6 +59,7 @@ impl Tally {
         }
     }
 
+    /// Returns the total capacity of all events.
     pub(super) fn seats(&self) -> u64 {
         self.capacity * self.tickets_per_event.len() as u64
     }
@@ -74,17 +78,27 @@ mod tests {
     fn a_second_click_is_a_double_charge_only_if_it_became_a_purchase() {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
         let sale = Answer::parse(201, false, None, b"{}");
-        for (second_click, counts) in [
-            (sale.clone(), (2, 1, 0)),
-            (Answer::parse(201, true, None, b"{}"), (1, 0, 0)),
-            (Answer::parse(409, false, Some(1), br#"{"type": "/problems/purchase-in-progress"}"#), (1, 0, 0)),
-            (Answer::parse(503, false, Some(1), b"{}"), (1, 0, 1)),
-        ] {
+        let replay = Answer { replayed: true, ..sale.clone() };
+        let in_progress =
+            Answer::parse(409, false, Some(1), br#"{"type": "/problems/purchase-in-progress"}"#);
+        let unavailable = Answer::parse(503, false, Some(1), b"{}");
+        let cases = [
+            // (response to the second click, tickets, double charges, errors)
+            (sale.clone(), 2, 1, 0),
+            (replay, 1, 0, 0),
+            (in_progress, 1, 0, 0),
+            (unavailable, 1, 0, 1),
+        ];
+
+        for (second_click, tickets, double_charged, errors) in cases {
             let mut tally = Tally::new(&plan);
-            for answer in [second_click, sale.clone()] {
+            for answer in [second_click.clone(), sale.clone()] {
                 tally.add(&Record::new(&plan.burst_order(7), 0, Duration::ZERO, Duration::ZERO, answer));
             }
-            assert_eq!((tally.tickets, tally.double_charged, tally.errors), counts);
+
+            assert_eq!(tally.tickets, tickets, "{second_click:?}");
+            assert_eq!(tally.double_charged, double_charged, "{second_click:?}");
+            assert_eq!(tally.errors, errors, "{second_click:?}");
         }
     }
 }

@@ -13,27 +13,35 @@ use crate::report::goose_files::{GooseReports, Tables};
 /// so that the whole summary fits on one screen, if possible.
 pub(super) fn text(args: &SaleArgs, finished: &FinishedSale, reports: &GooseReports) -> String {
     let conclusion = &finished.conclusion;
-    let stats = stats(finished, reports.baseline.as_ref());
+    let stats = format_stats(finished, reports.baseline.as_ref());
     if args.details || !kit_output::stdout().is_terminal() {
-        return format!("{}\n{}\n{stats}", details(&args.goose, finished), conclusion.explanation_text());
+        return format!(
+            "{}\n{}\n{stats}",
+            format_details(&args.goose, finished),
+            conclusion.explanation_text()
+        );
     }
-    let rows_of_reports = "\n".repeat(reports.files.len());
-    let rest = format!("\n\n{stats}{rows_of_reports}\n{}", conclusion.text());
-    format!("\n{}\n{stats}", conclusion.explanation_text_above(&rest))
+
+    // The explanation gets the rows that the text below it leaves free. Each report's path takes one row.
+    let report_placeholders = "\n".repeat(reports.files.len());
+    let text_below = format!("\n\n{stats}{report_placeholders}\n{}", conclusion.text());
+    format!("\n{}\n{stats}", conclusion.explanation_text_above(&text_below))
 }
 
-fn stats(finished: &FinishedSale, baseline: Option<&RunStats>) -> String {
-    let mut text = labelled(&finished.stats.lines());
+/// Formats the sale's statistics, and their changes since the `baseline`, an earlier run.
+fn format_stats(finished: &FinishedSale, baseline: Option<&RunStats>) -> String {
+    let mut text = format_rows(&finished.stats.lines());
     if finished.profiles.is_debug_shop() {
         text += "The shop is a debug build, so it is slower than a release build.\n";
     }
     if let Some(baseline) = baseline {
-        text += &format!("Since the baseline:\n{}", labelled(&finished.stats.changes_since(baseline)));
+        text += &format!("Since the baseline:\n{}", format_rows(&finished.stats.changes_since(baseline)));
     }
     text
 }
 
-fn labelled(lines: &[(&str, String)]) -> String {
+/// Formats labels and their values in two columns.
+fn format_rows(lines: &[(&str, String)]) -> String {
     lines
         .iter()
         .map(|(name, line)| report::wrap(&format!("{name:LABEL_WIDTH$}{line}"), LABEL_WIDTH))
@@ -41,12 +49,16 @@ fn labelled(lines: &[(&str, String)]) -> String {
 }
 
 /// Returns goose's tables, the settings and all audit counts.
-fn details(goose: &GooseConfiguration, FinishedSale { metrics, stats, audit, .. }: &FinishedSale) -> String {
+fn format_details(goose: &GooseConfiguration, finished: &FinishedSale) -> String {
+    let FinishedSale { metrics, stats, audit, .. } = finished;
     let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
     let tables = if has_tables { Tables::of(metrics, stats.seconds) } else { String::new() };
-    let contests = stats.tickets.map(|TicketStats { contested, events, .. }| {
-        format!(" Buyers competed for the last seat of {contested} of {}.", plural(events, "event"))
-    });
-    let settings = report::wrap(&(stats.settings.clone() + &contests.unwrap_or_default()), 0);
+
+    let mut settings = stats.settings.clone();
+    if let Some(TicketStats { contested, events, .. }) = stats.tickets {
+        let events = plural(events, "event");
+        settings += &format!(" Buyers competed for the last seat of {contested} of {events}.");
+    }
+    let settings = report::wrap(&settings, 0);
     format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
 }

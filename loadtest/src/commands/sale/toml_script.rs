@@ -19,6 +19,7 @@ pub(crate) const USERS_MAX: u32 = 5000;
 
 const SIZE_MAX_KIB: u64 = 64;
 
+/// A parsed script. Explicit flags override its optional settings.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Script {
@@ -31,22 +32,23 @@ pub(crate) struct Script {
     pub(crate) thresholds: Vec<Threshold>,
 }
 
+/// A linear ramp from the previous stage's number of users to `target`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a stage such as { duration = \"10s\", target = 50 }")]
 struct Stage {
-    duration: Time,
+    duration: Millis,
     target: Users,
 }
 
 /// Milliseconds, written as `1.5s`, `2m30s`, or a number of seconds.
 #[derive(Debug, Deserialize)]
 #[serde(try_from = "Value")]
-struct Time(u64);
+struct Millis(u64);
 
-impl TryFrom<Value> for Time {
+impl TryFrom<Value> for Millis {
     type Error = String;
     fn try_from(value: Value) -> Result<Self, String> {
-        let text = text_of(value);
+        let text = value_to_text(value);
         let time = parse::seconds(&text).map_err(|why| format!("`{text:.60}` is not a duration: {why}"))?;
         Ok(Self(time.as_millis() as u64))
     }
@@ -60,7 +62,7 @@ struct Users(u64);
 impl TryFrom<Value> for Users {
     type Error = String;
     fn try_from(value: Value) -> Result<Self, String> {
-        match text_of(value).trim().parse::<u64>() {
+        match value_to_text(value).trim().parse::<u64>() {
             Ok(users) if users <= USERS_MAX.into() => Ok(Self(users)),
             Ok(users) => Err(format!("{users} virtual users are too many: at most {USERS_MAX}")),
             Err(_) => Err(format!("`target` is a whole number of virtual users, from 0 to {USERS_MAX}")),
@@ -76,7 +78,7 @@ pub(crate) struct Count<const MAX: u32>(pub(crate) u32);
 impl<const MAX: u32> TryFrom<Value> for Count<MAX> {
     type Error = String;
     fn try_from(value: Value) -> Result<Self, String> {
-        let text = text_of(value);
+        let text = value_to_text(value);
         let count = text.trim().parse().ok().filter(|count| (1..=MAX).contains(count));
         count.map(Self).ok_or_else(|| format!("`{text:.60}` is not a whole number from 1 to {MAX}"))
     }
@@ -90,13 +92,13 @@ pub(crate) struct Percent(pub(crate) u32);
 impl TryFrom<Value> for Percent {
     type Error = String;
     fn try_from(value: Value) -> Result<Self, String> {
-        let text = text_of(value);
+        let text = value_to_text(value);
         parse::percent(&text).map(Self).map_err(|why| format!("`{text:.60}` is invalid: {why}"))
     }
 }
 
 /// Converts a value to text, so that quoted and unquoted numbers parse alike.
-fn text_of(value: Value) -> String {
+fn value_to_text(value: Value) -> String {
     match value {
         Value::String(text) => text,
         Value::Integer(number) => number.to_string(),
@@ -111,14 +113,16 @@ impl Script {
         let name = path.display();
         let size_max = SIZE_MAX_KIB * 1024;
         ensure!(
-            path.extension().is_none_or(|kind| kind != "js" && kind != "mjs"),
+            path.extension().is_none_or(|extension| extension != "js" && extension != "mjs"),
             "{name} is a k6 script: use `loadtest run {name}` or `loadtest compare --script {name}`"
         );
+
         let mut bytes = Vec::new();
         // Limit the read instead of checking the file size, which a pipe does not have.
         let read = File::open(path).and_then(|file| file.take(size_max + 1).read_to_end(&mut bytes));
         let size = read.with_context(|| format!("cannot read {name}"))?;
         ensure!(size as u64 <= size_max, "{name} is too large: a script has at most {SIZE_MAX_KIB} KiB");
+
         let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
         let text = text.with_context(|| format!("{name} is not UTF-8 text: save it as UTF-8"))?;
         Self::parse(text).with_context(|| format!("{name} is not a script"))
@@ -127,8 +131,9 @@ impl Script {
     fn parse(text: &str) -> anyhow::Result<Self> {
         // `toml`'s full error message would quote the whole line, however long.
         let script: Self = toml::from_str(text).map_err(|error| {
-            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-            anyhow!("line {}: {:.300}", before.filter(|&byte| byte == b'\n').count() + 1, error.message())
+            let offset = error.span().map_or(0, |span| span.start);
+            let line = text.bytes().take(offset).filter(|&byte| byte == b'\n').count() + 1;
+            anyhow!("line {line}: {:.300}", error.message())
         })?;
         ensure!(script.stages.iter().any(|stage| stage.target.0 > 0), "no stage has virtual users");
         Ok(script)
@@ -157,16 +162,25 @@ mod tests {
     fn the_scripts_of_this_repository_have_more_buyers_than_seats_and_double_clicks() {
         let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts")).expect("a folder");
         let scripts = scripts.map(|file| file.expect("a file").path());
-        let scripts = scripts.filter(|path| path.extension().is_some_and(|kind| kind == "toml"));
+        let scripts = scripts.filter(|path| path.extension().is_some_and(|extension| extension == "toml"));
         let scripts: Vec<_> = scripts.map(|path| Script::read(&path).expect("a script")).collect();
         assert!(scripts.len() >= 2);
+
         for script in scripts {
-            // A user buys about once per second.
-            let steps = script.steps();
-            let buyers: u64 = steps.windows(2).map(|pair| (pair[0].0 + pair[1].0) * pair[1].1 / 2000).sum();
-            let seats = script.events.zip(script.capacity).map(|(events, each)| u64::from(events.0 * each.0));
-            assert!(seats.is_some_and(|seats| 2 * buyers >= 3 * seats), "{buyers} buyers, {seats:?} seats");
-            assert!(script.double_clicks.is_some_and(|share| share.0 > 0));
+            // A user buys about once per second, so a ramp sends its mean user count times its seconds.
+            let mut buyers = 0;
+            for pair in script.steps().windows(2) {
+                let (users_before, _) = pair[0];
+                let (users_after, duration_ms) = pair[1];
+                buyers += (users_before + users_after) * duration_ms / 2 / 1000;
+            }
+            let Count(events) = script.events.expect("a number of events");
+            let Count(capacity) = script.capacity.expect("a capacity");
+            let seats = u64::from(events * capacity);
+
+            // There must be at least 1.5 buyers per seat.
+            assert!(2 * buyers >= 3 * seats, "{buyers} buyers, {seats} seats");
+            assert!(script.double_clicks.is_some_and(|Percent(percent)| percent > 0));
         }
     }
 
@@ -174,6 +188,7 @@ mod tests {
     fn stages_become_the_test_plan_of_goose() {
         let script = "stages = [{ duration = '10s', target = 50 }, { duration = '1m', target = 0 }]";
         assert_eq!(Script::parse(script).expect("a script").steps(), [(50, 10_000), (0, 60_000)]);
+
         let without_end = Script::parse("stages = [{ duration = '10s', target = 50 }]").expect("a script");
         assert_eq!(without_end.steps(), [(50, 10_000), (0, 0)]);
     }
@@ -188,10 +203,11 @@ mod tests {
     fn a_script_can_name_its_events_and_seats_within_the_limits_of_the_flags() {
         let stages = "stages = [{ duration = '1s', target = 1 }]\n";
         let script = Script::parse(&format!("{stages}events = 3\ncapacity = '1000000'")).expect("a script");
-        assert_eq!(script.events.map(|it| it.0), Some(3));
-        assert_eq!(script.capacity.map(|it| it.0), Some(1_000_000));
-        for wrong in ["events = 0", "events = 1001", "capacity = 1.5", "capacity = -1", "capacity = [1]"] {
-            let error = parse_error(&format!("{stages}{wrong}"));
+        assert_eq!(script.events.map(|Count(count)| count), Some(3));
+        assert_eq!(script.capacity.map(|Count(count)| count), Some(1_000_000));
+
+        for invalid in ["events = 0", "events = 1001", "capacity = 1.5", "capacity = -1", "capacity = [1]"] {
+            let error = parse_error(&format!("{stages}{invalid}"));
             assert!(error.contains("line 2"), "{error}");
             assert!(error.contains("is not a whole number from 1 to"), "{error}");
         }
@@ -201,10 +217,11 @@ mod tests {
     fn the_share_of_double_clicks_is_a_whole_percent() {
         let script = |share| format!("stages = [{{ duration = '1s', target = 1 }}]\ndouble_clicks = {share}");
         for share in ["20", "'20'", "'20%'", "' 20 % '"] {
-            assert_eq!(Script::parse(&script(share)).expect(share).double_clicks.map(|it| it.0), Some(20));
+            let parsed = Script::parse(&script(share)).expect(share);
+            assert_eq!(parsed.double_clicks.map(|Percent(percent)| percent), Some(20));
         }
-        for wrong in ["0.2", "101", "-1", "true"] {
-            assert!(parse_error(&script(wrong)).contains("a whole percentage from 0 to 100"), "{wrong}");
+        for invalid in ["0.2", "101", "-1", "true"] {
+            assert!(parse_error(&script(invalid)).contains("a whole percentage from 0 to 100"), "{invalid}");
         }
     }
 
@@ -230,9 +247,11 @@ mod tests {
         let error = parse_error(&format!("{stages}treshold = []"));
         assert!(error.contains("line 2"), "{error}");
         assert!(error.contains("treshold"), "{error}");
+
         let error = parse_error("stages = [\n  { duration = '10s', users = 5 },\n]");
         assert!(error.contains("line 2"), "{error}");
         assert!(error.contains("users"), "{error}");
+
         let error = parse_error(&format!("{stages}thresholds = ['p99 < 500', 'oversolt == 0']"));
         assert!(error.contains("line 2"), "{error}");
         assert!(error.contains("`oversolt == 0` is not a threshold"), "{error}");
