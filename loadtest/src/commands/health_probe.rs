@@ -7,25 +7,27 @@ use crate::measurements::surroundings::Surroundings;
 use crate::report::wrap;
 use crate::target::Target;
 
-/// Awaits `run` between two probes, and adds their findings to `seen`. A failed run prints no explanation, so
-/// the findings are appended to its error.
+/// Awaits `run` between two probes, and adds their findings to `surroundings`. A failed run prints no
+/// explanation, so the findings are appended to its error.
 pub(super) async fn watch<T>(
     target: &Target,
-    seen: &mut Surroundings,
+    surroundings: &mut Surroundings,
     run: impl AsyncFnOnce(&Surroundings) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
-    let known = seen.faults.clone();
-    seen.probe(target).await;
+    let earlier_faults = surroundings.faults.clone();
+    surroundings.probe(target).await;
     // Warn up front, while the user can still cancel the run.
-    for fault in seen.unscoped_faults().filter(|fault| !known.contains(fault)) {
+    for fault in surroundings.unscoped_faults().filter(|fault| !earlier_faults.contains(fault)) {
         errln!("{}", wrap(&format!("loadtest: a fault is on: {fault}"), 2).trim_end());
     }
-    let result = run(seen).await;
-    seen.probe(target).await;
+
+    let result = run(surroundings).await;
+    surroundings.probe(target).await;
+
     match result {
-        Err(error) if !seen.is_undisturbed() => {
-            let sentences = wrap(&seen.describe().join(" "), 0);
-            Err(anyhow!("{error:#}\n{}", sentences.trim_end()))
+        Err(error) if !surroundings.is_undisturbed() => {
+            let findings = wrap(&surroundings.describe().join(" "), 0);
+            Err(anyhow!("{error:#}\n{}", findings.trim_end()))
         }
         result => result,
     }

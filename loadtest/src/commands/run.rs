@@ -24,6 +24,48 @@ use crate::report::reserved_files::{self, Format, ReportFile, ReservedFiles};
 /// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard
 /// output of the process.
 pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
+    let interrupted = install_signal_handlers()?;
+    announce_inherited_url(&args);
+
+    // Take the report files out of `args`. We write them ourselves, so that they include the conclusion.
+    let mut goose_config = GooseConfiguration::default();
+    goose_config.report_file = std::mem::take(&mut args.report_file);
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let mut reports = runtime.block_on(GooseReports::take_over(&mut goose_config))?;
+    let dashboard = WebDashboard::take(&mut args);
+    for warning in &dashboard.warnings {
+        errln!("WARN[0000] {warning}");
+    }
+    reports.files.extend(dashboard.export.map(|path| ReportFile::export(path, Format::Html)));
+    args.records = !reports.files.is_empty();
+    if reports.needs_goose() {
+        args.report_file = goose_config.report_file;
+    }
+
+    let export = take_export(&mut args);
+    let mut files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
+    check_output_conflicts(&args, &files)?;
+    // A missing script is probably a typo, which must not destroy an existing report.
+    if args.script != Path::new("-") && !args.script.exists() {
+        files.clear();
+    }
+
+    let script_name = args.script.file_name().unwrap_or_default().display().to_string();
+    let (outcome, reserved) = run_script(args, &interrupted, files)?;
+    let status = outcome.failure.as_ref().map_or(0, |failure| failure.exit as u8);
+    let conclusion = conclude(&outcome, status);
+
+    let Some(mut reserved) = reserved else {
+        // Reserving the files failed, and that error has already been printed.
+        return Ok(status);
+    };
+    let write_result = write_reports(outcome, &script_name, &conclusion, &reports, &mut reserved);
+    reserved.record_error(write_result)?;
+    Ok(status)
+}
+
+/// Returns a flag that the first SIGINT or SIGTERM sets.
+fn install_signal_handlers() -> anyhow::Result<Arc<AtomicBool>> {
     goose_k6::keep_ctrl_c_from_goose();
     let interrupted = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
@@ -32,44 +74,22 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
         flag::register(signal, Arc::clone(&interrupted))?;
     }
     kit_output::watch_signals()?;
-    announce_inherited_url(&args);
-
-    let mut goose = GooseConfiguration::default();
-    goose.report_file = std::mem::take(&mut args.report_file);
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let mut reports = runtime.block_on(GooseReports::take_over(&mut goose))?;
-    let dashboard = WebDashboard::take(&mut args);
-    for warning in &dashboard.warnings {
-        errln!("WARN[0000] {warning}");
-    }
-    reports.files.extend(dashboard.export.map(|path| ReportFile::export(path, Format::Html)));
-    args.records = !reports.files.is_empty();
-    if reports.needs_goose() {
-        args.report_file = goose.report_file;
-    }
-    let script = args.script.file_name().unwrap_or_default().display().to_string();
-    let export = take_export(&mut args);
-    let mut files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
-    let mut outputs = args.out.iter().filter_map(|output| Some(Path::new(output.rsplit_once('=')?.1)));
-    if let Some(path) = outputs.find(|path| files.iter().any(|file| file.path == *path && !file.is_stream()))
-    {
-        bail!("an output and a report would both write to {}: give each its own file", path.display());
-    }
-    // A missing script is probably a typo, which must not destroy an existing report.
-    if args.script != Path::new("-") && !args.script.exists() {
-        files.clear();
-    }
-    let (outcome, reserved) = run_script(args, &interrupted, files)?;
-    let status = outcome.failure.as_ref().map_or(0, |failure| failure.exit as u8);
-    let conclusion = conclude(&outcome, status);
-    // Reserving the files failed, and that error has already been printed.
-    let Some(mut reserved) = reserved else { return Ok(status) };
-    let written = report(outcome, &script, &conclusion, &reports, &mut reserved);
-    reserved.record_error(written)?;
-    Ok(status)
+    Ok(interrupted)
 }
 
-/// Runs the script, and prints its summary and its failure.
+/// Fails if an `--out KIND=PATH` flag names the file of a report. Streams can be shared.
+fn check_output_conflicts(args: &RunArgs, reports: &[ReportFile]) -> anyhow::Result<()> {
+    for output in &args.out {
+        let Some((_, path)) = output.rsplit_once('=') else { continue };
+        let path = Path::new(path);
+        if reports.iter().any(|report| report.path == path && !report.is_stream()) {
+            bail!("an output and a report would both write to {}: give each its own file", path.display());
+        }
+    }
+    Ok(())
+}
+
+/// Runs the script, and prints its summary and any failure. Also returns `files`, once reserved for this run.
 fn run_script(
     args: RunArgs,
     interrupted: &AtomicBool,
@@ -77,28 +97,30 @@ fn run_script(
 ) -> anyhow::Result<(Outcome, Option<ReservedFiles>)> {
     // The init code may open the report of the previous run as its baseline, so the files are reserved after
     // it.
-    let (sender, receiver) = mpsc::channel();
-    let begin = move |opened: &[PathBuf]| {
+    let (reserved_tx, reserved_rx) = mpsc::channel();
+    let reserve_files = move |opened_paths: &[PathBuf]| {
         for file in &mut files {
-            for path in opened {
+            for path in opened_paths {
                 file.preserve_if_baseline(path);
             }
         }
         let reserved = ReservedFiles::reserve(files, Exit::Other as u8);
         let reserved =
             reserved.map_err(|error| Failure { exit: Exit::Other, message: format!("{error:#}") })?;
-        let _ = sender.send(reserved);
+        let _ = reserved_tx.send(reserved);
         Ok(())
     };
+
     // Hide goose's output, because another program may parse the JSON that `handleSummary` prints.
     let filter = OutputFilter::hide_all()?;
-    let outcome = goose_k6::run_with(args, None, interrupted, begin);
+    let outcome = goose_k6::run_with(args, None, interrupted, reserve_files);
     drop(filter);
+
     out!("{}", outcome.summary);
     if let Some(failure) = &outcome.failure {
         errln!("loadtest: {}", failure.message);
     }
-    Ok((outcome, receiver.try_recv().ok()))
+    Ok((outcome, reserved_rx.try_recv().ok()))
 }
 
 /// Builds the conclusion, and prints any problems that k6's summary has no place for.
@@ -107,30 +129,34 @@ fn run_script(
 /// exit status follows k6, but the conclusion records these problems.
 fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     let thrown = outcome.thrown_iterations;
-    let all = plural(outcome.iterations, "iteration");
+    let iterations = plural(outcome.iterations, "iteration");
     let mut problems = Vec::new();
     if thrown > 0 {
-        problems.push(Check::unfinished("iterations", format!("{thrown} of {all} ended with an exception")));
+        problems.push(Check::unfinished(
+            "iterations",
+            format!("{thrown} of {iterations} ended with an exception"),
+        ));
     }
     if outcome.abandoned_requests > 0 {
         let requests = plural(outcome.abandoned_requests, "request");
-        let why = format!("The metrics omit {requests} whose iteration ended before the response came");
-        problems.push(Check::unfinished("requests", why));
+        let message = format!("The metrics omit {requests} whose iteration ended before the response came");
+        problems.push(Check::unfinished("requests", message));
     }
-    if let Some(why) = &outcome.missing_files {
-        problems.push(Check::unfinished("handleSummary", why.clone()));
+    if let Some(message) = &outcome.missing_files {
+        problems.push(Check::unfinished("handleSummary", message.clone()));
     }
-    let sentences: String = problems.iter().map(|problem| format!("{}. ", problem.observed)).collect();
+
+    let problem_text: String = problems.iter().map(|problem| format!("{}. ", problem.observed)).collect();
     let mut conclusion = Conclusion::of_script(status, [problems, k6_outcome::checks(outcome)].concat());
-    conclusion.reason.insert_str(0, &sentences);
-    if !sentences.is_empty() {
+    conclusion.reason.insert_str(0, &problem_text);
+    if !problem_text.is_empty() {
         errln!("{}", conclusion.result());
     }
     conclusion
 }
 
 /// Writes the reports, and then the export.
-fn report(
+fn write_reports(
     outcome: Outcome,
     script: &str,
     conclusion: &Conclusion,

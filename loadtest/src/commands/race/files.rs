@@ -11,6 +11,7 @@ use kit_output::errln;
 use crate::cli::RaceArgs;
 
 const SCRIPT: &str = include_str!("../../../scripts/own-shop.js");
+/// The file name and the source of each module.
 const MODULES: &[(&str, &str)] = &[
     ("answer.js", include_str!("../../../scripts/race/answer.js")),
     ("buyer.js", include_str!("../../../scripts/race/buyer.js")),
@@ -39,6 +40,7 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
             folder.display()
         );
     }
+
     create(script, SCRIPT)?;
     fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
     for (name, text) in MODULES {
@@ -60,21 +62,26 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     let has_modules = text.contains("race/run.js");
     // Earlier releases generated a single file without modules.
     ensure!(
-        has_modules || text.contains(super::VERDICT_FILE),
+        has_modules || text.contains(super::VERDICT_FILE_VAR),
         "--script: {name} was not created by --init; run it with `loadtest run`"
     );
+
+    // The modules support a newer flag if `settings.js` mentions its variable. All modules support a count.
     let settings = fs::read_to_string(folder.join("settings.js")).unwrap_or_default();
     let features = [
+        // (feature, whether the flags need it, whether the modules support it)
         ("a count", args.count.is_some() || args.count_command.is_some(), true),
-        ("--rounds and --reset", super::has_rounds(args), settings.contains(super::ROUND)),
+        ("--rounds and --reset", super::has_rounds(args), settings.contains(super::ROUND_VAR)),
         ("--seat-field", args.seat_field.is_some(), settings.contains("SEAT_FIELD")),
     ];
     for (feature, is_needed, is_in_modules) in features {
+        let is_supported = has_modules && is_in_modules;
         ensure!(
-            (has_modules && is_in_modules) || !is_needed,
+            is_supported || !is_needed,
             "--script: {name} is too old for {feature}; copy its `shop` object into a new file from --init"
         );
     }
+
     if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
         errln!(
             "Warning: {name} does not use the rules of this release, so it may miss a race. Run --init in \
@@ -86,10 +93,11 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
 
 /// Whether `path` exists but is unreadable or differs from `text`.
 fn differs(path: &Path, text: &str) -> bool {
-    path.exists() && !fs::read(path).is_ok_and(|found| found == text.as_bytes())
+    path.exists() && !fs::read(path).is_ok_and(|contents| contents == text.as_bytes())
 }
 
+/// Writes a new file. Fails if `path` already exists.
 fn create(path: &Path, text: &str) -> anyhow::Result<()> {
-    let written = fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.with_context(|| format!("cannot create {}", path.display()))
+    let result = fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    result.with_context(|| format!("cannot create {}", path.display()))
 }

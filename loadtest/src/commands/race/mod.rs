@@ -24,9 +24,9 @@ use crate::cli::RaceArgs;
 
 /// Environment variable with the path to which the script writes `pass`, `fail` or `unknown`. More words can
 /// follow: one per observation, and `remembers-buyers` in round 0.
-const VERDICT_FILE: &str = "VERDICT_FILE";
+const VERDICT_FILE_VAR: &str = "VERDICT_FILE";
 /// Environment variable with the round number. In round 0, the script only checks the reset.
-const ROUND: &str = "ROUND";
+const ROUND_VAR: &str = "ROUND";
 
 /// The script's verdict. The discriminant is the exit status.
 #[derive(Clone, Copy, PartialEq)]
@@ -46,7 +46,7 @@ struct Outcome {
     /// Whether the report warns that a rate limit can hide the race.
     was_throttled: bool,
     /// Whether the report says that buyers got "sold out" before a later purchase got a seat.
-    has_refused_too_early: bool,
+    sold_out_too_early: bool,
 }
 
 /// Runs the script, or writes it for `--init`. Returns the exit status.
@@ -55,27 +55,39 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
         init(path)?;
         return Ok(0);
     }
+
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    let built_in = folder.path().join("own-shop.js");
+    let built_in_script = folder.path().join("own-shop.js");
     match &args.script {
         Some(path) => files::check(path, args)?,
-        None => files::write(&built_in)?,
+        None => files::write(&built_in_script)?,
     }
-    let mut command = command(args, args.script.as_ref().unwrap_or(&built_in))?;
-    let counter = match &args.count_command {
+    let script = args.script.as_ref().unwrap_or(&built_in_script);
+
+    let mut command = build_command(args, script)?;
+    let count_server = match &args.count_command {
         Some(count_command) => Some(count::Server::start(count_command.clone()).await?),
         None => None,
     };
-    if let Some(counter) = &counter {
-        command.env("COUNT_URL", &counter.url).env("COUNT_IS_COMMAND", "1");
+    if let Some(count_server) = &count_server {
+        command.env("COUNT_URL", &count_server.url).env("COUNT_IS_COMMAND", "1");
     }
+
     let Outcome { verdict, report, .. } = if has_rounds(args) {
         rounds::run(args, &mut command).await?
     } else {
         run_once(args, &mut command).await?
     };
     out!("{report}");
-    if verdict == Verdict::Pass && has_rounds(args) {
+    if verdict == Verdict::Pass {
+        print_repeat_advice(args);
+    }
+    Ok(verdict as u8)
+}
+
+/// Reminds the user after a pass that finding a race can take several rounds.
+fn print_repeat_advice(args: &RaceArgs) {
+    if has_rounds(args) {
         // Round 2 does not count: its burst competes for all remaining seats, not just the last.
         let has_multi_seat_burst = args.rounds > 1 && args.seats.is_some_and(|seats| seats > 1);
         let contests = if has_multi_seat_burst { args.rounds - 1 } else { args.rounds };
@@ -84,51 +96,56 @@ pub async fn run(args: &RaceArgs) -> anyhow::Result<u8> {
             times => format!("{times} times"),
         };
         outln!("The last seat was contested {times}. A short race needs several rounds.");
-    } else if verdict == Verdict::Pass {
+    } else {
         outln!(
             "To repeat the test, including a burst with several seats free, add --rounds 10\n\
              and --reset URL or --reset-command 'COMMAND'."
         );
     }
-    Ok(verdict as u8)
 }
 
+/// Whether the test runs in rounds, each of which starts with a reset of the shop.
 fn has_rounds(args: &RaceArgs) -> bool {
     args.rounds > 1 || args.reset.is_some() || args.reset_command.is_some()
 }
 
+/// Runs the script in a child process, and reads its verdict. Fails if there is none.
 async fn run_once(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outcome> {
     // Use a new file per round, so that a stale verdict is never read.
-    let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
-    let mut child = command.env(VERDICT_FILE, file.path()).spawn().context("cannot start `loadtest run`")?;
-    let log = child.stderr.take().context("`loadtest run` has no log")?;
-    let (failure, ended) = tokio::try_join!(forward_log(log), child.wait_with_output())?;
+    let verdict_file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
+    let mut child =
+        command.env(VERDICT_FILE_VAR, verdict_file.path()).spawn().context("cannot start `loadtest run`")?;
+    let stderr = child.stderr.take().context("`loadtest run` has no log")?;
+    let (error_lines, output) = tokio::try_join!(forward_stderr(stderr), child.wait_with_output())?;
 
-    let is_complete = ended.status.success() || ended.status.code() == Some(Exit::Thresholds as i32);
-    let findings = fs::read_to_string(file.path()).unwrap_or_default();
+    // A script that only missed a threshold has still run to its end.
+    let is_complete = output.status.success() || output.status.code() == Some(Exit::Thresholds as i32);
+    let findings = fs::read_to_string(verdict_file.path()).unwrap_or_default();
     let words: Vec<_> = findings.split(' ').collect();
     let verdict = match words.first().copied() {
-        Some("pass") if ended.status.success() => Verdict::Pass,
+        Some("pass") if output.status.success() => Verdict::Pass,
         Some("fail") => Verdict::Fail,
         Some("unknown") if is_complete => Verdict::Unknown,
-        _ if failure.is_empty() => bail!("the script exited without a verdict ({})", ended.status),
-        _ if args.script.is_some() => bail!("{}", failure.join("\n")),
+        _ if error_lines.is_empty() => bail!("the script exited without a verdict ({})", output.status),
+        _ if args.script.is_some() => bail!("{}", error_lines.join("\n")),
         // Omit the stack trace: the built-in script's line numbers mean nothing to the user.
-        _ => bail!("{}", failure[0].trim_start_matches("Error: ")),
+        _ => bail!("{}", error_lines[0].trim_start_matches("Error: ")),
     };
-    let report = String::from_utf8_lossy(&ended.stdout).into_owned();
+
+    let report = String::from_utf8_lossy(&output.stdout).into_owned();
     Ok(Outcome {
         verdict,
         report,
         remembers_buyers: words.contains(&"remembers-buyers"),
         was_throttled: words.contains(&"throttled"),
-        has_refused_too_early: words.contains(&"refused-too-early"),
+        sold_out_too_early: words.contains(&"refused-too-early"),
     })
 }
 
+/// Writes an editable copy of the script for `--init`, and explains how to use it.
 fn init(path: &Path) -> anyhow::Result<()> {
     ensure!(
-        path.extension().is_some_and(|end| end == "js"),
+        path.extension().is_some_and(|extension| extension == "js"),
         "--init takes the name of a new file, such as my-shop.js"
     );
     files::write(path)?;
@@ -138,11 +155,12 @@ fn init(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
+/// Builds the `loadtest run` command. Of our environment, it inherits only the CA certificate settings.
+fn build_command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
     let certificates = env::vars_os().filter(|(name, _)| name == "SSL_CERT_FILE" || name == "SSL_CERT_DIR");
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = Command::new(env::current_exe()?);
-    command.env_clear().envs(certificates).envs(variables::of(args)?);
+    command.env_clear().envs(certificates).envs(variables::from_args(args)?);
     // Raise the time limits: logging in all buyers can be slow because of password hashing, and so can
     // comparing 10,000 responses.
     command.args(["run", "--quiet", "--together-limit=2m", "--busy-limit=2m"]);
@@ -156,17 +174,19 @@ fn command(args: &RaceArgs, script: &Path) -> anyhow::Result<Command> {
 
 /// Forwards the child's stderr, except for warnings that the verdict summarizes. If `loadtest run` fails, its
 /// error lines are returned instead of printed.
-async fn forward_log(log: ChildStderr) -> std::io::Result<Vec<String>> {
-    let mut lines = BufReader::new(log).lines();
-    let mut failure = Vec::new();
+async fn forward_stderr(stderr: ChildStderr) -> std::io::Result<Vec<String>> {
+    let mut lines = BufReader::new(stderr).lines();
+    let mut error_lines = Vec::new();
     while let Some(line) = lines.next_line().await? {
+        let is_summarized = line.contains("] Request Failed: ") || line.contains("] meeting point ");
         if line.starts_with("Result: ") {
             // Drop the result line of `loadtest run`, because the script prints its own verdict.
-        } else if line.starts_with("loadtest: ") || !failure.is_empty() {
-            failure.push(line.trim_start_matches("loadtest: ").to_owned());
-        } else if !line.contains("] Request Failed: ") && !line.contains("] meeting point ") {
+        } else if line.starts_with("loadtest: ") || !error_lines.is_empty() {
+            // The error extends from its prefix to the end of the output.
+            error_lines.push(line.trim_start_matches("loadtest: ").to_owned());
+        } else if !is_summarized {
             errln!("{line}");
         }
     }
-    Ok(failure)
+    Ok(error_lines)
 }

@@ -7,32 +7,37 @@ use std::process::Stdio;
 use anyhow::{Context as _, ensure};
 use reqwest::{Client, redirect};
 
-use super::count::{TIME_LIMIT, output_of};
+use super::count::{TIMEOUT, run_shell};
 use crate::cli::RaceArgs;
 
+/// The user's way to delete all tickets and free the seats.
 pub(super) enum Reset {
+    /// An empty POST request to this URL.
     Url(Client, String),
+    /// A shell command.
     Command(String),
 }
 
 impl Reset {
     /// Returns `None` if neither flag is set.
-    pub(super) fn of(args: &RaceArgs) -> anyhow::Result<Option<Self>> {
+    pub(super) fn from_args(args: &RaceArgs) -> anyhow::Result<Option<Self>> {
         let Some(text) = &args.reset else {
             return Ok(args.reset_command.clone().map(Self::Command));
         };
-        let url = super::variables::url(text).ok();
+        let url = super::variables::normalize_url(text).ok();
         let url = url.context("--reset needs a URL, such as http://127.0.0.1:3000/reset")?;
+
         let builder = if args.insecure {
             Client::builder().no_proxy().tls_danger_accept_invalid_certs(true)
         } else {
             service_kit::http_client_builder()
         };
         // A redirect may lead to a login page, whose 200 would look like a reset.
-        let client = builder.redirect(redirect::Policy::none()).timeout(TIME_LIMIT);
+        let builder = builder.redirect(redirect::Policy::none()).timeout(TIMEOUT);
         // Disable connection reuse: the shop may close an idle connection just as the next reset uses it.
-        let client = client.pool_max_idle_per_host(0);
-        Ok(Some(Self::Url(client.build().context("--reset: cannot create a client")?, url)))
+        let builder = builder.pool_max_idle_per_host(0);
+        let client = builder.build().context("--reset: cannot create a client")?;
+        Ok(Some(Self::Url(client, url)))
     }
 
     pub(super) async fn run(&self) -> anyhow::Result<()> {
@@ -40,13 +45,13 @@ impl Reset {
             // Discard the output, so that the command can print any amount, or restart the shop in the
             // background without holding a pipe open.
             Self::Command(command) => {
-                output_of(command, Stdio::null(), TIME_LIMIT).await.context("--reset-command")?;
+                run_shell(command, Stdio::null(), TIMEOUT).await.context("--reset-command")?;
             }
             Self::Url(client, url) => {
-                let sent = client.post(url).header("content-length", "0").send().await;
-                let answer = sent.map_err(reqwest::Error::without_url).context("--reset: no response")?;
-                // A 202 says that the reset is still in progress.
-                let status = answer.status().as_u16();
+                let result = client.post(url).header("content-length", "0").send().await;
+                let response = result.map_err(reqwest::Error::without_url).context("--reset: no response")?;
+                // A 202 is not accepted, because it means that the reset is still in progress.
+                let status = response.status().as_u16();
                 ensure!(
                     [200, 201, 204].contains(&status),
                     "--reset: the URL returned {status} instead of 200, 201 or 204"

@@ -9,11 +9,11 @@ use kit_output::outln;
 use tokio::process::Command;
 
 use super::reset::Reset;
-use super::{Outcome, ROUND, Verdict, run_once};
+use super::{Outcome, ROUND_VAR, Verdict, run_once};
 use crate::cli::RaceArgs;
 
 /// The round number that tells the script to run the reset check.
-const RESET_CHECK: u32 = 0;
+const RESET_CHECK_ROUND: u32 = 0;
 
 const MAY_KEEP_TICKETS: &str = "\
 Unknown: the reset check failed, so no round was run.
@@ -39,75 +39,78 @@ Warning: requests in an earlier round got 429 or 503. A rate limit can hide the
 race, because it spaces out buyers who share an IP address. If you have one,
 turn it off.";
 
-const REFUSED_TOO_EARLY_EARLIER: &str = "\
+const SOLD_OUT_TOO_EARLY: &str = "\
 In an earlier round, buyers got \"sold out\" although a later purchase got a seat,
 which happens with optimistic locking that does not retry, or when a hold is
 released.";
 
 /// Returns the outcome of the first round that does not pass, or of the last one.
 pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Result<Outcome> {
-    let reset = Reset::of(args)?;
+    let reset = Reset::from_args(args)?;
     if reset.is_none() {
+        // The script then fails unless it has its own `reset()`.
         command.env("NEEDS_RESET", "1");
     }
     let mut run_round = async |round: u32| {
         if let Some(reset) = &reset {
             reset.run().await?;
         }
-        run_once(args, command.env(ROUND, round.to_string())).await
+        run_once(args, command.env(ROUND_VAR, round.to_string())).await
     };
 
     // 1. Check the reset.
-    let check = run_round(RESET_CHECK).await?;
-    if check.remembers_buyers {
+    let reset_check = run_round(RESET_CHECK_ROUND).await?;
+    if reset_check.remembers_buyers {
         // Repeat with the same buyers. If their tickets survived the reset, the seats go to additional
         // buyers.
-        let second_check = run_round(RESET_CHECK).await?;
+        let second_check = run_round(RESET_CHECK_ROUND).await?;
         if second_check.verdict != Verdict::Pass {
-            return Ok(unknown(second_check, MAY_KEEP_TICKETS));
+            return Ok(failed_reset_check(second_check, MAY_KEEP_TICKETS));
         }
     }
-    if check.verdict == Verdict::Pass {
+    if reset_check.verdict == Verdict::Pass {
         outln!("Reset check passed: sequential purchases got the expected number of seats.");
     }
 
     // 2. Run the rounds.
     let mut round = 1;
-    let mut last = run_round(round).await?;
+    let mut last_round = run_round(round).await?;
     let mut was_throttled = false;
-    let mut has_refused_too_early = false;
-    while last.verdict == Verdict::Pass && round < args.rounds {
+    let mut sold_out_too_early = false;
+    while last_round.verdict == Verdict::Pass && round < args.rounds {
         outln!("Round {round} of {}: no oversell.", args.rounds);
-        was_throttled |= last.was_throttled;
-        has_refused_too_early |= last.has_refused_too_early;
+        was_throttled |= last_round.was_throttled;
+        sold_out_too_early |= last_round.sold_out_too_early;
         round += 1;
-        last = run_round(round).await?;
+        last_round = run_round(round).await?;
     }
-    last.report = format!("Round {round} of {}:\n\n{}", args.rounds, last.report);
+    last_round.report = format!("Round {round} of {}:\n\n{}", args.rounds, last_round.report);
 
     // 3. Only the last round prints its report, so add what only earlier rounds have observed.
-    if was_throttled && !last.was_throttled && last.verdict != Verdict::Fail {
-        last = with_remark(last, THROTTLED_EARLIER);
+    if was_throttled && !last_round.was_throttled && last_round.verdict != Verdict::Fail {
+        last_round = with_remark(last_round, THROTTLED_EARLIER);
     }
-    if has_refused_too_early && !last.has_refused_too_early {
-        last = with_remark(last, REFUSED_TOO_EARLY_EARLIER);
+    if sold_out_too_early && !last_round.sold_out_too_early {
+        last_round = with_remark(last_round, SOLD_OUT_TOO_EARLY);
     }
 
     // 4. Combine with the reset check. A passing round sold the right number of seats, so it makes up for an
     // inconclusive check.
-    Ok(match (check.verdict, last.verdict) {
-        (Verdict::Fail, Verdict::Pass) => unknown(check, OVERSOLD_ONLY_IN_CHECK),
-        (Verdict::Fail, _) => with_remark(last, OVERSOLD_WITHOUT_RACE),
-        (Verdict::Unknown, Verdict::Fail) => with_remark(last, RESET_IS_UNCONFIRMED),
-        _ => last,
+    Ok(match (reset_check.verdict, last_round.verdict) {
+        (Verdict::Fail, Verdict::Pass) => failed_reset_check(reset_check, OVERSOLD_ONLY_IN_CHECK),
+        (Verdict::Fail, _) => with_remark(last_round, OVERSOLD_WITHOUT_RACE),
+        (Verdict::Unknown, Verdict::Fail) => with_remark(last_round, RESET_IS_UNCONFIRMED),
+        _ => last_round,
     })
 }
 
-fn unknown(check: Outcome, reason: &str) -> Outcome {
-    let report = format!("Reset check:\n\n{}\n{reason}\n", check.report);
-    Outcome { verdict: Verdict::Unknown, report, ..check }
+/// Reports the reset check in place of a round, with the verdict "unknown".
+fn failed_reset_check(reset_check: Outcome, reason: &str) -> Outcome {
+    let report = format!("Reset check:\n\n{}\n{reason}\n", reset_check.report);
+    Outcome { verdict: Verdict::Unknown, report, ..reset_check }
 }
 
+/// Appends a paragraph to a round's report.
 fn with_remark(round: Outcome, remark: &str) -> Outcome {
     Outcome { report: format!("{}\n{remark}\n", round.report), ..round }
 }

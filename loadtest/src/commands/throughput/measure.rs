@@ -29,10 +29,15 @@ pub(super) enum Metric {
     /// Lock grants per sale in the named service.
     GrantsPerSale(&'static str),
     SoldOutPerS,
+    /// The median latency of a purchase, with a single client.
     PurchaseMs,
+    /// The time to serve [`BURST_BUYERS`] buyers who arrive at once.
     BurstMs,
+    /// The number of 503 responses.
     Unavailable,
+    /// The number of other responses that are not of the expected kind.
     Unexpected,
+    /// The number of requests without a response.
     Unanswered,
 }
 
@@ -64,43 +69,49 @@ impl Metric {
 }
 
 /// The shop and strategy to measure.
-pub(super) struct Run<'a> {
+pub(super) struct Benchmark<'a> {
     pub(super) shop: &'a Shop,
     pub(super) args: &'a ThroughputArgs,
     pub(super) strategy: Strategy,
 }
 
-impl Run<'_> {
+impl Benchmark<'_> {
     /// Runs a measurement and returns its metrics, the main one first.
     pub(super) async fn measure(&self, measurement: Measurement) -> anyhow::Result<Vec<(Metric, f64)>> {
         let is_sale = |answer: &Answer| answer.is_completed() && !answer.replayed;
         match measurement {
             Measurement::Sales => {
                 let plan = self.prepare(self.args.events, ENOUGH_SEATS).await?;
-                let before = self.shop.lock_counters().await;
-                let tally = self.purchases(&plan, self.args.clients, is_sale).await?;
-                let grants = self.shop.lock_counters().await.since(&before, &plan).grants;
+                let counters_before = self.shop.lock_counters().await;
+                let tally = self.buy_in_loop(&plan, self.args.clients, is_sale).await?;
+                let grants = self.shop.lock_counters().await.since(&counters_before, &plan).grants;
+
                 let sales = tally.latencies_ms.len() as f64;
                 let mut metrics = tally.metrics(Metric::SalesPerS, tally.per_s());
-                metrics.extend(
-                    grants.into_iter().map(|(service, n)| (Metric::GrantsPerSale(service), n / sales)),
-                );
+                for (service, count) in grants {
+                    metrics.push((Metric::GrantsPerSale(service), count / sales));
+                }
                 Ok(metrics)
             }
             Measurement::SoldOut => {
+                // Sell the only seat first, to a buyer whose number the clients will not reach.
                 let plan = self.prepare(1, 1).await?;
                 self.shop.buy(&plan.burst_order(u32::MAX), REQUEST_TIMEOUT).await;
-                let tally = self.purchases(&plan, self.args.clients, Answer::is_sold_out).await?;
+                let tally = self.buy_in_loop(&plan, self.args.clients, Answer::is_sold_out).await?;
                 Ok(tally.metrics(Metric::SoldOutPerS, tally.per_s()))
             }
             Measurement::Latency => {
-                let tally = self.purchases(&self.prepare(1, ENOUGH_SEATS).await?, 1, is_sale).await?;
-                Ok(tally.metrics(Metric::PurchaseMs, median(tally.latencies_ms.iter().copied())))
+                let plan = self.prepare(1, ENOUGH_SEATS).await?;
+                let clients = 1;
+                let tally = self.buy_in_loop(&plan, clients, is_sale).await?;
+                let median_ms = median(tally.latencies_ms.iter().copied());
+                Ok(tally.metrics(Metric::PurchaseMs, median_ms))
             }
             Measurement::Burst => self.burst().await,
         }
     }
 
+    /// Checks that the shop supports the strategy, and creates `events` events with `capacity` seats each.
     async fn prepare(&self, events: u32, capacity: u32) -> anyhow::Result<Plan> {
         let plan = Plan {
             charge_strategy: self.args.charge_strategy,
@@ -115,34 +126,37 @@ impl Run<'_> {
     }
 
     /// Runs a closed loop: each client buys back to back, as a new buyer each time.
-    async fn purchases(
+    async fn buy_in_loop(
         &self,
         plan: &Plan,
         clients: u32,
-        is_wanted: fn(&Answer) -> bool,
+        is_expected: fn(&Answer) -> bool,
     ) -> anyhow::Result<Tally> {
+        // Only library callers can set `seconds`. It overrides `time` unless it is 0.
         let time = match self.args.seconds {
             0 => self.args.time,
             seconds => Duration::from_secs(seconds.into()),
         };
+
         let tally = RefCell::new(Tally::default());
         let next_buyer = Cell::new(0);
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let clients = (0..clients).map(async |_| {
-            while begun.elapsed() < time {
+            while started_at.elapsed() < time {
                 let order = plan.burst_order(next_buyer.get());
                 next_buyer.set(next_buyer.get() + 1);
-                let sent = Instant::now();
+                let sent_at = Instant::now();
                 let answer = self.shop.buy(&order, REQUEST_TIMEOUT).await;
-                if is_wanted(&answer) {
-                    tally.borrow_mut().latencies_ms.push(sent.elapsed().as_secs_f64() * 1000.0);
+                if is_expected(&answer) {
+                    tally.borrow_mut().latencies_ms.push(sent_at.elapsed().as_secs_f64() * 1000.0);
                 } else {
                     tally.borrow_mut().add_error(&answer);
                 }
             }
         });
         join_all(clients).await;
-        let tally = Tally { took: begun.elapsed(), ..tally.into_inner() };
+
+        let tally = Tally { elapsed: started_at.elapsed(), ..tally.into_inner() };
         ensure!(
             !tally.latencies_ms.is_empty(),
             "{}: none of {} buyers was served",
@@ -152,11 +166,13 @@ impl Run<'_> {
         Ok(tally)
     }
 
+    /// Sends all buyers at once, and measures the time until the last one is served.
     async fn burst(&self) -> anyhow::Result<Vec<(Metric, f64)>> {
         let plan = Plan { buyers: BURST_BUYERS, ..self.prepare(1, BURST_SEATS).await? };
         let burst = send_buyers::burst(self.shop, &plan, REQUEST_TIMEOUT, &Progress::default()).await?.burst;
         let unserved = burst.served_after_ms().values().filter(|ms| ms.is_none()).count();
         ensure!(unserved == 0, "{}: {unserved} buyers of the burst were not served", self.strategy);
+
         let mut tally = Tally::default();
         for record in burst.records.iter().filter(|record| !record.answer.is_final()) {
             tally.add_error(&record.answer);
@@ -171,7 +187,7 @@ struct Tally {
     /// Latencies of the expected responses only.
     latencies_ms: Vec<f64>,
     errors: BTreeMap<Metric, f64>,
-    took: Duration,
+    elapsed: Duration,
 }
 
 impl Tally {
@@ -185,9 +201,10 @@ impl Tally {
     }
 
     fn per_s(&self) -> f64 {
-        self.latencies_ms.len() as f64 / self.took.as_secs_f64()
+        self.latencies_ms.len() as f64 / self.elapsed.as_secs_f64()
     }
 
+    /// Returns the `main` metric with its `value`, followed by the error counts.
     fn metrics(&self, main: Metric, value: f64) -> Vec<(Metric, f64)> {
         [(main, value)].into_iter().chain(self.errors.clone()).collect()
     }

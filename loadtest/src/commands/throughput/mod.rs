@@ -15,7 +15,7 @@ use kit_output::{errln, outln};
 use service_kit::{Machine, profile};
 use ticketing_types::Strategy;
 
-use self::measure::{Metric, Run};
+use self::measure::{Benchmark, Metric};
 use self::ratio::Ratio;
 use crate::cli::ThroughputArgs;
 use crate::report;
@@ -26,13 +26,16 @@ const EXIT_UNKNOWN: u8 = 2;
 
 /// A binary under test, and its results so far.
 struct Contender<'a> {
+    /// The column heading: "this" for the main shop, or "against".
     name: &'static str,
     /// The `--against` binary, or `None` for the main shop.
     program: Option<&'a Path>,
     target: Target,
+    /// The shop's build profile, such as `release`.
     profile: String,
     /// The peak over the shops of earlier rounds.
     peak_memory_mb: Option<f64>,
+    /// The values of each metric, in round order.
     metrics: BTreeMap<(Strategy, Metric), Vec<f64>>,
 }
 
@@ -42,23 +45,32 @@ pub async fn run(args: &ThroughputArgs) -> anyhow::Result<u8> {
     if let Some(program) = &args.against {
         contenders.push(Contender::start("against", Some(program), args).await?);
     }
+
     for round in 0..args.rounds as usize {
-        let order: Vec<_> = (0..contenders.len()).map(|turn| (round + turn) % contenders.len()).collect();
+        // Rotate the order of the binaries and of the strategies, so that none is always measured first.
+        let order: Vec<_> = (0..contenders.len()).map(|offset| (round + offset) % contenders.len()).collect();
         if round > 0 && args.against.is_some() {
-            for &at in &order {
-                contenders[at].replace_shop(args).await?;
+            for &index in &order {
+                contenders[index].replace_shop(args).await?;
             }
         }
         for &strategy in args.strategies.iter().cycle().skip(round).take(args.strategies.len()) {
-            for &at in &order {
-                contenders[at].measure(args, strategy, round).await?;
+            for &index in &order {
+                contenders[index].measure(args, strategy, round).await?;
             }
         }
     }
-    outln!("{}\n{}", table(&args.strategies, &contenders), settings(args, &contenders[0].target).trim_end());
-    outln!("{}", profiles(&contenders));
+
+    outln!(
+        "{}\n{}",
+        table(&args.strategies, &contenders),
+        describe_settings(args, &contenders[0].target).trim_end()
+    );
+    outln!("{}", describe_profiles(&contenders));
+
     let mut metrics = contenders.iter().flat_map(|contender| contender.metrics.keys());
-    Ok(if metrics.any(|(_, metric)| *metric == Metric::Unanswered) { EXIT_UNKNOWN } else { 0 })
+    let has_unanswered = metrics.any(|(_, metric)| *metric == Metric::Unanswered);
+    Ok(if has_unanswered { EXIT_UNKNOWN } else { 0 })
 }
 
 impl<'a> Contender<'a> {
@@ -79,10 +91,12 @@ impl<'a> Contender<'a> {
         Ok(())
     }
 
+    /// Returns the peak over the current shop process and all earlier ones.
     fn peak_memory_mb(&self) -> Option<f64> {
         self.target.peak_memory_mb().into_iter().chain(self.peak_memory_mb).reduce(f64::max)
     }
 
+    /// Runs the selected measurements once, and logs the main metric of each. `round` counts from 0.
     async fn measure(
         &mut self,
         args: &ThroughputArgs,
@@ -90,7 +104,7 @@ impl<'a> Contender<'a> {
         round: usize,
     ) -> anyhow::Result<()> {
         for &measurement in &args.measure {
-            let metrics = Run { shop: &self.target.shop, args, strategy }.measure(measurement).await?;
+            let metrics = Benchmark { shop: &self.target.shop, args, strategy }.measure(measurement).await?;
             if let Some((metric, value)) = metrics.first() {
                 let name = self.name;
                 let strategy = strategy.name();
@@ -115,6 +129,7 @@ impl<'a> Contender<'a> {
     }
 }
 
+/// Starts `program`, or else opens the shop that the flags select.
 async fn open(program: Option<&Path>, args: &ThroughputArgs) -> anyhow::Result<Target> {
     match program {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
@@ -131,31 +146,40 @@ fn table(strategies: &[Strategy], contenders: &[Contender]) -> String {
     if contenders.len() == 2 {
         headers.push("ratio");
     }
-    let mut table = service_kit::table_of_numbers(headers, 2);
+    let text_columns = 2;
+    let mut table = service_kit::table_of_numbers(headers, text_columns);
+
     let rows: BTreeSet<_> =
         contenders.iter().flat_map(|contender| contender.metrics.keys().copied()).collect();
     for &strategy in strategies {
-        for &(_, metric) in rows.iter().filter(|row| row.0 == strategy) {
+        for &(_, metric) in rows.iter().filter(|(row_strategy, _)| *row_strategy == strategy) {
             let values: Vec<_> =
                 contenders.iter().map(|contender| contender.result(strategy, metric)).collect();
-            let ratio = match contenders {
-                [this, against] if !metric.is_error() => {
-                    let rounds =
-                        this.metrics.get(&(strategy, metric)).zip(against.metrics.get(&(strategy, metric)));
-                    rounds.and_then(|(this, against)| Ratio::of(this, against))
-                }
-                _ => ratio_of_totals(&values),
+            let ratio = if metric.is_error() {
+                ratio_of_totals(&values)
+            } else {
+                ratio_by_round(contenders, strategy, metric)
             };
             table.add_row(row(strategy.name(), &metric.name(), &values, metric.decimals(), ratio));
         }
     }
+
     let memory: Vec<_> = contenders.iter().map(Contender::peak_memory_mb).collect();
-    table.add_row(row("", "peak memory, MB", &memory, 0, ratio_of_totals(&memory))).trim_fmt() + "\n"
+    table.add_row(row("", "peak memory, MB", &memory, 0, ratio_of_totals(&memory)));
+    table.trim_fmt() + "\n"
 }
 
+/// Compares a metric round by round. Returns `None` unless two binaries have measured it.
+fn ratio_by_round(contenders: &[Contender], strategy: Strategy, metric: Metric) -> Option<Ratio> {
+    let [main, baseline] = contenders else { return None };
+    let key = (strategy, metric);
+    Ratio::from_rounds(main.metrics.get(&key)?, baseline.metrics.get(&key)?)
+}
+
+/// Compares one overall value per binary. Returns `None` unless there are two.
 fn ratio_of_totals(values: &[Option<f64>]) -> Option<Ratio> {
-    let [Some(this), Some(against)] = *values else { return None };
-    Ratio::of(&[this], &[against])
+    let [Some(main), Some(baseline)] = *values else { return None };
+    Ratio::from_rounds(&[main], &[baseline])
 }
 
 fn row(
@@ -166,18 +190,21 @@ fn row(
     ratio: Option<Ratio>,
 ) -> Vec<String> {
     let mut row = vec![strategy.to_owned(), metric.to_owned()];
-    row.extend(
-        values.iter().map(|value| value.map_or("–".to_owned(), |value| format!("{value:.decimals$}"))),
-    );
+    for value in values {
+        row.push(match value {
+            Some(value) => format!("{value:.decimals$}"),
+            None => "–".to_owned(),
+        });
+    }
     row.extend(ratio.map(|ratio| ratio.to_string()));
     row
 }
 
-fn settings(args: &ThroughputArgs, target: &Target) -> String {
+fn describe_settings(args: &ThroughputArgs, target: &Target) -> String {
     let charges = args.strategies.iter().map(|strategy| {
         format!("{} with {strategy}", args.charge_strategy.unwrap_or(strategy.default_charge_strategy()))
     });
-    let text = format!(
+    let mut text = format!(
         "{} clients, events: {}, medians of {} rounds. This: {}, charge strategy {}. {}.",
         args.clients,
         args.events,
@@ -186,11 +213,14 @@ fn settings(args: &ThroughputArgs, target: &Target) -> String {
         charges.collect::<Vec<_>>().join(", "),
         Machine::describe()
     );
-    let ratio = " A ratio is the geometric mean of the rounds, ± its standard error.";
-    report::wrap(&(text + if args.against.is_some() { ratio } else { "" }), 0)
+    if args.against.is_some() {
+        text += " A ratio is the geometric mean of the rounds, ± its standard error.";
+    }
+    report::wrap(&text, 0)
 }
 
-fn profiles(contenders: &[Contender]) -> String {
-    let shops: Vec<_> = contenders.iter().map(|it| format!("{} {}", it.name, it.profile)).collect();
+fn describe_profiles(contenders: &[Contender]) -> String {
+    let shops: Vec<_> =
+        contenders.iter().map(|contender| format!("{} {}", contender.name, contender.profile)).collect();
     format!("Build profiles: {}, load test {}.", shops.join(", "), profile::NAME)
 }

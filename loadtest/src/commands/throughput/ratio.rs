@@ -13,17 +13,27 @@ pub(super) struct Ratio {
 }
 
 impl Ratio {
-    /// Pairs the values by round. Returns `None` if any is missing or 0.
-    pub(super) fn of(this: &[f64], against: &[f64]) -> Option<Self> {
-        let logs: Vec<_> = this.iter().zip(against).map(|(this, against)| (this / against).ln()).collect();
-        if logs.is_empty() || this.len() != against.len() || !logs.iter().all(|log| log.is_finite()) {
+    /// Divides the two binaries' results round by round. Returns `None` if any value is missing or 0.
+    pub(super) fn from_rounds(numerators: &[f64], denominators: &[f64]) -> Option<Self> {
+        if numerators.is_empty() || numerators.len() != denominators.len() {
             return None;
         }
-        let rounds = logs.len() as f64;
-        let mean_log = logs.iter().sum::<f64>() / rounds;
-        let variance = logs.iter().map(|log| (log - mean_log).powi(2)).sum::<f64>() / (rounds - 1.0);
+        let log_ratios: Vec<_> = numerators.iter().zip(denominators).map(|(a, b)| (a / b).ln()).collect();
+        if !log_ratios.iter().all(|log| log.is_finite()) {
+            return None;
+        }
+
+        let rounds = log_ratios.len() as f64;
+        let mean_log = log_ratios.iter().sum::<f64>() / rounds;
         let mean = mean_log.exp();
-        Some(Self { mean, standard_error: (logs.len() > 1).then(|| mean * (variance / rounds).sqrt()) })
+        if log_ratios.len() == 1 {
+            return Some(Self { mean, standard_error: None });
+        }
+
+        // To first order, the standard error of the logarithms is the relative error of the mean.
+        let variance = log_ratios.iter().map(|log| (log - mean_log).powi(2)).sum::<f64>() / (rounds - 1.0);
+        let relative_error = (variance / rounds).sqrt();
+        Some(Self { mean, standard_error: Some(mean * relative_error) })
     }
 }
 
@@ -41,26 +51,29 @@ impl fmt::Display for Ratio {
 mod tests {
     use super::*;
 
-    fn text(this: &[f64], against: &[f64]) -> Option<String> {
-        Ratio::of(this, against).map(|ratio| ratio.to_string())
+    fn format_ratio(numerators: &[f64], denominators: &[f64]) -> Option<String> {
+        Ratio::from_rounds(numerators, denominators).map(|ratio| ratio.to_string())
     }
 
     #[test]
     fn a_machine_that_changes_its_speed_changes_neither_the_ratio_nor_its_error() {
-        assert_eq!(text(&[150.0, 600.0, 30.0], &[100.0, 400.0, 20.0]).as_deref(), Some("1.50 × ± 0.00"));
+        assert_eq!(
+            format_ratio(&[150.0, 600.0, 30.0], &[100.0, 400.0, 20.0]).as_deref(),
+            Some("1.50 × ± 0.00")
+        );
     }
 
     #[test]
     fn twice_and_half_as_fast_cancel_out_with_a_large_error() {
         // The standard error of ln 2 and -ln 2 is ln 2.
-        assert_eq!(text(&[200.0, 50.0], &[100.0, 100.0]).as_deref(), Some("1.00 × ± 0.69"));
+        assert_eq!(format_ratio(&[200.0, 50.0], &[100.0, 100.0]).as_deref(), Some("1.00 × ± 0.69"));
     }
 
     #[test]
     fn one_round_has_no_error_and_a_missing_value_gives_no_ratio() {
-        assert_eq!(text(&[3.0], &[2.0]).as_deref(), Some("1.50 ×"));
-        for against in [&[][..], &[1.0], &[1.0, 0.0]] {
-            assert_eq!(text(&[1.0, 1.0], against), None);
+        assert_eq!(format_ratio(&[3.0], &[2.0]).as_deref(), Some("1.50 ×"));
+        for denominators in [&[][..], &[1.0], &[1.0, 0.0]] {
+            assert_eq!(format_ratio(&[1.0, 1.0], denominators), None);
         }
     }
 }
