@@ -1,4 +1,8 @@
-//! The client: acquires locks through its session.
+//! [`LockClient`]: acquires locks through a session, the lease that all its clones share.
+//!
+//! An acquire makes one or more *attempts*. The transport resends an attempt under the same id until it gets
+//! a final response. A new attempt begins if the cluster has ended the previous one, or if its session is
+//! lost or unusable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,27 +88,31 @@ impl LockClient {
     ) -> Result<Grant, LockError> {
         WaitMs::new(millis(wait)).map_err(out_of_range("wait timeout"))?;
         let names = LockNames::parse(names).map_err(out_of_range("lock names"))?;
-        let begun = Instant::now();
+
+        let started_at = Instant::now();
         // Allow a distant cluster three commits: the session, the acquire and the wait's expiry.
-        let deadline = || begun + wait + RESPONSE_GRACE + 3 * self.answer_time();
-        let mut has_new_session = false;
+        let deadline = || started_at + wait + RESPONSE_GRACE + 3 * self.answer_time();
+        let mut has_replaced_session = false;
         loop {
             let attempt = Attempt::begin(&self.shared, deadline()).await?;
             let session = &attempt.session;
             let acquire_id = attempt.id;
+
+            // The transport calls this for each request, so a retry waits only for the remaining time.
             let next_request = || {
-                let wait = wait.saturating_sub(begun.elapsed());
-                let wait_ms = WaitMs::new(millis(wait).min(WAIT_MS_MAX)).unwrap_or(WaitMs::ZERO);
+                let remaining_wait = wait.saturating_sub(started_at.elapsed());
+                let wait_ms = WaitMs::new(millis(remaining_wait).min(WAIT_MS_MAX)).unwrap_or(WaitMs::ZERO);
                 let names = names.clone();
                 let traceparent = traceparent.clone();
                 let acquire = Acquire { acquire_id, names, wait_ms, traceparent };
-                (Call::Acquire(session.id, acquire), wait + ACQUIRE_HEDGE_AFTER)
+                (Call::Acquire(session.id, acquire), remaining_wait + ACQUIRE_HEDGE_AFTER)
             };
             let CallOutcome { answer, in_doubt, .. } = tokio::select! {
-                answer = self.shared.transport.call(deadline(), next_request) => answer?,
+                outcome = self.shared.transport.call(deadline(), next_request) => outcome?,
                 () = session.lost() => continue,
             };
-            match session.change(|rules| rules.acquired(acquire_id, answer, in_doubt)) {
+
+            match session.update(|rules| rules.acquired(acquire_id, answer, in_doubt)) {
                 Acquired::Granted(granted) if !session.is_lost() => {
                     let token = granted.fencing_token.get();
                     self.shared.remember_token(token);
@@ -113,7 +121,8 @@ impl LockClient {
                 }
                 // Start a new attempt at the back of the queue, with the remaining wait time.
                 Acquired::Granted(_) | Acquired::Ended => {}
-                Acquired::SessionUnusable(_) if !has_new_session => has_new_session = true,
+                // Retry in a new session, but only once.
+                Acquired::SessionUnusable(_) if !has_replaced_session => has_replaced_session = true,
                 Acquired::SessionUnusable(problem) | Acquired::Refused(problem) => return Err(problem.into()),
                 Acquired::Held if wait.is_zero() => return Err(LockError::Held),
                 Acquired::Held => return Err(LockError::WaitTimeout),
@@ -129,8 +138,8 @@ impl LockClient {
     pub async fn check(&self, within: Duration) -> Result<(), LockError> {
         let deadline = Instant::now() + within;
         let attempt = Attempt::begin(&self.shared, deadline).await?;
-        let late = |_| LockError::unavailable("request timed out");
-        timeout_at(deadline, attempt.release()).await.map_err(late)?
+        let timed_out = |_| LockError::unavailable("request timed out");
+        timeout_at(deadline, attempt.release()).await.map_err(timed_out)?
     }
 
     /// Returns the leader's latest response time for a session open or keep-alive, or zero before the first.
@@ -145,7 +154,7 @@ impl LockClient {
         self.shared.remember_token(token);
         // The floor is sent only when a session opens, so retire this one. Its grants stay valid.
         if let Some(session) = self.shared.session() {
-            session.change(rules::Session::retire);
+            session.update(rules::Session::retire);
         }
     }
 
@@ -170,6 +179,7 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Returns a `map_err` function that names the invalid argument.
 fn out_of_range<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> LockError {
     move |error| LockError::invalid("invalid-request", format!("{what}: {error}"))
 }

@@ -17,10 +17,21 @@ use crate::transport::{Transport, read_problem, root_cause};
 
 /// Timeout for one member's status. Covers a new connection and a request on the slowest network.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
-/// A request's hedging delay (when the next member is also asked) and its overall timeout.
-const REQUEST_LIMITS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
-/// The same limits for a membership change, in which a new voter must first catch up.
-const MEMBERSHIP_LIMITS: [Duration; 2] = [Duration::from_secs(50), Duration::from_secs(60)];
+const REQUEST_TIMEOUTS: Timeouts =
+    Timeouts { hedge_after: Duration::from_secs(2), total: Duration::from_secs(8) };
+/// A membership change takes longer, because a new voter must first catch up.
+const MEMBERSHIP_TIMEOUTS: Timeouts =
+    Timeouts { hedge_after: Duration::from_secs(50), total: Duration::from_secs(60) };
+
+const NO_BODY: Option<()> = None;
+
+/// The time limits of a call to the leader.
+struct Timeouts {
+    /// Without a response by then, the next member is also asked.
+    hedge_after: Duration,
+    /// The limit for the whole call, including retries.
+    total: Duration,
+}
 
 /// A client for tools and dashboards: inspects the cluster, breaks locks and changes its membership.
 #[derive(Debug)]
@@ -59,8 +70,9 @@ impl ClusterClient {
     pub async fn node_status_of(&self, url: &str) -> Result<NodeStatus, LockError> {
         let request =
             self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(STATUS_TIMEOUT);
-        let failed = |error| LockError::unavailable(format!("{url}: {error}"));
-        Ok(exchange(request).await.map_err(failed)??)
+        let unavailable = |error| LockError::unavailable(format!("{url}: {error}"));
+        let answer = send_request(request).await.map_err(unavailable)?;
+        Ok(answer?)
     }
 
     /// Checks that the cluster can grant locks now: it must commit a log entry that changes nothing.
@@ -71,7 +83,7 @@ impl ClusterClient {
     pub async fn check(&self) -> Result<(), LockError> {
         // Closing an unknown session is a no-op that still goes through the log.
         let path = format!("/v1/sessions/{}", uuid::Uuid::now_v7());
-        self.ask(Method::DELETE, &path, NO_BODY, REQUEST_LIMITS).await
+        self.call_leader(Method::DELETE, &path, NO_BODY, REQUEST_TIMEOUTS).await
     }
 
     /// Returns the locks that are held or waited for, in the order of their names.
@@ -79,8 +91,8 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Unavailable`] if no leader responds in time.
     pub async fn locks(&self, prefix: &str, limit: usize) -> Result<LockList, LockError> {
-        let path = format!("/v1/locks?prefix={}&limit={limit}", encode(prefix));
-        self.ask(Method::GET, &path, NO_BODY, REQUEST_LIMITS).await
+        let path = format!("/v1/locks?prefix={}&limit={limit}", percent_encode(prefix));
+        self.call_leader(Method::GET, &path, NO_BODY, REQUEST_TIMEOUTS).await
     }
 
     /// Returns a lock, or `None` if it is free.
@@ -88,9 +100,9 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Unavailable`] if no leader responds in time.
     pub async fn lock(&self, name: &str) -> Result<Option<Lock>, LockError> {
-        let path = format!("/v1/locks?name={}", encode(name));
-        let mut found: LockList = self.ask(Method::GET, &path, NO_BODY, REQUEST_LIMITS).await?;
-        Ok(found.locks.pop())
+        let path = format!("/v1/locks?name={}", percent_encode(name));
+        let mut list: LockList = self.call_leader(Method::GET, &path, NO_BODY, REQUEST_TIMEOUTS).await?;
+        Ok(list.locks.pop())
     }
 
     /// Takes the lock away from the holder with this fencing token.
@@ -99,8 +111,8 @@ impl ClusterClient {
     /// [`LockError::Invalid`] if the lock is not held under this token, or if the caller is not an
     /// administrator.
     pub async fn break_lock(&self, name: &str, fencing_token: u64) -> Result<Broken, LockError> {
-        let path = format!("/v1/locks/break?name={}", encode(name));
-        self.ask(Method::POST, &path, Some(Break { fencing_token }), REQUEST_LIMITS).await
+        let path = format!("/v1/locks/break?name={}", percent_encode(name));
+        self.call_leader(Method::POST, &path, Some(Break { fencing_token }), REQUEST_TIMEOUTS).await
     }
 
     /// Adds a member to the cluster.
@@ -108,7 +120,7 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Invalid`] if the cluster rejects it.
     pub async fn add_member(&self, member: &AddMember) -> Result<ClusterStatus, LockError> {
-        self.ask(Method::POST, "/v1/cluster/members", Some(member), MEMBERSHIP_LIMITS).await
+        self.call_leader(Method::POST, "/v1/cluster/members", Some(member), MEMBERSHIP_TIMEOUTS).await
     }
 
     /// Makes a member a voter, after it has received the log.
@@ -117,7 +129,7 @@ impl ClusterClient {
     /// [`LockError::Invalid`] if the cluster rejects it.
     pub async fn promote_member(&self, id: u64) -> Result<ClusterStatus, LockError> {
         let path = format!("/v1/cluster/members/{id}/promote");
-        self.ask(Method::POST, &path, NO_BODY, MEMBERSHIP_LIMITS).await
+        self.call_leader(Method::POST, &path, NO_BODY, MEMBERSHIP_TIMEOUTS).await
     }
 
     /// Removes a member from the cluster.
@@ -126,7 +138,7 @@ impl ClusterClient {
     /// [`LockError::Invalid`] if the cluster rejects it.
     pub async fn remove_member(&self, id: u64) -> Result<ClusterStatus, LockError> {
         let path = format!("/v1/cluster/members/{id}");
-        self.ask(Method::DELETE, &path, NO_BODY, MEMBERSHIP_LIMITS).await
+        self.call_leader(Method::DELETE, &path, NO_BODY, MEMBERSHIP_TIMEOUTS).await
     }
 
     /// Returns a backup, which contains the latest fencing token. See [`ClusterClient::restore`].
@@ -134,7 +146,7 @@ impl ClusterClient {
     /// # Errors
     /// [`LockError::Unavailable`] if no leader responds in time.
     pub async fn backup(&self) -> Result<Backup, LockError> {
-        self.ask(Method::GET, "/v1/cluster/backup", NO_BODY, REQUEST_LIMITS).await
+        self.call_leader(Method::GET, "/v1/cluster/backup", NO_BODY, REQUEST_TIMEOUTS).await
     }
 
     /// Raises the fencing tokens above those of the backed-up cluster: above `token_floor` if given, or else
@@ -144,15 +156,17 @@ impl ClusterClient {
     /// [`LockError::Invalid`] if the floor is below the backup's tokens. Nothing is changed then.
     pub async fn restore(&self, backup: &Backup, token_floor: Option<u64>) -> Result<Restored, LockError> {
         let query = token_floor.map(|floor| format!("?token_floor={floor}")).unwrap_or_default();
-        self.ask(Method::POST, &format!("/v1/cluster/restore{query}"), Some(backup), REQUEST_LIMITS).await
+        self.call_leader(Method::POST, &format!("/v1/cluster/restore{query}"), Some(backup), REQUEST_TIMEOUTS)
+            .await
     }
 
-    async fn ask<T: DeserializeOwned>(
+    /// Sends a JSON request to the members in turn, until one gives a final response.
+    async fn call_leader<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: Option<impl Serialize>,
-        [hedge_after, total]: [Duration; 2],
+        timeouts: Timeouts,
     ) -> Result<T, LockError> {
         let send = |node| {
             let request = self.transport.request(method.clone(), &format!("{node}{path}"));
@@ -160,39 +174,44 @@ impl ClusterClient {
                 Some(body) => request.json(body),
                 None => request,
             };
-            (exchange(request), hedge_after)
+            (send_request(request), timeouts.hedge_after)
         };
-        let (answer, _) = self.transport.ask_nodes(Instant::now() + total, send).await?;
+        let deadline = Instant::now() + timeouts.total;
+        let (answer, _in_doubt) = self.transport.call_with_failover(deadline, send).await?;
         Ok(answer?)
     }
 }
 
-const NO_BODY: Option<()> = None;
-
-async fn exchange<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> {
+/// Sends one request. The outer error is a transport or decoding failure, and the inner one is the member's
+/// error response.
+async fn send_request<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> {
     let response = request.send().await.map_err(root_cause)?;
-    if response.status().is_success() {
-        let body = response.bytes().await.map_err(root_cause)?;
-        // Decode an empty body as `()`.
-        let json = if body.is_empty() { b"null" } else { &body[..] };
-        Ok(Ok(serde_json::from_slice(json).map_err(|error| format!("cannot decode the response: {error}"))?))
-    } else {
-        Ok(Err(read_problem(response).await?))
+    if !response.status().is_success() {
+        let problem = read_problem(response).await?;
+        return Ok(Err(problem));
     }
+
+    let body = response.bytes().await.map_err(root_cause)?;
+    // Decode an empty body as `()`.
+    let json = if body.is_empty() { b"null" } else { &body[..] };
+    let value =
+        serde_json::from_slice(json).map_err(|error| format!("cannot decode the response: {error}"))?;
+    Ok(Ok(value))
 }
 
 /// Percent-encodes a lock name for a query string. Do not use it in a path, where URL libraries would resolve
 /// the names `.` and `..`.
-fn encode(text: &str) -> String {
-    text.bytes().fold(String::with_capacity(text.len()), |mut encoded, byte| {
+fn percent_encode(text: &str) -> String {
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_~.".contains(&byte) {
             encoded.push(char::from(byte));
         } else {
             // Writing to a String cannot fail.
             let _ = write!(encoded, "%{byte:02X}");
         }
-        encoded
-    })
+    }
+    encoded
 }
 
 #[cfg(test)]
@@ -201,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_lock_name_is_percent_encoded() {
-        assert_eq!(encode("event/1 ä"), "event%2F1%20%C3%A4");
-        assert_eq!(encode("a&b=c+d"), "a%26b%3Dc%2Bd");
+        assert_eq!(percent_encode("event/1 ä"), "event%2F1%20%C3%A4");
+        assert_eq!(percent_encode("a&b=c+d"), "a%26b%3Dc%2Bd");
     }
 }

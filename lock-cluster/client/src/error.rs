@@ -2,6 +2,8 @@
 
 use lock_api::{Problem, Reason};
 
+use crate::status::{SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS};
+
 /// The error of a request to the lock cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LockError {
@@ -57,7 +59,7 @@ impl From<Problem> for LockError {
             (Reason::SessionExpired, _) => Self::SessionLost,
             (Reason::NotHeld, _) => Self::NotFound { detail },
             // A limit of the cluster was reached.
-            (_, 429 | 503) => Self::Unavailable { detail },
+            (_, TOO_MANY_REQUESTS | SERVICE_UNAVAILABLE) => Self::Unavailable { detail },
             _ => Self::Invalid { slug: reason.to_string(), detail },
         }
     }

@@ -18,10 +18,11 @@ use crate::session::{KeepAlivePause, SharedSession};
 use crate::shared::Shared;
 use crate::transport::CallOutcome;
 
-/// The hedging delay for a release. Short, because the next client is waiting for the lock.
+/// How long a release waits for a response before it is also sent to another member. Short, because the next
+/// client is waiting for the lock.
 const RELEASE_HEDGE_AFTER: Duration = Duration::from_millis(1_500);
 /// The delay before retrying a release that hit a cluster limit.
-const RELEASE_PAUSE: Duration = Duration::from_millis(100);
+const RELEASE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// One attempt to acquire locks, identified by its session and acquire id.
 #[derive(Debug)]
@@ -29,30 +30,31 @@ pub(crate) struct Attempt {
     client: Arc<Shared>,
     pub(crate) session: Arc<SharedSession>,
     pub(crate) id: AcquireId,
-    is_released: bool,
+    is_release_started: bool,
 }
 
 impl Attempt {
+    /// Assigns an acquire id, after opening a session if necessary. Does not send the acquire.
     pub(crate) async fn begin(client: &Arc<Shared>, deadline: Instant) -> Result<Self, LockError> {
-        let (session, id) = client.begin(deadline).await?;
-        Ok(Self { client: client.clone(), session, id, is_released: false })
+        let (session, id) = client.begin_attempt(deadline).await?;
+        Ok(Self { client: client.clone(), session, id, is_release_started: false })
     }
 
     /// Releases in a background task; dropping the future does not stop it.
     pub(crate) fn release(mut self) -> impl Future<Output = Result<(), LockError>> + use<> {
         let task = self.spawn_release();
-        async move { task.await.unwrap_or_else(|stopped| Err(LockError::unavailable(stopped.to_string()))) }
+        async move { task.await.unwrap_or_else(|error| Err(LockError::unavailable(error.to_string()))) }
     }
 
     fn spawn_release(&mut self) -> tokio::task::JoinHandle<Result<(), LockError>> {
-        self.is_released = true;
-        self.client.spawn(release(self.client.clone(), self.session.clone(), self.id))
+        self.is_release_started = true;
+        self.client.spawn(release_with_retries(self.client.clone(), self.session.clone(), self.id))
     }
 }
 
 impl Drop for Attempt {
     fn drop(&mut self) {
-        if !self.is_released && !self.session.read(|rules| rules.has_finished(self.id)) {
+        if !self.is_release_started && !self.session.read(|rules| rules.has_finished(self.id)) {
             drop(self.spawn_release());
         }
     }
@@ -60,19 +62,24 @@ impl Drop for Attempt {
 
 /// Sends the release until the cluster has confirmed it, or until the session has ended and released
 /// everything.
-async fn release(client: Arc<Shared>, session: Arc<SharedSession>, id: AcquireId) -> Result<(), LockError> {
+async fn release_with_retries(
+    client: Arc<Shared>,
+    session: Arc<SharedSession>,
+    id: AcquireId,
+) -> Result<(), LockError> {
     let next_request = || (Call::Release(session.id, id), RELEASE_HEDGE_AFTER);
     loop {
         // A keep-alive can extend the session past this deadline, in which case the loop retries.
         let deadline = Instant::now() + session.time_left();
-        let answer = tokio::select! {
-            answer = client.transport.call(deadline, next_request) => answer,
+        let outcome = tokio::select! {
+            outcome = client.transport.call(deadline, next_request) => outcome,
             () = session.lost() => return Err(LockError::SessionLost),
         };
-        let Ok(CallOutcome { answer, .. }) = answer else { continue };
-        match session.change(|rules| rules.released(id, answer)) {
+        let Ok(CallOutcome { answer, .. }) = outcome else { continue };
+
+        match session.update(|rules| rules.released(id, answer)) {
             Some(result) => return Ok(result?),
-            None => sleep(RELEASE_PAUSE).await,
+            None => sleep(RELEASE_RETRY_DELAY).await,
         }
     }
 }
@@ -163,7 +170,7 @@ impl Grant {
 
     /// Makes the client open another session for later acquires. This grant stays valid.
     pub fn retire_session(&self) {
-        self.attempt.session.change(rules::Session::retire);
+        self.attempt.session.update(rules::Session::retire);
     }
 
     /// Releases the locks, and waits until the cluster has confirmed that. Dropping the future does not stop

@@ -17,37 +17,43 @@ use crate::rules::NodeUrl;
 const OVERDUE_WAIT: Duration = Duration::from_millis(250);
 
 /// A call's in-flight requests, at most one per member.
-pub(crate) struct HedgedRequests<F>(Vec<InFlight<F>>);
+pub(crate) struct HedgedRequests<F> {
+    in_flight: Vec<InFlight<F>>,
+}
 
+/// A request to one member (`node`) that awaits its reply.
 struct InFlight<F> {
     node: NodeUrl,
+    /// When the reply becomes overdue.
     due_at: Instant,
     reply: Pin<Box<F>>,
 }
 
 impl<F: Future> HedgedRequests<F> {
     pub(crate) fn new() -> Self {
-        Self(Vec::new())
+        Self { in_flight: Vec::new() }
     }
 
     /// Starts a request with `send`, unless one to `node` is already in flight. Returns when to ask the next
-    /// member.
-    pub(crate) fn ask(&mut self, node: &NodeUrl, send: impl FnOnce(NodeUrl) -> (F, Duration)) -> Instant {
-        if let Some(open) = self.0.iter().find(|open| open.node == *node) {
-            return open.due_at.max(Instant::now() + OVERDUE_WAIT);
+    /// member. `send` returns the reply's future and its hedging delay.
+    pub(crate) fn start(&mut self, node: &NodeUrl, send: impl FnOnce(NodeUrl) -> (F, Duration)) -> Instant {
+        if let Some(request) = self.in_flight.iter().find(|request| request.node == *node) {
+            return request.due_at.max(Instant::now() + OVERDUE_WAIT);
         }
+
         let (reply, hedge_after) = send(node.clone());
         let due_at = Instant::now() + hedge_after;
-        self.0.push(InFlight { node: node.clone(), due_at, reply: Box::pin(reply) });
+        self.in_flight.push(InFlight { node: node.clone(), due_at, reply: Box::pin(reply) });
         due_at
     }
 
     /// Waits for the next reply from any member. Cancel-safe.
-    pub(crate) async fn reply(&mut self) -> (NodeUrl, F::Output) {
+    pub(crate) async fn next_reply(&mut self) -> (NodeUrl, F::Output) {
         poll_fn(|context| {
-            for at in 0..self.0.len() {
-                if let Poll::Ready(reply) = self.0[at].reply.as_mut().poll(context) {
-                    return Poll::Ready((self.0.remove(at).node, reply));
+            for index in 0..self.in_flight.len() {
+                if let Poll::Ready(reply) = self.in_flight[index].reply.as_mut().poll(context) {
+                    let request = self.in_flight.remove(index);
+                    return Poll::Ready((request.node, reply));
                 }
             }
             Poll::Pending

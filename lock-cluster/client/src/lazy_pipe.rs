@@ -1,4 +1,4 @@
-//! [`LazyPipe`]: a connection to one member, opened in the background when a call first needs it.
+//! [`LazyPipe`]: a multiplexed connection (*pipe*) to one member, opened in the background on first use.
 //!
 //! Opening a pipe takes two round trips, or more with TLS. Meanwhile, a distant member looks the same as an
 //! unreachable one. So calls wait only briefly before trying other members, while a task keeps opening the
@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::pipe::Pipe;
 
-/// One member's response, or a transport error.
+/// One member's response, which may be a [`Problem`]. The outer error is a transport failure.
 pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 
 /// Calls wait for a new pipe only until it is this old, so an unreachable member cannot use up their
@@ -25,16 +25,18 @@ const WAIT_MAX: Duration = Duration::from_millis(800);
 const HINTED_WAIT_MAX: Duration = Duration::from_millis(200);
 /// The timeout for opening a pipe: four round trips on the slowest supported network.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(8);
-const TOO_SLOW: &str = "connection timed out";
+const TIMEOUT_MESSAGE: &str = "connection timed out";
 
 /// A pipe that is being opened, is open, or has failed.
 #[derive(Debug)]
 pub(crate) struct LazyPipe {
-    opened: Arc<SetOnce<Reply<Pipe>>>,
+    /// Set by `task` when the pipe has opened or failed to open.
+    outcome: Arc<SetOnce<Reply<Pipe>>>,
+    /// When calls stop waiting for the pipe to open.
     wait_until: Instant,
     /// Why the member rejected the previous pipe. Kept because a distant member's rejection arrives after its
     /// callers have stopped waiting.
-    rejection: Option<Problem>,
+    previous_rejection: Option<Problem>,
     task: AbortOnDropHandle<()>,
 }
 
@@ -44,17 +46,21 @@ impl LazyPipe {
         opening: impl Future<Output = Reply<Pipe>> + Send + 'static,
         previous: Option<&Self>,
     ) -> Self {
-        let opened = Arc::new(SetOnce::new());
-        let result = opened.clone();
+        let outcome = Arc::new(SetOnce::new());
+        let task_outcome = outcome.clone();
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
-            let _ =
-                result.set(timeout(OPEN_TIMEOUT, opening).await.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())));
+            let reply = match timeout(OPEN_TIMEOUT, opening).await {
+                Ok(reply) => reply,
+                Err(_elapsed) => Err(TIMEOUT_MESSAGE.to_owned()),
+            };
+            let _ = task_outcome.set(reply);
         }));
-        let rejection = match previous.and_then(|lazy_pipe| lazy_pipe.opened.get()) {
+
+        let previous_rejection = match previous.and_then(|lazy_pipe| lazy_pipe.outcome.get()) {
             Some(Ok(Err(problem))) => Some(problem.clone()),
             _ => None,
         };
-        Self { opened, wait_until: Instant::now() + WAIT_MAX, rejection, task }
+        Self { outcome, wait_until: Instant::now() + WAIT_MAX, previous_rejection, task }
     }
 
     /// Shortens the callers' wait. For an address that came from a leader hint and is not configured.
@@ -63,28 +69,35 @@ impl LazyPipe {
     }
 
     pub(crate) fn is_opening(&self) -> bool {
-        !self.opened.initialized()
+        !self.outcome.initialized()
     }
 
+    /// Whether the pipe could not be opened, or has closed since.
     pub(crate) fn has_failed(&self) -> bool {
-        match self.opened.get() {
+        match self.outcome.get() {
             Some(Ok(Ok(pipe))) => !pipe.is_open(),
             Some(_) => true,
-            // The task ends without a result if its runtime stops.
-            None => self.task.is_finished() && !self.opened.initialized(),
+            // The task ends without a result if its runtime stops. Check `outcome` again, because the
+            // task may have just set it and finished.
+            None => self.task.is_finished() && !self.outcome.initialized(),
         }
     }
 
     /// Returns the pipe, or why there is none yet.
     pub(crate) async fn pipe(&self) -> Reply<&Pipe> {
-        if !self.opened.initialized() {
-            let _ = timeout_at(self.wait_until, self.opened.wait()).await;
+        if !self.outcome.initialized() {
+            let _ = timeout_at(self.wait_until, self.outcome.wait()).await;
         }
-        match (self.opened.get(), &self.rejection) {
-            (Some(Ok(Ok(pipe))), _) => Ok(Ok(pipe)),
-            (Some(Ok(Err(problem))), _) | (None, Some(problem)) => Ok(Err(problem.clone())),
-            (Some(Err(error)), _) => Err(error.clone()),
-            (None, None) => Err(TOO_SLOW.to_owned()),
+
+        match self.outcome.get() {
+            Some(Ok(Ok(pipe))) => Ok(Ok(pipe)),
+            Some(Ok(Err(rejection))) => Ok(Err(rejection.clone())),
+            Some(Err(transport_error)) => Err(transport_error.clone()),
+            // The pipe is still being opened.
+            None => match &self.previous_rejection {
+                Some(rejection) => Ok(Err(rejection.clone())),
+                None => Err(TIMEOUT_MESSAGE.to_owned()),
+            },
         }
     }
 }

@@ -57,6 +57,7 @@ mod pipe;
 pub mod rules;
 mod session;
 mod shared;
+mod status;
 mod transport;
 
 pub use client::LockClient;

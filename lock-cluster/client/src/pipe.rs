@@ -17,6 +17,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
+use std::ops::RangeToInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,21 +34,22 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 /// The read buffer's size. An idle connection keeps this allocation.
-const READ_BYTES: usize = 16 << 10;
+const READ_BUFFER_BYTES: usize = 16 << 10;
 /// The call queue's capacity. Further callers wait (backpressure).
 const QUEUE_MAX: usize = 1_024;
 /// No more calls are dequeued while this many bytes are unwritten.
-const OUT_BYTES_MAX: usize = 256 << 10;
+const WRITE_BUFFER_BYTES_MAX: usize = 256 << 10;
 /// A connection is closed once it has been silent this long with calls in flight, or this long after it was
 /// replaced.
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-type Queued = (Call, oneshot::Sender<Answer>);
+/// A call that is not sent yet, and the channel for its response.
+type QueuedCall = (Call, oneshot::Sender<Answer>);
 
 /// A multiplexed connection to a member. Closed on drop.
 #[derive(Debug)]
 pub(crate) struct Pipe {
-    calls: mpsc::Sender<Queued>,
+    calls: mpsc::Sender<QueuedCall>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -56,7 +58,7 @@ pub(crate) struct Pipe {
 pub(crate) struct LivenessCheck {
     /// The check interval. A member is unresponsive from the second consecutive check with calls in flight
     /// and no frame received.
-    pub(crate) check_every: Duration,
+    pub(crate) interval: Duration,
     /// Notified by every check that finds the member unresponsive.
     pub(crate) unresponsive: Arc<Notify>,
 }
@@ -74,8 +76,8 @@ impl Pipe {
     {
         let (calls, queue) = mpsc::channel(QUEUE_MAX);
         let task = tokio::spawn(async move {
-            let Err(error) =
-                run(io, Calls { queue, in_flight: BTreeMap::new(), last_id: 0 }, &liveness, reconnect).await;
+            let pending = PendingCalls { queue, in_flight: BTreeMap::new(), last_id: 0 };
+            let Err(error) = run(io, pending, &liveness, reconnect).await;
             tracing::debug!(%error, "a connection to a member of the lock cluster has ended");
         });
         Self { calls, _task: AbortOnDropHandle::new(task) }
@@ -88,24 +90,30 @@ impl Pipe {
     /// Makes a call. Returns `None` if its outcome is unknown, as when the connection ends before the
     /// response.
     pub(crate) async fn call(&self, call: Call) -> Option<Answer> {
-        let (caller, answer) = oneshot::channel();
-        self.calls.send((call, caller)).await.ok()?;
-        answer.await.ok()
+        let (answer_tx, answer_rx) = oneshot::channel();
+        self.calls.send((call, answer_tx)).await.ok()?;
+        answer_rx.await.ok()
     }
 }
 
 /// A pipe's pending calls, which survive a reconnect.
-struct Calls {
-    queue: mpsc::Receiver<Queued>,
+struct PendingCalls {
+    queue: mpsc::Receiver<QueuedCall>,
     /// Calls awaiting a response, keyed by request id and thus in sending order.
-    in_flight: BTreeMap<u64, (Request, oneshot::Sender<Answer>)>,
+    in_flight: BTreeMap<u64, InFlightCall>,
     last_id: u64,
+}
+
+/// A call that awaits its response. The request is kept so that it can be resent.
+struct InFlightCall {
+    request: Request,
+    answer_tx: oneshot::Sender<Answer>,
 }
 
 /// Drives the pipe across reconnects, until a connection fails without a replacement.
 async fn run<Io, F>(
     mut io: Io,
-    mut calls: Calls,
+    mut calls: PendingCalls,
     liveness: &LivenessCheck,
     reconnect: impl Fn() -> F,
 ) -> io::Result<Infallible>
@@ -113,98 +121,121 @@ where
     Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     F: Future<Output = Option<Io>>,
 {
-    let mut replaced = JoinSet::new();
+    let mut delayed_closes = JoinSet::new();
     loop {
-        let new = drive_connection(&mut io, &mut calls, liveness, &reconnect).await?;
+        let new_io = drive_connection(&mut io, &mut calls, liveness, &reconnect).await?;
         tracing::info!("a connection to a member of the lock cluster was silent, and was replaced");
-        let old = std::mem::replace(&mut io, new);
-        while replaced.try_join_next().is_some() {}
-        replaced.spawn(async move {
+
+        // Reap the finished close tasks, and close the silent connection later.
+        let old_io = std::mem::replace(&mut io, new_io);
+        while delayed_closes.try_join_next().is_some() {}
+        delayed_closes.spawn(async move {
             sleep(UNRESPONSIVE_TIMEOUT).await;
-            drop(old);
+            drop(old_io);
         });
-        calls.in_flight.retain(|_, (_, caller)| !caller.is_closed());
+
+        // Do not resend the calls whose callers have stopped waiting.
+        calls.in_flight.retain(|_, call| !call.answer_tx.is_closed());
     }
 }
 
 /// Exchanges calls and responses over one connection. Returns the connection that replaces it.
 async fn drive_connection<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Option<Io>>>(
     io: &mut Io,
-    Calls { queue, in_flight, last_id }: &mut Calls,
-    &LivenessCheck { check_every, ref unresponsive }: &LivenessCheck,
+    PendingCalls { queue, in_flight, last_id }: &mut PendingCalls,
+    liveness: &LivenessCheck,
     reconnect: &impl Fn() -> F,
 ) -> io::Result<Io> {
     let (reader, mut writer) = split(io);
-    let mut reader = FrameReader::new(reader).reading(READ_BYTES);
-    let mut out = BytesMut::new();
-    let resent = ..=*last_id;
-    for (request, _) in in_flight.values() {
-        put(&mut out, request, REQUEST_BYTES_MAX)?;
+    let mut reader = FrameReader::new(reader).reading(READ_BUFFER_BYTES);
+    let mut write_buffer = BytesMut::new();
+
+    // Resend the calls that were in flight on the previous connection, if there was one.
+    let resent_ids = ..=*last_id;
+    for InFlightCall { request, .. } in in_flight.values() {
+        put(&mut write_buffer, request, REQUEST_BYTES_MAX)?;
     }
-    let mut deadline = WriteDeadline::default();
-    let mut checks = interval_at(Instant::now() + check_every, check_every);
+
+    let mut write_deadline = WriteDeadline::default();
+    let interval = liveness.interval;
+    let mut checks = interval_at(Instant::now() + interval, interval);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // Both count checks since the last received frame; the first only while calls are in flight.
     let mut silent_checks = 0;
     let mut idle_checks = 0;
-    let mut opening: Option<Pin<Box<F>>> = None;
-    let timed_out = |what: &str| Err(io::Error::new(io::ErrorKind::TimedOut, what));
+    let mut reconnecting: Option<Pin<Box<F>>> = None;
+    let timed_out = |message: &str| Err(io::Error::new(io::ErrorKind::TimedOut, message));
     loop {
-        let write_until = deadline.until(out.len());
+        let write_until = write_deadline.until(write_buffer.len());
         tokio::select! {
             biased;
             frame = reader.next(RESPONSE_BYTES_MAX) => {
+                // The connection is alive, so it needs no replacement.
                 silent_checks = 0;
                 idle_checks = 0;
-                opening = None;
+                reconnecting = None;
+
                 let mut next = Some(frame?.ok_or(io::ErrorKind::UnexpectedEof)?);
                 // Deliver all buffered responses before yielding to a caller.
                 while let Some(frame) = next {
-                    if !frame.is_empty() {
-                        let Response { id, answer } = decode(&frame)?;
-                        let call = in_flight.remove(&id);
-                        // If a resent call is rejected, the original's outcome is still unknown.
-                        if let Some((_, caller)) = call
-                            && (answer.is_ok() || !resent.contains(&id))
-                        {
-                            // The caller may have stopped waiting.
-                            let _ = caller.send(answer);
-                        }
+                    let is_ping_echo = frame.is_empty();
+                    if !is_ping_echo {
+                        deliver(decode(&frame)?, in_flight, resent_ids);
                     }
                     next = reader.take(RESPONSE_BYTES_MAX)?;
                 }
             }
-            Some((call, caller)) = queue.recv(), if out.len() < OUT_BYTES_MAX => {
+            Some((call, answer_tx)) = queue.recv(), if write_buffer.len() < WRITE_BUFFER_BYTES_MAX => {
                 *last_id += 1;
                 let request = Request { id: *last_id, call };
-                put(&mut out, &request, REQUEST_BYTES_MAX)?;
-                in_flight.insert(*last_id, (request, caller));
+                put(&mut write_buffer, &request, REQUEST_BYTES_MAX)?;
+                in_flight.insert(*last_id, InFlightCall { request, answer_tx });
             }
-            written = writer.write_buf(&mut out), if !out.is_empty() => match written? {
+            written = writer.write_buf(&mut write_buffer), if !write_buffer.is_empty() => match written? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
-                bytes => deadline.wrote(bytes),
+                bytes => write_deadline.wrote(bytes),
             },
-            () = sleep_until(write_until), if !out.is_empty() => return timed_out("write timed out"),
-            opened = async { opening.as_mut()?.await }, if opening.is_some() => match opened {
-                Some(new) => return Ok(new),
-                None => opening = None,
+            () = sleep_until(write_until), if !write_buffer.is_empty() => {
+                return timed_out("write timed out");
+            }
+            opened = async { reconnecting.as_mut()?.await }, if reconnecting.is_some() => match opened {
+                Some(new_io) => return Ok(new_io),
+                None => reconnecting = None,
             },
             _ = checks.tick() => {
                 silent_checks = if in_flight.is_empty() { 0 } else { silent_checks + 1 };
                 idle_checks += 1;
-                if check_every * silent_checks >= UNRESPONSIVE_TIMEOUT {
+                if interval * silent_checks >= UNRESPONSIVE_TIMEOUT {
                     return timed_out("the member is not responding");
                 }
                 if silent_checks > 1 {
-                    unresponsive.notify_waiters();
-                    opening.get_or_insert_with(|| Box::pin(reconnect()));
+                    // The member has not echoed the previous check's ping.
+                    liveness.unresponsive.notify_waiters();
+                    reconnecting.get_or_insert_with(|| Box::pin(reconnect()));
                 }
-                if silent_checks > 0 || check_every * idle_checks >= SILENCE_MAX / 3 {
-                    put_raw(&mut out, &[], REQUEST_BYTES_MAX)?;
+                // An idle connection is also pinged, or the member would close it after `SILENCE_MAX`.
+                let needs_ping = silent_checks > 0 || interval * idle_checks >= SILENCE_MAX / 3;
+                if needs_ping {
+                    put_raw(&mut write_buffer, &[], REQUEST_BYTES_MAX)?;
                 }
             }
         }
     }
+}
+
+/// Passes a response to its caller. `resent_ids` are the calls that began on an earlier connection.
+fn deliver(
+    Response { id, answer }: Response,
+    in_flight: &mut BTreeMap<u64, InFlightCall>,
+    resent_ids: RangeToInclusive<u64>,
+) {
+    let Some(call) = in_flight.remove(&id) else { return };
+    // If a resent call is rejected, the original's outcome is still unknown. Dropping the sender says so.
+    if answer.is_err() && resent_ids.contains(&id) {
+        return;
+    }
+    // The caller may have stopped waiting.
+    let _ = call.answer_tx.send(answer);
 }
 
 #[cfg(test)]

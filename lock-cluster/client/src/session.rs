@@ -3,6 +3,10 @@
 //! The task ends when the session is lost, when the client closes, or when the session was retired and its
 //! last attempt has finished. In the last two cases it closes the session in the cluster, which releases
 //! everything it still holds.
+//!
+//! A session is the lease that owns the locks. It is *lost* once it may have expired, and *retired* once it
+//! accepts no new acquire attempts. [`rules::Session`] makes these decisions; this module adds the clock and
+//! the I/O.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,14 +22,15 @@ use crate::clock;
 use crate::rules;
 use crate::transport::{CallOutcome, Transport};
 
-/// Bounds on a keep-alive's hedging delay, which is otherwise a quarter of the TTL.
+/// Bounds on a keep-alive's hedging delay, after which another member is also asked. Within these bounds, it
+/// is a quarter of the TTL.
 const HEDGE_AFTER_MIN: Duration = Duration::from_millis(250);
 const HEDGE_AFTER_MAX: Duration = Duration::from_millis(1_500);
 /// The timeout for a close, on top of the measured response time. If the close fails, the session expires.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How often the clock is polled. Timers stop during system suspend, so a single timer for the deadline would
 /// fire too late.
-const CLOCK_EVERY: Duration = Duration::from_millis(250);
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A session shared by its keep-alive task and all its grants, which can wait for its state to change.
 #[derive(Debug)]
@@ -51,19 +56,19 @@ impl SharedSession {
     }
 
     /// Updates the session's state, and wakes waiting tasks if a deadline changed.
-    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut rules::Session) -> T) -> T {
+    pub(crate) fn update<T>(&self, update: impl FnOnce(&mut rules::Session) -> T) -> T {
         let mut result = None;
         self.state.send_if_modified(|State { rules, .. }| {
-            let before = (rules.lost_at(), rules.keep_alive_at());
-            result = Some(change(rules));
-            before != (rules.lost_at(), rules.keep_alive_at())
+            let deadlines_before = (rules.lost_at(), rules.keep_alive_at());
+            result = Some(update(rules));
+            deadlines_before != (rules.lost_at(), rules.keep_alive_at())
         });
         result.expect("the change was made")
     }
 
     /// Begins an attempt, unless the session accepts no more.
     pub(crate) fn begin(&self) -> Option<AcquireId> {
-        self.change(|rules| rules.begin(clock::now()))
+        self.update(|rules| rules.begin(clock::now()))
     }
 
     pub(crate) fn time_left(&self) -> Duration {
@@ -77,12 +82,12 @@ impl SharedSession {
 
     /// Completes when the session is lost.
     pub(crate) async fn lost(&self) {
-        self.until(|state| state.rules.is_lost(clock::now())).await;
+        self.wait_until(|state| state.rules.is_lost(clock::now())).await;
     }
 
     /// Completes when the session is lost, or an administrator has broken this attempt.
     pub(crate) async fn lost_or_broken(&self, id: AcquireId) {
-        self.until(|state| state.rules.is_lost(clock::now()) || state.rules.is_broken(id)).await;
+        self.wait_until(|state| state.rules.is_lost(clock::now()) || state.rules.is_broken(id)).await;
     }
 
     pub(crate) fn pause(self: &Arc<Self>) -> KeepAlivePause {
@@ -90,7 +95,7 @@ impl SharedSession {
         KeepAlivePause { session: self.clone() }
     }
 
-    async fn until(&self, condition: impl FnMut(&State) -> bool) {
+    async fn wait_until(&self, condition: impl FnMut(&State) -> bool) {
         // It fails only without a sender, which is a field of `self`.
         let _ = self.state.subscribe().wait_for(condition).await;
     }
@@ -98,16 +103,16 @@ impl SharedSession {
     /// Waits until the session's deadline passes, then marks it as lost.
     async fn watch_clock(&self) {
         while !self.is_lost() {
-            let _ = timeout(self.time_left().min(CLOCK_EVERY), self.lost()).await;
+            let _ = timeout(self.time_left().min(CLOCK_POLL_INTERVAL), self.lost()).await;
         }
-        self.change(rules::Session::lose);
+        self.update(rules::Session::lose);
     }
 
     /// Sends keep-alives until the session is finished.
-    async fn keep_alive(&self, transport: &Transport, label: &str) {
+    async fn send_keep_alives(&self, transport: &Transport, label: &str) {
         loop {
             tokio::select! {
-                () = self.keep_alive_is_due() => {}
+                () = self.wait_until_keep_alive_due() => {}
                 // Calls waiting on an unresponsive member cannot fail over by themselves. An early keep-alive
                 // finds the new leader for them.
                 () = transport.member_unresponsive() => {}
@@ -115,15 +120,17 @@ impl SharedSession {
             if self.read(rules::Session::is_finished) {
                 return;
             }
-            self.until(|state| state.pauses == 0).await;
-            let call = self.change(|rules| rules.keep_alive(clock::now()));
+            self.wait_until(|state| state.pauses == 0).await;
+
+            let call = self.update(|rules| rules.keep_alive(clock::now()));
             let hedge_after = (self.read(rules::Session::ttl) / 4).clamp(HEDGE_AFTER_MIN, HEDGE_AFTER_MAX);
-            match transport.keep_alive(Instant::now() + self.time_left(), call, hedge_after).await {
+            let deadline = Instant::now() + self.time_left();
+            match transport.keep_alive(deadline, call, hedge_after).await {
                 Ok(CallOutcome { answer, sent_at, .. }) => {
                     if let Err(problem) = &answer {
                         tracing::warn!(service.instance = label, %problem, "keep-alive rejected");
                     }
-                    self.change(|rules| rules.kept_alive(sent_at, clock::now(), answer));
+                    self.update(|rules| rules.kept_alive(sent_at, clock::now(), answer));
                 }
                 // The deadline was the end of the session, so `run` now logs its loss.
                 Err(error) => tracing::debug!(service.instance = label, %error, "keep-alive failed"),
@@ -131,15 +138,16 @@ impl SharedSession {
         }
     }
 
-    async fn keep_alive_is_due(&self) {
+    /// Sleeps until the next keep-alive is due. A state change can move that time.
+    async fn wait_until_keep_alive_due(&self) {
         let mut changes = self.state.subscribe();
         loop {
-            let left = self.read(rules::Session::keep_alive_at).saturating_sub(clock::now());
-            if left.is_zero() {
+            let delay = self.read(rules::Session::keep_alive_at).saturating_sub(clock::now());
+            if delay.is_zero() {
                 return;
             }
             tokio::select! {
-                () = sleep(left) => {}
+                () = sleep(delay) => {}
                 _ = changes.changed() => {}
             }
         }
@@ -154,17 +162,19 @@ pub(crate) async fn run(
     closing: CancellationToken,
 ) {
     tokio::select! {
-        () = session.keep_alive(&transport, log.label.as_str()) => {}
+        () = session.send_keep_alives(&transport, log.label.as_str()) => {}
         () = session.watch_clock() => {
-            log.note_loss();
+            log.record_loss();
             return;
         }
         () = closing.cancelled() => {}
     }
+
     let deadline = Instant::now() + session.time_left().min(CLOSE_TIMEOUT + transport.answer_time());
     // Mark it lost before sending: the cluster may grant the locks to others before its response arrives.
-    session.change(rules::Session::lose);
-    if let Err(error) = transport.call(deadline, || (Call::Close(session.id), CLOSE_TIMEOUT / 3)).await {
+    session.update(rules::Session::lose);
+    let hedge_after = CLOSE_TIMEOUT / 3;
+    if let Err(error) = transport.call(deadline, || (Call::Close(session.id), hedge_after)).await {
         tracing::debug!(%error, "the session could not be closed and will expire");
     }
 }
@@ -173,6 +183,7 @@ pub(crate) async fn run(
 #[derive(Debug, Default)]
 pub(crate) struct SessionLog {
     label: Label,
+    /// Whether a loss was logged, and no live session has been used since.
     awaits_recovery: AtomicBool,
 }
 
@@ -181,12 +192,13 @@ impl SessionLog {
         Self { label, awaits_recovery: AtomicBool::new(false) }
     }
 
-    fn note_loss(&self) {
+    fn record_loss(&self) {
         tracing::warn!(service.instance = self.label.as_str(), "lock session lost, with any locks it held");
         self.awaits_recovery.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn note_live_session(&self) {
+    /// Logs the recovery, once after each loss.
+    pub(crate) fn record_live_session(&self) {
         if !self.awaits_recovery.swap(false, Ordering::Relaxed) {
             return;
         }
@@ -222,29 +234,33 @@ mod tests {
     use super::*;
     use crate::config::ClientConfig;
 
-    fn session(ttl_ms: u64, age: Duration) -> Arc<SharedSession> {
+    /// Returns a session that was opened `age` ago, and never kept alive.
+    fn aged_session(ttl_ms: u64, age: Duration) -> Arc<SharedSession> {
         let ttl = TtlMs::new(ttl_ms).unwrap();
         let id = SessionId::new(uuid::Uuid::nil());
-        Arc::new(SharedSession::new(rules::Session::new(id, ttl, clock::now().saturating_sub(age))))
+        let opened_at = clock::now().saturating_sub(age);
+        Arc::new(SharedSession::new(rules::Session::new(id, ttl, opened_at)))
     }
 
     #[tokio::test]
     async fn a_machine_that_was_asleep_for_longer_than_the_ttl_has_lost_its_session() {
-        assert!(!session(60_000, Duration::from_millis(100)).is_lost());
-        assert!(session(500, Duration::from_secs(1)).is_lost());
+        assert!(!aged_session(60_000, Duration::from_millis(100)).is_lost());
+        assert!(aged_session(500, Duration::from_secs(1)).is_lost());
     }
 
     #[tokio::test]
     async fn a_closed_session_is_lost_before_the_cluster_receives_the_request() {
-        let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", node.local_addr().unwrap());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
         let transport = Arc::new(Transport::new(&ClientConfig::new([url])).unwrap());
-        let session = session(60_000, Duration::ZERO);
+        let session = aged_session(60_000, Duration::ZERO);
+
+        // The task closes the session at once. The fake member accepts its connection, but reads nothing.
         let closing = CancellationToken::new();
         closing.cancel();
-        let closed = tokio::spawn(run(session.clone(), Arc::default(), transport, closing));
-        node.accept().await.unwrap();
+        let task = tokio::spawn(run(session.clone(), Arc::default(), transport, closing));
+        listener.accept().await.unwrap();
         assert!(session.is_lost());
-        closed.abort();
+        task.abort();
     }
 }

@@ -19,7 +19,7 @@ use crate::rules;
 use crate::session::{self, SessionLog, SharedSession};
 use crate::transport::{CallOutcome, Transport};
 
-/// The hedging delay for opening a session.
+/// How long opening a session waits for a response before another member is also asked.
 const OPEN_HEDGE_AFTER: Duration = Duration::from_millis(1_500);
 /// How long an open continues after the caller's deadline. Otherwise callers with short deadlines, such as
 /// readiness checks, would never get a session from a distant cluster.
@@ -34,10 +34,12 @@ pub(crate) struct Shared {
     ttl: TtlMs,
     label: Label,
     log: Arc<SessionLog>,
+    /// The highest fencing token seen so far. A new session sends it as its token floor.
     highest_token: AtomicU64,
     session: Mutex<Option<Arc<SharedSession>>>,
     /// Held while opening a session, so that concurrent acquires open only one.
-    opening: Arc<tokio::sync::Mutex<()>>,
+    open_lock: Arc<tokio::sync::Mutex<()>>,
+    /// Cancelled when the client is closed or dropped.
     closing: CancellationToken,
     tasks: TaskTracker,
     /// Needed to release a grant that is dropped outside a runtime.
@@ -53,7 +55,7 @@ impl Shared {
             label,
             highest_token: AtomicU64::new(token_floor),
             session: Mutex::default(),
-            opening: Arc::default(),
+            open_lock: Arc::default(),
             closing: CancellationToken::new(),
             tasks: TaskTracker::new(),
             runtime: Handle::current(),
@@ -65,6 +67,8 @@ impl Shared {
         self.highest_token.fetch_max(token, Ordering::Relaxed);
     }
 
+    /// Tells the keep-alive tasks to close their sessions, and waits for all background tasks, up to
+    /// [`CLOSE_TIMEOUT`].
     pub(crate) async fn close(&self) {
         self.closing.cancel();
         self.tasks.close();
@@ -74,6 +78,7 @@ impl Shared {
         }
     }
 
+    /// Spawns a background task that [`Shared::close`] waits for.
     pub(crate) fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -81,42 +86,47 @@ impl Shared {
         self.tasks.spawn_on(work, &self.runtime)
     }
 
+    /// Returns the most recently opened session, which may be lost by now.
     pub(crate) fn session(&self) -> Option<Arc<SharedSession>> {
         self.session.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Begins an attempt, in a new session if the current one accepts no more.
-    pub(crate) async fn begin(
+    /// Assigns the id for a new acquire attempt, in a new session if the current one accepts no more.
+    pub(crate) async fn begin_attempt(
         self: &Arc<Self>,
         deadline: Instant,
     ) -> Result<(Arc<SharedSession>, AcquireId), LockError> {
-        let begin = || {
+        let try_begin = || {
             let session = self.session()?;
             let id = session.begin()?;
-            self.log.note_live_session();
+            self.log.record_live_session();
             Some((session, id))
         };
         loop {
             if self.closing.is_cancelled() {
                 return Err(LockError::unavailable("the lock client is closed"));
             }
-            if let Some(attempt) = begin() {
+            if let Some(attempt) = try_begin() {
                 return Ok(attempt);
             }
-            let opening = timeout_at(deadline, self.opening.clone().lock_owned()).await;
-            let opening = opening.map_err(|_| self.no_session())?;
-            if let Some(attempt) = begin() {
+
+            let open_guard = timeout_at(deadline, self.open_lock.clone().lock_owned()).await;
+            let open_guard = open_guard.map_err(|_| self.open_timeout_error())?;
+            // Another caller may have opened a session during the wait for the lock.
+            if let Some(attempt) = try_begin() {
                 return Ok(attempt);
             }
+
             // Open in a separate task, so the session is still kept alive and eventually closed if this
             // future is dropped.
-            let task = self.spawn(open_session(self.clone(), deadline, opening));
-            let opened = timeout_at(deadline, task).await.map_err(|_| self.no_session())?;
-            opened.unwrap_or_else(|stopped| Err(LockError::unavailable(stopped.to_string())))?;
+            let task = self.spawn(open_session(self.clone(), deadline, open_guard));
+            let opened = timeout_at(deadline, task).await.map_err(|_| self.open_timeout_error())?;
+            opened.unwrap_or_else(|join_error| Err(LockError::unavailable(join_error.to_string())))?;
         }
     }
 
-    fn no_session(&self) -> LockError {
+    /// Returns the error for a session that did not open in time, with the transport's last failure if any.
+    fn open_timeout_error(&self) -> LockError {
         let failure = self.transport.last_failure();
         LockError::unavailable(failure.as_deref().unwrap_or("timed out opening a session"))
     }
@@ -133,7 +143,7 @@ impl Drop for Shared {
 async fn open_session(
     shared: Arc<Shared>,
     deadline: Instant,
-    _opening: OwnedMutexGuard<()>,
+    _open_guard: OwnedMutexGuard<()>,
 ) -> Result<(), LockError> {
     // Completely random, because the id is a secret.
     let id = SessionId::new(Uuid::new_v4());
@@ -141,24 +151,29 @@ async fn open_session(
     let token_floor = (highest_token > 0).then(|| FencingToken::new(highest_token));
     let open = OpenSession { ttl_ms: shared.ttl, label: shared.label.clone(), token_floor };
     let next_request = || (Call::Open(id, open.clone()), OPEN_HEDGE_AFTER);
-    let unwanted = async {
+
+    // After the caller's deadline, give up as soon as the client closes.
+    let abandoned = async {
         sleep_until(deadline).await;
         shared.closing.cancelled().await;
     };
     // Reopening a session renews it, so its TTL counts from the request that got the response.
     let CallOutcome { answer, sent_at, .. } = tokio::select! {
-        answered = shared.transport.call(deadline + OPEN_GRACE, next_request) => answered?,
-        () = unwanted => return Err(shared.no_session()),
+        outcome = shared.transport.call(deadline + OPEN_GRACE, next_request) => outcome?,
+        () = abandoned => return Err(shared.open_timeout_error()),
     };
     let Done::Opened(opened) = answer? else {
         return Err(LockError::unavailable("a member's response does not match the request"));
     };
+
     let session = Arc::new(SharedSession::new(rules::Session::new(id, opened.ttl_ms, sent_at)));
     let log = shared.log.clone();
     shared.spawn(session::run(session.clone(), log, shared.transport.clone(), shared.closing.clone()));
-    let before = shared.session.lock().unwrap_or_else(PoisonError::into_inner).replace(session);
-    if let Some(before) = before {
-        before.change(rules::Session::retire);
+
+    // The previous session takes no new attempts, and is closed when its last one has finished.
+    let previous = shared.session.lock().unwrap_or_else(PoisonError::into_inner).replace(session);
+    if let Some(previous) = previous {
+        previous.update(rules::Session::retire);
     }
     Ok(())
 }

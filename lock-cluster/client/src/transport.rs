@@ -1,5 +1,5 @@
-//! Sends requests to the members: the calls of a session over pipes (see [`lock_api`]), everything else as
-//! JSON over HTTP.
+//! Sends requests to the members (`nodes` in the code). The calls of a session use *pipes*, the multiplexed
+//! connections of [`lock_api`]. Everything else is JSON over HTTP.
 //!
 //! [`Route`] decides which member is asked and when. A waiting acquire cannot be interrupted to check whether
 //! its member is alive, because it would lose its place in the queue. Instead it moves on when another call,
@@ -37,14 +37,14 @@ use crate::rules::{NodeUrl, Nodes, Route};
 /// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the members support.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit on concurrent connection attempts for one pipe.
-const OPENINGS_MAX: usize = 8;
+const CONNECT_ATTEMPTS_MAX: usize = 8;
 /// The initial delay between those attempts behind a load balancer, which may keep choosing a hung member.
-const BALANCED_PAUSE: Duration = Duration::from_millis(50);
+const BALANCED_CONNECT_DELAY: Duration = Duration::from_millis(50);
 /// Liveness checks per TTL. A keep-alive is sent after a third of the TTL, and two checks detect a silent
 /// connection. That leaves at least two fifths of the TTL to reconnect.
 const CHECKS_PER_TTL: u32 = 10;
-const CHECK_MIN: Duration = Duration::from_millis(50);
-const CHECK_MAX: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// The final response to a call.
 #[derive(Debug)]
@@ -63,10 +63,11 @@ pub(crate) struct Transport {
     http: Client,
     token: Option<String>,
     has_batching_delay: bool,
+    /// The configured members and the known leader. Waiting calls watch it for a leader change.
     nodes: watch::Sender<Nodes>,
     pipes: Mutex<BTreeMap<NodeUrl, Arc<LazyPipe>>>,
     /// Set once reaching another member required a new connection, which suggests a load balancer.
-    may_be_balanced: AtomicBool,
+    may_be_load_balanced: AtomicBool,
     answer_time_ms: AtomicU64,
     last_failure: Mutex<Option<String>>,
     liveness: LivenessCheck,
@@ -74,33 +75,22 @@ pub(crate) struct Transport {
 
 impl Transport {
     pub(crate) fn new(config: &ClientConfig) -> Result<Self, LockError> {
-        let urls: Vec<NodeUrl> = config.urls.iter().map(|url| node_url(url)).collect::<Result<_, _>>()?;
+        let urls: Vec<NodeUrl> =
+            config.urls.iter().map(|url| parse_node_url(url)).collect::<Result<_, _>>()?;
         if urls.is_empty() {
             return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one member"));
         }
-        // Disable connection pooling: behind a load balancer, a reused connection would always lead to the
-        // same follower.
-        let builder = || {
-            Client::builder()
-                .tcp_nodelay(true)
-                .no_proxy()
-                .connect_timeout(CONNECT_TIMEOUT)
-                .pool_max_idle_per_host(0)
-        };
-        // reqwest fails to build a client on a machine without CA certificates, although plain HTTP needs
-        // none.
-        let http = builder().build().or_else(|_| builder().tls_certs_only([]).build());
         Ok(Self {
-            http: http.map_err(|error| LockError::invalid("http-client", error.to_string()))?,
+            http: http_client()?,
             token: config.token.clone(),
             has_batching_delay: false,
             nodes: watch::Sender::new(Nodes::new(urls)),
             pipes: Mutex::default(),
-            may_be_balanced: AtomicBool::new(false),
+            may_be_load_balanced: AtomicBool::new(false),
             answer_time_ms: AtomicU64::new(0),
             last_failure: Mutex::default(),
             liveness: LivenessCheck {
-                check_every: (config.ttl / CHECKS_PER_TTL).clamp(CHECK_MIN, CHECK_MAX),
+                interval: (config.ttl / CHECKS_PER_TTL).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX),
                 unresponsive: Arc::default(),
             },
         })
@@ -136,9 +126,11 @@ impl Transport {
             let (call, hedge_after) = next_request();
             (self.send(node, call), hedge_after)
         };
-        let (answer, in_doubt) = self.ask_nodes(deadline, send).await?;
-        let sent_at = answer.as_ref().map_or(Duration::ZERO, |(_, sent_at)| *sent_at);
-        Ok(CallOutcome { answer: answer.map(|(done, _)| done), in_doubt, sent_at })
+        let (answer, in_doubt) = self.call_with_failover(deadline, send).await?;
+        Ok(match answer {
+            Ok((done, sent_at)) => CallOutcome { answer: Ok(done), in_doubt, sent_at },
+            Err(problem) => CallOutcome { answer: Err(problem), in_doubt, sent_at: Duration::ZERO },
+        })
     }
 
     /// Sends a keep-alive, and also asks another member after `hedge_after`, because the leader may be
@@ -153,25 +145,27 @@ impl Transport {
         if !self.has_one_url() {
             return send().await;
         }
+
         let over_new_connections = async {
             sleep(hedge_after).await;
             loop {
+                // Forget the established pipes, so that the next request uses a new connection.
                 self.pipes().retain(|_, lazy_pipe| lazy_pipe.is_opening());
-                if let Ok(answered) = timeout(hedge_after, send()).await {
-                    return answered;
+                if let Ok(outcome) = timeout(hedge_after, send()).await {
+                    return outcome;
                 }
             }
         };
         tokio::select! {
             biased;
-            answered = send() => answered,
-            answered = over_new_connections => answered,
+            outcome = send() => outcome,
+            outcome = over_new_connections => outcome,
         }
     }
 
     /// Asks the members in turn until one gives a final response or the deadline passes. The `bool` says
     /// whether another of these requests may have taken effect.
-    pub(crate) async fn ask_nodes<T, F: Future<Output = Reply<T>>>(
+    pub(crate) async fn call_with_failover<T, F: Future<Output = Reply<T>>>(
         &self,
         deadline: Instant,
         mut send: impl FnMut(NodeUrl) -> (F, Duration),
@@ -180,12 +174,13 @@ impl Transport {
         let mut requests = HedgedRequests::new();
         let mut failure = None;
         while Instant::now() < deadline {
+            // Ask the next member, and wait for a reply from any member that has been asked.
             let node = route.node(&self.nodes.borrow(), &mut rand::rng());
-            let mut nodes = self.nodes.subscribe();
-            let due_at = requests.ask(&node, &mut send);
+            let mut nodes_rx = self.nodes.subscribe();
+            let due_at = requests.start(&node, &mut send);
             let replied = tokio::select! {
-                replied = timeout_at(due_at.min(deadline), requests.reply()) => replied,
-                () = other_leader(&mut nodes, &node) => {
+                replied = timeout_at(due_at.min(deadline), requests.next_reply()) => replied,
+                () = wait_for_other_leader(&mut nodes_rx, &node) => {
                     route.follow_leader();
                     continue;
                 }
@@ -196,18 +191,20 @@ impl Transport {
                 Ok(Err(problem)) => Some(format!("{node}: {problem}")),
                 Err(error) => Some(format!("{node}: {error}")),
             };
+
+            // The route decides whether the reply is final, or when to try again.
             let step = route.replied(&self.nodes.borrow(), node.clone(), reply.ok(), &mut rand::rng());
-            let pause = match step {
+            let delay = match step {
                 ControlFlow::Break(answer) => {
                     self.nodes.send_if_modified(|nodes| nodes.learn(&node, &answer));
                     return Ok((answer, route.in_doubt()));
                 }
-                ControlFlow::Continue(pause) => pause,
+                ControlFlow::Continue(delay) => delay,
             };
             self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&failure);
-            if !pause.is_zero() {
+            if !delay.is_zero() {
                 // Ends early when another call finds the leader.
-                let _ = timeout(pause, other_leader(&mut nodes, &node)).await;
+                let _ = timeout(delay, wait_for_other_leader(&mut nodes_rx, &node)).await;
             }
         }
         Err(LockError::unavailable(failure.as_deref().unwrap_or("timed out before sending the request")))
@@ -234,14 +231,16 @@ impl Transport {
             Ok(pipe) => pipe,
             Err(problem) => return Ok(Err(problem)),
         };
+
         let sent_at = clock::now();
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let answer = pipe.call(call).await.ok_or("connection closed")?;
         if let Ok(Done::Opened(_) | Done::KeptAlive(_)) = answer {
-            self.answer_time_ms.store(begun.elapsed().as_millis() as u64, Ordering::Relaxed);
+            self.answer_time_ms.store(started_at.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
+
         if answer.as_ref().is_err_and(|problem| self.needs_new_connection(problem)) {
-            self.may_be_balanced.store(true, Ordering::Relaxed);
+            self.may_be_load_balanced.store(true, Ordering::Relaxed);
             self.pipes().retain(|_, other| !Arc::ptr_eq(other, &lazy_pipe));
         }
         Ok(answer.map(|done| (done, sent_at)))
@@ -249,10 +248,10 @@ impl Transport {
 
     /// Whether `problem` came from a non-leader, and no other configured URL is expected to reach the leader.
     fn needs_new_connection(&self, problem: &Problem) -> bool {
-        let does_not_lead = matches!(problem.reason, Reason::NotLeader | Reason::NoLeader);
-        let names_unknown_url =
+        let is_from_non_leader = matches!(problem.reason, Reason::NotLeader | Reason::NoLeader);
+        let hints_at_unknown_url =
             problem.leader.as_ref().is_some_and(|leader| !self.is_configured(&leader.client_url));
-        does_not_lead && (self.has_one_url() || names_unknown_url)
+        is_from_non_leader && (self.has_one_url() || hints_at_unknown_url)
     }
 
     fn has_one_url(&self) -> bool {
@@ -270,20 +269,23 @@ impl Transport {
     /// Returns the pipe that all calls to `node` share, replacing it if it has failed.
     fn lazy_pipe(&self, node: NodeUrl) -> Arc<LazyPipe> {
         let mut pipes = self.pipes();
-        match pipes.get(&node) {
-            Some(lazy_pipe) if !lazy_pipe.has_failed() => lazy_pipe.clone(),
-            failed => {
-                let mut lazy_pipe = LazyPipe::open(self.open_pipe(&node), failed.map(Arc::as_ref));
-                if !self.is_configured(&node) {
-                    lazy_pipe.shorten_wait();
-                }
-                let lazy_pipe = Arc::new(lazy_pipe);
-                pipes.insert(node, lazy_pipe.clone());
-                lazy_pipe
-            }
+        let existing = pipes.get(&node);
+        if let Some(lazy_pipe) = existing
+            && !lazy_pipe.has_failed()
+        {
+            return lazy_pipe.clone();
         }
+
+        let mut lazy_pipe = LazyPipe::open(self.open_pipe(&node), existing.map(Arc::as_ref));
+        if !self.is_configured(&node) {
+            lazy_pipe.shorten_wait();
+        }
+        let lazy_pipe = Arc::new(lazy_pipe);
+        pipes.insert(node, lazy_pipe.clone());
+        lazy_pipe
     }
 
+    /// Returns a future that opens a pipe to `node`. It borrows nothing, so it can run in its own task.
     fn open_pipe(&self, node: &str) -> impl Future<Output = Reply<Pipe>> + use<> {
         let request = self.request(Method::GET, &format!("{node}{PATH}"));
         let mut request = request.header(header::CONNECTION, "upgrade").header(header::UPGRADE, PROTOCOL);
@@ -291,14 +293,15 @@ impl Transport {
             request = request.header("prefer", BATCHING_DELAY);
         }
         let request = Arc::new(request);
+
         let liveness = self.liveness.clone();
-        let may_be_balanced = self.may_be_balanced.load(Ordering::Relaxed);
-        let first_pause = if may_be_balanced { BALANCED_PAUSE } else { liveness.check_every };
-        let connect = move || connect(request.clone(), first_pause, liveness.check_every);
+        let may_be_load_balanced = self.may_be_load_balanced.load(Ordering::Relaxed);
+        let initial_delay = if may_be_load_balanced { BALANCED_CONNECT_DELAY } else { liveness.interval };
+        let open_connection = move || connect(request.clone(), initial_delay, liveness.interval);
         async move {
-            let connected = connect().await?;
+            let connected = open_connection().await?;
             let reconnect = move || {
-                let connecting = connect();
+                let connecting = open_connection();
                 async { connecting.await.ok()?.ok() }
             };
             Ok(connected.map(|connection| Pipe::new(connection, liveness, reconnect)))
@@ -306,21 +309,38 @@ impl Transport {
     }
 }
 
+fn http_client() -> Result<Client, LockError> {
+    // Disable connection pooling: behind a load balancer, a reused connection would always lead to the
+    // same follower.
+    let builder = || {
+        Client::builder()
+            .tcp_nodelay(true)
+            .no_proxy()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .pool_max_idle_per_host(0)
+    };
+    // reqwest fails to build a client on a machine without CA certificates, although plain HTTP needs none.
+    let http = builder().build().or_else(|_| builder().tls_certs_only([]).build());
+    http.map_err(|error| LockError::invalid("http-client", error.to_string()))
+}
+
 /// Opens a connection for a pipe. An attempt can hang or lose its first packet, so another starts after each
-/// `pause`, which grows up to `pause_max`. The first result wins.
-async fn connect(request: Arc<RequestBuilder>, mut pause: Duration, pause_max: Duration) -> Reply<Upgraded> {
-    let mut openings = JoinSet::new();
+/// `delay`, which grows up to `delay_max`. The first result wins.
+async fn connect(request: Arc<RequestBuilder>, mut delay: Duration, delay_max: Duration) -> Reply<Upgraded> {
+    let mut attempts = JoinSet::new();
     loop {
-        if openings.len() < OPENINGS_MAX {
-            openings.spawn(upgrade(request.try_clone().ok_or("the URL or the token is not valid")?));
+        if attempts.len() < CONNECT_ATTEMPTS_MAX {
+            let request = request.try_clone().ok_or("the URL or the token is not valid")?;
+            attempts.spawn(upgrade(request));
         }
-        if let Ok(Some(opened)) = timeout(pause, openings.join_next()).await {
-            return opened.map_err(|stopped| stopped.to_string())?;
+        if let Ok(Some(opened)) = timeout(delay, attempts.join_next()).await {
+            return opened.map_err(|join_error| join_error.to_string())?;
         }
-        pause = (pause * 3 / 2).min(pause_max);
+        delay = (delay * 3 / 2).min(delay_max);
     }
 }
 
+/// Makes one attempt to upgrade an HTTP connection to the pipe protocol.
 async fn upgrade(request: RequestBuilder) -> Reply<Upgraded> {
     let response = request.send().await.map_err(root_cause)?;
     match response.status() {
@@ -332,7 +352,7 @@ async fn upgrade(request: RequestBuilder) -> Reply<Upgraded> {
 }
 
 /// Parses a member URL. A bare `HOST:PORT` gets the scheme `http`.
-fn node_url(text: &str) -> Result<NodeUrl, LockError> {
+fn parse_node_url(text: &str) -> Result<NodeUrl, LockError> {
     let text = text.trim().trim_end_matches('/');
     let lacks_scheme = text.contains(':') && !text.contains("://");
     let url = if lacks_scheme { format!("http://{text}") } else { text.to_owned() };
@@ -343,7 +363,7 @@ fn node_url(text: &str) -> Result<NodeUrl, LockError> {
 }
 
 /// Waits until another call finds a leader other than `node`.
-async fn other_leader(nodes: &mut watch::Receiver<Nodes>, node: &str) {
+async fn wait_for_other_leader(nodes: &mut watch::Receiver<Nodes>, node: &str) {
     while nodes.changed().await.is_ok() {
         if nodes.borrow_and_update().leader().is_some_and(|leader| **leader != *node) {
             return;
@@ -360,13 +380,15 @@ pub(crate) async fn read_problem(response: Response) -> Result<Problem, String> 
         detail: String,
         leader: Option<Leader>,
     }
+
     let status = response.status();
     let body = response.bytes().await.map_err(root_cause)?;
     let Body { r#type, mut detail, leader } = serde_json::from_slice(&body).unwrap_or_default();
     if detail.is_empty() {
         detail = format!("unexpected HTTP status {status}");
     }
-    let reason = Reason::read(r#type.rsplit('/').next().unwrap_or_default(), status.as_u16());
+    let slug = r#type.rsplit('/').next().unwrap_or_default();
+    let reason = Reason::read(slug, status.as_u16());
     Ok(Problem { reason, detail, leader })
 }
 

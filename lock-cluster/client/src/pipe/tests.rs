@@ -1,4 +1,4 @@
-//! Tests a pipe against a slow or silent member, in virtual time.
+//! Tests a pipe (a multiplexed connection) against a slow or silent member, in virtual time.
 
 use lock_api::{Done, Reason, WRITE_DEADLINE};
 use lock_core::SessionId;
@@ -9,137 +9,168 @@ use super::*;
 
 const CALL: Call = Call::Close(SessionId::new(uuid::Uuid::nil()));
 
-const CHECK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const BUFFER_BYTES: usize = 1 << 10;
+/// A ping or its echo: a length prefix of zero.
+const EMPTY_FRAME: [u8; 4] = [0; 4];
 
 fn liveness() -> LivenessCheck {
-    LivenessCheck { check_every: CHECK_EVERY, unresponsive: Arc::default() }
+    LivenessCheck { interval: CHECK_INTERVAL, unresponsive: Arc::default() }
 }
 
-fn pipe() -> (Pipe, FrameReader<DuplexStream>, Arc<Notify>) {
-    let (near, far) = duplex(1 << 10);
+/// A pipe that cannot reconnect.
+struct Fixture {
+    pipe: Pipe,
+    /// The member's end of the connection.
+    member: FrameReader<DuplexStream>,
+    unresponsive: Arc<Notify>,
+}
+
+fn connect() -> Fixture {
+    let (client_io, member_io) = duplex(BUFFER_BYTES);
     let liveness = liveness();
-    (Pipe::new(near, liveness.clone(), async || None), FrameReader::new(far), liveness.unresponsive)
+    Fixture {
+        pipe: Pipe::new(client_io, liveness.clone(), async || None),
+        member: FrameReader::new(member_io),
+        unresponsive: liveness.unresponsive,
+    }
 }
 
-async fn expect_call(node: &mut FrameReader<impl AsyncRead + Unpin>) {
-    let frame = node.expect(REQUEST_BYTES_MAX).await.unwrap();
+/// Asserts that the next frame is [`CALL`], as the pipe's first request.
+async fn expect_call(member: &mut FrameReader<impl AsyncRead + Unpin>) {
+    let frame = member.expect(REQUEST_BYTES_MAX).await.unwrap();
     assert_eq!(decode::<Request>(&frame).unwrap(), Request { id: 1, call: CALL });
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_node_is_reported_soon_and_its_connection_is_closed_later() {
-    let (pipe, mut node, unresponsive) = pipe();
-    let begun = Instant::now();
-    let listening = async {
-        expect_call(&mut node).await;
-        assert!(node.expect(REQUEST_BYTES_MAX).await.unwrap().is_empty());
-        assert_eq!(begun.elapsed(), CHECK_EVERY);
+    let Fixture { pipe, mut member, unresponsive } = connect();
+    let started_at = Instant::now();
+    let silent_member = async {
+        expect_call(&mut member).await;
+
+        // The first check sends a ping, and the second reports the member.
+        assert!(member.expect(REQUEST_BYTES_MAX).await.unwrap().is_empty());
+        assert_eq!(started_at.elapsed(), CHECK_INTERVAL);
         unresponsive.notified().await;
-        assert_eq!(begun.elapsed(), 2 * CHECK_EVERY);
+        assert_eq!(started_at.elapsed(), 2 * CHECK_INTERVAL);
         std::future::pending::<()>().await;
     };
+
     tokio::select! {
         answer = pipe.call(CALL) => assert_eq!(answer, None),
-        () = listening => unreachable!(),
+        () = silent_member => unreachable!(),
     }
-    assert_eq!(begun.elapsed(), UNRESPONSIVE_TIMEOUT);
+
+    assert_eq!(started_at.elapsed(), UNRESPONSIVE_TIMEOUT);
     assert!(!pipe.is_open());
     assert_eq!(pipe.call(CALL).await, None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_reads_one_byte_per_second_hits_the_write_deadline() {
-    let (near, mut far) = duplex(1);
-    let pipe = Pipe::new(near, liveness(), async || None);
-    let reading = async {
-        while far.read_u8().await.is_ok() {
+    let (client_io, mut member_io) = duplex(1);
+    let pipe = Pipe::new(client_io, liveness(), async || None);
+    let slow_member = async {
+        while member_io.read_u8().await.is_ok() {
             sleep(Duration::from_secs(1)).await;
         }
         std::future::pending::<()>().await;
     };
+
     tokio::select! {
         answer = timeout(WRITE_DEADLINE + Duration::from_millis(1), pipe.call(CALL)) => {
             assert_eq!(answer, Ok(None));
         }
-        () = reading => unreachable!(),
+        () = slow_member => unreachable!(),
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_client_sends_something_before_the_node_closes_the_connection() {
-    let (_pipe, mut node, _) = pipe();
-    let frame = timeout(SILENCE_MAX / 2, node.expect(REQUEST_BYTES_MAX)).await;
+    let Fixture { pipe: _pipe, mut member, .. } = connect();
+    let frame = timeout(SILENCE_MAX / 2, member.expect(REQUEST_BYTES_MAX)).await;
     assert!(frame.expect("in time").unwrap().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn idle_time_does_not_count_as_unresponsiveness() {
-    let (pipe, mut node, _) = pipe();
+    let Fixture { pipe, mut member, .. } = connect();
     sleep(SILENCE_MAX / 4).await;
-    let listening = async {
-        expect_call(&mut node).await;
-        sleep(UNRESPONSIVE_TIMEOUT - CHECK_EVERY - Duration::from_millis(1)).await;
+    let silent_member = async {
+        expect_call(&mut member).await;
+        sleep(UNRESPONSIVE_TIMEOUT - CHECK_INTERVAL - Duration::from_millis(1)).await;
     };
+
     tokio::select! {
         answer = pipe.call(CALL) => panic!("{answer:?}"),
-        () = listening => {}
+        () = silent_member => {}
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_closed_connection_leaves_the_outcome_unknown() {
-    let (pipe, node, _) = pipe();
-    drop(node);
+    let Fixture { pipe, member, .. } = connect();
+    drop(member);
     assert_eq!(pipe.call(CALL).await, None);
 }
 
-/// Returns a pipe whose reconnect takes `opening`, and the member's ends of both connections.
-fn pipe_with_successor(opening: Duration) -> (Pipe, DuplexStream, DuplexStream) {
-    let ((near, first), (successor, second)) = (duplex(1 << 10), duplex(1 << 10));
+/// Returns a pipe whose reconnect takes `reconnect_time`, and the member's ends of both connections.
+fn pipe_with_successor(reconnect_time: Duration) -> (Pipe, DuplexStream, DuplexStream) {
+    let (client_io, old_connection) = duplex(BUFFER_BYTES);
+    let (successor, new_connection) = duplex(BUFFER_BYTES);
     let successor = Arc::new(std::sync::Mutex::new(Some(successor)));
     let reconnect = move || {
         let successor = successor.clone();
         async move {
-            sleep(opening).await;
+            sleep(reconnect_time).await;
             successor.lock().unwrap().take()
         }
     };
-    (Pipe::new(near, liveness(), reconnect), first, second)
+    (Pipe::new(client_io, liveness(), reconnect), old_connection, new_connection)
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_connection_is_replaced_but_kept_open_and_a_resent_call_only_reports_success() {
-    for (answer, passed_on) in [(Ok(Done::Closed), true), (Err(Reason::Overloaded.into()), false)] {
-        let (pipe, mut first, mut second) = pipe_with_successor(Duration::ZERO);
-        let begun = Instant::now();
-        let answering = async {
-            expect_call(&mut FrameReader::new(&mut second)).await;
-            let mut out = BytesMut::new();
-            put(&mut out, &Response { id: 1, answer: answer.clone() }, RESPONSE_BYTES_MAX).unwrap();
-            second.write_all(&out).await.unwrap();
+    // (the member's response to the resent call, what the caller gets)
+    let cases = [(Ok(Done::Closed), Some(Ok(Done::Closed))), (Err(Reason::Overloaded.into()), None)];
+    for (answer, expected) in cases {
+        let (pipe, mut old_connection, mut new_connection) = pipe_with_successor(Duration::ZERO);
+        let started_at = Instant::now();
+        let respond = async {
+            expect_call(&mut FrameReader::new(&mut new_connection)).await;
+            let mut frame = BytesMut::new();
+            put(&mut frame, &Response { id: 1, answer: answer.clone() }, RESPONSE_BYTES_MAX).unwrap();
+            new_connection.write_all(&frame).await.unwrap();
         };
-        let (answered, ()) = tokio::join!(pipe.call(CALL), answering);
-        assert_eq!(answered, passed_on.then_some(answer));
-        assert_eq!(begun.elapsed(), 2 * CHECK_EVERY);
-        first.read_to_end(&mut Vec::new()).await.unwrap();
-        assert_eq!(begun.elapsed(), 2 * CHECK_EVERY + UNRESPONSIVE_TIMEOUT);
+
+        let (result, ()) = tokio::join!(pipe.call(CALL), respond);
+        assert_eq!(result, expected);
+        assert_eq!(started_at.elapsed(), 2 * CHECK_INTERVAL);
+
+        // This read ends when the pipe closes the silent connection.
+        old_connection.read_to_end(&mut Vec::new()).await.unwrap();
+        assert_eq!(started_at.elapsed(), 2 * CHECK_INTERVAL + UNRESPONSIVE_TIMEOUT);
         assert!(pipe.is_open());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_is_only_far_away_gets_no_call_twice() {
-    let round_trip = 2 * CHECK_EVERY;
-    let (pipe, mut first, mut second) = pipe_with_successor(2 * round_trip);
-    let returning_empty_frames = async {
+    let round_trip = 2 * CHECK_INTERVAL;
+    let (pipe, mut old_connection, mut new_connection) = pipe_with_successor(2 * round_trip);
+
+    // Each echo arrives after a reconnect has started, but before it can finish.
+    let echo_pings = async {
         loop {
-            sleep(CHECK_EVERY + round_trip).await;
-            first.write_all(&[0; 4]).await.unwrap();
+            sleep(CHECK_INTERVAL + round_trip).await;
+            old_connection.write_all(&EMPTY_FRAME).await.unwrap();
         }
     };
+
     tokio::select! {
         answer = pipe.call(CALL) => panic!("{answer:?}"),
-        byte = second.read_u8() => panic!("the second connection was used: {byte:?}"),
-        _ = timeout(3 * UNRESPONSIVE_TIMEOUT, returning_empty_frames) => {}
+        byte = new_connection.read_u8() => panic!("the second connection was used: {byte:?}"),
+        _ = timeout(3 * UNRESPONSIVE_TIMEOUT, echo_pings) => {}
     }
 }

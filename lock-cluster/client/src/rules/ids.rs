@@ -11,15 +11,24 @@ use std::collections::BTreeSet;
 #[derive(Debug, Default)]
 pub(super) struct Ids {
     /// The last assigned id; 0 before the first.
-    last: u64,
+    last_assigned: u64,
     /// All ids up to this one are finished.
     finished_up_to: u64,
     /// The finished ids above `finished_up_to`.
-    finished: BTreeSet<u64>,
+    finished_out_of_order: BTreeSet<u64>,
     /// The highest finished id that the cluster is known to have seen. Acknowledging a higher one could be
     /// rejected.
-    answered: u64,
-    acknowledged: u64,
+    highest_seen: u64,
+    /// The cluster has confirmed the acknowledgement of all ids up to this one.
+    acknowledged_up_to: u64,
+}
+
+/// Whether the cluster has recorded the id of a finished attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SeenByCluster {
+    Yes,
+    /// The cluster rejected the request, possibly without recording its id.
+    Unconfirmed,
 }
 
 impl Ids {
@@ -30,49 +39,51 @@ impl Ids {
 
     /// Assigns the next id, unless the session is full.
     pub(super) fn begin(&mut self) -> Option<u64> {
-        if self.last - self.acknowledged >= Self::SPAN_MAX {
+        if self.last_assigned - self.acknowledged_up_to >= Self::SPAN_MAX {
             return None;
         }
-        self.last += 1;
-        Some(self.last)
+        self.last_assigned += 1;
+        Some(self.last_assigned)
     }
 
-    /// Marks an attempt as no longer holding or waiting for a lock. `answered` means that the cluster knows
-    /// the id.
-    pub(super) fn finish(&mut self, id: u64, answered: bool) {
-        debug_assert!(id <= self.last && id > 0, "only an assigned id can be finished");
-        if answered {
-            self.answered = self.answered.max(id);
+    /// Marks an attempt as no longer holding or waiting for a lock.
+    pub(super) fn finish(&mut self, id: u64, seen: SeenByCluster) {
+        debug_assert!(id <= self.last_assigned && id > 0, "only an assigned id can be finished");
+        if seen == SeenByCluster::Yes {
+            self.highest_seen = self.highest_seen.max(id);
         }
         if id > self.finished_up_to {
-            self.finished.insert(id);
+            self.finished_out_of_order.insert(id);
         }
-        while self.finished.remove(&(self.finished_up_to + 1)) {
+
+        // Advance over the finished ids that now follow without a gap.
+        while self.finished_out_of_order.remove(&(self.finished_up_to + 1)) {
             self.finished_up_to += 1;
         }
     }
 
     pub(super) fn is_finished(&self, id: u64) -> bool {
-        id <= self.finished_up_to || self.finished.contains(&id)
+        id <= self.finished_up_to || self.finished_out_of_order.contains(&id)
     }
 
     pub(super) fn all_are_finished(&self) -> bool {
-        self.finished_up_to == self.last
+        self.finished_up_to == self.last_assigned
     }
 
     /// The id to acknowledge with the next keep-alive.
     pub(super) fn to_acknowledge(&self) -> Option<u64> {
-        let up_to = self.finished_up_to.min(self.answered);
+        let up_to = self.finished_up_to.min(self.highest_seen);
         (up_to > 0).then_some(up_to)
     }
 
     /// Whether enough ids are ready to acknowledge to justify an early keep-alive.
     pub(super) fn should_acknowledge_early(&self) -> bool {
-        self.to_acknowledge() >= Some(self.acknowledged + Self::UNACKNOWLEDGED_MAX)
+        self.to_acknowledge().is_some_and(|id| id >= self.acknowledged_up_to + Self::UNACKNOWLEDGED_MAX)
     }
 
+    /// Records that a keep-alive which acknowledged `id` has succeeded.
     pub(super) fn acknowledge(&mut self, id: u64) {
-        self.acknowledged = self.acknowledged.max(id);
+        self.acknowledged_up_to = self.acknowledged_up_to.max(id);
     }
 }
 
@@ -84,11 +95,13 @@ mod tests {
     fn an_unfinished_attempt_delays_the_acknowledgement_of_later_ones() {
         let mut ids = Ids::default();
         let [first, second, third] = [(); 3].map(|()| ids.begin().unwrap());
-        ids.finish(third, true);
-        ids.finish(second, true);
+
+        ids.finish(third, SeenByCluster::Yes);
+        ids.finish(second, SeenByCluster::Yes);
         assert_eq!(ids.to_acknowledge(), None);
         assert!(!ids.all_are_finished());
-        ids.finish(first, true);
+
+        ids.finish(first, SeenByCluster::Yes);
         assert_eq!(ids.to_acknowledge(), Some(third));
         assert!(ids.all_are_finished());
     }
@@ -97,23 +110,28 @@ mod tests {
     fn an_id_that_the_cluster_never_saw_is_not_acknowledged() {
         let mut ids = Ids::default();
         let [first, second, third] = [(); 3].map(|()| ids.begin().unwrap());
-        ids.finish(first, false);
+
+        ids.finish(first, SeenByCluster::Unconfirmed);
         assert_eq!(ids.to_acknowledge(), None);
-        ids.finish(second, true);
-        ids.finish(third, false);
+        ids.finish(second, SeenByCluster::Yes);
+        ids.finish(third, SeenByCluster::Unconfirmed);
         assert_eq!(ids.to_acknowledge(), Some(second));
     }
 
     #[test]
     fn a_session_is_full_before_the_cluster_rejects_its_ids() {
         let mut ids = Ids::default();
+
+        // One long-held lock keeps all later ids unacknowledged.
         let held = ids.begin().unwrap();
         while let Some(id) = ids.begin() {
-            ids.finish(id, true);
+            ids.finish(id, SeenByCluster::Yes);
         }
-        assert_eq!(ids.last, Ids::SPAN_MAX);
-        ids.finish(held, true);
+        assert_eq!(ids.last_assigned, Ids::SPAN_MAX);
+
+        ids.finish(held, SeenByCluster::Yes);
         assert!(ids.should_acknowledge_early());
+
         ids.acknowledge(ids.to_acknowledge().unwrap());
         assert!(ids.begin().is_some());
         assert!(!ids.should_acknowledge_early());

@@ -14,6 +14,8 @@ use std::time::Duration;
 use lock_api::{Problem, Reason};
 use rand::{Rng, RngExt as _};
 
+use crate::status::{CONFLICT, GONE, INTERNAL_SERVER_ERROR, NOT_FOUND, SERVICE_UNAVAILABLE};
+
 /// The bounds of the exponential backoff. Half of each delay is jitter, because many clients lose the leader
 /// at once. The maximum is much shorter than an election.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
@@ -52,11 +54,13 @@ impl Nodes {
     /// Records `node` as the leader if its final response proves that. Returns whether the leader changed.
     pub fn learn<T>(&mut self, node: &NodeUrl, answer: &Result<T, Problem>) -> bool {
         // Other errors prove nothing: any member can reject a malformed request or a wrong token.
-        let is_proof = match answer {
+        let proves_leadership = match answer {
             Ok(_) => true,
-            Err(problem) => matches!(problem.reason.status(), 404 | 409 | 410 | 503),
+            Err(problem) => {
+                matches!(problem.reason.status(), NOT_FOUND | CONFLICT | GONE | SERVICE_UNAVAILABLE)
+            }
         };
-        let has_changed = is_proof && self.leader.as_ref() != Some(node);
+        let has_changed = proves_leadership && self.leader.as_ref() != Some(node);
         if has_changed {
             self.leader = Some(node.clone());
         }
@@ -70,14 +74,15 @@ pub struct Route {
     /// The member to ask next. `None` means the known leader, or else a random member.
     next: Option<NodeUrl>,
     /// The members tried since the last backoff.
-    asked: Vec<NodeUrl>,
-    pause: Duration,
+    tried: Vec<NodeUrl>,
+    /// The next backoff delay, before jitter.
+    backoff: Duration,
     in_doubt: bool,
 }
 
 impl Default for Route {
     fn default() -> Self {
-        Self { next: None, asked: Vec::new(), pause: BACKOFF_MIN, in_doubt: false }
+        Self { next: None, tried: Vec::new(), backoff: BACKOFF_MIN, in_doubt: false }
     }
 }
 
@@ -97,7 +102,7 @@ impl Route {
     /// Switches to the leader that another call found. The outcome of the pending request becomes unknown.
     pub fn follow_leader(&mut self) {
         self.in_doubt = true;
-        self.asked.clear();
+        self.tried.clear();
     }
 
     /// Handles the reply from `node`, where `None` means no reply. Returns the final response, or the delay
@@ -115,26 +120,33 @@ impl Route {
                 leader_hint = problem.leader.map(|leader| leader.client_url.into());
             }
             Some(Err(problem)) if problem.reason == Reason::NoLeader => {}
-            Some(Err(problem))
-                if problem.reason.status() >= 500 && problem.reason != Reason::LockWaitTimeout =>
-            {
-                self.in_doubt = true;
-            }
+            Some(Err(problem)) if is_outcome_unknown(&problem) => self.in_doubt = true,
             Some(answer) => return ControlFlow::Break(answer),
             None => self.in_doubt = true,
         }
-        let position = nodes.urls.iter().position(|known| *known == node).map_or(0, |at| at + 1);
-        self.asked.push(node);
-        let others = nodes.urls.iter().cycle().skip(position).take(nodes.urls.len()).cloned();
-        self.next = leader_hint.into_iter().chain(others).find(|node| !self.asked.contains(node));
+
+        // Choose an untried member: the hinted leader, or else the next one in the configured order.
+        let next_index = nodes.urls.iter().position(|url| *url == node).map_or(0, |index| index + 1);
+        self.tried.push(node);
+        let round_robin = nodes.urls.iter().cycle().skip(next_index).take(nodes.urls.len()).cloned();
+        let mut candidates = leader_hint.into_iter().chain(round_robin);
+        self.next = candidates.find(|candidate| !self.tried.contains(candidate));
         if self.next.is_some() {
             return ControlFlow::Continue(Duration::ZERO);
         }
-        self.asked.clear();
-        let pause = self.pause.mul_f64(rng.random_range(0.5..=1.0));
-        self.pause = (2 * self.pause).min(BACKOFF_MAX);
-        ControlFlow::Continue(pause)
+
+        // Every member has been tried, so back off before the next round.
+        self.tried.clear();
+        let delay = self.backoff.mul_f64(rng.random_range(0.5..=1.0));
+        self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
+        ControlFlow::Continue(delay)
     }
+}
+
+/// Whether `problem` is a server error after which the request may have taken effect. A lock wait timeout
+/// also has a 5xx status, but is a definite result.
+fn is_outcome_unknown(problem: &Problem) -> bool {
+    problem.reason.status() >= INTERNAL_SERVER_ERROR && problem.reason != Reason::LockWaitTimeout
 }
 
 #[cfg(test)]
@@ -149,42 +161,52 @@ mod tests {
         Nodes::new(["a", "b", "c"].map(NodeUrl::from).to_vec())
     }
 
-    fn pause(flow: ControlFlow<Result<(), Problem>, Duration>) -> Duration {
+    fn retry_delay(flow: ControlFlow<Result<(), Problem>, Duration>) -> Duration {
         flow.continue_value().expect("no final answer")
     }
 
     #[test]
     fn each_node_is_asked_once_before_there_is_a_pause() {
-        let (nodes, mut route, mut rng) = (nodes(), Route::default(), rand::rng());
-        let mut longest = Duration::ZERO;
+        let nodes = nodes();
+        let mut route = Route::default();
+        let mut rng = rand::rng();
+        let mut longest_delay = Duration::ZERO;
+
         for _ in 0..10 {
-            let asked: BTreeSet<NodeUrl> = (0..3)
-                .map(|at| {
-                    let node = route.node(&nodes, &mut rng);
-                    let pause = pause(route.replied(&nodes, node.clone(), None, &mut rng));
-                    assert_eq!(pause.is_zero(), at < 2);
-                    longest = longest.max(pause);
-                    node
-                })
-                .collect();
-            assert_eq!(asked.len(), 3);
+            let mut tried = BTreeSet::new();
+            for attempt in 1..=3 {
+                let node = route.node(&nodes, &mut rng);
+                let delay = retry_delay(route.replied(&nodes, node.clone(), None, &mut rng));
+                assert_eq!(delay.is_zero(), attempt < 3, "only the last attempt of a round backs off");
+                longest_delay = longest_delay.max(delay);
+                tried.insert(node);
+            }
+            assert_eq!(tried.len(), 3);
         }
-        assert!((BACKOFF_MAX / 2..=BACKOFF_MAX).contains(&longest), "{longest:?}");
+
+        assert!((BACKOFF_MAX / 2..=BACKOFF_MAX).contains(&longest_delay), "{longest_delay:?}");
     }
 
     #[test]
     fn a_leader_that_did_not_reply_is_not_asked_again_because_a_follower_names_it() {
-        let (mut nodes, mut route, mut rng) = (nodes(), Route::default(), rand::rng());
-        let failed: NodeUrl = "b".into();
-        nodes.learn(&failed, &Ok(()));
-        assert_eq!(route.node(&nodes, &mut rng), failed);
-        assert!(pause(route.replied(&nodes, failed.clone(), None, &mut rng)).is_zero());
+        let mut nodes = nodes();
+        let mut route = Route::default();
+        let mut rng = rand::rng();
+        let failed_leader: NodeUrl = "b".into();
+        nodes.learn(&failed_leader, &Ok(()));
+
+        // The known leader is asked first, and does not reply.
+        assert_eq!(route.node(&nodes, &mut rng), failed_leader);
+        assert!(retry_delay(route.replied(&nodes, failed_leader.clone(), None, &mut rng)).is_zero());
+
+        // A follower still names it as the leader.
         let follower = route.node(&nodes, &mut rng);
-        let leader = Leader { id: 2, client_url: failed.to_string() };
-        let moved = Some(Err(Problem::not_leader(leader)));
-        assert!(pause(route.replied(&nodes, follower.clone(), moved, &mut rng)).is_zero());
+        let leader = Leader { id: 2, client_url: failed_leader.to_string() };
+        let redirect = Some(Err(Problem::not_leader(leader)));
+        assert!(retry_delay(route.replied(&nodes, follower.clone(), redirect, &mut rng)).is_zero());
+
         let last = route.node(&nodes, &mut rng);
-        assert_ne!(last, failed);
+        assert_ne!(last, failed_leader);
         assert_ne!(last, follower);
     }
 

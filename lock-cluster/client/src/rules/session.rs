@@ -1,4 +1,7 @@
 //! The client's view of a session: its lease deadline and the attempts in progress.
+//!
+//! An *attempt* is one acquire id, from its first request until it is rejected or released. A *lost* session
+//! may have expired in the cluster. A *retired* one is still valid, but begins no new attempts.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,17 +9,19 @@ use std::time::Duration;
 use lock_api::{Answer, Call, Done, Granted, KeepAlive, Problem, Reason};
 use lock_core::{AcquireId, SessionId, TtlMs};
 
-use super::ids::Ids;
+use super::ids::{Ids, SeenByCluster};
+use crate::status::{CONFLICT, NOT_FOUND, TOO_MANY_REQUESTS};
 
 /// The allowance for clock drift, as a divisor of the TTL. The leader and the client measure the TTL on their
 /// own clocks, whose rates can differ by 500 ppm while one is being slewed. So the client shortens its lease
 /// slightly: by 2.5 ms for a 5-second TTL. Fencing tokens cover larger drift.
-const CLOCK_MARGIN: u32 = 2_000;
+const CLOCK_DRIFT_DIVISOR: u32 = 2_000;
 /// The shortest time between two keep-alives.
-const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(50);
+const KEEP_ALIVE_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
+/// Returns the TTL minus the allowance for clock drift.
 fn safe_ttl(ttl: Duration) -> Duration {
-    ttl - ttl / CLOCK_MARGIN
+    ttl - ttl / CLOCK_DRIFT_DIVISOR
 }
 
 /// The state of one session.
@@ -26,10 +31,12 @@ pub struct Session {
     ttl: Duration,
     lost_at: Duration,
     /// When the last keep-alive was sent, successful or not.
-    sent_at: Duration,
+    keep_alive_sent_at: Duration,
     is_retired: bool,
     ids: Ids,
-    acknowledging: Option<u64>,
+    /// The id that the last keep-alive acknowledges, until the cluster confirms it.
+    pending_acknowledgement: Option<u64>,
+    /// The attempts whose locks an administrator took away, as of the last keep-alive.
     broken: BTreeSet<AcquireId>,
 }
 
@@ -56,10 +63,10 @@ impl Session {
             id,
             ttl,
             lost_at: sent_at + safe_ttl(ttl),
-            sent_at,
+            keep_alive_sent_at: sent_at,
             is_retired: false,
             ids: Ids::default(),
-            acknowledging: None,
+            pending_acknowledgement: None,
             broken: BTreeSet::new(),
         }
     }
@@ -102,15 +109,16 @@ impl Session {
     /// When the next keep-alive is due: after a third of the TTL, or sooner if many ids need acknowledging or
     /// the session is finished.
     pub fn keep_alive_at(&self) -> Duration {
-        let soon = self.is_finished() || self.ids.should_acknowledge_early();
-        self.sent_at + if soon { KEEP_ALIVE_PAUSE } else { self.ttl / 3 }
+        let is_urgent = self.is_finished() || self.ids.should_acknowledge_early();
+        let interval = if is_urgent { KEEP_ALIVE_INTERVAL_MIN } else { self.ttl / 3 };
+        self.keep_alive_sent_at + interval
     }
 
     /// Returns the keep-alive to send now.
     pub fn keep_alive(&mut self, now: Duration) -> Call {
-        self.sent_at = now;
-        self.acknowledging = self.ids.to_acknowledge();
-        Call::KeepAlive(self.id, KeepAlive { acknowledged: self.acknowledging.map(AcquireId::new) })
+        self.keep_alive_sent_at = now;
+        self.pending_acknowledgement = self.ids.to_acknowledge();
+        Call::KeepAlive(self.id, KeepAlive { acknowledged: self.pending_acknowledgement.map(AcquireId::new) })
     }
 
     /// Handles the response to the keep-alive that was sent at `sent_at`.
@@ -122,7 +130,7 @@ impl Session {
                 // Counts from before the request was sent. The cluster counts from its arrival, which is
                 // later.
                 self.lost_at = self.lost_at.max(sent_at + safe_ttl(self.ttl));
-                if let Some(id) = self.acknowledging.take() {
+                if let Some(id) = self.pending_acknowledgement.take() {
                     self.ids.acknowledge(id);
                 }
                 if let Done::KeptAlive(alive) = done {
@@ -136,7 +144,10 @@ impl Session {
 
     /// Begins an attempt and returns its id, unless the session accepts no more.
     pub fn begin(&mut self, now: Duration) -> Option<AcquireId> {
-        if self.is_retired || self.is_lost(now) { None } else { self.ids.begin().map(AcquireId::new) }
+        if self.is_retired || self.is_lost(now) {
+            return None;
+        }
+        self.ids.begin().map(AcquireId::new)
     }
 
     /// Whether the attempt is over, and the cluster keeps nothing for it except its result.
@@ -157,22 +168,25 @@ impl Session {
             Ok(other) => Problem::new(Reason::Other, format!("unexpected response to an acquire: {other:?}")),
             Err(problem) => problem,
         };
+
         match problem.reason {
             Reason::SessionExpired => {
                 self.lose();
                 Acquired::Ended
             }
             Reason::LockHeld | Reason::LockWaitTimeout => {
-                self.ids.finish(id.get(), true);
+                self.ids.finish(id.get(), SeenByCluster::Yes);
                 Acquired::Held
             }
             Reason::AlreadyReleased => Acquired::Ended,
             reason => {
+                // An attempt in doubt may hold its locks, so it stays unfinished until it is released.
                 if !in_doubt {
-                    self.ids.finish(id.get(), false);
+                    self.ids.finish(id.get(), SeenByCluster::Unconfirmed);
                 }
                 // The id was already used, or the session has too many unacknowledged ids.
-                if matches!(reason.status(), 404 | 409) || reason == Reason::TooManyUnacknowledged {
+                if matches!(reason.status(), NOT_FOUND | CONFLICT) || reason == Reason::TooManyUnacknowledged
+                {
                     self.is_retired = true;
                     return Acquired::SessionUnusable(problem);
                 }
@@ -189,7 +203,7 @@ impl Session {
         match answer {
             Err(problem) if problem.reason != Reason::NotHeld => {
                 // A limit kept the cluster from recording the id.
-                if problem.reason.status() == 429 {
+                if problem.reason.status() == TOO_MANY_REQUESTS {
                     self.is_retired = true;
                     return None;
                 }
@@ -198,8 +212,9 @@ impl Session {
                 }
                 Some(Err(problem))
             }
+            // `NotHeld` counts as success: the attempt holds nothing either way.
             Ok(_) | Err(_) => {
-                self.ids.finish(id.get(), true);
+                self.ids.finish(id.get(), SeenByCluster::Yes);
                 Some(Ok(()))
             }
         }
@@ -221,7 +236,7 @@ mod tests {
         Session::new(ID, TtlMs::new(5_000).unwrap(), START)
     }
 
-    fn alive() -> Answer {
+    fn keep_alive_response() -> Answer {
         Ok(Done::KeptAlive(KeptAlive { ttl_ms: TtlMs::new(5_000).unwrap(), broken: Vec::new() }))
     }
 
@@ -230,7 +245,8 @@ mod tests {
         let mut session = session();
         let sent_at = START + 3_000 * MS;
         session.keep_alive(sent_at);
-        session.kept_alive(sent_at, sent_at + 1_000 * MS, alive());
+        session.kept_alive(sent_at, sent_at + 1_000 * MS, keep_alive_response());
+
         let lost_at = sent_at + safe_ttl(TTL);
         assert!(!session.is_lost(lost_at - MS));
         assert!(session.is_lost(lost_at));
@@ -239,16 +255,18 @@ mod tests {
     #[test]
     fn a_late_answer_does_not_restore_a_lost_session() {
         let mut session = session();
-        session.kept_alive(START + 4_000 * MS, START + TTL, alive());
+        session.kept_alive(START + 4_000 * MS, START + TTL, keep_alive_response());
         assert!(session.is_lost(START), "a loss is final");
         assert_eq!(session.begin(START), None);
     }
 
     #[test]
     fn a_clock_that_is_slow_by_the_margin_still_reports_the_loss_first() {
+        // Just under the 500 ppm that the margin allows for.
+        let drift = 499e-6;
         for ttl in [TTL, Duration::from_secs(300)] {
             let safe_ttl = safe_ttl(ttl).as_secs_f64();
-            assert!(safe_ttl * (1.0 + 499e-6) <= ttl.as_secs_f64(), "{ttl:?}");
+            assert!(safe_ttl * (1.0 + drift) <= ttl.as_secs_f64(), "{ttl:?}");
         }
     }
 
@@ -259,22 +277,26 @@ mod tests {
         session.retire();
         assert_eq!(session.begin(START), None);
         assert!(!session.is_finished());
+
         assert_eq!(session.released(id, Ok(Done::Released)), Some(Ok(())));
         assert!(session.is_finished());
-        assert_eq!(session.keep_alive_at(), START + KEEP_ALIVE_PAUSE);
+        assert_eq!(session.keep_alive_at(), START + KEEP_ALIVE_INTERVAL_MIN);
     }
 
     #[test]
     fn an_attempt_that_may_hold_is_not_finished_when_its_retry_is_refused() {
-        let full = || Err(Problem::new(Reason::TooManyWaiters, ""));
+        let queue_full = || Err(Problem::new(Reason::TooManyWaiters, ""));
         let mut session = session();
         let [first, second] = [(); 2].map(|()| session.begin(START).unwrap());
-        assert!(matches!(session.acquired(first, full(), false), Acquired::Refused(_)));
-        assert!(matches!(session.acquired(second, full(), true), Acquired::Refused(_)));
+
+        for (id, in_doubt) in [(first, false), (second, true)] {
+            assert!(matches!(session.acquired(id, queue_full(), in_doubt), Acquired::Refused(_)));
+        }
         assert!(session.has_finished(first));
         assert!(!session.has_finished(second));
+
         // A release that hits a cluster limit is retried.
-        assert_eq!(session.released(second, full()), None);
+        assert_eq!(session.released(second, queue_full()), None);
         assert_eq!(session.released(second, Err(Reason::NotHeld.into())), Some(Ok(())));
         assert!(session.has_finished(second));
     }
