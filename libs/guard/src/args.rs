@@ -1,4 +1,8 @@
 //! Command-line flags for locking, and the [`Guards`] built from them.
+//!
+//! Inventory takes [`GuardArgs`]; checkout and billing take [`ChargeArgs`]. The *rivals* are Redis, etcd and
+//! Consul, with which the shop compares its own lock cluster. To *pass on* a lock is a local handoff: the
+//! lock goes directly to the next request of the same instance.
 
 use std::time::Duration;
 
@@ -133,7 +137,8 @@ impl ChargeArgs {
     /// Builds the charge strategies of an instance.
     pub fn guards(&self, instance: &str) -> Guards {
         let guards = Guards::for_charges(client_config(&self.cluster, instance, self.session_ttl));
-        if guards.charge_strategy(ChargeStrategy::Raft) != ChargeStrategy::Raft {
+        let has_lock_cluster = guards.charge_strategy(ChargeStrategy::Raft) == ChargeStrategy::Raft;
+        if !has_lock_cluster {
             tracing::warn!(
                 instance,
                 "no --lock-urls: this instance uses the charge strategy `unique` in place of `raft`"
@@ -143,6 +148,7 @@ impl ChargeArgs {
     }
 }
 
+/// Returns the lock client's settings. The instance name becomes the label of its session.
 fn client_config(cluster: &LockArgs, instance: &str, ttl: Duration) -> ClientConfig {
     ClientConfig {
         ttl,

@@ -19,13 +19,13 @@ impl ClientConnection {
         (Self(closed.clone()), closed.drop_guard())
     }
 
-    /// Awaits `answer` in the request handler. Dropping the future closes the connection; once `answer`
+    /// Awaits `work` in the request handler. Dropping the future closes the connection; once `work`
     /// completes, the connection stays open.
-    pub async fn watch_during<T>(&self, answer: impl Future<Output = T>) -> T {
+    pub async fn watch_during<T>(&self, work: impl Future<Output = T>) -> T {
         let close_on_drop = self.0.clone().drop_guard();
-        let answer = answer.await;
+        let output = work.await;
         close_on_drop.disarm();
-        answer
+        output
     }
 
     /// Awaits `lock` in the request's task. Fails if the connection closes first; no client sees that error.

@@ -20,7 +20,7 @@ pub struct ServerProbe {
     guards: Guards,
     strategy: Strategy,
     server: Server,
-    name: String,
+    lock_name: String,
 }
 
 impl GuardArgs {
@@ -30,15 +30,16 @@ impl GuardArgs {
     /// A URL is not valid, or the default strategy lacks its server. The error names the flag.
     pub fn check(&self, database_url: &str) -> anyhow::Result<()> {
         let strategy = self.strategy;
-        let guards = self.without_database()?;
+        let guards = self.guards_without_database()?;
         let Some(server) = strategy.server() else { return Ok(()) };
-        let is_served = match server {
+
+        let has_server = match server {
             // The database layer reports a URL that is neither SQLite nor PostgreSQL.
             Server::Postgres => !database_url.trim().starts_with("sqlite:"),
             _ => guards.offers(strategy),
         };
         let flag = server.flag();
-        ensure!(is_served, "--strategy {strategy} needs {server}: set {flag}, or choose another strategy");
+        ensure!(has_server, "--strategy {strategy} needs {server}: set {flag}, or choose another strategy");
         Ok(())
     }
 
@@ -52,14 +53,16 @@ impl GuardArgs {
             None | Some(Server::LockCluster | Server::Postgres) => return Ok(None),
             Some(server) => server,
         };
+
         // Use the real locks' prefix, because the server's ACL may allow no other. The process id
         // distinguishes instances with the same name.
-        let name = format!("event/probe:{instance}:{}", std::process::id());
-        let guards = self.without_database()?.passing_on(Duration::ZERO);
-        Ok(Some(ServerProbe { guards, strategy: self.strategy, server, name }))
+        let lock_name = format!("event/probe:{instance}:{}", std::process::id());
+        let guards = self.guards_without_database()?.passing_on(Duration::ZERO);
+        Ok(Some(ServerProbe { guards, strategy: self.strategy, server, lock_name }))
     }
 
-    fn without_database(&self) -> anyhow::Result<Guards> {
+    /// Builds guards for the lock services only. They connect on first use.
+    fn guards_without_database(&self) -> anyhow::Result<Guards> {
         Guards::new(ClientConfig::new(self.cluster.lock_urls.clone()))
             .with_rivals(&self.rivals, self.session_ttl)
     }
@@ -74,9 +77,13 @@ impl ServerProbe {
         let strategy = self.strategy;
         let server = self.server;
         let flag = self.server.flag();
-        let entered = self.guards.enter(strategy, &[self.name], PROBE_WAIT).await;
-        entered.map(drop).map_err(|error| {
-            anyhow!("--strategy {strategy} needs {server}, but cannot acquire a lock through {flag}: {error}")
-        })
+
+        match self.guards.enter(strategy, &[self.lock_name], PROBE_WAIT).await {
+            // Dropping the entry releases the lock.
+            Ok(_entry) => Ok(()),
+            Err(error) => Err(anyhow!(
+                "--strategy {strategy} needs {server}, but cannot acquire a lock through {flag}: {error}"
+            )),
+        }
     }
 }

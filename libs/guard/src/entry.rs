@@ -13,7 +13,7 @@ use ticketing_types::Strategy;
 use tokio::runtime::Handle;
 
 use crate::GuardError;
-use crate::handoff::Turn;
+use crate::handoff::ServiceLock;
 use crate::metrics::LockMetrics;
 use crate::queue::Front;
 use crate::strategy::raft_early;
@@ -23,16 +23,18 @@ use crate::strategy::transaction::SectionTransaction;
 #[derive(Debug)]
 #[must_use = "the section ends as soon as this is dropped"]
 pub struct Entry {
+    /// What the section's write must check.
     pub rule: WriteRule,
     /// The lock wait time.
     pub waited: Duration,
-    pub(crate) entered: Instant,
+    pub(crate) entered_at: Instant,
     pub(crate) strategy: Strategy,
     /// The name of the strategy in metrics.
-    pub(crate) label: &'static str,
+    pub(crate) metrics_label: &'static str,
     /// The local handoff window: how long after its grant the lock may go directly to this instance's next
     /// request.
     pub(crate) handoff_window: Duration,
+    /// Whether the section has ended. With `raft-early`, that happens before the entry is dropped.
     pub(crate) has_left: bool,
     pub(crate) metrics: LockMetrics,
     pub(crate) held: Held,
@@ -46,7 +48,7 @@ pub(crate) enum Held {
     /// Mutexes of this process. Dropping the guards unlocks them.
     Mutexes { _guards: Vec<Front<()>> },
     /// A lock from the lock cluster, Redis, etcd or Consul.
-    Turn(Turn),
+    Service(ServiceLock),
     /// A PostgreSQL transaction. Its locks, if any, are released when it ends.
     Transaction(Box<SectionTransaction>),
 }
@@ -78,7 +80,7 @@ impl WriteRule {
 impl Entry {
     /// How long the section has been running.
     pub fn inside(&self) -> Duration {
-        self.entered.elapsed()
+        self.entered_at.elapsed()
     }
 
     /// Marks the moment between the read and the write; [`Entry::between_read_and_write`] calls it.
@@ -92,18 +94,19 @@ impl Entry {
     /// Records in the metrics whether the [`WriteRule`] rejected the write. Must be called after the
     /// section's write.
     pub fn after_write(&self, was_refused: bool) {
-        self.metrics.record_write(self.label, was_refused);
+        self.metrics.record_write(self.metrics_label, was_refused);
     }
 
-    /// Returns whether this holder's token is stale: lower than `newest`, the highest token in the database.
-    /// The write will then be rejected.
+    /// Returns whether this holder's token is stale: lower than `highest_stored`, the highest token in the
+    /// database. The write will then be rejected.
     ///
-    /// A stale token also raises the token floor, so this instance's next lock gets a token above `newest`.
-    /// Otherwise a lock cluster that lost its data and restarted its counter would grant only stale tokens.
-    pub fn learn_token(&mut self, newest: i64) -> bool {
-        let is_stale = self.rule.fencing_token().is_some_and(|token| token < newest);
-        if is_stale && let Some(turn) = self.held.turn() {
-            turn.raise_token_floor(newest.cast_unsigned());
+    /// A stale token also raises the token floor, so this instance's next lock gets a token above the stored
+    /// one. Otherwise a lock cluster that lost its data and restarted its counter would grant only stale
+    /// tokens.
+    pub fn learn_token(&mut self, highest_stored: i64) -> bool {
+        let is_stale = self.rule.fencing_token().is_some_and(|token| token < highest_stored);
+        if is_stale && let Some(lock) = self.held.service_lock() {
+            lock.raise_token_floor(highest_stored.cast_unsigned());
             // Disable local handoff: the next request would get the same stale token.
             self.handoff_window = Duration::ZERO;
         }
@@ -117,7 +120,7 @@ impl Entry {
 
     /// Whether another request may hold the lock by now.
     pub fn is_lost(&self) -> bool {
-        self.held.turn().is_some_and(|turn| turn.lock.is_lost())
+        self.held.service_lock().is_some_and(|lock| lock.grant.is_lost())
     }
 
     /// Returns the transaction of a strategy that has one. The section must read and write in it. After a
@@ -135,23 +138,24 @@ impl Entry {
             return;
         }
         self.has_left = true;
-        self.metrics.record_section(self.label, self.waited, self.inside());
+        self.metrics.record_section(self.metrics_label, self.waited, self.inside());
         // The other kinds of locks are released by being dropped.
-        if let Held::Turn(turn) = std::mem::replace(&mut self.held, Held::Nothing) {
-            self.end_turn(turn);
+        if let Held::Service(lock) = std::mem::replace(&mut self.held, Held::Nothing) {
+            self.hand_off_or_release(lock);
         }
     }
 
     /// Hands the lock to this instance's next request, or releases it in the background.
-    fn end_turn(&self, turn: Turn) {
-        let Some(releasing) = turn.end(self.handoff_window) else { return };
+    fn hand_off_or_release(&self, lock: ServiceLock) {
+        let Some(releasing) = lock.hand_off_or_release(self.handoff_window) else { return };
+
         let metrics = self.metrics.clone();
-        let strategy = self.label;
-        let begun = Instant::now();
+        let strategy = self.metrics_label;
+        let started_at = Instant::now();
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(async move {
                 releasing.await;
-                metrics.record_release(strategy, begun.elapsed());
+                metrics.record_release(strategy, started_at.elapsed());
             });
         }
     }
@@ -164,9 +168,10 @@ impl Drop for Entry {
 }
 
 impl Held {
-    pub(crate) fn turn(&self) -> Option<&Turn> {
+    /// Returns the lock if it is from a lock service.
+    pub(crate) fn service_lock(&self) -> Option<&ServiceLock> {
         match self {
-            Self::Turn(turn) => Some(turn),
+            Self::Service(lock) => Some(lock),
             _ => None,
         }
     }
@@ -176,15 +181,15 @@ impl Held {
         if let Self::Transaction(transaction) = self {
             transaction.pause();
         }
-        self.turn().map(Turn::pause)
+        self.service_lock().map(ServiceLock::pause)
     }
 
     pub(crate) fn fencing_token(&self) -> Option<u64> {
-        self.turn()?.lock.fencing_token()
+        self.service_lock()?.grant.fencing_token()
     }
 
     /// Whether the lock came from a lock service rather than a local handoff.
     pub(crate) fn is_new_grant(&self) -> bool {
-        self.turn().is_some_and(|turn| !turn.was_handed_off)
+        self.service_lock().is_some_and(|lock| !lock.was_handed_off)
     }
 }

@@ -7,6 +7,12 @@ use service_kit::Problem;
 use service_kit::telemetry::LOCK_ERRORS;
 use ticketing_types::{ProblemKind, Strategy};
 
+/// The `Retry-After` delay for a transient error.
+const RETRY_SOON: Duration = Duration::from_secs(1);
+/// The `Retry-After` delay for an error that an operator must correct.
+const RETRY_AFTER_RECONFIGURATION: Duration = Duration::from_secs(60);
+
+/// Why a request could not enter its critical section.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GuardError {
     #[error("timed out waiting for the lock")]
@@ -39,32 +45,30 @@ impl GuardError {
 
     /// Returns the response's slug, detail and `Retry-After` delay. Its status is always 503.
     pub fn answer(&self) -> (&'static str, Cow<'static, str>, Duration) {
-        let soon = Duration::from_secs(1);
-        let later = Duration::from_secs(60);
         match self {
             Self::WaitTimeout => (
                 ProblemKind::LockWaitTimeout.slug(),
                 "timed out waiting for a lock held by other requests; nothing was done".into(),
-                soon,
+                RETRY_SOON,
             ),
             Self::LockUnavailable(_) => (
                 ProblemKind::LockUnavailable.slug(),
                 "the lock cluster did not respond; nothing was done".into(),
-                soon,
+                RETRY_SOON,
             ),
             Self::LockRefused => (
                 ProblemKind::LockUnavailable.slug(),
                 "the lock cluster rejected this service's client token; nothing was done".into(),
-                later,
+                RETRY_AFTER_RECONFIGURATION,
             ),
-            Self::NotConfigured(missing) => {
-                (ProblemKind::StrategyUnavailable.slug(), missing.clone().into(), later)
+            Self::NotConfigured(message) => {
+                (ProblemKind::StrategyUnavailable.slug(), message.clone().into(), RETRY_AFTER_RECONFIGURATION)
             }
             Self::Unavailable { strategy, .. } => (
                 ProblemKind::StrategyUnavailable.slug(),
                 format!("the server for the {strategy} strategy failed or did not respond; nothing was done")
                     .into(),
-                soon,
+                RETRY_SOON,
             ),
         }
     }

@@ -1,6 +1,8 @@
 //! Interrupts a critical section on purpose: with an injected fault, or at a presenter's breakpoint.
 //!
 //! For an ordinary request, these methods return immediately.
+//!
+//! The *presenter* is the person who demonstrates the shop, and can step through a request as in a debugger.
 
 use service_kit::Problem;
 use service_kit::faults::Hit;
@@ -13,12 +15,14 @@ use crate::entry::Held;
 impl Entry {
     /// Triggers the fault point between the section's read and write. A `pause` fault also suspends the
     /// lock's keep-alives.
-    pub async fn between_read_and_write(&mut self, point: Hit<'_>) -> Result<(), Problem> {
+    pub async fn between_read_and_write(&mut self, fault_point: Hit<'_>) -> Result<(), Problem> {
         self.before_write();
-        let mut paused = None;
+
+        // A `pause` fault sets this guard, which suspends keep-alives until the fault is over.
+        let mut pause_guard = None;
         let held = &self.held;
-        point.on_pause(|| paused = held.pause()).hit().await?;
-        drop(paused);
+        fault_point.on_pause(|| pause_guard = held.pause()).hit().await?;
+        drop(pause_guard);
         Ok(())
     }
 
@@ -29,14 +33,15 @@ impl Entry {
 
     /// Like [`Entry::breakpoint`], but also reports the SQL of the section's write.
     pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
-        if let Some(request) = &context.fault.controlled {
-            let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };
-            let held = &self.held;
-            // Boxed, so that the future of an ordinary request does not grow.
-            Box::pin(request.wait_at(step.breakpoint(), report, || held.pause())).await;
-            if let Held::Transaction(transaction) = &mut self.held {
-                transaction.after_breakpoint();
-            }
+        let Some(request) = &context.fault.controlled else { return };
+
+        let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };
+        let held = &self.held;
+        // Boxed, so that the future of an ordinary request does not grow.
+        Box::pin(request.wait_at(step.breakpoint(), report, || held.pause())).await;
+
+        if let Held::Transaction(transaction) = &mut self.held {
+            transaction.after_breakpoint();
         }
     }
 

@@ -64,12 +64,13 @@ pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option
     if entry.rule == WriteRule::Conditional {
         return Ok(None);
     }
+
     let token = entry.fencing_token().unwrap_or(0).cast_signed();
-    let (newest, owner): (i64, Option<String>) =
+    let (highest_token, owner): (i64, Option<String>) =
         with_writer!(db, c => sqlx::query_as(RAISE_AND_READ).bind(name).bind(token).fetch_one(c).await)?;
     if owner.is_none() {
         // If the stored token is higher, the write will be rejected. The next lock must get a higher one.
-        entry.learn_token(newest);
+        entry.learn_token(highest_token);
     }
     Ok(owner)
 }
@@ -77,14 +78,14 @@ pub async fn read(db: &Db, name: &str, entry: &mut Entry) -> sqlx::Result<Option
 /// Makes `owner` the owner of `name` and inserts its row, in one transaction. `rule` says what is
 /// checked first.
 pub async fn write(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRow) -> sqlx::Result<Write> {
-    let has_changed = ConditionalWrite::new(write_statement(rule))
+    let was_saved = ConditionalWrite::new(write_statement(rule))
         .bind("name", name)
         .bind("owner", owner)
         .bind("token", rule.fencing_token())
         .then_insert([row])
         .commit(db)
         .await?;
-    Ok(if has_changed { Write::Saved } else { Write::Refused })
+    Ok(if was_saved { Write::Saved } else { Write::Refused })
 }
 
 /// Returns the SQL that [`write()`] runs for `rule`.

@@ -66,7 +66,7 @@ impl Guards {
     ) -> Result<Entry, GuardError> {
         // 1. Acquire the lock. The timer records the wait even if it fails.
         let _timer = self.wait_times.start_timer(strategy);
-        let called = Instant::now();
+        let started_at = Instant::now();
         let held = self.lock_in_span(strategy, names, wait.min(WAIT_MAX)).await?;
         if held.is_new_grant() {
             self.metrics.record_grant(strategy.name());
@@ -77,10 +77,10 @@ impl Guards {
         // 2. Choose what the write at the end of the section must check.
         Ok(Entry {
             rule: write_rule(strategy, token),
-            waited: called.elapsed(),
-            entered: Instant::now(),
+            waited: started_at.elapsed(),
+            entered_at: Instant::now(),
             strategy,
-            label: strategy.name(),
+            metrics_label: strategy.name(),
             handoff_window: self.handoff_window,
             has_left: false,
             metrics: self.metrics.clone(),
@@ -95,7 +95,8 @@ impl Guards {
         name: String,
         wait: Duration,
     ) -> Result<Entry, GuardError> {
-        let same_for_seats = match strategy {
+        // Each charge strategy locks in the same way as one of the strategies for seats.
+        let seat_strategy = match strategy {
             ChargeStrategy::None => Strategy::None,
             ChargeStrategy::Process => Strategy::Process,
             ChargeStrategy::Raft => Strategy::Raft,
@@ -103,8 +104,9 @@ impl Guards {
             // Neither takes a lock: a single SQL statement decides.
             ChargeStrategy::Unique => Strategy::Atomic,
         };
-        let mut entry = self.enter(same_for_seats, &[name], wait).await?;
-        entry.label = strategy.name();
+
+        let mut entry = self.enter(seat_strategy, &[name], wait).await?;
+        entry.metrics_label = strategy.name();
         // Disable local handoff. The next request would get the same fencing token, so the database could not
         // recognize a delayed write from this one. Inventory may hand its locks off, because its write also
         // compares the row's version.
@@ -156,24 +158,35 @@ impl Guards {
                 Err(_elapsed) => Err(GuardError::WaitTimeout),
             },
             Lock::Cluster(Scope::PerEvent | Scope::OnlyTheRead) => {
-                lock_at(&self.raft, Server::LockCluster, names, wait).await
+                acquire_from(&self.raft, Server::LockCluster, names, wait).await
             }
             Lock::Cluster(Scope::WholeShop) => {
-                lock_at(&self.raft, Server::LockCluster, &raft_global::names(), wait).await
+                acquire_from(&self.raft, Server::LockCluster, &raft_global::names(), wait).await
             }
-            Lock::Redis => lock_at(&self.redis, Server::Redis, names, wait).await,
-            Lock::Etcd => lock_at(&self.etcd, Server::Etcd, names, wait).await,
-            Lock::Consul => lock_at(&self.consul, Server::Consul, names, wait).await,
-            Lock::Row => self.begin(strategy, BeginOptions::with_locks(row::lock), names, wait).await,
+            Lock::Redis => acquire_from(&self.redis, Server::Redis, names, wait).await,
+            Lock::Etcd => acquire_from(&self.etcd, Server::Etcd, names, wait).await,
+            Lock::Consul => acquire_from(&self.consul, Server::Consul, names, wait).await,
+            Lock::Row => {
+                self.begin_transaction(strategy, BeginOptions::with_locks(row::lock_statement), names, wait)
+                    .await
+            }
             Lock::Advisory => {
-                self.begin(strategy, BeginOptions::with_locks(advisory::lock), names, wait).await
+                self.begin_transaction(
+                    strategy,
+                    BeginOptions::with_locks(advisory::lock_statement),
+                    names,
+                    wait,
+                )
+                .await
             }
-            Lock::Transaction(level) => self.begin(strategy, isolation::options(level), names, wait).await,
+            Lock::Transaction(level) => {
+                self.begin_transaction(strategy, isolation::options(level), names, wait).await
+            }
         }
     }
 
     /// Begins the PostgreSQL transaction in which the section reads and writes.
-    async fn begin(
+    async fn begin_transaction(
         &self,
         strategy: Strategy,
         options: BeginOptions,
@@ -189,14 +202,14 @@ impl Guards {
 }
 
 /// Acquires a lock from a lock service. If the service is not configured, the error names its flag.
-async fn lock_at(
+async fn acquire_from(
     service: &Option<HandoffQueues>,
     server: Server,
     names: &[String],
     wait: Duration,
 ) -> Result<Held, GuardError> {
     match service {
-        Some(service) => service.take(names, wait).await.map(Held::Turn),
+        Some(service) => service.acquire(names, wait).await.map(Held::Service),
         None => Err(GuardError::NotConfigured(format!(
             "this strategy needs a server; start the shop with {}",
             server.flag()

@@ -34,20 +34,21 @@ pub(crate) struct HandoffQueues {
 /// The state that a request passes to later ones in its queue.
 #[derive(Debug, Default)]
 struct HandoffState {
-    /// The lock being handed off, and when it was granted.
-    lock: Option<(Box<dyn HeldLock>, Instant)>,
+    /// The grant being handed off, and when the lock service made it.
+    grant: Option<(Box<dyn HeldLock>, Instant)>,
     /// The lock service's latest error, and when it occurred.
     failure: Option<(GuardError, Instant)>,
 }
 
-/// One request's use of a grant.
+/// A lock from a lock service, as one request holds it. Later requests may reuse its grant.
 #[derive(Debug)]
-pub(crate) struct Turn {
-    pub(crate) lock: Box<dyn HeldLock>,
+pub(crate) struct ServiceLock {
+    pub(crate) grant: Box<dyn HeldLock>,
     /// Whether the lock came from a handoff rather than a new grant.
     pub(crate) was_handed_off: bool,
     granted_at: Instant,
     service: Arc<dyn LockService>,
+    /// Keeps this instance's other requests waiting in the local queue. `None` after a simulated pause.
     front: Mutex<Option<Front<HandoffState>>>,
 }
 
@@ -57,13 +58,14 @@ impl HandoffQueues {
     }
 
     /// Waits until this request holds all of `names`. Dropping the future leaves the queues.
-    pub(crate) async fn take(&self, names: &[String], wait: Duration) -> Result<Turn, GuardError> {
+    pub(crate) async fn acquire(&self, names: &[String], wait: Duration) -> Result<ServiceLock, GuardError> {
         let arrived_at = Instant::now();
-        // Lock in a fixed order, or two carts could deadlock.
+        // Lock in a fixed order, or two requests for several locks could deadlock.
         let mut names = names.to_vec();
         names.sort_unstable();
         names.dedup();
-        let front = timeout(wait, self.queues.front(&names.join("\n"))).await;
+
+        let front = timeout(wait, self.queues.wait_for_front(&names.join("\n"))).await;
         let mut front = front.map_err(|_| GuardError::WaitTimeout)?;
 
         // Share a failure with the requests that were already queued. Otherwise the last one would wait
@@ -73,13 +75,17 @@ impl HandoffQueues {
         {
             return Err(error.clone());
         }
-        let handed_off = front.value.lock.take().filter(|(lock, _)| !lock.is_lost());
+
+        // Reuse the previous request's grant if it is still valid. Otherwise ask the lock service.
+        let handed_off = front.value.grant.take().filter(|(grant, _)| !grant.is_lost());
         let was_handed_off = handed_off.is_some();
-        let (lock, granted_at) = match handed_off {
+        let (grant, granted_at) = match handed_off {
             Some(handed_off) => handed_off,
             None => {
-                match self.service.clone().acquire(&names, wait.saturating_sub(arrived_at.elapsed())).await {
-                    Ok(lock) => (lock, Instant::now()),
+                let remaining_wait = wait.saturating_sub(arrived_at.elapsed());
+                match self.service.clone().acquire(&names, remaining_wait).await {
+                    Ok(grant) => (grant, Instant::now()),
+                    // A timeout is not shared, because each request has its own deadline.
                     Err(GuardError::WaitTimeout) => return Err(GuardError::WaitTimeout),
                     Err(error) => {
                         front.value.failure = Some((error.clone(), Instant::now()));
@@ -88,8 +94,8 @@ impl HandoffQueues {
                 }
             }
         };
-        Ok(Turn {
-            lock,
+        Ok(ServiceLock {
+            grant,
             was_handed_off,
             granted_at,
             service: self.service.clone(),
@@ -98,29 +104,34 @@ impl HandoffQueues {
     }
 }
 
-impl Turn {
+impl ServiceLock {
     /// Hands the lock off if a request is waiting and the handoff window is still open. Otherwise returns a
     /// future that releases it.
-    pub(crate) fn end(self, handoff_window: Duration) -> Option<Releasing> {
+    pub(crate) fn hand_off_or_release(self, handoff_window: Duration) -> Option<Releasing> {
         let mut front = self.take_front();
-        let held = self.granted_at.elapsed();
+        let hold_time = self.granted_at.elapsed();
         if let Some(front) = &mut front
             && front.has_waiters()
-            && held < handoff_window
+            && hold_time < handoff_window
         {
-            front.value.lock = Some((self.lock, self.granted_at));
+            front.value.grant = Some((self.grant, self.granted_at));
             return None;
         }
-        let releasing = self.lock.release();
+
+        let releasing = self.grant.release();
         if self.service.has_queue() {
             // The next request can join the service's queue while the release is in flight.
             return Some(releasing);
         }
+
+        // The lock service has no queue. Keep the next request waiting until the release has finished, and
+        // after a long hold also during the backoff.
         Some(Box::pin(async move {
             releasing.await;
-            if held >= LONG_HOLD {
+            if hold_time >= LONG_HOLD {
                 tokio::spawn(async move {
-                    sleep((held / 10).min(BACKOFF_MAX)).await;
+                    let backoff = (hold_time / 10).min(BACKOFF_MAX);
+                    sleep(backoff).await;
                     drop(front);
                 });
             }
@@ -131,7 +142,7 @@ impl Turn {
     /// local queue, so this instance's other requests wait at the lock service, as another process's would.
     pub(crate) fn pause(&self) -> Box<dyn Send> {
         drop(self.take_front());
-        self.lock.pause_keep_alive()
+        self.grant.pause_keep_alive()
     }
 
     /// Makes the tokens of later grants higher than `token`.
@@ -151,7 +162,7 @@ mod tests {
     use super::*;
     use crate::strategy::Acquiring;
 
-    const LONG: Duration = Duration::from_secs(60);
+    const LOCK_WAIT: Duration = Duration::from_secs(60);
 
     /// A lock service without a queue that grants each lock at once.
     #[derive(Debug, Default)]
@@ -161,14 +172,14 @@ mod tests {
     }
 
     #[derive(Debug)]
-    struct Grant {
+    struct FakeGrant {
         service: Arc<FakeService>,
         token: u64,
     }
 
     impl FakeService {
-        fn grant(self: Arc<Self>) -> Grant {
-            Grant { token: self.newest_token.fetch_add(1, Relaxed) + 1, service: self }
+        fn grant(self: Arc<Self>) -> FakeGrant {
+            FakeGrant { token: self.newest_token.fetch_add(1, Relaxed) + 1, service: self }
         }
     }
 
@@ -182,7 +193,7 @@ mod tests {
         }
     }
 
-    impl HeldLock for Grant {
+    impl HeldLock for FakeGrant {
         fn fencing_token(&self) -> Option<u64> {
             Some(self.token)
         }
@@ -202,32 +213,39 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn after_the_handoff_window_the_lock_is_released_and_the_next_request_backs_off() {
-        let (queues, names) = (HandoffQueues::new(Arc::new(FakeService::default())), ["a".to_owned()]);
-        let mut first = queues.take(&names, LONG).await.unwrap();
+        let queues = HandoffQueues::new(Arc::new(FakeService::default()));
+        let names = ["a".to_owned()];
+        let mut first = queues.acquire(&names, LOCK_WAIT).await.unwrap();
+
+        // Backdate the grant, so that the handoff window of 500 ms is over.
         first.granted_at -= Duration::from_secs(1);
-        let began = tokio::time::Instant::now();
-        let (second, ()) = tokio::join!(biased; queues.take(&names, LONG), async {
-            first.end(Duration::from_millis(500)).expect("it is released").await;
+
+        let started_at = tokio::time::Instant::now();
+        let (second, ()) = tokio::join!(biased; queues.acquire(&names, LOCK_WAIT), async {
+            first.hand_off_or_release(Duration::from_millis(500)).expect("it is released").await;
         });
+
         assert!(!second.unwrap().was_handed_off);
-        assert!(began.elapsed() >= BACKOFF_MAX);
+        assert!(started_at.elapsed() >= BACKOFF_MAX);
     }
 
     #[tokio::test(start_paused = true)]
     async fn within_the_window_a_lock_is_handed_off_unless_it_is_lost() {
         for is_lost in [false, true] {
             let service = Arc::new(FakeService::default());
-            let (queues, names) = (HandoffQueues::new(service.clone()), ["a".to_owned()]);
-            let first = queues.take(&names, LONG).await.unwrap();
-            let (second, ()) = tokio::join!(biased; queues.take(&names, LONG), async {
-                assert!(first.end(Duration::MAX).is_none(), "it is left to the second request");
+            let queues = HandoffQueues::new(service.clone());
+            let names = ["a".to_owned()];
+            let first = queues.acquire(&names, LOCK_WAIT).await.unwrap();
+            let (second, ()) = tokio::join!(biased; queues.acquire(&names, LOCK_WAIT), async {
+                assert!(first.hand_off_or_release(Duration::MAX).is_none(), "the lock is handed off");
                 // Before that request runs, the lock expires and another instance gets it.
                 if is_lost {
                     service.grant();
                 }
             });
+
             let second = second.unwrap();
-            assert!(!second.lock.is_lost(), "the second request has got a lost lock");
+            assert!(!second.grant.is_lost(), "the second request has got a lost lock");
             assert_eq!(second.was_handed_off, !is_lost);
         }
     }

@@ -16,12 +16,13 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use service_kit::Metrics;
 
+/// The counters of one service instance. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LockMetrics {
     sections: Family<StrategyLabels, Counter>,
     grants: Family<StrategyLabels, Counter>,
-    refused: Family<StrategyLabels, Counter>,
-    seconds: Family<PhaseLabels, Counter<f64, AtomicU64>>,
+    refused_writes: Family<StrategyLabels, Counter>,
+    phase_seconds: Family<PhaseLabels, Counter<f64, AtomicU64>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -51,18 +52,18 @@ impl LockMetrics {
             registry.register(
                 "refused_writes",
                 "Critical section writes rejected by the database, by strategy",
-                self.refused.clone(),
+                self.refused_writes.clone(),
             );
             let help = "Time spent waiting for, holding and releasing locks, by strategy and phase";
-            registry.register("critical_section_seconds", help, self.seconds.clone());
+            registry.register("critical_section_seconds", help, self.phase_seconds.clone());
         });
     }
 
     /// Records a finished critical section.
     pub(crate) fn record_section(&self, strategy: &'static str, waiting: Duration, holding: Duration) {
         self.sections.get_or_create(&StrategyLabels { strategy }).inc();
-        self.add(strategy, "waiting", waiting);
-        self.add(strategy, "holding", holding);
+        self.add_phase_time(strategy, "waiting", waiting);
+        self.add_phase_time(strategy, "holding", holding);
     }
 
     /// Records a grant from a lock service, as opposed to a local handoff.
@@ -73,15 +74,18 @@ impl LockMetrics {
     /// Counts a rejected write. An accepted write only creates the series, so that 0 differs from "not
     /// measured".
     pub(crate) fn record_write(&self, strategy: &'static str, was_refused: bool) {
-        self.refused.get_or_create(&StrategyLabels { strategy }).inc_by(was_refused.into());
+        let counter = self.refused_writes.get_or_create(&StrategyLabels { strategy });
+        if was_refused {
+            counter.inc();
+        }
     }
 
     /// Records how long a release took.
     pub(crate) fn record_release(&self, strategy: &'static str, releasing: Duration) {
-        self.add(strategy, "releasing", releasing);
+        self.add_phase_time(strategy, "releasing", releasing);
     }
 
-    fn add(&self, strategy: &'static str, phase: &'static str, time: Duration) {
-        self.seconds.get_or_create(&PhaseLabels { strategy, phase }).inc_by(time.as_secs_f64());
+    fn add_phase_time(&self, strategy: &'static str, phase: &'static str, time: Duration) {
+        self.phase_seconds.get_or_create(&PhaseLabels { strategy, phase }).inc_by(time.as_secs_f64());
     }
 }

@@ -30,7 +30,9 @@ pub struct Observer<'a> {
     faults: &'a Faults,
     context: &'a CallContext,
     scope: &'a str,
+    /// When the stock was read. Only inventory's section sets this and `available_read`.
     read_at: Option<DateTime<Utc>>,
+    /// The number of available seats that the read returned.
     available_read: Option<i64>,
 }
 
@@ -45,12 +47,14 @@ impl<'a> Observer<'a> {
         Self { section, faults, context, scope, read_at: None, available_read: None }
     }
 
+    /// Reaches the breakpoint after the lock is acquired.
     pub async fn after_lock(&self, entry: &mut Entry) {
         if self.section.has_breakpoints {
             entry.breakpoint(self.context, Step::Locked { token: entry.fencing_token() }).await;
         }
     }
 
+    /// Remembers a stock read for [`Observer::timings`], and reaches the breakpoint after the read.
     pub async fn after_read(&mut self, entry: &mut Entry, read: Step) {
         if let Step::ReadStock { available, .. } = read {
             self.read_at = Some(Utc::now());
@@ -66,6 +70,7 @@ impl<'a> Observer<'a> {
         entry.between_read_and_write(fault_point).await
     }
 
+    /// Counts the write if it was rejected, and reaches the last breakpoint.
     pub async fn after_write(&self, entry: &mut Entry, write: &impl ObservedWrite) {
         entry.after_write(write.is_refused_by_rule());
         let step = write.step(entry.rule);
@@ -84,6 +89,7 @@ impl<'a> Observer<'a> {
         }
     }
 
+    /// Waits after `step` if the presenter is single-stepping this request, and reports the write's SQL.
     async fn breakpoint_with_sql(&self, entry: &mut Entry, step: Step) {
         if self.section.has_breakpoints {
             let sql = (self.section.write_statement)(entry.rule);

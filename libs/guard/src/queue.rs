@@ -1,4 +1,8 @@
 //! In-memory FIFO queues, keyed by name. A queue is removed when its last request leaves.
+//!
+//! Each queue is a fair async mutex, and the request that holds it is at the *front*. The queues are the
+//! locks of the strategy `process`, and also line up an instance's requests before a lock service or the
+//! database.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -17,11 +21,12 @@ impl std::panic::RefUnwindSafe for Mutexes {}
 impl Mutexes {
     /// Locks all of `names`, in sorted order to prevent deadlocks.
     pub async fn lock(&self, names: &[String]) -> Vec<Front<()>> {
-        let mut locked = Vec::new();
-        for name in names.iter().collect::<BTreeSet<_>>() {
-            locked.push(self.0.front(name).await);
+        let mut guards = Vec::new();
+        let sorted_names: BTreeSet<_> = names.iter().collect();
+        for name in sorted_names {
+            guards.push(self.0.wait_for_front(name).await);
         }
-        locked
+        guards
     }
 }
 
@@ -31,7 +36,7 @@ pub(crate) struct Queues<T: Default>(Mutex<HashMap<String, Arc<FairMutex<T>>>>);
 
 impl<T: Default> Queues<T> {
     /// Waits until this request is at the front of the queue.
-    pub(crate) async fn front(self: &Arc<Self>, name: &str) -> Front<T> {
+    pub(crate) async fn wait_for_front(self: &Arc<Self>, name: &str) -> Front<T> {
         let place = Place::new(self, name);
         let value = place.mutex.clone().lock_owned().await;
         Front { value, place }
@@ -54,7 +59,8 @@ impl<T: Default> Front<T> {
     /// Whether another request is in the queue.
     pub(crate) fn has_waiters(&self) -> bool {
         // The map, this place and its guard have one reference each.
-        Arc::strong_count(&self.place.mutex) > 3
+        const REFERENCES_WITHOUT_WAITERS: usize = 3;
+        Arc::strong_count(&self.place.mutex) > REFERENCES_WITHOUT_WAITERS
     }
 }
 
@@ -79,7 +85,10 @@ impl<T: Default> Drop for Place<T> {
         // Drop this reference under the map's lock. Otherwise two requests leaving at once could each see the
         // other's reference, and leak the queue.
         drop(std::mem::take(&mut self.mutex));
-        if queues.get(&self.name).is_some_and(|mutex| Arc::strong_count(mutex) == 1) {
+
+        // The queue is empty if only the map still refers to it.
+        let is_empty = queues.get(&self.name).is_some_and(|mutex| Arc::strong_count(mutex) == 1);
+        if is_empty {
             queues.remove(&self.name);
         }
     }
@@ -87,21 +96,26 @@ impl<T: Default> Drop for Place<T> {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+
     use super::*;
 
     #[test]
     fn two_requests_that_leave_at_the_same_moment_leave_no_queue_behind() {
         let queues = Arc::new(Queues::<()>::default());
-        let together = Arc::new(std::sync::Barrier::new(2));
+        let barrier = Arc::new(std::sync::Barrier::new(2));
+
+        // The race window is short, so repeat the scenario many times.
         for _ in 0..2_000 {
-            let leaving = [(); 2].map(|()| {
-                let (place, together) = (Place::new(&queues, "a"), together.clone());
+            let threads = [(); 2].map(|()| {
+                let place = Place::new(&queues, "a");
+                let barrier = barrier.clone();
                 std::thread::spawn(move || {
-                    together.wait();
+                    barrier.wait();
                     drop(place);
                 })
             });
-            for thread in leaving {
+            for thread in threads {
                 thread.join().expect("it leaves");
             }
             assert_eq!(queues.lock().len(), 0);
@@ -113,8 +127,10 @@ mod tests {
         let mutexes = Mutexes::default();
         let names = ["a".to_owned()];
         let first = mutexes.lock(&names).await;
+
         let waiting = tokio::time::timeout(std::time::Duration::from_millis(20), mutexes.lock(&names));
         assert!(waiting.await.is_err());
+
         drop(first);
         assert_eq!(mutexes.lock(&names).await.len(), 1);
     }
@@ -122,17 +138,18 @@ mod tests {
     #[tokio::test]
     async fn carts_with_the_same_names_in_another_order_do_not_block_each_other() {
         let mutexes = Arc::new(Mutexes::default());
-        let both = [["a", "b"], ["b", "a"]].map(|names| {
+        let tasks = [["a", "b"], ["b", "a"]].map(|names| {
             let mutexes = mutexes.clone();
             tokio::spawn(async move {
                 for _ in 0..200 {
-                    let locked = mutexes.lock(&names.map(str::to_owned)).await;
+                    let guards = mutexes.lock(&names.map(str::to_owned)).await;
                     tokio::task::yield_now().await;
-                    drop(locked);
+                    drop(guards);
                 }
             })
         });
-        for task in both {
+
+        for task in tasks {
             task.await.expect("no deadlock");
         }
     }
@@ -140,16 +157,16 @@ mod tests {
     #[tokio::test]
     async fn a_queue_ends_with_its_last_request_and_shows_whether_another_one_waits() {
         let queues = Arc::new(Queues::<()>::default());
-        let front = queues.front("a").await;
+        let front = queues.wait_for_front("a").await;
         assert!(!front.has_waiters());
-        {
-            let mut second = Box::pin(queues.front("a"));
-            let polled =
-                std::future::poll_fn(|cx| std::task::Poll::Ready(second.as_mut().poll(cx).is_ready()));
-            assert!(!polled.await);
-            assert!(front.has_waiters());
-        }
+
+        // A second request joins the queue when it is first polled, and leaves when it is dropped.
+        let mut second = Box::pin(queues.wait_for_front("a"));
+        assert!(second.as_mut().now_or_never().is_none());
+        assert!(front.has_waiters());
+        drop(second);
         assert!(!front.has_waiters());
+
         drop(front);
         assert_eq!(queues.lock().len(), 0);
     }

@@ -15,18 +15,20 @@ type Labels = [(&'static str, &'static str); 1];
 
 /// One histogram for each strategy that takes a lock. Clones share them.
 #[derive(Clone, Debug)]
-pub(crate) struct WaitTimes(Family<Labels, Histogram>);
+pub(crate) struct WaitTimes {
+    histograms: Family<Labels, Histogram>,
+}
 
 /// A wait in progress. It is counted when this is dropped.
 pub(crate) struct WaitTimer<'a> {
     times: &'a WaitTimes,
     strategy: Strategy,
-    began: Instant,
+    started_at: Instant,
 }
 
 impl Default for WaitTimes {
     fn default() -> Self {
-        Self(Family::new_with_constructor(latency_histogram))
+        Self { histograms: Family::new_with_constructor(latency_histogram) }
     }
 }
 
@@ -36,22 +38,24 @@ impl WaitTimes {
     pub(crate) fn register(&self, metrics: &Metrics, is_offered: impl Fn(Strategy) -> bool) {
         for &strategy in Strategy::ALL {
             if strategy.takes_lock() && is_offered(strategy) {
-                drop(self.0.get_or_create(&labels(strategy)));
+                drop(self.histograms.get_or_create(&labels(strategy)));
             }
         }
+
         let help = "Lock wait time, including failed attempts, by strategy";
-        metrics.register(|registry| registry.register("lock_wait_seconds", help, self.0.clone()));
+        metrics.register(|registry| registry.register("lock_wait_seconds", help, self.histograms.clone()));
     }
 
     pub(crate) fn start_timer(&self, strategy: Strategy) -> WaitTimer<'_> {
-        WaitTimer { times: self, strategy, began: Instant::now() }
+        WaitTimer { times: self, strategy, started_at: Instant::now() }
     }
 }
 
 impl Drop for WaitTimer<'_> {
     fn drop(&mut self) {
-        if let Some(histogram) = self.times.0.get(&labels(self.strategy)) {
-            histogram.observe(self.began.elapsed().as_secs_f64());
+        // A strategy that takes no lock, or is not offered, has no histogram.
+        if let Some(histogram) = self.times.histograms.get(&labels(self.strategy)) {
+            histogram.observe(self.started_at.elapsed().as_secs_f64());
         }
     }
 }

@@ -26,22 +26,22 @@ use crate::strategy::session::SessionPool;
 use crate::wait_times::WaitTimes;
 
 /// How long a readiness check waits for the cluster id check.
-const READY_WITHIN: Duration = Duration::from_millis(500);
+const READINESS_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Guards {
     /// Offers the strategies that need no other server than the lock cluster. This does not connect
     /// yet, so a service can start before the lock cluster does.
     pub fn new(cluster: ClientConfig) -> Self {
-        Self::of(Cluster::new(cluster))
+        Self::from_cluster(Cluster::new(cluster))
     }
 
     /// [`Guards::new`] for checkout and billing. Their locks are rarely contended, so the cluster may delay
     /// their calls to batch them (decision 0028).
     pub(crate) fn for_charges(cluster: ClientConfig) -> Self {
-        Self::of(Cluster::new(cluster).with_batching_delay())
+        Self::from_cluster(Cluster::new(cluster).with_batching_delay())
     }
 
-    fn of(cluster: Cluster) -> Self {
+    fn from_cluster(cluster: Cluster) -> Self {
         let cluster = Arc::new(cluster);
         Self {
             raft: cluster.has_urls().then(|| HandoffQueues::new(cluster.clone())),
@@ -74,21 +74,24 @@ impl Guards {
     ///
     /// # Errors
     /// A URL is not valid.
-    pub fn with_rivals(mut self, urls: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
+    pub fn with_rivals(mut self, rivals: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
         // Compose files and `.env` files often set a variable to the empty string.
         let is_set = |url: &&str| !url.trim().is_empty();
-        if let Some(url) = urls.redis_url.as_deref().filter(is_set) {
-            self.redis =
-                Some(HandoffQueues::new(SessionPool::new(Redis::new(url, ttl).context("--redis-url")?)));
+
+        if let Some(url) = rivals.redis_url.as_deref().filter(is_set) {
+            let redis = Redis::new(url, ttl).context("--redis-url")?;
+            self.redis = Some(HandoffQueues::new(SessionPool::new(redis)));
         }
-        let members: Vec<_> = urls.etcd_urls.iter().map(String::as_str).filter(is_set).collect();
-        if !members.is_empty() {
-            self.etcd =
-                Some(HandoffQueues::new(SessionPool::new(Etcd::new(&members, ttl).context("--etcd-urls")?)));
+
+        let etcd_urls: Vec<_> = rivals.etcd_urls.iter().map(String::as_str).filter(is_set).collect();
+        if !etcd_urls.is_empty() {
+            let etcd = Etcd::new(&etcd_urls, ttl).context("--etcd-urls")?;
+            self.etcd = Some(HandoffQueues::new(SessionPool::new(etcd)));
         }
-        if let Some(url) = urls.consul_url.as_deref().filter(is_set) {
-            self.consul =
-                Some(HandoffQueues::new(SessionPool::new(Consul::new(url, ttl).context("--consul-url")?)));
+
+        if let Some(url) = rivals.consul_url.as_deref().filter(is_set) {
+            let consul = Consul::new(url, ttl).context("--consul-url")?;
+            self.consul = Some(HandoffQueues::new(SessionPool::new(consul)));
         }
         Ok(self)
     }
@@ -101,7 +104,7 @@ impl Guards {
         if self.raft.is_none() {
             return Ok(());
         }
-        self.cluster.admit(db, shop).await
+        self.cluster.start_id_check(db, shop).await
     }
 
     /// Registers the lock metrics.
@@ -126,8 +129,8 @@ impl Guards {
         if self.raft.is_none() {
             return Ok(());
         }
-        self.cluster.check().await.map_err(|error| error.to_string())?;
-        self.cluster.ensure_admitted(READY_WITHIN).await.map_err(|error| error.to_string())
+        self.cluster.check_ready().await.map_err(|error| error.to_string())?;
+        self.cluster.ensure_admitted(READINESS_TIMEOUT).await.map_err(|error| error.to_string())
     }
 
     /// Ends the session with the lock cluster, so that its locks are free at once.

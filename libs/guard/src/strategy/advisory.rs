@@ -16,6 +16,7 @@
 //! [PostgreSQL: Advisory Locks](https://www.postgresql.org/docs/current/explicit-locking.html#ADVISORY-LOCKS)
 
 /// Returns the SQL that takes the advisory lock for `name`.
-pub(crate) fn lock(name: &str) -> String {
-    format!("select pg_advisory_xact_lock(hashtextextended('{}', 0))", name.replace('\'', "''"))
+pub(crate) fn lock_statement(name: &str) -> String {
+    let escaped_name = name.replace('\'', "''");
+    format!("select pg_advisory_xact_lock(hashtextextended('{escaped_name}', 0))")
 }

@@ -34,24 +34,36 @@ use super::session::{CALL_TIMEOUT, LockServer, ServerResult};
 /// The limit on concurrent calls. Each needs a connection, and Consul accepts 200 per machine, which may run
 /// several instances.
 const CALLS_MAX: usize = 40;
-/// How many of those calls may be blocking queries. Other waiters poll every [`POLL_EVERY`], which leaves
-/// connections free for releases.
+/// How many of those calls may be watches (blocking queries). Other waiters poll every [`POLL_INTERVAL`],
+/// which leaves connections free for releases.
 const WATCHES_MAX: usize = 16;
-const POLL_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long one blocking query waits for a key to change.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between attempts during another client's lock-delay. Its end triggers no watch, and Consul logs
 /// a warning for each attempt.
-const LOCK_DELAY_PAUSE: Duration = Duration::from_millis(250);
+const LOCK_DELAY_RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The shortest session TTL that Consul accepts.
+const TTL_MIN: Duration = Duration::from_secs(10);
 
+/// A client of one Consul agent.
 #[derive(Debug)]
 pub(crate) struct Consul {
     http: Mutex<reqwest::Client>,
     url: String,
+    /// The ACL token, if one is configured.
     token: Mutex<Option<Secret>>,
     ttl: Duration,
-    calls: Semaphore,
-    watches: Semaphore,
+    call_permits: Semaphore,
+    watch_permits: Semaphore,
+}
+
+/// A parsed response from Consul.
+struct Reply {
+    status: StatusCode,
+    /// The header `X-Consul-Index`, from which a watch continues; 0 if it is missing.
+    index: u64,
+    body: Value,
 }
 
 impl Consul {
@@ -60,33 +72,35 @@ impl Consul {
             http: Mutex::new(http_client()?),
             url: input::http_url(url).map_err(anyhow::Error::msg)? + "/v1",
             token: Mutex::new(read_token()?),
-            ttl: ttl.max(Duration::from_secs(10)), // Consul accepts no less
-            calls: Semaphore::new(CALLS_MAX),
-            watches: Semaphore::new(WATCHES_MAX),
+            ttl: ttl.max(TTL_MIN),
+            call_permits: Semaphore::new(CALLS_MAX),
+            watch_permits: Semaphore::new(WATCHES_MAX),
         })
     }
 
-    /// Returns the response's status, `X-Consul-Index` and body.
-    async fn call(&self, method: Method, path: &str, body: Value) -> ServerResult<(StatusCode, u64, Value)> {
-        let _connection = self.calls.acquire().await;
+    /// Calls Consul's HTTP API. A null `body` sends none. A response without JSON is an error, except a 404.
+    async fn call(&self, method: Method, path: &str, body: Value) -> ServerResult<Reply> {
+        let _permit = self.call_permits.acquire().await;
         let token = self.token.lock().clone();
         let mut response = self.send(&method, path, &body, token.as_ref()).await?;
+
         // The token may have expired. `consul login` or an administrator writes its replacement to the token
         // file.
         if response.status() == StatusCode::FORBIDDEN
-            && let Ok(newest) = read_token()
-            && newest != token
+            && let Ok(reloaded_token) = read_token()
+            && reloaded_token != token
         {
-            self.token.lock().clone_from(&newest);
-            response = self.send(&method, path, &body, newest.as_ref()).await?;
+            self.token.lock().clone_from(&reloaded_token);
+            response = self.send(&method, path, &body, reloaded_token.as_ref()).await?;
         }
+
         let status = response.status();
         let index = response.headers().get("x-consul-index");
         let index = index.and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or_default();
         let text = response.text().await.map_err(|error| error.to_string())?;
         match serde_json::from_str(&text) {
-            Ok(answer) => Ok((status, index, answer)),
-            Err(_) if status == StatusCode::NOT_FOUND => Ok((status, index, Value::Null)),
+            Ok(body) => Ok(Reply { status, index, body }),
+            Err(_) if status == StatusCode::NOT_FOUND => Ok(Reply { status, index, body: Value::Null }),
             Err(_) => Err(format!("Consul returned {status}: {text:.200}")),
         }
     }
@@ -113,38 +127,38 @@ impl Consul {
     /// Atomically applies `verbs` to all keys. If Consul rejects the transaction, the result is `Ok`, with
     /// the errors in its body.
     async fn transaction(&self, verbs: &[&str], session: &str, names: &[String]) -> ServerResult<Value> {
-        let mut changes = Vec::new();
+        let mut operations = Vec::new();
         for name in names {
             for verb in verbs {
-                changes.push(json!({ "KV": { "Verb": verb, "Key": name, "Value": "", "Session": session } }));
+                operations
+                    .push(json!({ "KV": { "Verb": verb, "Key": name, "Value": "", "Session": session } }));
             }
         }
-        let (_, _, answer) = self.call(Method::PUT, "txn", changes.into()).await?;
-        Ok(answer)
+        let reply = self.call(Method::PUT, "txn", operations.into()).await?;
+        Ok(reply.body)
     }
 
     /// Waits until no session holds the key. Uses reads, because each rejected transaction would be a write
     /// to Consul's log.
     async fn wait_for_release(&self, key: &str) -> ServerResult<()> {
-        let mut read = self.call(Method::GET, &format!("kv/{key}"), Value::Null).await?;
-        while let (_, index, entries) = &read
-            && entries[0]["Session"].is_string()
-        {
-            let watch = self.watches.try_acquire();
-            let path = if watch.is_ok() {
+        let mut reply = self.call(Method::GET, &format!("kv/{key}"), Value::Null).await?;
+        while reply.body[0]["Session"].is_string() {
+            let watch_permit = self.watch_permits.try_acquire();
+            let path = if watch_permit.is_ok() {
                 // A blocking query: returns once the key has changed since `index`.
-                format!("kv/{key}?index={index}&wait={}s", WATCH_TIMEOUT.as_secs())
+                format!("kv/{key}?index={}&wait={}s", reply.index, WATCH_TIMEOUT.as_secs())
             } else {
-                sleep(POLL_EVERY).await;
+                sleep(POLL_INTERVAL).await;
                 format!("kv/{key}")
             };
-            read = self.call(Method::GET, &path, Value::Null).await?;
+            reply = self.call(Method::GET, &path, Value::Null).await?;
         }
         Ok(())
     }
 }
 
-/// Without its timeout, a lock request on a dead connection would wait while the keep-alives use another one.
+/// Builds a client with a request timeout. Without one, a lock request on a dead connection would keep
+/// waiting while the keep-alives succeed on another.
 fn http_client() -> reqwest::Result<reqwest::Client> {
     let builder = shared_tls_client_builder().pool_max_idle_per_host(CALLS_MAX);
     builder.timeout(WATCH_TIMEOUT + CALL_TIMEOUT).build()
@@ -166,53 +180,58 @@ impl LockServer for Consul {
 
     /// Empties the connection pool. Calls in progress continue.
     fn reconnect(&self) {
-        if let Ok(new) = http_client() {
-            *self.http.lock() = new;
+        if let Ok(client) = http_client() {
+            *self.http.lock() = client;
         }
     }
 
     async fn open(&self) -> ServerResult<String> {
-        let session = json!({
+        let settings = json!({
             "TTL": format!("{}s", self.ttl.as_secs()),
             "LockDelay": "0s",
             "Behavior": "delete",
             "Name": "last-ticket"
         });
-        let (_, _, session) = self.call(Method::PUT, "session/create", session).await?;
-        session["ID"]
-            .as_str()
-            .map(str::to_owned)
-            .ok_or_else(|| format!("Consul returned no session ID: {session}"))
+        let body = self.call(Method::PUT, "session/create", settings).await?.body;
+        match body["ID"].as_str() {
+            Some(id) => Ok(id.to_owned()),
+            None => Err(format!("Consul returned no session ID: {body}")),
+        }
     }
 
     async fn keep_alive(&self, session: &str, _: &[String]) -> ServerResult<bool> {
-        let (status, _, _) = self.call(Method::PUT, &format!("session/renew/{session}"), Value::Null).await?;
-        Ok(status != StatusCode::NOT_FOUND)
+        let reply = self.call(Method::PUT, &format!("session/renew/{session}"), Value::Null).await?;
+        Ok(reply.status != StatusCode::NOT_FOUND)
     }
 
     async fn lock(&self, session: &str, names: &[String]) -> ServerResult<Option<u64>> {
         loop {
-            let answer = self.transaction(&["lock"], session, names).await?;
-            if let Some(locked) = answer["Results"].as_array() {
-                return Ok(locked.iter().filter_map(|result| result["KV"]["ModifyIndex"].as_u64()).max());
+            let body = self.transaction(&["lock"], session, names).await?;
+            if let Some(results) = body["Results"].as_array() {
+                let indexes = results.iter().filter_map(|result| result["KV"]["ModifyIndex"].as_u64());
+                let fencing_token = indexes.max();
+                return Ok(fencing_token);
             }
-            let refused = &answer["Errors"][0];
-            let reason = refused["What"].as_str().unwrap_or_default();
-            match refused["OpIndex"].as_u64().and_then(|at| names.get(at as usize)) {
+
+            // The transaction has one operation per name, so the error's index identifies the key.
+            let error = &body["Errors"][0];
+            let reason = error["What"].as_str().unwrap_or_default();
+            let failed_key = error["OpIndex"].as_u64().and_then(|index| names.get(index as usize));
+            match failed_key {
                 Some(key) if reason.contains("already held") => self.wait_for_release(key).await?,
-                Some(_) if reason.contains("due to lock delay") => sleep(LOCK_DELAY_PAUSE).await,
-                _ => return Err(format!("Consul rejected the lock request: {answer}")),
+                Some(_) if reason.contains("due to lock delay") => sleep(LOCK_DELAY_RETRY_INTERVAL).await,
+                _ => return Err(format!("Consul rejected the lock request: {body}")),
             }
         }
     }
 
     async fn unlock(&self, session: &str, names: &[String]) -> ServerResult<()> {
         // Without the session check, a stale holder would delete the next holder's key.
-        let answer = self.transaction(&["check-session", "delete"], session, names).await?;
-        if answer["Results"].is_array() {
+        let body = self.transaction(&["check-session", "delete"], session, names).await?;
+        if body["Results"].is_array() {
             Ok(())
         } else {
-            Err(format!("Consul rejected the lock release: {answer}"))
+            Err(format!("Consul rejected the lock release: {body}"))
         }
     }
 

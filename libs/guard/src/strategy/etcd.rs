@@ -36,6 +36,7 @@ use members::Members;
 /// stopped.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A client of an etcd cluster. What [`LockServer`] calls a session is a lease here.
 #[derive(Debug)]
 pub(crate) struct Etcd {
     members: Members,
@@ -51,27 +52,37 @@ impl Etcd {
 
     /// Joins the queue of a name, and waits until no older key is left. Returns the revision of its own key.
     async fn lock_one(&self, lease: &str, name: &str) -> ServerResult<u64> {
-        let key = key_of(lease, name)?;
-        let read = json!({ "request_range": queue_request(name) });
-        // The comparison makes retries idempotent.
-        let join = json!({
-            "compare": [{ "key": key, "target": "CREATE", "create_revision": 0 }],
-            "success": [{ "request_put": { "key": key, "lease": lease } }, read],
-            "failure": [read],
-        });
-        let joined = self.members.call("kv/txn", &join).await?;
-        let last = joined["responses"].as_array().and_then(|responses| responses.last());
-        let mut queue =
-            last.ok_or_else(|| format!("unexpected etcd response: {joined}"))?["response_range"].clone();
+        let key = queue_key(lease, name)?;
+        let mut queue = self.join_queue(lease, name, &key).await?;
         loop {
-            let before = match place_of(&key, &queue)? {
-                0 => return number(&queue["kvs"][0]["create_revision"]),
-                place => &queue["kvs"][place - 1]["key"],
-            };
-            if let Ok(Err(why)) = timeout(WATCH_TIMEOUT, self.wait_for_deletion(before)).await {
+            let position = queue_position(&key, &queue)?;
+            if position == 0 {
+                return parse_u64(&queue["kvs"][0]["create_revision"]);
+            }
+
+            let predecessor = &queue["kvs"][position - 1]["key"];
+            if let Ok(Err(why)) = timeout(WATCH_TIMEOUT, self.wait_for_deletion(predecessor)).await {
                 tracing::debug!(why, "etcd watch failed; rereading the lock queue");
             }
             queue = self.members.call("kv/range", &queue_request(name)).await?;
+        }
+    }
+
+    /// Creates `key` and returns the queue of `name`, in one transaction.
+    async fn join_queue(&self, lease: &str, name: &str, key: &str) -> ServerResult<Value> {
+        let read_queue = json!({ "request_range": queue_request(name) });
+        // Create the key only if it does not exist (revision 0), which makes retries idempotent.
+        let transaction = json!({
+            "compare": [{ "key": key, "target": "CREATE", "create_revision": 0 }],
+            "success": [{ "request_put": { "key": key, "lease": lease } }, read_queue],
+            "failure": [read_queue],
+        });
+        let response = self.members.call("kv/txn", &transaction).await?;
+
+        // The read is the last operation of either branch.
+        match response["responses"].as_array().and_then(|responses| responses.last()) {
+            Some(read) => Ok(read["response_range"].clone()),
+            None => Err(format!("unexpected etcd response: {response}")),
         }
     }
 
@@ -83,16 +94,18 @@ impl Etcd {
     async fn wait_for_deletion(&self, key: &Value) -> ServerResult<()> {
         let watch = json!({ "create_request": { "key": key, "filters": ["NOPUT"] } });
         let mut messages = self.members.stream("watch", &watch).await?;
-        messages.skip_to(1).await?; // "created"
-        if self.members.call("kv/range", &json!({ "key": key })).await?["kvs"].is_array() {
-            messages.skip_to(2).await?;
+        // The first message confirms the watch, and the second reports the deletion.
+        messages.wait_for_total(1).await?;
+        let key_exists = self.members.call("kv/range", &json!({ "key": key })).await?["kvs"].is_array();
+        if key_exists {
+            messages.wait_for_total(2).await?;
         }
         Ok(())
     }
 }
 
 /// Returns the base64 key that represents `lease` in the queue for `name`.
-fn key_of(lease: &str, name: &str) -> ServerResult<String> {
+fn queue_key(lease: &str, name: &str) -> ServerResult<String> {
     let lease: u64 = lease.parse().map_err(|_| format!("invalid etcd lease ID: {lease}"))?;
     Ok(STANDARD.encode(format!("{name}/{lease:x}")))
 }
@@ -104,13 +117,14 @@ fn queue_request(name: &str) -> Value {
     json!({ "key": first, "range_end": end, "sort_target": "CREATE", "sort_order": "ASCEND" })
 }
 
-fn place_of(key: &str, queue: &Value) -> ServerResult<usize> {
-    let place = queue["kvs"].as_array().and_then(|keys| keys.iter().position(|entry| entry["key"] == key));
-    place.ok_or_else(|| "the etcd lease expired during the lock wait".to_owned())
+/// Returns how many keys are ahead of `key` in the response to a [`queue_request`].
+fn queue_position(key: &str, queue: &Value) -> ServerResult<usize> {
+    let position = queue["kvs"].as_array().and_then(|keys| keys.iter().position(|entry| entry["key"] == key));
+    position.ok_or_else(|| "the etcd lease expired during the lock wait".to_owned())
 }
 
 /// Parses a 64-bit number, which etcd encodes as a JSON string.
-fn number(value: &Value) -> ServerResult<u64> {
+fn parse_u64(value: &Value) -> ServerResult<u64> {
     value
         .as_str()
         .and_then(|text| text.parse().ok())
@@ -130,18 +144,18 @@ impl LockServer for Etcd {
     }
 
     fn retried_calls(&self) -> usize {
-        self.members.failures()
+        self.members.failed_attempts()
     }
 
     async fn open(&self) -> ServerResult<String> {
         let lease = self.members.call("lease/grant", &json!({ "TTL": self.ttl.as_secs() })).await?;
-        Ok(number(&lease["ID"])?.to_string())
+        Ok(parse_u64(&lease["ID"])?.to_string())
     }
 
     async fn keep_alive(&self, lease: &str, _: &[String]) -> ServerResult<bool> {
-        let answer = self.members.call("lease/keepalive", &json!({ "ID": lease })).await?;
+        let response = self.members.call("lease/keepalive", &json!({ "ID": lease })).await?;
         // The response for an expired lease has no TTL.
-        Ok(answer["result"]["TTL"].is_string())
+        Ok(response["result"]["TTL"].is_string())
     }
 
     async fn lock(&self, lease: &str, names: &[String]) -> ServerResult<Option<u64>> {
@@ -154,7 +168,7 @@ impl LockServer for Etcd {
 
     async fn unlock(&self, lease: &str, names: &[String]) -> ServerResult<()> {
         for name in names {
-            self.members.call("kv/deleterange", &json!({ "key": key_of(lease, name)? })).await?;
+            self.members.call("kv/deleterange", &json!({ "key": queue_key(lease, name)? })).await?;
         }
         Ok(())
     }

@@ -25,5 +25,5 @@ use super::transaction::BeginOptions;
 
 /// Returns the options for a transaction at `level` with no explicit lock.
 pub(crate) fn options(level: Isolation) -> BeginOptions {
-    BeginOptions { level, lock: None }
+    BeginOptions { level, lock_statement: None }
 }

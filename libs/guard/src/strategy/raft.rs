@@ -25,32 +25,35 @@ use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::{Acquiring, HeldLock, LockService, Releasing};
-use crate::cluster_check::{ADMITTED_WITHIN, ClusterIdCheck};
+use crate::cluster_check::{ADMISSION_TIMEOUT, ClusterIdCheck};
 use crate::{GuardError, ShopRun};
 
 /// How long a readiness check may take: longer than most elections.
-const CHECK_WITHIN: Duration = Duration::from_millis(1_800);
+const READY_TIMEOUT: Duration = Duration::from_millis(1_800);
 /// How long a request waits for a cluster that commits nothing: two elections.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(4);
 /// How often waiting requests check that the cluster still has a quorum.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// For a slow cluster, [`CHECK_WITHIN`] and [`QUORUM_TIMEOUT`] stretch to this multiple of its measured
+const QUORUM_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// For a slow cluster, [`READY_TIMEOUT`] and [`QUORUM_TIMEOUT`] stretch to this multiple of its measured
 /// response time.
 const RESPONSE_TIME_FACTOR: u32 = 3;
 /// How long a slow check's result may be reused: two intervals of Compose's health check.
-const SLOW_RESULT_VALID: Duration = Duration::from_secs(30);
+const SLOW_RESULT_TTL: Duration = Duration::from_secs(30);
 
+/// This instance's client of the lock cluster, with checks for quorum loss and readiness.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     config: ClientConfig,
+    /// Whether the cluster may delay this instance's calls to batch them.
     has_batching_delay: bool,
     /// Created on first use.
     client: OnceCell<LockClient>,
+    /// Unset until [`Cluster::start_id_check`] has succeeded.
     id_check: OnceCell<ClusterIdCheck>,
     /// When a quorum last committed an acquire or a quorum check from this instance.
     committed_at: Mutex<Instant>,
     /// Lets one waiting request check the quorum on behalf of all.
-    checking: Semaphore,
+    quorum_check_permit: Semaphore,
     slow_checks: SlowChecks,
 }
 
@@ -87,8 +90,9 @@ impl LockService for Cluster {
                 error = self.quorum_lost(client) => return Err(error),
             };
             *self.committed_at() = Instant::now();
+
             // Check after the grant, so that an outage is not reported as a failed cluster id check.
-            self.ensure_admitted(ADMITTED_WITHIN).await?;
+            self.ensure_admitted(ADMISSION_TIMEOUT).await?;
             Ok(Box::new(grant) as Box<dyn HeldLock>)
         })
     }
@@ -112,7 +116,7 @@ impl Cluster {
             client: OnceCell::new(),
             id_check: OnceCell::new(),
             committed_at: Mutex::new(Instant::now()),
-            checking: Semaphore::new(1),
+            quorum_check_permit: Semaphore::new(1),
             slow_checks: SlowChecks::default(),
         }
     }
@@ -130,13 +134,15 @@ impl Cluster {
         Self { has_batching_delay: true, ..self }
     }
 
-    pub(crate) async fn admit(&self, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<()> {
+    /// Starts checking that all instances on `db` use the same cluster. Fails if one of them does not.
+    pub(crate) async fn start_id_check(&self, db: &Db, shop: Option<ShopRun>) -> anyhow::Result<()> {
         self.id_check.get_or_try_init(|| ClusterIdCheck::start(&self.config, db, shop)).await.map(drop)
     }
 
-    pub(crate) async fn ensure_admitted(&self, within: Duration) -> Result<(), GuardError> {
+    /// Fails unless the cluster id check admits this instance within `wait`. Passes if it was never started.
+    pub(crate) async fn ensure_admitted(&self, wait: Duration) -> Result<(), GuardError> {
         match self.id_check.get() {
-            Some(id_check) => id_check.ensure(within).await,
+            Some(id_check) => id_check.ensure_admitted(wait).await,
             None => Ok(()),
         }
     }
@@ -144,21 +150,23 @@ impl Cluster {
     /// Completes when the cluster has committed nothing for [`QUORUM_TIMEOUT`]. An acquire alone cannot tell
     /// a long queue from quorum loss: it gets no response in either case.
     async fn quorum_lost(&self, client: &LockClient) -> GuardError {
-        let called = Instant::now();
+        let started_at = Instant::now();
         loop {
-            let silent_for = called.max(*self.committed_at()).elapsed();
+            let silent_for = started_at.max(*self.committed_at()).elapsed();
             let limit = QUORUM_TIMEOUT.max(RESPONSE_TIME_FACTOR * client.answer_time());
-            let Some(left) = limit.checked_sub(silent_for) else {
+            let Some(time_left) = limit.checked_sub(silent_for) else {
                 return GuardError::LockUnavailable(format!("no response from a quorum for {limit:?}"));
             };
-            let pause = sleep(left.min(CHECK_EVERY));
-            if silent_for >= CHECK_EVERY
-                && let Ok(_checking) = self.checking.try_acquire()
-                && Box::pin(client.check(left)).await.is_ok()
+
+            // The timer starts now, so the check below counts toward the interval.
+            let next_check = sleep(time_left.min(QUORUM_CHECK_INTERVAL));
+            if silent_for >= QUORUM_CHECK_INTERVAL
+                && let Ok(_permit) = self.quorum_check_permit.try_acquire()
+                && Box::pin(client.check(time_left)).await.is_ok()
             {
                 *self.committed_at() = Instant::now();
             }
-            pause.await;
+            next_check.await;
         }
     }
 
@@ -166,14 +174,14 @@ impl Cluster {
         self.committed_at.lock()
     }
 
-    /// Whether a lock could be acquired now.
-    pub(crate) async fn check(&self) -> Result<(), LockError> {
+    /// The readiness check: passes if a lock could be acquired now.
+    pub(crate) async fn check_ready(&self) -> Result<(), LockError> {
         let client = self.client().await?.clone();
-        let needed = RESPONSE_TIME_FACTOR * client.answer_time();
-        if needed <= CHECK_WITHIN {
-            return client.check(CHECK_WITHIN).await;
+        let scaled_timeout = RESPONSE_TIME_FACTOR * client.answer_time();
+        if scaled_timeout <= READY_TIMEOUT {
+            return client.check(READY_TIMEOUT).await;
         }
-        self.slow_checks.run(async move { client.check(needed).await }).await
+        self.slow_checks.run(async move { client.check(scaled_timeout).await }).await
     }
 
     async fn client(&self) -> Result<&LockClient, LockError> {
@@ -188,31 +196,32 @@ impl Cluster {
         self.client.get_or_try_init(connect).await
     }
 
+    /// Closes the session, which releases its locks, and stops the cluster id check.
     pub(crate) async fn close(&self) {
         if let Some(client) = self.client.get() {
             client.close().await;
         }
         if let Some(id_check) = self.id_check.get() {
-            id_check.end();
+            id_check.stop();
         }
     }
 }
 
-/// Runs readiness checks for a cluster that may take longer than [`CHECK_WITHIN`] to respond.
+/// Runs readiness checks for a cluster that may take longer than [`READY_TIMEOUT`] to respond.
 #[derive(Debug, Default)]
 struct SlowChecks {
-    last: Arc<Mutex<Option<EndedCheck>>>,
+    last: Arc<Mutex<Option<FinishedCheck>>>,
 }
 
 #[derive(Debug)]
-struct EndedCheck {
-    at: tokio::time::Instant,
+struct FinishedCheck {
+    finished_at: tokio::time::Instant,
     result: Result<(), LockError>,
 }
 
 impl SlowChecks {
-    /// Runs `check` to completion in the background. If it exceeds [`CHECK_WITHIN`], returns a recent check's
-    /// result, or an error if there is none.
+    /// Runs `check` to completion in the background. If it exceeds [`READY_TIMEOUT`], returns a recent
+    /// check's result, or an error if there is none.
     async fn run(
         &self,
         check: impl Future<Output = Result<(), LockError>> + Send + 'static,
@@ -220,11 +229,12 @@ impl SlowChecks {
         let last = self.last.clone();
         let task = tokio::spawn(async move {
             let result = check.await;
-            *last.lock() = Some(EndedCheck { at: tokio::time::Instant::now(), result });
+            *last.lock() = Some(FinishedCheck { finished_at: tokio::time::Instant::now(), result });
         });
-        _ = timeout(CHECK_WITHIN, task).await;
+        _ = timeout(READY_TIMEOUT, task).await;
+
         match &*self.last.lock() {
-            Some(last) if last.at.elapsed() < SLOW_RESULT_VALID => last.result.clone(),
+            Some(last) if last.finished_at.elapsed() < SLOW_RESULT_TTL => last.result.clone(),
             _ => {
                 Err(LockError::Unavailable { detail: "the readiness check is still in progress".to_owned() })
             }
@@ -250,15 +260,19 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_late_check_passes_only_if_a_recent_one_has_passed() {
         let checks = SlowChecks::default();
-        let late = async |result| {
-            sleep(CHECK_WITHIN * 3 / 2).await;
+        let slow_check = async |result| {
+            sleep(READY_TIMEOUT * 3 / 2).await;
             result
         };
-        let is_unknown = |result| matches!(result, Err(LockError::Unavailable { .. }));
-        assert!(is_unknown(checks.run(late(Err(LockError::SessionLost))).await));
-        assert_eq!(checks.run(late(Ok(()))).await, Err(LockError::SessionLost));
-        assert_eq!(checks.run(late(Ok(()))).await, Ok(()));
-        sleep(SLOW_RESULT_VALID).await;
-        assert!(is_unknown(checks.run(late(Ok(()))).await));
+        let is_unavailable = |result| matches!(result, Err(LockError::Unavailable { .. }));
+
+        // Each check finishes during the next run, which returns its result. The first run has none.
+        assert!(is_unavailable(checks.run(slow_check(Err(LockError::SessionLost))).await));
+        assert_eq!(checks.run(slow_check(Ok(()))).await, Err(LockError::SessionLost));
+        assert_eq!(checks.run(slow_check(Ok(()))).await, Ok(()));
+
+        // A result that is too old is not reused.
+        sleep(SLOW_RESULT_TTL).await;
+        assert!(is_unavailable(checks.run(slow_check(Ok(()))).await));
     }
 }

@@ -34,8 +34,10 @@ use ticketing_types::Strategy;
 use super::session::{CALL_TIMEOUT, LockServer, ServerResult};
 use crate::Attempts;
 
+// In each script, KEYS are the lock names, ARGV[1] is the holder's random id, and ARGV[2] is the TTL in ms.
+
 /// Sets all keys or none. A key with the same value is from an earlier attempt whose response was lost.
-const LOCK: &str = "
+const LOCK_SCRIPT: &str = "
 for i, key in ipairs(KEYS) do
   if not redis.call('set', key, ARGV[1], 'nx', 'px', ARGV[2]) and redis.call('get', key) ~= ARGV[1] then
     for before = 1, i - 1 do redis.call('del', KEYS[before]) end
@@ -44,14 +46,14 @@ for i, key in ipairs(KEYS) do
 end
 return true";
 /// Extends the TTL of the holder's keys. Returns whether it still held all of them.
-const EXTEND: &str = "
+const EXTEND_SCRIPT: &str = "
 local extended = 0
 for _, key in ipairs(KEYS) do
   if redis.call('get', key) == ARGV[1] then extended = extended + redis.call('pexpire', key, ARGV[2]) end
 end
 return extended == #KEYS";
 /// Deletes the holder's keys.
-const UNLOCK: &str = "
+const UNLOCK_SCRIPT: &str = "
 for _, key in ipairs(KEYS) do
   if redis.call('get', key) == ARGV[1] then redis.call('del', key) end
 end
@@ -60,8 +62,9 @@ return true";
 /// reconnects.
 const ATTEMPTS_MAX: u32 = 3;
 /// The longest random delay between attempts to acquire a held lock.
-const PAUSE_MAX: Duration = Duration::from_millis(10);
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(10);
 
+/// A client of one Redis server. All requests share one multiplexed connection.
 pub(crate) struct Redis {
     client: Client,
     connection: Arc<Mutex<ConnectionManager>>,
@@ -79,23 +82,27 @@ impl Redis {
         Ok(Self { client, connection, needs_reconnect: AtomicBool::new(false), ttl })
     }
 
-    async fn run(&self, script: &str, value: &str, names: &[String]) -> ServerResult<bool> {
+    /// Runs one of the Lua scripts on the keys `names`, and returns its result.
+    async fn run_script(&self, script: &str, holder_id: &str, names: &[String]) -> ServerResult<bool> {
         let mut connection = self.connection.lock().clone();
         let script = Script::new(script);
-        let mut call = script.prepare_invoke();
-        call.key(names).arg(value).arg(self.ttl.as_millis() as u64);
+        let mut invocation = script.prepare_invoke();
+        invocation.key(names).arg(holder_id).arg(self.ttl.as_millis() as u64);
+
         let mut attempts = Attempts::few(ATTEMPTS_MAX);
         loop {
-            match call.invoke_async(&mut connection).await {
-                Err(error) if error.is_io_error() && !error.is_timeout() && attempts.again().await => {}
-                Err(error) => {
-                    if !error.is_io_error() {
-                        self.needs_reconnect.store(true, Relaxed);
-                    }
-                    return Err(error.to_string());
-                }
-                Ok(answer) => return Ok(answer),
+            let error = match invocation.invoke_async(&mut connection).await {
+                Ok(succeeded) => return Ok(succeeded),
+                Err(error) => error,
+            };
+            let is_disconnected = error.is_io_error() && !error.is_timeout();
+            if is_disconnected && attempts.again().await {
+                continue;
             }
+            if !error.is_io_error() {
+                self.needs_reconnect.store(true, Relaxed);
+            }
+            return Err(error.to_string());
         }
     }
 }
@@ -109,9 +116,10 @@ fn connect_lazily(client: &Client) -> RedisResult<ConnectionManager> {
     ConnectionManager::new_lazy_with_config(client.clone(), config)
 }
 
-/// Locks no keys. Unlike PING, this needs no ACL permission beyond those for locking.
+/// Tests a connection by running the lock script with no keys. Unlike PING, this needs no ACL permission
+/// beyond those for locking.
 async fn probe(mut connection: ConnectionManager) -> RedisResult<()> {
-    Script::new(LOCK).invoke_async(&mut connection).await
+    Script::new(LOCK_SCRIPT).invoke_async(&mut connection).await
 }
 
 impl std::fmt::Debug for Redis {
@@ -137,18 +145,19 @@ impl LockServer for Redis {
     /// connection is therefore replaced. An unlock can then overtake a timed-out acquire, whose key remains
     /// until its TTL.
     fn reconnect(&self) {
-        let Ok(new) = connect_lazily(&self.client) else { return };
+        let Ok(new_connection) = connect_lazily(&self.client) else { return };
         if self.needs_reconnect.swap(false, Relaxed) {
-            *self.connection.lock() = new;
+            *self.connection.lock() = new_connection;
             return;
         }
+
         let connection = self.connection.clone();
-        let old = connection.lock().clone();
+        let old_connection = connection.lock().clone();
         tokio::spawn(async move {
             tokio::select! {
                 biased;
-                Ok(()) = probe(old) => {}
-                Ok(()) = probe(new.clone()) => *connection.lock() = new,
+                Ok(()) = probe(old_connection) => {}
+                Ok(()) = probe(new_connection.clone()) => *connection.lock() = new_connection,
                 else => {}
             }
         });
@@ -159,23 +168,23 @@ impl LockServer for Redis {
         Ok(format!("{:032x}", rand::random::<u128>()))
     }
 
-    async fn keep_alive(&self, value: &str, held: &[String]) -> ServerResult<bool> {
-        self.run(EXTEND, value, held).await
+    async fn keep_alive(&self, holder_id: &str, held: &[String]) -> ServerResult<bool> {
+        self.run_script(EXTEND_SCRIPT, holder_id, held).await
     }
 
-    async fn lock(&self, value: &str, names: &[String]) -> ServerResult<Option<u64>> {
-        while !self.run(LOCK, value, names).await? {
-            let pause = rand::rng().random_range(Duration::ZERO..PAUSE_MAX);
-            tokio::time::sleep(pause).await;
+    async fn lock(&self, holder_id: &str, names: &[String]) -> ServerResult<Option<u64>> {
+        while !self.run_script(LOCK_SCRIPT, holder_id, names).await? {
+            let delay = rand::rng().random_range(Duration::ZERO..RETRY_DELAY_MAX);
+            tokio::time::sleep(delay).await;
         }
         Ok(None)
     }
 
-    async fn unlock(&self, value: &str, names: &[String]) -> ServerResult<()> {
-        self.run(UNLOCK, value, names).await.map(|_| ())
+    async fn unlock(&self, holder_id: &str, names: &[String]) -> ServerResult<()> {
+        self.run_script(UNLOCK_SCRIPT, holder_id, names).await.map(|_| ())
     }
 
-    async fn end(&self, value: &str, names: &[String]) -> ServerResult<()> {
-        self.unlock(value, names).await
+    async fn end(&self, holder_id: &str, names: &[String]) -> ServerResult<()> {
+        self.unlock(holder_id, names).await
     }
 }

@@ -17,7 +17,8 @@
 
 /// Returns the SQL that locks the row for `name`. For `event/gala`, that is the row in `event` whose
 /// `event_id` is "gala".
-pub(crate) fn lock(name: &str) -> String {
+pub(crate) fn lock_statement(name: &str) -> String {
     let (table, id) = name.split_once('/').unwrap_or(("event", name));
-    format!("select 1 from {table} where {table}_id = '{}' for update", id.replace('\'', "''"))
+    let escaped_id = id.replace('\'', "''");
+    format!("select 1 from {table} where {table}_id = '{escaped_id}' for update")
 }

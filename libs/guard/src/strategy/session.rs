@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use ticketing_types::Strategy;
 use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use super::{Acquiring, HeldLock, LockService, Releasing};
@@ -21,17 +22,19 @@ use crate::GuardError;
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a waiting request checks that the server still responds. With [`CALL_TIMEOUT`], it gives up
 /// within 3 seconds.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
-
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How many keep-alives a lock holder sends per TTL.
+const KEEP_ALIVES_PER_TTL: u32 = 4;
 /// The shortest time between two reconnects. It exceeds [`CALL_TIMEOUT`], so most calls that were still using
 /// the old connections have failed by then.
-const RECONNECT_EVERY: Duration = Duration::from_secs(3);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(3);
 
 /// A server's response, or an error message for the log.
 pub(crate) type ServerResult<T> = Result<T, String>;
 
 /// A server that grants locks to sessions.
 pub(crate) trait LockServer: Debug + Send + Sync + 'static {
+    /// The strategy that errors and log lines name.
     const STRATEGY: Strategy;
     /// See [`LockService::has_queue`].
     const HAS_QUEUE: bool;
@@ -72,6 +75,7 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     fn end(&self, session: &str, names: &[String]) -> impl Future<Output = ServerResult<()>> + Send;
 }
 
+/// Turns a [`LockServer`] into a [`LockService`] by lending each request a session.
 #[derive(Debug)]
 pub(crate) struct SessionPool<S> {
     server: S,
@@ -85,6 +89,7 @@ struct Session {
     /// The session's local deadline. Measured from before the last successful keep-alive was sent, so it
     /// passes before the server's.
     alive_until: Mutex<Instant>,
+    /// How many [`PauseGuard`]s exist.
     pauses: AtomicU32,
     /// The value of [`LockServer::retried_calls`] when the session was opened.
     retried_calls: usize,
@@ -116,55 +121,65 @@ impl<S: LockServer> SessionPool<S> {
         Arc::new(Self { server, idle: Mutex::default(), reconnected_at: Mutex::default() })
     }
 
+    /// Acquires all of `names` in a session that no other request is using.
     async fn lock(
         self: &Arc<Self>,
         names: &[String],
         wait: Duration,
     ) -> Result<Box<dyn HeldLock>, GuardError> {
-        let called = Instant::now();
+        let started_at = Instant::now();
         let unavailable = |why| GuardError::Unavailable { strategy: S::STRATEGY, why };
         // The rate limit may have skipped the reconnect after an earlier error.
         if self.server.needs_reconnect() {
             self.reconnect();
         }
-        let session = self.session().await.map_err(unavailable)?;
-        let request = LockRequest { sessions: self.clone(), session, names: names.to_vec(), is_held: false };
-        let mut lock = Lock { request: Some(request), token: None, keep_alive_task: None };
 
+        // Create `lock` before the wait, so that its drop also cleans up after an error or a cancellation.
+        let session = self.take_session().await.map_err(unavailable)?;
+        let request = LockRequest { pool: self.clone(), session, names: names.to_vec(), is_held: false };
+        let mut lock = SessionLock { request: Some(request), token: None, keep_alive_task: None };
+
+        // Wait for the grant. Meanwhile, frequent keep-alives detect a server that has stopped responding.
         let request = lock.request.as_mut().expect("not released yet");
-        let left = wait.saturating_sub(called.elapsed());
+        let remaining_wait = wait.saturating_sub(started_at.elapsed());
         lock.token = tokio::select! {
-            locked = timeout(left, self.server.lock(&request.session.id, names)) => {
-                let locked = locked.map_err(|_| GuardError::WaitTimeout)?;
-                locked.inspect_err(|_| self.reconnect()).map_err(unavailable)?
+            result = timeout(remaining_wait, self.server.lock(&request.session.id, names)) => {
+                let result = result.map_err(|_| GuardError::WaitTimeout)?;
+                result.inspect_err(|_| self.reconnect()).map_err(unavailable)?
             }
-            why = self.keep_alive(&request.session, &[], CHECK_EVERY) => return Err(unavailable(why)),
+            why = self.keep_alive(&request.session, &[], CHECK_INTERVAL) => return Err(unavailable(why)),
         };
+
         request.is_held = true;
-        let sessions = self.clone();
-        let session = request.session.clone();
-        let names = names.to_vec();
-        let keep_alive_task = tokio::spawn(async move {
-            while !session.time_left().is_zero() {
-                let why = sessions.keep_alive(&session, &names, sessions.server.ttl() / 4).await;
-                tracing::warn!(strategy = %S::STRATEGY, why, "lock keep-alive failed");
-            }
-        });
-        lock.keep_alive_task = Some(keep_alive_task.abort_handle());
+        lock.keep_alive_task = Some(self.spawn_keep_alive(request.session.clone(), names.to_vec()));
         Ok(Box::new(lock))
     }
 
+    /// Keeps held locks alive in the background. After a failure, it keeps trying until the session expires.
+    fn spawn_keep_alive(self: &Arc<Self>, session: Arc<Session>, names: Vec<String>) -> AbortHandle {
+        let pool = self.clone();
+        let task = tokio::spawn(async move {
+            let interval = pool.server.ttl() / KEEP_ALIVES_PER_TTL;
+            while !session.time_left().is_zero() {
+                let why = pool.keep_alive(&session, &names, interval).await;
+                tracing::warn!(strategy = %S::STRATEGY, why, "lock keep-alive failed");
+            }
+        });
+        task.abort_handle()
+    }
+
     /// Returns an idle session with more than half its TTL left, or opens a new one.
-    async fn session(&self) -> ServerResult<Arc<Session>> {
-        let fresh = self.server.ttl() / 2;
+    async fn take_session(&self) -> ServerResult<Arc<Session>> {
+        let half_ttl = self.server.ttl() / 2;
         let idle = {
             let mut idle = self.idle.lock();
-            idle.retain(|session| session.time_left() > fresh);
+            idle.retain(|session| session.time_left() > half_ttl);
             idle.pop()
         };
         if let Some(session) = idle {
             return Ok(session);
         }
+
         let alive_until = Instant::now() + self.server.ttl();
         let id = self.call(self.server.open()).await?;
         let retried_calls = self.server.retried_calls();
@@ -177,17 +192,18 @@ impl<S: LockServer> SessionPool<S> {
     }
 
     /// Keeps a session alive until that fails, and returns the reason.
-    async fn keep_alive(&self, session: &Session, held: &[String], every: Duration) -> String {
+    async fn keep_alive(&self, session: &Session, held: &[String], interval: Duration) -> String {
         loop {
-            sleep(every.min(self.server.ttl() / 4)).await;
+            sleep(interval.min(self.server.ttl() / KEEP_ALIVES_PER_TTL)).await;
             if session.pauses.load(Relaxed) > 0 {
                 continue;
             }
-            let sent = Instant::now();
+
+            let sent_at = Instant::now();
             match self.call(self.server.keep_alive(&session.id, held)).await {
-                Ok(true) => session.set_alive_until(sent + self.server.ttl()),
+                Ok(true) => session.set_alive_until(sent_at + self.server.ttl()),
                 Ok(false) => {
-                    session.set_alive_until(sent);
+                    session.set_alive_until(sent_at);
                     return "the session expired or was revoked".to_owned();
                 }
                 Err(why) => return why,
@@ -205,7 +221,7 @@ impl<S: LockServer> SessionPool<S> {
     /// Reconnects, unless that was done recently: a slow server must not get a flood of new connections.
     fn reconnect(&self) {
         let mut reconnected_at = self.reconnected_at.lock();
-        if reconnected_at.is_none_or(|at| at.elapsed() >= RECONNECT_EVERY) {
+        if reconnected_at.is_none_or(|at| at.elapsed() >= RECONNECT_INTERVAL) {
             *reconnected_at = Some(tokio::time::Instant::now());
             self.server.reconnect();
         }
@@ -215,36 +231,38 @@ impl<S: LockServer> SessionPool<S> {
 /// A request's state on the server: its locks, or its places in their queues.
 #[derive(Debug)]
 struct LockRequest<S> {
-    sessions: Arc<SessionPool<S>>,
+    pool: Arc<SessionPool<S>>,
     session: Arc<Session>,
     names: Vec<String>,
     is_held: bool,
 }
 
 impl<S: LockServer> LockRequest<S> {
-    async fn leave(self) {
-        let Self { sessions, session, names, is_held } = self;
-        let server = &sessions.server;
-        if is_held
-            && sessions.call(server.unlock(&session.id, &names)).await.is_ok()
-            && session.retried_calls == server.retried_calls()
-        {
-            sessions.idle.lock().push(session);
-        } else if let Err(why) = sessions.call(server.end(&session.id, &names)).await {
+    /// Releases the locks and returns the session to the pool. Ends the session instead if one of its calls
+    /// may still take effect.
+    async fn release(self) {
+        let Self { pool, session, names, is_held } = self;
+        let server = &pool.server;
+        let was_unlocked = is_held && pool.call(server.unlock(&session.id, &names)).await.is_ok();
+        let is_reusable = was_unlocked && session.retried_calls == server.retried_calls();
+        if is_reusable {
+            pool.idle.lock().push(session);
+        } else if let Err(why) = pool.call(server.end(&session.id, &names)).await {
             tracing::warn!(strategy = %S::STRATEGY, why, "cannot close the lock session; it will expire");
         }
     }
 }
 
+/// Owns a [`LockRequest`], and releases it in the background when dropped.
 #[derive(Debug)]
-struct Lock<S: LockServer> {
+struct SessionLock<S: LockServer> {
     /// `None` after its release.
     request: Option<LockRequest<S>>,
     token: Option<u64>,
-    keep_alive_task: Option<tokio::task::AbortHandle>,
+    keep_alive_task: Option<AbortHandle>,
 }
 
-impl<S: LockServer> HeldLock for Lock<S> {
+impl<S: LockServer> HeldLock for SessionLock<S> {
     fn fencing_token(&self) -> Option<u64> {
         self.token
     }
@@ -261,21 +279,22 @@ impl<S: LockServer> HeldLock for Lock<S> {
     }
 
     fn release(mut self: Box<Self>) -> Releasing {
-        Box::pin(self.request.take().expect("a lock is released once").leave())
+        Box::pin(self.request.take().expect("a lock is released once").release())
     }
 }
 
-impl<S: LockServer> Drop for Lock<S> {
+impl<S: LockServer> Drop for SessionLock<S> {
     fn drop(&mut self) {
         if let Some(keep_alive_task) = &self.keep_alive_task {
             keep_alive_task.abort();
         }
         if let (Some(request), Ok(runtime)) = (self.request.take(), Handle::try_current()) {
-            runtime.spawn(request.leave());
+            runtime.spawn(request.release());
         }
     }
 }
 
+/// Suspends a session's keep-alives until it is dropped.
 struct PauseGuard(Arc<Session>);
 
 impl Drop for PauseGuard {

@@ -32,28 +32,30 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct BeginOptions {
     pub(crate) level: Isolation,
     /// Returns the statement that locks a name. `None` if the transaction takes no lock before it reads.
-    pub(crate) lock: Option<fn(&str) -> String>,
+    pub(crate) lock_statement: Option<fn(&str) -> String>,
 }
 
 impl BeginOptions {
     /// Returns options that lock each name, at the default isolation level.
-    pub(crate) fn with_locks(lock: fn(&str) -> String) -> Self {
-        Self { level: Isolation::ReadCommitted, lock: Some(lock) }
+    pub(crate) fn with_locks(lock_statement: fn(&str) -> String) -> Self {
+        Self { level: Isolation::ReadCommitted, lock_statement: Some(lock_statement) }
     }
 }
 
+/// A critical section's transaction, and what is needed to begin it again after a rejected write.
 #[derive(Debug)]
 pub(crate) struct SectionTransaction {
     db: Db,
     strategy: Strategy,
     options: BeginOptions,
     /// What runs right after `begin`, such as the statements that take the locks.
-    first_statements: String,
+    setup_sql: String,
+    /// The lock wait timeout, from which `deadline` is computed.
     wait: Duration,
     deadline: Instant,
     /// A transaction that already holds its locks, kept until the section takes it.
-    open: Option<Tx>,
-    /// This request's place at the front of the local queue. Declared after `open`, so the transaction is
+    open_tx: Option<Tx>,
+    /// This request's place at the front of the local queue. Declared after `open_tx`, so the transaction is
     /// dropped before the next request proceeds.
     front: Mutex<Option<Front<()>>>,
 }
@@ -70,21 +72,32 @@ impl SectionTransaction {
     ) -> Result<Self, GuardError> {
         let db = db.filter(|db| db.engine() == Engine::Postgres).ok_or_else(needs_postgres)?.clone();
         let deadline = Instant::now() + wait;
-        let first_statements = String::new();
-        let front = Mutex::default();
-        let mut this = Self { db, strategy, options, first_statements, wait, deadline, open: None, front };
+        let mut transaction = Self {
+            db,
+            strategy,
+            options,
+            setup_sql: String::new(),
+            wait,
+            deadline,
+            open_tx: None,
+            front: Mutex::default(),
+        };
         // Without locks there is nothing to wait for, and the transaction begins when the section takes it.
-        if let Some(lock) = options.lock {
-            let mut names: Vec<_> = names.iter().map(String::as_str).collect();
-            names.sort_unstable();
-            names.dedup();
-            this.first_statements = names.into_iter().map(lock).collect::<Vec<_>>().join("; ");
-            // Requests for the same locks have identical statements, so those serve as the queue's key.
-            let front = timeout_at(deadline, queues.front(&this.first_statements)).await;
-            *this.front.get_mut() = Some(front.map_err(|_| GuardError::WaitTimeout)?);
-            this.open = Some(this.take().await?);
-        }
-        Ok(this)
+        let Some(lock_statement) = options.lock_statement else { return Ok(transaction) };
+
+        let mut names: Vec<_> = names.iter().map(String::as_str).collect();
+        names.sort_unstable();
+        names.dedup();
+        transaction.setup_sql = names.into_iter().map(lock_statement).collect::<Vec<_>>().join("; ");
+
+        // Wait in the local queue. Requests for the same locks have identical SQL, so that is its key.
+        let front = timeout_at(deadline, queues.wait_for_front(&transaction.setup_sql)).await;
+        let front = front.map_err(|_| GuardError::WaitTimeout)?;
+        *transaction.front.get_mut() = Some(front);
+
+        // Then wait in the database.
+        transaction.open_tx = Some(transaction.take().await?);
+        Ok(transaction)
     }
 
     /// Simulates a process pause by leaving the local queue. This instance's other requests then wait in the
@@ -97,19 +110,20 @@ impl SectionTransaction {
     /// presenter explains its read. A transaction with locks keeps its limits, because others are waiting for
     /// it.
     pub(crate) fn after_breakpoint(&mut self) {
-        if self.options.lock.is_none() {
+        if self.options.lock_statement.is_none() {
             self.deadline = Instant::now() + self.wait;
-            self.first_statements = "set local idle_in_transaction_session_timeout = '1h'".to_owned();
+            self.setup_sql = "set local idle_in_transaction_session_timeout = '1h'".to_owned();
         }
     }
 
     /// Returns the open transaction. If there is none, begins one.
     pub(crate) async fn take(&mut self) -> Result<Tx, GuardError> {
-        if let Some(tx) = self.open.take() {
+        if let Some(tx) = self.open_tx.take() {
             return Ok(tx);
         }
-        let locked = timeout_at(self.deadline + RESPONSE_TIMEOUT, self.lock()).await;
-        match locked.map_err(|_| GuardError::WaitTimeout)? {
+
+        let result = timeout_at(self.deadline + RESPONSE_TIMEOUT, self.begin_and_lock()).await;
+        match result.map_err(|_| GuardError::WaitTimeout)? {
             Ok(tx) => tx.ok_or_else(needs_postgres),
             Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(LOCK_NOT_AVAILABLE) => {
                 Err(GuardError::WaitTimeout)
@@ -118,18 +132,19 @@ impl SectionTransaction {
         }
     }
 
-    async fn lock(&self) -> sqlx::Result<Option<Tx>> {
+    /// Begins a transaction and runs `setup_sql` in it. Returns `None` if the database is not PostgreSQL.
+    async fn begin_and_lock(&self) -> sqlx::Result<Option<Tx>> {
         loop {
             // A `lock_timeout` of 0 would disable the timeout.
             let wait_ms = self.deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
             let level = self.options.level.sql();
-            let first = &self.first_statements;
-            let begin = format!("begin isolation level {level}; set local lock_timeout = {wait_ms}; {first}");
-            match self.db.begin_with(&begin).await {
+            let setup = &self.setup_sql;
+            let sql = format!("begin isolation level {level}; set local lock_timeout = {wait_ms}; {setup}");
+            match self.db.begin_with(&sql).await {
                 // Requests waiting for other locks can exhaust the pool, so treat this as part of the lock
                 // wait.
                 Err(sqlx::Error::PoolTimedOut) => {}
-                locked => return locked,
+                result => return result,
             }
         }
     }

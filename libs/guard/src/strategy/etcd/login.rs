@@ -10,10 +10,11 @@ use reqwest::RequestBuilder;
 use service_kit::Secret;
 use tokio::sync::{Mutex, watch};
 
-use super::response::{Failure, read};
+use super::response::{Failure, read_json};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What a call sends to authenticate itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Token {
     Issued(Secret),
@@ -21,21 +22,23 @@ pub(super) enum Token {
     NotNeeded,
 }
 
+/// The credentials and the cached token, shared by all calls to one cluster.
 #[derive(Debug)]
 pub(super) struct Login {
     /// The user and the password, as JSON.
-    body: Secret,
+    credentials: Secret,
+    /// `None` before the first login, and after etcd has rejected the token.
     token: watch::Sender<Option<Token>>,
     /// One mutex per member, which allows one login there at a time.
     login_locks: Vec<Arc<Mutex<()>>>,
 }
 
 impl Login {
-    pub(super) fn new(body: Secret, members: usize) -> Self {
+    pub(super) fn new(credentials: Secret, member_count: usize) -> Self {
         Self {
-            body,
+            credentials,
             token: watch::Sender::new(None),
-            login_locks: (0..members).map(|_| Arc::default()).collect(),
+            login_locks: (0..member_count).map(|_| Arc::default()).collect(),
         }
     }
 
@@ -47,31 +50,35 @@ impl Login {
     ) -> Result<Token, Failure> {
         tokio::select! {
             biased;
-            Some(token) = self.first_token() => Ok(token),
-            own = self.log_in(member, request) => own,
+            Some(token) = self.wait_for_token() => Ok(token),
+            result = self.log_in(member, request) => result,
         }
     }
 
     /// Discards a rejected token so that the next call logs in again. A newer token is kept.
-    pub(super) fn forget(&self, rejected: &Token) {
+    pub(super) fn invalidate(&self, rejected: &Token) {
         self.token.send_if_modified(|token| token.take_if(|token| token == rejected).is_some());
     }
 
-    async fn first_token(&self) -> Option<Token> {
+    /// Waits until a token is cached, by a login at any member.
+    async fn wait_for_token(&self) -> Option<Token> {
         self.token.subscribe().wait_for(Option::is_some).await.ok()?.clone()
     }
 
+    /// Logs in at one member and caches the token. Once the login has started, dropping the future does not
+    /// cancel it.
     async fn log_in(
         &self,
         member: usize,
         request: impl FnOnce() -> RequestBuilder,
     ) -> Result<Token, Failure> {
         let login_lock = self.login_locks[member % self.login_locks.len()].clone().lock_owned().await;
-        let request = request().body(self.body.expose().to_owned()).timeout(LOGIN_TIMEOUT);
-        let shared = self.token.clone();
+        let request = request().body(self.credentials.expose().to_owned()).timeout(LOGIN_TIMEOUT);
+
+        let token_tx = self.token.clone();
         let task = tokio::spawn(async move {
-            let token = ask_for_token(request).await?;
-            shared.send_replace(Some(token.clone()));
+            let token = request_token(request).await?;
+            token_tx.send_replace(Some(token.clone()));
             drop(login_lock);
             Ok(token)
         });
@@ -79,12 +86,15 @@ impl Login {
     }
 }
 
-async fn ask_for_token(request: RequestBuilder) -> Result<Token, Failure> {
-    match read(request.send().await?).await {
-        Ok(answer) => {
-            Ok(answer["token"].as_str().and_then(Secret::new).map_or(Token::NotNeeded, Token::Issued))
+async fn request_token(request: RequestBuilder) -> Result<Token, Failure> {
+    match read_json(request.send().await?).await {
+        Ok(body) => match body["token"].as_str().and_then(Secret::new) {
+            Some(token) => Ok(Token::Issued(token)),
+            None => Ok(Token::NotNeeded),
+        },
+        Err(Failure::Permanent(message)) if message.contains("authentication is not enabled") => {
+            Ok(Token::NotNeeded)
         }
-        Err(Failure::Permanent(why)) if why.contains("authentication is not enabled") => Ok(Token::NotNeeded),
         Err(failure) => Err(failure),
     }
 }

@@ -15,7 +15,7 @@ use service_kit::{Secret, input, peer::causes};
 use tokio::time::{sleep, timeout};
 
 use super::login::{Login, Token};
-use super::response::{Failure, read};
+use super::response::{Failure, read_json};
 use crate::strategy::session::{CALL_TIMEOUT, ServerResult};
 
 /// The timeout per attempt if there are several members. Three attempts fit into [`CALL_TIMEOUT`].
@@ -23,6 +23,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(650);
 /// Keeps retries from flooding a cluster that is down.
 const RETRY_DELAY: Duration = Duration::from_millis(25);
 
+/// An HTTP client that fails over between the members of an etcd cluster.
 #[derive(Debug)]
 pub(super) struct Members {
     http: Mutex<reqwest::Client>,
@@ -30,32 +31,35 @@ pub(super) struct Members {
     urls: Vec<Url>,
     /// The number of failovers so far, which selects the current member.
     failovers: AtomicUsize,
-    failures: AtomicUsize,
+    failed_attempts: AtomicUsize,
+    /// `None` if no URL contains a password.
     login: Option<Login>,
 }
 
 impl Members {
-    pub(super) fn new(texts: &[&str]) -> anyhow::Result<Self> {
+    pub(super) fn new(endpoints: &[&str]) -> anyhow::Result<Self> {
         let mut urls = Vec::new();
-        let mut login = None;
-        for text in texts {
-            let mut url: Url = (input::http_url(text).map_err(anyhow::Error::msg)? + "/v3/").parse()?;
+        let mut credentials = None;
+        for endpoint in endpoints {
+            let base_url = input::http_url(endpoint).map_err(anyhow::Error::msg)?;
+            let mut url: Url = (base_url + "/v3/").parse()?;
             if let Some(password) = url.password() {
-                let [name, password] =
-                    [url.username(), password].map(|text| percent_decode_str(text).decode_utf8_lossy());
-                login = Secret::new(json!({ "name": name, "password": password }).to_string());
+                let name = percent_decode_str(url.username()).decode_utf8_lossy();
+                let password = percent_decode_str(password).decode_utf8_lossy();
+                credentials = Secret::new(json!({ "name": name, "password": password }).to_string());
             }
             // These fail only for a URL without a host.
             _ = url.set_username("");
             _ = url.set_password(None);
             urls.push(url);
         }
+
         Ok(Self {
             http: Mutex::new(service_kit::http_client()),
             urls,
             failovers: AtomicUsize::new(0),
-            failures: AtomicUsize::new(0),
-            login: login.map(|body| Login::new(body, texts.len())),
+            failed_attempts: AtomicUsize::new(0),
+            login: credentials.map(|credentials| Login::new(credentials, endpoints.len())),
         })
     }
 
@@ -65,8 +69,8 @@ impl Members {
     }
 
     /// Returns how many attempts timed out or failed with a transient error.
-    pub(super) fn failures(&self) -> usize {
-        self.failures.load(Relaxed)
+    pub(super) fn failed_attempts(&self) -> usize {
+        self.failed_attempts.load(Relaxed)
     }
 
     /// Returns the current member's index. It only grows; `url` takes it modulo the member count.
@@ -76,25 +80,26 @@ impl Members {
 
     /// Tries the members in turn until one responds, for at most [`CALL_TIMEOUT`].
     pub(super) async fn call(&self, path: &str, body: &Value) -> ServerResult<Value> {
-        let called = Instant::now();
+        let started_at = Instant::now();
         let attempt_timeout = if self.urls.len() > 1 { ATTEMPT_TIMEOUT } else { CALL_TIMEOUT };
         loop {
             let member = self.current_member();
-            let answer = self.try_at(member, path, body);
-            let why =
-                match timeout(attempt_timeout.min(CALL_TIMEOUT.saturating_sub(called.elapsed())), answer)
-                    .await
-                {
-                    Ok(Ok(answer)) => return Ok(answer),
-                    Ok(Err(Failure::Permanent(why) | Failure::Token(why))) => return Err(why),
-                    Ok(Err(Failure::Transient(why))) => why,
-                    Err(_) => format!("the request to {} timed out", self.url(member, path)),
-                };
-            self.failures.fetch_add(1, Relaxed);
+            let attempt = self.call_member(member, path, body);
+            let time_left = CALL_TIMEOUT.saturating_sub(started_at.elapsed());
+            let message = match timeout(attempt_timeout.min(time_left), attempt).await {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(Failure::Permanent(message) | Failure::NeedsLogin(message))) => return Err(message),
+                Ok(Err(Failure::Transient(message))) => message,
+                Err(_) => format!("the request to {} timed out", self.url(member, path)),
+            };
+
+            self.failed_attempts.fetch_add(1, Relaxed);
             // If concurrent calls fail at this member, only the first advances to the next.
             _ = self.failovers.compare_exchange(member, member + 1, Relaxed, Relaxed);
-            if called.elapsed() + 2 * RETRY_DELAY >= CALL_TIMEOUT {
-                return Err(why);
+
+            // Give up if the delay would leave almost no time for another attempt.
+            if started_at.elapsed() + 2 * RETRY_DELAY >= CALL_TIMEOUT {
+                return Err(message);
             }
             sleep(RETRY_DELAY).await;
         }
@@ -103,24 +108,29 @@ impl Members {
     /// Opens a stream of messages at the current member.
     pub(super) async fn stream(&self, path: &str, body: &Value) -> ServerResult<Messages> {
         let member = self.current_member();
-        let opened = async { self.send(member, &self.token(member).await?, path, body).await };
-        match opened.await {
+        let open_stream = async {
+            let token = self.token(member).await?;
+            self.send(member, &token, path, body).await
+        };
+        match open_stream.await {
             Ok(response) => Ok(Messages { response, received: 0 }),
-            Err(Failure::Transient(why) | Failure::Token(why) | Failure::Permanent(why)) => Err(why),
+            Err(Failure::Transient(message) | Failure::NeedsLogin(message) | Failure::Permanent(message)) => {
+                Err(message)
+            }
         }
     }
 
     /// Makes one attempt. If credentials are configured, a rejected token is discarded and the failure is
     /// retryable.
-    async fn try_at(&self, member: usize, path: &str, body: &Value) -> Result<Value, Failure> {
+    async fn call_member(&self, member: usize, path: &str, body: &Value) -> Result<Value, Failure> {
         let token = self.token(member).await?;
         let response = self.send(member, &token, path, body).await?;
-        match (read(response).await, &self.login) {
-            (Err(Failure::Token(why)), Some(login)) => {
-                login.forget(&token);
-                Err(Failure::Transient(why))
+        match (read_json(response).await, &self.login) {
+            (Err(Failure::NeedsLogin(message)), Some(login)) => {
+                login.invalidate(&token);
+                Err(Failure::Transient(message))
             }
-            (answer, _) => answer,
+            (result, _) => result,
         }
     }
 
@@ -159,12 +169,12 @@ pub(super) struct Messages {
 }
 
 impl Messages {
-    /// Waits until `number` messages have arrived in total.
-    pub(super) async fn skip_to(&mut self, number: usize) -> ServerResult<()> {
-        while self.received < number {
+    /// Waits until `total` messages have arrived since the stream was opened. Discards their content.
+    pub(super) async fn wait_for_total(&mut self, total: usize) -> ServerResult<()> {
+        while self.received < total {
             let chunk = self.response.chunk().await.map_err(|error| causes(&error))?;
-            self.received +=
-                chunk.ok_or("etcd closed the stream")?.iter().filter(|byte| **byte == b'\n').count();
+            let chunk = chunk.ok_or("etcd closed the stream")?;
+            self.received += chunk.iter().filter(|byte| **byte == b'\n').count();
         }
         Ok(())
     }

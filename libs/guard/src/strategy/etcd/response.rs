@@ -5,14 +5,14 @@ use serde_json::Value;
 use service_kit::peer::causes;
 
 /// The errors after which etcd's own client logs in again. They have no status in common.
-const NEED_A_LOGIN: [&str; 3] = ["invalid auth token", "revision of auth store is old", "user name is empty"];
+const LOGIN_ERRORS: [&str; 3] = ["invalid auth token", "revision of auth store is old", "user name is empty"];
 
 /// Why an attempt failed.
 pub(super) enum Failure {
     /// A transient error: a retry may succeed.
     Transient(String),
     /// A retry may succeed after a new login.
-    Token(String),
+    NeedsLogin(String),
     /// A permanent error: every member would reject the request.
     Permanent(String),
 }
@@ -23,21 +23,24 @@ impl From<reqwest::Error> for Failure {
     }
 }
 
-pub(super) async fn read(response: Response) -> Result<Value, Failure> {
+/// Returns the JSON body of a successful response, or else classifies the error.
+pub(super) async fn read_json(response: Response) -> Result<Value, Failure> {
     let status = response.status();
     let url = response.url().clone();
     let text = response.text().await?;
+
     // Streaming endpoints, such as keep-alive, report errors in the body.
-    if let Ok(answer) = serde_json::from_str::<Value>(&text)
+    if let Ok(body) = serde_json::from_str::<Value>(&text)
         && status.is_success()
-        && answer["error"].is_null()
+        && body["error"].is_null()
     {
-        return Ok(answer);
+        return Ok(body);
     }
-    let why = format!("{url} returned {status}: {text:.200}");
-    if status == StatusCode::UNAUTHORIZED || NEED_A_LOGIN.iter().any(|words| text.contains(words)) {
-        return Err(Failure::Token(why));
+
+    let message = format!("{url} returned {status}: {text:.200}");
+    if status == StatusCode::UNAUTHORIZED || LOGIN_ERRORS.iter().any(|error| text.contains(error)) {
+        return Err(Failure::NeedsLogin(message));
     }
-    let is_final = status.is_client_error() && status != StatusCode::REQUEST_TIMEOUT;
-    Err(if is_final { Failure::Permanent(why) } else { Failure::Transient(why) })
+    let is_permanent = status.is_client_error() && status != StatusCode::REQUEST_TIMEOUT;
+    Err(if is_permanent { Failure::Permanent(message) } else { Failure::Transient(message) })
 }
