@@ -1,4 +1,7 @@
 //! Contract tests: the guarantees of every locking strategy, checked against its real server.
+//!
+//! `contract!` generates one test per strategy. The test starts the strategy's server, and runs the checks
+//! below against it, mostly with two competing service instances.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
@@ -10,18 +13,21 @@ use service_db::{Db, Tx, with_tx};
 use service_kit::Metrics;
 use testkit::{DEADLINE, LockCluster, LockServer, TestDb, cut_after};
 use ticketing_types::Strategy;
-use ticketing_types::strategy::{Lock, Server as Needed};
+use ticketing_types::strategy::{Lock, Server as ServerKind};
 use tokio::time::{sleep, timeout};
 
 use crate::stalls;
 
-const SHORT: Duration = Duration::from_millis(100);
+/// The wait timeout for a request that is expected to time out.
+const SHORT_WAIT: Duration = Duration::from_millis(100);
 /// The wait timeout for a lock that must be granted. Shorter than [`TTL_LONG`].
-const LONG: Duration = Duration::from_secs(45);
+const LONG_WAIT: Duration = Duration::from_secs(45);
 /// Long enough that a leaked lock or queue position makes the test fail before it expires.
 const TTL_LONG: Duration = Duration::from_secs(120);
+/// The TTL of a session that is meant to expire.
 const TTL_SHORT: Duration = Duration::from_secs(2);
 
+/// A strategy and its running server.
 struct Fixture {
     strategy: Strategy,
     server: Server,
@@ -29,7 +35,8 @@ struct Fixture {
 
 enum Server {
     Cluster(LockCluster),
-    Other(Box<LockServer>),
+    /// Redis, etcd or Consul.
+    External(Box<LockServer>),
     Database(TestDb),
 }
 
@@ -37,11 +44,11 @@ impl Fixture {
     /// `None` if the server is not installed.
     async fn start(strategy: Strategy) -> Option<Self> {
         let server = match strategy.server().expect("a lock across instances") {
-            Needed::LockCluster => Server::Cluster(LockCluster::start(1).await),
-            Needed::Postgres => Server::Database(testkit::postgres().await?),
-            Needed::Redis => Server::Other(Box::new(LockServer::start("redis").await?)),
-            Needed::Etcd => Server::Other(Box::new(LockServer::start("etcd").await?)),
-            Needed::Consul => Server::Other(Box::new(LockServer::start("consul").await?)),
+            ServerKind::LockCluster => Server::Cluster(LockCluster::start(1).await),
+            ServerKind::Postgres => Server::Database(testkit::postgres().await?),
+            ServerKind::Redis => Server::External(Box::new(LockServer::start("redis").await?)),
+            ServerKind::Etcd => Server::External(Box::new(LockServer::start("etcd").await?)),
+            ServerKind::Consul => Server::External(Box::new(LockServer::start("consul").await?)),
         };
         Some(Self { strategy, server })
     }
@@ -51,32 +58,26 @@ impl Fixture {
         [self.guards(ttl).await, self.guards(ttl).await]
     }
 
+    /// Returns the guards of a new service instance, whose sessions have this `ttl`.
     async fn guards(&self, ttl: Duration) -> Guards {
-        let mut rivals = RivalArgs::default();
         match &self.server {
             Server::Cluster(cluster) => {
-                return Guards::new(ClientConfig { ttl, ..ClientConfig::new(cluster.urls()) });
+                Guards::new(ClientConfig { ttl, ..ClientConfig::new(cluster.urls()) })
             }
-            Server::Other(server) => match self.strategy.properties().lock {
-                Lock::Redis => rivals.redis_url = Some(server.url()),
-                Lock::Etcd => rivals.etcd_urls = vec![server.url()],
-                _ => rivals.consul_url = Some(server.url()),
-            },
-            Server::Database(db) => {
-                let migrations = ticketing_migrations::INVENTORY;
-                let db = Db::connect(db.url(), migrations).await.expect("a database");
-                db.write(|mut tx| async move {
-                    let rows = "insert into event select id, id, 1, 1, 1, 'EUR', null, 0, 0, now()
-                        from unnest(array['a', 'b', 'c', 'd']) id on conflict do nothing";
-                    with_tx!(tx, c => sqlx::query(rows).execute(c).await.map(|_| ()))?;
-                    Ok(tx.commit(()))
-                })
-                .await
-                .expect("rows to lock");
-                return Guards::new(ClientConfig::default()).in_database(db);
+            Server::External(server) => {
+                let mut rivals = RivalArgs::default();
+                match self.strategy.properties().lock {
+                    Lock::Redis => rivals.redis_url = Some(server.url()),
+                    Lock::Etcd => rivals.etcd_urls = vec![server.url()],
+                    _ => rivals.consul_url = Some(server.url()),
+                }
+                Guards::new(ClientConfig::default()).with_rivals(&rivals, ttl).expect("valid URLs")
+            }
+            Server::Database(database) => {
+                let db = connect_and_insert_events(database).await;
+                Guards::new(ClientConfig::default()).in_database(db)
             }
         }
-        Guards::new(ClientConfig::default()).with_rivals(&rivals, ttl).expect("valid URLs")
     }
 
     async fn enter(&self, guards: &Guards, events: &[&str], wait: Duration) -> Result<Entry, GuardError> {
@@ -87,16 +88,30 @@ impl Fixture {
     /// Acquires a lock that stays held until the result is dropped. Disables PostgreSQL's idle timeout, which
     /// would end the transaction after two seconds.
     async fn hold(&self, guards: &Guards, event: &str) -> (Entry, Option<Tx>) {
-        testkit::repeat_until("the transaction lasts until that setting", async || {
-            let mut entry = self.enter(guards, &[event], LONG).await.expect("free");
+        testkit::repeat_until("the transaction survives until its timeout is disabled", async || {
+            let mut entry = self.enter(guards, &[event], LONG_WAIT).await.expect("free");
             let Some(mut tx) = entry.transaction().await.expect("a lock") else { return Some((entry, None)) };
-            let no_limit = "set local idle_in_transaction_session_timeout = 0";
+            let disable_timeout = "set local idle_in_transaction_session_timeout = 0";
             // After a stall, the transaction may have ended already.
-            with_tx!(tx, c => sqlx::query(no_limit).execute(c).await.map(drop)).ok()?;
+            with_tx!(tx, c => sqlx::query(disable_timeout).execute(c).await.map(drop)).ok()?;
             Some((entry, Some(tx)))
         })
         .await
     }
+}
+
+/// Connects to the database, and inserts the events `a` to `d`, so that there are rows to lock.
+async fn connect_and_insert_events(database: &TestDb) -> Db {
+    let db = Db::connect(database.url(), ticketing_migrations::INVENTORY).await.expect("a database");
+    db.write(|mut tx| async move {
+        let insert = "insert into event select id, id, 1, 1, 1, 'EUR', null, 0, 0, now()
+            from unnest(array['a', 'b', 'c', 'd']) id on conflict do nothing";
+        with_tx!(tx, c => sqlx::query(insert).execute(c).await.map(|_| ()))?;
+        Ok(tx.commit(()))
+    })
+    .await
+    .expect("rows to lock");
+    db
 }
 
 macro_rules! contract {
@@ -148,18 +163,21 @@ async fn a_crashed_holder_loses_its_lock_in_consul() {
 }
 
 async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture: &Fixture) {
-    let [one, two] = fixture.instances(TTL_LONG).await;
-    let (inside, tokens) = (AtomicU32::new(0), Mutex::new(Vec::new()));
+    let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
+    let holders = AtomicU32::new(0);
+    let tokens = Mutex::new(Vec::new());
+
     let work = async |guards: &Guards| {
         for _ in 0..10 {
             let (entry, _transaction) = fixture.hold(guards, "a").await;
-            assert_eq!(inside.fetch_add(1, SeqCst), 0, "{} lets two in", fixture.strategy);
+            assert_eq!(holders.fetch_add(1, SeqCst), 0, "{} lets two in", fixture.strategy);
             tokens.lock().expect("no panic").extend(entry.fencing_token());
             sleep(Duration::from_millis(1)).await;
-            inside.fetch_sub(1, SeqCst);
+            holders.fetch_sub(1, SeqCst);
         }
     };
-    tokio::join!(work(&one), work(&one), work(&two), work(&two));
+    tokio::join!(work(&instance_1), work(&instance_1), work(&instance_2), work(&instance_2));
+
     let tokens = tokens.into_inner().expect("no panic");
     assert!(tokens.is_sorted(), "{tokens:?}");
     let has_tokens = !matches!(fixture.strategy.properties().lock, Lock::Row | Lock::Advisory | Lock::Redis);
@@ -167,113 +185,139 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture: 
 }
 
 async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(fixture: &Fixture) {
-    for (pass_on, grants) in [(LONG, " 1"), (Duration::ZERO, " 3")] {
-        let (guards, metrics) =
-            (fixture.guards(TTL_LONG).await.passing_on(pass_on), Metrics::new("test", "test-1"));
+    // Three requests need one grant with local handoff, and three without.
+    for (handoff_window, expected_grants) in [(LONG_WAIT, 1), (Duration::ZERO, 3)] {
+        let guards = fixture.guards(TTL_LONG).await.passing_on(handoff_window);
+        let metrics = Metrics::new("test", "test-1");
         guards.register(&metrics);
+
         let work = async || {
-            let _entry = fixture.enter(&guards, &["a"], LONG).await.expect("a turn");
+            let _entry = fixture.enter(&guards, &["a"], LONG_WAIT).await.expect("the lock");
             // Let the others join the queue: with a fast server, this task may not have yielded yet.
             tokio::task::yield_now().await;
         };
         tokio::join!(work(), work(), work());
+
         let metrics = metrics.encode();
-        let counted = metrics.lines().find(|line| line.contains("lock_grants_total{"));
-        assert!(counted.is_some_and(|line| line.ends_with(grants)), "{pass_on:?}: {counted:?}");
+        let grants_line = metrics.lines().find(|line| line.contains("lock_grants_total{"));
+        assert!(
+            grants_line.is_some_and(|line| line.ends_with(&format!(" {expected_grants}"))),
+            "{handoff_window:?}: {grants_line:?}"
+        );
     }
 }
 
 /// Three clients on one instance keep taking the lock for 100 ms each, and the other instance must still get
 /// it. `handoff.rs` tests the two rules that keep its wait short: the handoff window and the backoff.
 async fn a_busy_instance_does_not_keep_the_lock_from_the_other(fixture: &Fixture) {
-    let [one, two] = fixture.instances(TTL_LONG).await;
-    drop(fixture.enter(&two, &["a"], LONG).await.expect("free"));
+    let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
+    drop(fixture.enter(&instance_2, &["a"], LONG_WAIT).await.expect("free"));
+
     let sections = AtomicU32::new(0);
-    let client = async || {
-        while let Ok(_entry) = fixture.enter(&one, &["a"], LONG).await {
+    let busy_client = async || {
+        while let Ok(_entry) = fixture.enter(&instance_1, &["a"], LONG_WAIT).await {
             sections.fetch_add(1, SeqCst);
             sleep(Duration::from_millis(100)).await;
         }
     };
-    let buyer = async {
+    let competitor = async {
         testkit::eventually(DEADLINE, "a section", async || (sections.load(SeqCst) > 0).then_some(())).await;
-        fixture.enter(&two, &["a"], LONG).await.map(drop)
+        fixture.enter(&instance_2, &["a"], LONG_WAIT).await.map(drop)
     };
+
     tokio::select! {
-        _ = async { tokio::join!(client(), client(), client()) } => panic!("a client got no lock"),
-        entered = buyer => entered.expect("a turn"),
+        _ = async { tokio::join!(busy_client(), busy_client(), busy_client()) } => {
+            panic!("a client got no lock");
+        }
+        entered = competitor => entered.expect("the lock"),
     }
 }
 
 async fn a_wait_for_a_held_lock_times_out(fixture: &Fixture) {
-    let [one, two] = fixture.instances(TTL_LONG).await;
-    let held = fixture.hold(&one, "a").await;
-    for guards in [&one, &two] {
-        let refused = timeout(LONG, fixture.enter(guards, &["b", "a"], SHORT)).await.expect("an end");
-        assert_eq!(refused.map(|_| ()), Err(GuardError::WaitTimeout));
+    let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
+    let held = fixture.hold(&instance_1, "a").await;
+    for guards in [&instance_1, &instance_2] {
+        let result =
+            timeout(LONG_WAIT, fixture.enter(guards, &["b", "a"], SHORT_WAIT)).await.expect("the wait ends");
+        assert_eq!(result.map(|_| ()), Err(GuardError::WaitTimeout));
     }
     drop(held);
 }
 
 async fn a_cancelled_wait_leaves_nothing(fixture: &Fixture) {
-    let [one, two] = fixture.instances(TTL_LONG).await;
-    // A leaked request would block the lock for TTL_LONG, which outlasts the wait of LONG.
+    let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
+
+    // Cancel a request at successive await points while one of its locks is held. A leaked request would
+    // block the lock for TTL_LONG, which outlasts LONG_WAIT.
     for polls in 0..6 {
-        let held = fixture.hold(&one, "b").await;
-        let waiting = timeout(SHORT, cut_after(polls, fixture.enter(&two, &["a", "b"], LONG))).await;
+        let held = fixture.hold(&instance_1, "b").await;
+        let waiting =
+            timeout(SHORT_WAIT, cut_after(polls, fixture.enter(&instance_2, &["a", "b"], LONG_WAIT))).await;
         assert!(!matches!(waiting, Ok(Some(_))), "it is held");
         drop(held);
     }
+
+    // Do the same while the locks are free, and check each time that the other instance can get them.
     for polls in 0..12 {
-        drop(cut_after(polls, fixture.enter(&two, &["a", "b"], LONG)).await);
-        drop(fixture.enter(&one, &["b", "a"], LONG).await.expect("free"));
+        drop(cut_after(polls, fixture.enter(&instance_2, &["a", "b"], LONG_WAIT)).await);
+        drop(fixture.enter(&instance_1, &["b", "a"], LONG_WAIT).await.expect("free"));
     }
 }
 
+/// A cart locks several events. Naming them in opposite orders must not cause a deadlock.
 async fn carts_in_another_order_do_not_block_each_other(fixture: &Fixture) {
-    let [one, two] = fixture.instances(TTL_LONG).await;
+    let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
+
     let work = async |guards: &Guards, events: [&str; 2]| {
         for _ in 0..10 {
-            drop(fixture.enter(guards, &events, LONG).await.expect("a turn"));
+            drop(fixture.enter(guards, &events, LONG_WAIT).await.expect("the lock"));
         }
     };
-    tokio::join!(work(&one, ["c", "d"]), work(&two, ["d", "c"]), work(&one, ["d", "c"]));
+    tokio::join!(work(&instance_1, ["c", "d"]), work(&instance_2, ["d", "c"]), work(&instance_1, ["d", "c"]));
 }
 
 /// For the server, a paused holder is the same as a crashed one: no keep-alive and no release.
 async fn a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(fixture: &Fixture) {
-    let (one, two) = (fixture.guards(TTL_SHORT).await, fixture.guards(TTL_LONG).await);
-    let mut paused = fixture.enter(&one, &["a"], LONG).await.expect("free");
+    let instance_1 = fixture.guards(TTL_SHORT).await;
+    let instance_2 = fixture.guards(TTL_LONG).await;
+    let mut paused = fixture.enter(&instance_1, &["a"], LONG_WAIT).await.expect("free");
     let pause = paused.pause_keep_alive();
-    let tx = paused.transaction().await.expect("the one of the lock");
-    let next = fixture.hold(&two, "a").await;
+    let tx = paused.transaction().await.expect("the lock's transaction, if any");
+
+    let next = fixture.hold(&instance_2, "a").await;
     match tx {
         // The database has ended the transaction, and with it the lock.
         Some(mut tx) => {
-            assert!(with_tx!(tx, c => sqlx::query("select 1").execute(c).await.map(|_| ())).is_err())
+            let result = with_tx!(tx, c => sqlx::query("select 1").execute(c).await.map(|_| ()));
+            assert!(result.is_err());
         }
         None => assert!(paused.is_lost()),
     }
+
     // A late release does not free the lock of the next holder.
     drop((pause, paused));
-    assert!(fixture.enter(&one, &["a"], 3 * SHORT).await.is_err());
+    assert!(fixture.enter(&instance_1, &["a"], 3 * SHORT_WAIT).await.is_err());
     drop(next);
-    drop(fixture.enter(&one, &["a"], LONG).await.expect("free"));
+    drop(fixture.enter(&instance_1, &["a"], LONG_WAIT).await.expect("free"));
 }
 
 async fn a_holder_whose_session_consul_has_ended_releases_nothing(fixture: &Fixture) {
-    let Server::Other(consul) = &fixture.server else { panic!("Consul is a program") };
-    let [one, two] = fixture.instances(TTL_LONG).await;
-    let late = fixture.hold(&one, "a").await;
-    let (http, url) = (testkit::http_client(), consul.url());
-    let key = http.get(format!("{url}/v1/kv/event/a")).send().await.expect("an answer");
-    let key: Value = key.json().await.expect("JSON");
-    let session = key[0]["Session"].as_str().expect("a holder");
-    http.put(format!("{url}/v1/session/destroy/{session}")).send().await.expect("an answer");
+    let Server::External(consul) = &fixture.server else { panic!("this check needs Consul") };
+    let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
+    let stale_holder = fixture.hold(&instance_1, "a").await;
 
-    let _next = fixture.hold(&two, "a").await;
-    drop(late);
-    assert!(fixture.enter(&one, &["a"], 3 * SHORT).await.is_err());
+    // Destroy the holder's session through Consul's API.
+    let http = testkit::http_client();
+    let url = consul.url();
+    let response = http.get(format!("{url}/v1/kv/event/a")).send().await.expect("a response");
+    let entries: Value = response.json().await.expect("JSON");
+    let session = entries[0]["Session"].as_str().expect("a holder");
+    http.put(format!("{url}/v1/session/destroy/{session}")).send().await.expect("a response");
+
+    // The stale holder's release must not free the next holder's lock.
+    let _next = fixture.hold(&instance_2, "a").await;
+    drop(stale_holder);
+    assert!(fixture.enter(&instance_1, &["a"], 3 * SHORT_WAIT).await.is_err());
 }
 
 #[thorough::only]
@@ -281,24 +325,27 @@ async fn a_holder_whose_session_consul_has_ended_releases_nothing(fixture: &Fixt
 async fn a_paused_holder_of_a_row_does_not_block_the_queue_of_its_instance() {
     let Some(fixture) = Fixture::start(Strategy::Row).await else { return };
     let guards = fixture.guards(TTL_LONG).await;
-    let paused = fixture.enter(&guards, &["a"], LONG).await.expect("free");
+    let paused = fixture.enter(&guards, &["a"], LONG_WAIT).await.expect("free");
     let _pause = paused.pause_keep_alive();
-    drop(fixture.enter(&guards, &["a"], LONG).await.expect("the database ends the idle transaction"));
+    drop(fixture.enter(&guards, &["a"], LONG_WAIT).await.expect("the database ends the idle transaction"));
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_waiters_than_connections_wait_for_a_row_as_long_as_configured() {
     let Some(fixture) = Fixture::start(Strategy::Row).await else { return };
-    let [one, two] = fixture.instances(TTL_LONG).await;
-    let mut held = fixture.enter(&one, &["a"], LONG).await.expect("free");
+    let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
+    let mut held = fixture.enter(&instance_1, &["a"], LONG_WAIT).await.expect("free");
     let mut tx = held.transaction().await.expect("a lock").expect("its transaction");
+
     // Hold the lock for longer than the pool's connection timeout.
     let holder =
         async move { with_tx!(tx, c => sqlx::query("select pg_sleep(11)").execute(c).await.map(drop)) };
-    // Each cart has its own queue in the instance, so all of them want a connection.
-    let waiters = (0..10).map(async |n| fixture.enter(&two, &["a", &format!("b{n}")], LONG).await.map(drop));
-    let (slept, entered) = tokio::join!(holder, futures::future::join_all(waiters));
-    slept.expect("the holder keeps its lock");
+    // Each set of locks has its own queue in the instance, so all of them want a connection.
+    let waiters = (0..10)
+        .map(async |n| fixture.enter(&instance_2, &["a", &format!("b{n}")], LONG_WAIT).await.map(drop));
+    let (holder_result, entered) = tokio::join!(holder, futures::future::join_all(waiters));
+
+    holder_result.expect("the holder keeps its lock");
     assert_eq!(entered, vec![Ok(()); 10]);
 }

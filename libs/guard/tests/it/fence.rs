@@ -1,4 +1,7 @@
 //! The table `fence`: what its stored tokens do to later locks, and which rows may be deleted.
+//!
+//! Checkout and billing keep one row per purchase key or payment id. It has the highest fencing token that
+//! has read it, and its *owner*: the purchase or payment that was created, if any.
 
 use std::time::Duration;
 
@@ -7,7 +10,7 @@ use service_db::{Db, with_writer};
 use testkit::{DEADLINE, LockCluster, TestDb};
 use ticketing_types::{ChargeStrategy, Strategy};
 
-async fn fence_with(database: &TestDb, insert: &'static str) -> Db {
+async fn connect_and_insert(database: &TestDb, insert: &'static str) -> Db {
     let db = Db::connect(database.url(), ticketing_migrations::BILLING).await.expect("a database");
     with_writer!(db, c => sqlx::query(insert).execute(c).await.map(drop)).expect("rows");
     db
@@ -16,23 +19,30 @@ async fn fence_with(database: &TestDb, insert: &'static str) -> Db {
 /// A lock cluster that has lost its data grants tokens below the stored ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_reading_a_higher_token_the_next_lock_gets_a_token_above_it() {
-    const STORED: i64 = 1 << 60;
-    let (cluster, database) = (LockCluster::start(1).await, testkit::sqlite());
-    let db = fence_with(&database, "insert into fence (name, token) values ('p', 1 << 60)").await;
+    const STORED_TOKEN: i64 = 1 << 60;
+    let cluster = LockCluster::start(1).await;
+    let database = testkit::sqlite();
+    let db = connect_and_insert(&database, "insert into fence (name, token) values ('p', 1 << 60)").await;
     let guards = Guards::new(ClientConfig::new(cluster.urls()));
     let enter = async || {
         let wait = Duration::from_secs(60);
         guards.enter_charge(ChargeStrategy::Raft, "payment/p".to_owned(), wait).await.expect("free")
     };
+
     let mut first = enter().await;
-    assert!(first.rule.fencing_token() < Some(STORED));
+    assert!(first.rule.fencing_token() < Some(STORED_TOKEN));
     assert_eq!(fence::read(&db, "p", &mut first).await.expect("a read"), None);
     drop(first);
 
     let mut next = enter().await;
     let token = next.rule.fencing_token().expect("a token");
-    assert!(token > STORED, "{token}");
-    assert_eq!([token - 1, token, token + 1].map(|newest| next.learn_token(newest)), [false, false, true]);
+    assert!(token > STORED_TOKEN, "{token}");
+
+    // `learn_token` returns whether the holder's token is stale: lower than the stored one.
+    assert!(!next.learn_token(token - 1));
+    assert!(!next.learn_token(token));
+    assert!(next.learn_token(token + 1));
+
     drop(next);
     guards.close().await;
     cluster.shutdown().await;
@@ -46,19 +56,21 @@ async fn a_lock_with_a_stale_token_is_not_handed_off() {
     let config = ClientConfig { ttl: DEADLINE, ..ClientConfig::new(cluster.urls()) };
     let guards = Guards::new(config).passing_on(DEADLINE);
     let names = ["event/1".to_owned()];
-    let enter = async || guards.enter(Strategy::Raft, &names, Duration::from_secs(60)).await.expect("a turn");
+    let enter =
+        async || guards.enter(Strategy::Raft, &names, Duration::from_secs(60)).await.expect("the lock");
 
     let mut first = enter().await;
     let token = first.rule.fencing_token().expect("a token");
     assert!(!first.learn_token(token));
     // With `biased`, the next request is in the queue before the holder leaves.
     let (mut second, ()) = tokio::join!(biased; enter(), async { drop(first) });
-    assert_eq!(second.rule.fencing_token(), Some(token), "a lock with a valid token is passed on");
+    assert_eq!(second.rule.fencing_token(), Some(token), "a lock with a valid token is handed off");
 
     let stored = token + 1_000;
     assert!(second.learn_token(stored));
     let (third, ()) = tokio::join!(biased; enter(), async { drop(second) });
-    assert!(third.rule.fencing_token() > Some(stored), "the stale token was passed on: {:?}", third.rule);
+    assert!(third.rule.fencing_token() > Some(stored), "the stale token was handed off: {:?}", third.rule);
+
     drop(third);
     guards.close().await;
     cluster.shutdown().await;
@@ -69,12 +81,20 @@ async fn a_lock_with_a_stale_token_is_not_handed_off() {
 async fn only_rows_without_an_owner_are_deleted() {
     let database = testkit::sqlite();
     let rows = "insert into fence (name, token, owner) values ('a', 7, null), ('b', 7, null), ('c', 7, 'p')";
-    let db = fence_with(&database, rows).await;
-    let token = async |name| fence::show(&db, name).await.expect("a read").0;
+    let db = connect_and_insert(&database, rows).await;
+    // A missing row reads as token 0.
+    let stored_token = async |name| {
+        let (token, _owner) = fence::show(&db, name).await.expect("a read");
+        token
+    };
 
     fence::delete_unused(&db, "a").await;
     fence::delete_unused(&db, "c").await;
-    assert_eq!([token("a").await, token("b").await, token("c").await], [0, 7, 7]);
+    assert_eq!(stored_token("a").await, 0);
+    assert_eq!(stored_token("b").await, 7, "only the named row is deleted");
+    assert_eq!(stored_token("c").await, 7, "a row with an owner stays");
+
     fence::delete_all_unused(db.clone()).await;
-    assert_eq!([token("b").await, token("c").await], [0, 7]);
+    assert_eq!(stored_token("b").await, 0);
+    assert_eq!(stored_token("c").await, 7, "a row with an owner stays");
 }

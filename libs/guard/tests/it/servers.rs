@@ -12,23 +12,26 @@ use ticketing_types::Strategy;
 use crate::stalls;
 
 /// The wait timeout for a lock that must be granted.
-const LONG: Duration = Duration::from_secs(30);
+const LONG_WAIT: Duration = Duration::from_secs(30);
 
-pub(crate) fn guards(rivals: RivalArgs) -> Guards {
+/// Returns the guards of a new service instance that uses these Redis, etcd or Consul servers.
+pub(crate) fn guards_for(rivals: RivalArgs) -> Guards {
     Guards::new(ClientConfig::default()).with_rivals(&rivals, Duration::from_secs(10)).expect("valid URLs")
 }
 
-pub(crate) fn etcd(etcd_urls: Vec<String>) -> Guards {
-    guards(RivalArgs { etcd_urls, ..RivalArgs::default() })
+pub(crate) fn etcd_guards(etcd_urls: Vec<String>) -> Guards {
+    guards_for(RivalArgs { etcd_urls, ..RivalArgs::default() })
 }
 
-pub(crate) async fn cycle(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
-    stalls::enter_retrying(guards, strategy, &["event/a".to_owned()], LONG).await.map(drop)
+pub(crate) async fn lock_and_release(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
+    stalls::enter_retrying(guards, strategy, &["event/a".to_owned()], LONG_WAIT).await.map(drop)
 }
 
+/// Calls etcd's JSON API without authentication. Panics on an error status.
 pub(crate) async fn call_etcd(server: &LockServer, path: &str, body: Value) -> Value {
-    let answer = testkit::http_client().post(format!("{}/v3/{path}", server.url())).json(&body).send().await;
-    answer.and_then(reqwest::Response::error_for_status).expect(path).json().await.expect("JSON")
+    let response =
+        testkit::http_client().post(format!("{}/v3/{path}", server.url())).json(&body).send().await;
+    response.and_then(reqwest::Response::error_for_status).expect(path).json().await.expect("JSON")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,15 +43,17 @@ async fn etcd_grants_every_lock_while_one_of_three_members_is_frozen_or_killed()
         members.swap(0, 1);
     }
     let urls: Vec<_> = members.iter().map(LockServer::url).collect();
+
     for is_killed in [false, true] {
-        let instances = [etcd(urls.clone()), etcd(urls.clone())];
+        let instances = [etcd_guards(urls.clone()), etcd_guards(urls.clone())];
         let buyers = join_all(instances.iter().map(async |guards| {
             for _ in 0..20 {
-                cycle(guards, Strategy::Etcd).await.expect("two members are enough");
+                lock_and_release(guards, Strategy::Etcd).await.expect("two members are enough");
             }
         }));
-        let failure = async { if is_killed { members[0].kill().await } else { members[0].pause().await } };
-        tokio::join!(buyers, failure);
+        let fail_member =
+            async { if is_killed { members[0].kill().await } else { members[0].pause().await } };
+        tokio::join!(buyers, fail_member);
     }
 }
 
@@ -58,38 +63,47 @@ async fn etcd_gets_the_user_and_password_of_its_url_and_no_error_shows_them() {
     call_etcd(&server, "auth/user/add", json!({ "name": "root", "password": "se@cret" })).await;
     call_etcd(&server, "auth/user/grant", json!({ "user": "root", "role": "root" })).await;
     call_etcd(&server, "auth/enable", json!({})).await;
-    let with = |login| etcd(vec![server.url().replace("http://", login)]);
-    let refused =
-        cycle(&with("root:a-guess@"), Strategy::Etcd).await.expect_err("a wrong password").to_string();
-    assert!(refused.contains("authentication failed"), "{refused}");
-    assert!(!refused.contains("a-guess"), "{refused}");
 
-    let instances = [with("root:se%40cret@"), with("root:se%40cret@")];
-    let both = async || join_all(instances.iter().map(|guards| cycle(guards, Strategy::Etcd))).await;
-    assert_eq!(both().await, [Ok(()), Ok(())]);
+    let guards_with_login = |login| etcd_guards(vec![server.url().replace("http://", login)]);
+    let message = lock_and_release(&guards_with_login("root:a-guess@"), Strategy::Etcd)
+        .await
+        .expect_err("a wrong password")
+        .to_string();
+    assert!(message.contains("authentication failed"), "{message}");
+    assert!(!message.contains("a-guess"), "{message}");
+
+    // The `@` in the password is percent-encoded.
+    let instances = [guards_with_login("root:se%40cret@"), guards_with_login("root:se%40cret@")];
+    let lock_on_both =
+        async || join_all(instances.iter().map(|guards| lock_and_release(guards, Strategy::Etcd))).await;
+    assert_eq!(lock_on_both().await, [Ok(()), Ok(())]);
+
     // A restart invalidates the auth tokens.
     server.kill().await;
     server.start_again().await;
-    eventually(DEADLINE, "a new login", async || (both().await == [Ok(()), Ok(())]).then_some(())).await;
+    eventually(DEADLINE, "a new login", async || (lock_on_both().await == [Ok(()), Ok(())]).then_some(()))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_events_stay_within_the_consul_connection_limit_and_leave_no_keys() {
     let Some(server) = LockServer::start("consul").await else { return };
     let instances =
-        [(); 2].map(|()| guards(RivalArgs { consul_url: Some(server.url()), ..RivalArgs::default() }));
+        [(); 2].map(|()| guards_for(RivalArgs { consul_url: Some(server.url()), ..RivalArgs::default() }));
+
+    // Consul accepts 200 connections, fewer than there are buyers. Each event has one buyer per instance.
     join_all((0..240).map(async |buyer: usize| {
         let names = [format!("event/{}", buyer / 2)];
-        drop(
-            stalls::enter_retrying(&instances[buyer % 2], Strategy::Consul, &names, LONG)
-                .await
-                .expect("a turn"),
-        );
+        let guards = &instances[buyer % 2];
+        drop(stalls::enter_retrying(guards, Strategy::Consul, &names, LONG_WAIT).await.expect("the lock"));
     }))
     .await;
-    let (http, keys) = (testkit::http_client(), format!("{}/v1/kv/event?keys", server.url()));
+
+    let http = testkit::http_client();
+    let keys_url = format!("{}/v1/kv/event?keys", server.url());
     eventually(DEADLINE, "no key is left", async || {
-        (http.get(&keys).send().await.ok()?.status() == 404).then_some(())
+        let response = http.get(&keys_url).send().await.ok()?;
+        (response.status() == reqwest::StatusCode::NOT_FOUND).then_some(())
     })
     .await;
 }
@@ -97,21 +111,30 @@ async fn many_events_stay_within_the_consul_connection_limit_and_leave_no_keys()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_request_after_a_restart_of_redis_gets_its_lock() {
     let Some(mut server) = LockServer::start("redis").await else { return };
-    let guards =
-        guards(RivalArgs { redis_url: Some(server.url().replace("redis://", "")), ..RivalArgs::default() });
-    let _connected =
-        stalls::enter_retrying(&guards, Strategy::Redis, &["other".to_owned()], LONG).await.expect("free");
+    let guards = guards_for(RivalArgs {
+        redis_url: Some(server.url().replace("redis://", "")),
+        ..RivalArgs::default()
+    });
+
+    // Open the connection that the restart will close.
+    let _connected = stalls::enter_retrying(&guards, Strategy::Redis, &["other".to_owned()], LONG_WAIT)
+        .await
+        .expect("free");
+
     server.kill().await;
     server.start_again().await;
-    assert_eq!(cycle(&guards, Strategy::Redis).await, Ok(()));
+    assert_eq!(lock_and_release(&guards, Strategy::Redis).await, Ok(()));
 }
 
 #[tokio::test]
 async fn an_empty_url_counts_as_not_configured() {
     let empty = Some(String::new());
     let guards =
-        guards(RivalArgs { redis_url: empty.clone(), etcd_urls: vec![String::new()], consul_url: empty });
+        guards_for(RivalArgs { redis_url: empty.clone(), etcd_urls: vec![String::new()], consul_url: empty });
     for strategy in [Strategy::Redis, Strategy::Etcd, Strategy::Consul] {
-        assert!(matches!(cycle(&guards, strategy).await, Err(GuardError::NotConfigured(_))), "{strategy}");
+        assert!(
+            matches!(lock_and_release(&guards, strategy).await, Err(GuardError::NotConfigured(_))),
+            "{strategy}"
+        );
     }
 }

@@ -19,11 +19,16 @@ pub(crate) async fn enter_retrying(
 ) -> Result<Entry, GuardError> {
     let mut retries = Retries::start();
     loop {
-        let entered = guards.enter(strategy, names, wait).await;
+        let result = guards.enter(strategy, names, wait).await;
         let is_unavailable =
-            matches!(entered, Err(GuardError::Unavailable { .. } | GuardError::LockUnavailable(_)));
-        if !is_unavailable || !retries.excuses(&format!("{strategy} was unavailable")).await {
-            return entered;
+            matches!(result, Err(GuardError::Unavailable { .. } | GuardError::LockUnavailable(_)));
+        if !is_unavailable {
+            return result;
+        }
+
+        let may_retry = retries.excuses(&format!("{strategy} was unavailable")).await;
+        if !may_retry {
+            return result;
         }
     }
 }

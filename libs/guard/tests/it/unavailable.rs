@@ -1,4 +1,4 @@
-//! Servers that are down, hang or speak another protocol.
+//! Tests that lock requests fail promptly if Redis, etcd or Consul is down, hangs or speaks another protocol.
 
 use std::time::Duration;
 
@@ -11,11 +11,13 @@ use tokio::net::TcpListener;
 
 use crate::stalls::enter_retrying;
 
-pub(crate) const RIVALS: [Strategy; 3] = [Strategy::Redis, Strategy::Etcd, Strategy::Consul];
+/// One strategy for each third-party lock server.
+pub(crate) const EXTERNAL_STRATEGIES: [Strategy; 3] = [Strategy::Redis, Strategy::Etcd, Strategy::Consul];
 /// The lock wait timeout. A request that does not detect the outage gets `WaitTimeout`, failing the test.
 const WAIT: Duration = Duration::from_secs(30);
 
-pub(crate) fn guards(address: &str) -> Guards {
+/// Returns the guards of an instance that expects Redis, etcd and Consul all at `address`.
+pub(crate) fn guards_at(address: &str) -> Guards {
     let http = format!("http://{address}");
     let rivals = RivalArgs {
         redis_url: Some(format!("redis://{address}")),
@@ -25,10 +27,11 @@ pub(crate) fn guards(address: &str) -> Guards {
     Guards::new(ClientConfig::default()).with_rivals(&rivals, Duration::from_secs(5)).expect("valid URLs")
 }
 
-async fn assert_unavailable(guards: &Guards, strategy: Strategy, why: &str) {
-    let refused = guards.enter(strategy, &["event/a".to_owned()], WAIT).await.expect_err(why);
-    assert!(matches!(refused, GuardError::Unavailable { .. }), "{strategy}, {why}: {refused}");
-    let (slug, detail, _) = refused.answer();
+/// Asserts that a lock request fails with an error that names the strategy.
+async fn assert_unavailable(guards: &Guards, strategy: Strategy, scenario: &str) {
+    let error = guards.enter(strategy, &["event/a".to_owned()], WAIT).await.expect_err(scenario);
+    assert!(matches!(error, GuardError::Unavailable { .. }), "{strategy}, {scenario}: {error}");
+    let (slug, detail, _) = error.answer();
     assert_eq!(slug, "strategy-unavailable");
     assert!(detail.contains(strategy.name()), "{detail}");
 }
@@ -38,10 +41,10 @@ async fn fake_server(greeting: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
     tokio::spawn(async move {
-        let mut open = Vec::new();
+        let mut open_connections = Vec::new();
         while let Ok((mut connection, _)) = listener.accept().await {
             _ = connection.write_all(greeting.as_bytes()).await;
-            open.push(connection);
+            open_connections.push(connection);
         }
     });
     address
@@ -55,13 +58,14 @@ async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_reported_t
         ("it speaks SMTP", fake_server("220 mail.example.com ESMTP\r\n").await),
         ("it is a web server", fake_server("HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await),
     ];
+
     let mut buyers = Vec::new();
-    for (why, address) in &cases {
-        let guards = guards(address);
+    for (scenario, address) in &cases {
+        let guards = guards_at(address);
         // If the buyers timed out one after another, the last ones in the queue would exceed WAIT.
-        for strategy in RIVALS.repeat(30) {
+        for strategy in EXTERNAL_STRATEGIES.repeat(30) {
             let guards = guards.clone();
-            buyers.push(async move { assert_unavailable(&guards, strategy, why).await });
+            buyers.push(async move { assert_unavailable(&guards, strategy, scenario).await });
         }
     }
     join_all(buyers).await;
@@ -70,31 +74,43 @@ async fn a_server_that_is_down_or_hangs_or_speaks_another_protocol_is_reported_t
 /// The clock is paused, so only the timers count, and not the speed of the machine.
 #[tokio::test(start_paused = true)]
 async fn a_server_that_hangs_is_reported_to_all_waiters_within_3_seconds() {
-    let guards = guards(&fake_server("").await);
-    let began = tokio::time::Instant::now();
-    join_all(RIVALS.repeat(3).into_iter().map(|strategy| assert_unavailable(&guards, strategy, "it hangs")))
-        .await;
-    assert!(began.elapsed() <= Duration::from_secs(3), "{:?}", began.elapsed());
+    let guards = guards_at(&fake_server("").await);
+
+    let started_at = tokio::time::Instant::now();
+    join_all(
+        EXTERNAL_STRATEGIES
+            .repeat(3)
+            .into_iter()
+            .map(|strategy| assert_unavailable(&guards, strategy, "it hangs")),
+    )
+    .await;
+    assert!(started_at.elapsed() <= Duration::from_secs(3), "{:?}", started_at.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wait_for_a_lock_ends_when_the_server_hangs_and_works_again_afterwards() {
-    join_all(RIVALS.map(async |strategy| {
+    join_all(EXTERNAL_STRATEGIES.map(async |strategy| {
         let Some(server) = LockServer::start(strategy.name()).await else { return };
-        let address = server.url().split_once("//").expect("a URL").1.to_owned();
-        let (one, two) = (guards(&address), guards(&address));
+        let url = server.url();
+        let (_scheme, address) = url.split_once("//").expect("a URL");
+        let instance_1 = guards_at(address);
+        let instance_2 = guards_at(address);
         let names = ["event/a".to_owned()];
-        drop(enter_retrying(&two, strategy, &names, WAIT).await.expect("the lock"));
-        let held = enter_retrying(&one, strategy, &names, WAIT).await.expect("the lock");
+
+        // Instance 2 connects, and then instance 1 takes the lock.
+        drop(enter_retrying(&instance_2, strategy, &names, WAIT).await.expect("the lock"));
+        let held = enter_retrying(&instance_1, strategy, &names, WAIT).await.expect("the lock");
+
         // The request must end in the same way if the server hangs before the request has arrived.
-        let hangs = async {
+        let freeze_server = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
             server.pause().await;
         };
-        tokio::join!(assert_unavailable(&two, strategy, "it hangs"), hangs);
+        tokio::join!(assert_unavailable(&instance_2, strategy, "it hangs"), freeze_server);
+
         server.resume().await;
         drop(held);
-        let works_again = async || two.enter(strategy, &names, WAIT).await.ok().map(drop);
+        let works_again = async || instance_2.enter(strategy, &names, WAIT).await.ok().map(drop);
         eventually(DEADLINE, "the lock", works_again).await;
     }))
     .await;
