@@ -104,7 +104,11 @@ impl Node {
         let dir = &config.data_dir;
         let in_dir = || format!("opening the data directory {}", dir.display());
         let stale_marker = StaleMarker::in_directory(dir);
-        let advice = RecoveryAdvice { member: me.clone(), stale_marker: stale_marker.clone(), is_among_all };
+        let advice = RecoveryAdvice {
+            member: me.clone(),
+            stale_marker: stale_marker.clone(),
+            hosts_all_members: is_among_all,
+        };
         let explain = |error| startup::explain_corruption(error, &advice);
         let data = DataDir::open(dir, me.id, faults.clone(), explain).with_context(in_dir)?;
 
@@ -116,8 +120,8 @@ impl Node {
         let watchdog = FileWatchdog::sync_and_watch(dir, identity.clone(), log.files(), snapshots.clone())
             .with_context(in_dir)?;
         // Only now is the first record of a new log durable.
-        identity.log_begun().with_context(in_dir)?;
-        let disk = log.watch.clone();
+        identity.mark_log_begun().with_context(in_dir)?;
+        let disk = log.monitor.clone();
         let log = LogStore::new(Box::new(log));
 
         // 4. Create the state machine, and the network to the other members.
@@ -136,7 +140,8 @@ impl Node {
         };
         let peers = Arc::new(Peers::new(Some(local)));
         let network = PeerNetwork::new(key, identity.clone(), peers.clone(), faults.clone(), members)
-            .with(book.clone(), timing);
+            .with_addresses(book.clone())
+            .with_timing(timing);
 
         // 5. Start openraft, which restores the state from the snapshot and the log.
         let consensus = Consensus::start_with_timing(
@@ -151,9 +156,10 @@ impl Node {
         .await?;
         // Only `peers` tracks the time since the last message from a leader.
         let contact = peers.clone();
-        let consensus = consensus.with_addresses(book).with_silence(move || contact.silence());
+        let consensus =
+            consensus.with_addresses(book).with_leader_contact(move || contact.since_leader_contact());
         // Give `peers` access to the disk ids and addresses in the log.
-        peers.read_log(consensus.raft().metrics());
+        peers.set_metrics(consensus.raft().metrics());
         if let Some(cluster) = consensus.cluster() {
             // Persist the cluster id, in case this member crashed during bootstrap. Fails if the log belongs
             // to another cluster.
@@ -265,7 +271,7 @@ impl Node {
 /// wait for [`Node::failed`].
 async fn stop_on_data_loss(watchdog: FileWatchdog, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
     tokio::select! {
-        why = watchdog.lost() => peers.halt(UnusableData::Lost(why)),
+        why = watchdog.wait_for_loss() => peers.halt(UnusableData::Lost(why)),
         _ = peers.halted() => {}
     }
     consensus.shutdown().await;

@@ -29,13 +29,13 @@ impl Stored {
     pub fn read(config: &NodeConfig) -> anyhow::Result<Self> {
         let dir = &config.data_dir;
         let context = || format!("opening the data directory {}", dir.display());
-        let Some((log_begun, cluster)) = Identity::peek(dir, config.id).with_context(context)? else {
+        let Some(identity) = Identity::peek(dir, config.id).with_context(context)? else {
             let has_parts = dir.join("log").exists() || dir.join("snapshots").exists();
             return Ok(if has_parts { Self::Incomplete } else { Self::Nothing });
         };
-        if log_begun && !Identity::has_log(dir) && !upgrade::is_unfinished(dir) {
+        if identity.log_begun && !Identity::has_log(dir) && !upgrade::is_unfinished(dir) {
             return Ok(Self::Incomplete);
         }
-        Ok(cluster.map_or(Self::NoCluster, Self::Member))
+        Ok(identity.cluster.map_or(Self::NoCluster, Self::Member))
     }
 }

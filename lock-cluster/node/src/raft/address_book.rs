@@ -6,6 +6,8 @@
 //! A copied cluster has the original's log, and must never dial the addresses in it. So if `--member` shares
 //! no address with the log, that list overrides the log until a leader has recorded all of it. A cluster that
 //! has moved looks the same, and needs the same treatment (decision 0016).
+//!
+//! Below, an address is *logged* if it comes from the log, and *listed* if it comes from `--member`.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -27,7 +29,8 @@ pub(super) fn members_of<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> Members
 
 /// What this member knows about addresses, besides the log.
 pub(crate) struct AddressBook {
-    me: u64,
+    own_id: u64,
+    /// Whether the log or `--member` normally takes precedence.
     source: Addresses,
     /// The list in `--member`.
     configured: Members,
@@ -38,6 +41,7 @@ pub(crate) struct AddressBook {
 /// The addresses in a member's own entry of `--member`.
 #[derive(Clone)]
 pub(super) struct Announced {
+    /// The disk id of the process that announced them.
     pub(super) disk: DiskId,
     /// `None` unless another member has reached it at that address, which might otherwise work only locally.
     pub(super) peer_addr: Option<String>,
@@ -45,10 +49,11 @@ pub(super) struct Announced {
 }
 
 impl AddressBook {
-    pub(crate) fn new(me: u64, source: Addresses, configured: Members) -> Self {
-        Self { me, source, configured, announced: Mutex::default() }
+    pub(crate) fn new(own_id: u64, source: Addresses, configured: Members) -> Self {
+        Self { own_id, source, configured, announced: Mutex::default() }
     }
 
+    /// Records the addresses that a member has announced for itself.
     pub(super) fn announce(&self, id: u64, addresses: Announced) {
         self.announced().insert(id, addresses);
     }
@@ -68,7 +73,8 @@ impl AddressBook {
         let listed = self.configured.get(&id).map(|node| node.peer_addr.clone());
         let logged = record.peer_addr.clone();
         match listed {
-            None if self.shares_nothing_with(log) => Vec::new(),
+            // In a copied cluster, the logged address belongs to the original.
+            None if self.shares_no_address_with(log) => Vec::new(),
             Some(listed) if self.overrides(log) || is_unspecified(&logged) => vec![listed],
             // Either can be stale. The disk id in the handshake shows whether the right process responded.
             Some(listed) if listed != logged && record.disk.is_some() => vec![logged, listed],
@@ -79,7 +85,7 @@ impl AddressBook {
     /// Returns a member's addresses as shown to operators and clients.
     pub(super) fn to_show(&self, id: u64, log: &Members) -> Option<PeerNode> {
         match log.get(&id) {
-            Some(record) if id != self.me => Some(self.current(id, record, log)),
+            Some(record) if id != self.own_id => Some(self.updated_record(id, record, log)),
             record => self.configured.get(&id).or(record).cloned(),
         }
     }
@@ -88,54 +94,64 @@ impl AddressBook {
     pub(super) fn to_record(&self, log: &Members) -> Members {
         // After this change the log is trusted again, so it must not keep any address of the original
         // cluster.
-        if self.shares_nothing_with(log) && log.keys().any(|id| self.listed(*id).is_none()) {
+        if self.shares_no_address_with(log) && log.keys().any(|id| self.listed(*id).is_none()) {
             return Members::new();
         }
-        let current = log.iter().map(|(id, record)| (*id, self.current(*id, record, log)));
-        current.filter(|(id, current)| *current != log[id]).collect()
+
+        let mut changed = Members::new();
+        for (&id, record) in log {
+            let updated = self.updated_record(id, record, log);
+            if updated != *record {
+                changed.insert(id, updated);
+            }
+        }
+        changed
     }
 
     /// Returns the record of a member with the newest addresses that others can use.
-    fn current(&self, id: u64, record: &PeerNode, log: &Members) -> PeerNode {
-        let mut current = record.clone();
+    fn updated_record(&self, id: u64, record: &PeerNode, log: &Members) -> PeerNode {
+        let mut updated = record.clone();
         if let Some(listed) = self.listed(id) {
             if self.overrides(log) {
-                current.peer_addr.clone_from(&listed.peer_addr);
+                updated.peer_addr.clone_from(&listed.peer_addr);
             }
             if self.overrides(log) || is_unspecified(&record.client_url) {
-                current.client_url.clone_from(&listed.client_url);
+                updated.client_url.clone_from(&listed.client_url);
             }
         }
+
         // Ignore the announcement of an earlier member with this id, which had another disk id.
         if let Some(announced) = self.announced().get(&id)
             && Some(announced.disk) == record.disk
         {
             if let Some(peer_addr) = &announced.peer_addr {
-                current.peer_addr.clone_from(peer_addr);
+                updated.peer_addr.clone_from(peer_addr);
             }
-            if self.can_replace(id, &current.client_url, &announced.client_url) {
-                current.client_url.clone_from(&announced.client_url);
+            if self.can_replace_client_url(id, &updated.client_url, &announced.client_url) {
+                updated.client_url.clone_from(&announced.client_url);
             }
         }
-        current
+        updated
     }
 
     /// Whether clients can use the `new` URL of a member. It may know itself only as 0.0.0.0 or 127.0.0.1,
     /// although it was added with an address that other machines can reach.
-    fn can_replace(&self, id: u64, old: &str, new: &str) -> bool {
+    fn can_replace_client_url(&self, id: u64, old: &str, new: &str) -> bool {
         let was_local = is_loopback(old) || is_unspecified(old);
-        let is_in_both_lists = id != self.me && self.listed(id).is_some_and(|node| node.client_url == new);
+        let is_in_both_lists =
+            id != self.own_id && self.listed(id).is_some_and(|node| node.client_url == new);
         !is_unspecified(new) && (!is_loopback(new) || was_local || is_in_both_lists)
     }
 
     /// Whether `--member` overrides the addresses in the log.
     fn overrides(&self, log: &Members) -> bool {
-        self.source == Addresses::Configured || self.shares_nothing_with(log)
+        self.source == Addresses::Configured || self.shares_no_address_with(log)
     }
 
-    fn shares_nothing_with(&self, log: &Members) -> bool {
+    /// Whether `--member` and the log have no peer address in common, as in a copied or moved cluster.
+    fn shares_no_address_with(&self, log: &Members) -> bool {
         // The member's own entry alone proves nothing: it may have been added under another name.
-        let lists_others = log.keys().any(|id| *id != self.me && self.listed(*id).is_some());
+        let lists_others = log.keys().any(|id| *id != self.own_id && self.listed(*id).is_some());
         let shares_an_address = log
             .iter()
             .any(|(id, record)| self.listed(*id).is_some_and(|listed| listed.peer_addr == record.peer_addr));
@@ -169,18 +185,20 @@ mod tests {
         (1..).zip(hosts.split(' ').map(node)).collect()
     }
 
-    /// Returns the address book of member 1.
+    /// Returns the address book of member 1, whose `--member` lists these hosts.
     fn book(list: &str) -> AddressBook {
         AddressBook::new(1, Addresses::Logged, members(list))
     }
 
-    fn for_clients(host: &str) -> Announced {
+    /// Returns an announcement of only a client URL, on `host`.
+    fn announcement(host: &str) -> Announced {
         Announced { disk: DISK, peer_addr: None, client_url: format!("http://{host}:2") }
     }
 
     #[test]
     fn only_a_list_that_shares_no_address_with_the_log_replaces_it() {
-        for (log, list, calls_of_3, is_recorded) in [
+        // (logged hosts, listed hosts, where member 3 is dialed, whether the log needs an update)
+        let cases = [
             ("a b c", "a b c", "c:1", false),
             ("a b c", "a b z", "c:1 z:1", false),
             ("a b c", "a y", "c:1", false),
@@ -189,10 +207,11 @@ mod tests {
             ("a b c", "x y", "", false),
             ("0.0.0.0 b c", "0.0.0.0 y z", "z:1", false),
             ("a b 0.0.0.0", "a b c", "c:1", true),
-        ] {
+        ];
+        for (log, list, expected_addrs, needs_update) in cases {
             let log = members(log);
-            assert_eq!(book(list).to_dial(3, &log[&3], &log).join(" "), calls_of_3, "{list}");
-            assert_eq!(!book(list).to_record(&log).is_empty(), is_recorded, "{list}");
+            assert_eq!(book(list).to_dial(3, &log[&3], &log).join(" "), expected_addrs, "{list}");
+            assert_eq!(!book(list).to_record(&log).is_empty(), needs_update, "{list}");
         }
     }
 
@@ -200,8 +219,9 @@ mod tests {
     fn a_copy_records_all_its_addresses_at_once_or_none() {
         let log = members("a b c");
         assert_eq!(book("x y z").to_record(&log), members("x y z"));
+
         let incomplete = book("x y");
-        incomplete.announce(2, Announced { peer_addr: Some("y:1".into()), ..for_clients("y") });
+        incomplete.announce(2, Announced { peer_addr: Some("y:1".into()), ..announcement("y") });
         assert_eq!(incomplete.to_record(&log), Members::new());
     }
 
@@ -213,34 +233,39 @@ mod tests {
     #[test]
     fn clients_are_not_sent_to_a_wildcard_address() {
         let book = book("me a");
-        book.announce(2, for_clients("0.0.0.0"));
+        book.announce(2, announcement("0.0.0.0"));
         assert_eq!(book.to_show(2, &members("me 0.0.0.0")).unwrap().client_url, "http://a:2");
     }
 
     #[test]
     fn a_leader_does_not_replace_its_logged_address_with_loopback() {
         let book = book("127.0.0.1 b");
-        book.announce(1, for_clients("127.0.0.1"));
+        book.announce(1, announcement("127.0.0.1"));
         assert_eq!(book.to_record(&members("a b")), Members::new());
     }
 
     #[test]
     fn an_announced_address_replaces_the_logged_one_unless_other_machines_cannot_use_it() {
-        for (logged, listed, announced, expected) in [
+        // Member 2's host: (logged, listed, announced, shown to clients)
+        let cases = [
             ("a", "a", "b", "b"),
             ("127.0.0.1", "127.0.0.1", "127.0.0.2", "127.0.0.2"),
             ("a", "localhost", "localhost", "localhost"),
             ("a", "a", "0.0.0.0", "a"),
             ("a", "c", "[::1]", "a"),
-        ] {
+        ];
+        for (logged, listed, announced, expected) in cases {
             let log = members(&format!("me {logged}"));
             let book = book(&format!("me {listed}"));
-            book.announce(2, for_clients(announced));
+
+            book.announce(2, announcement(announced));
             assert_eq!(book.to_show(2, &log).unwrap().client_url, format!("http://{expected}:2"));
             assert_eq!(book.to_record(&log).is_empty(), expected == logged);
+
             book.forget(2);
             assert_eq!(book.to_show(2, &log).as_ref(), log.get(&2));
-            book.announce(2, Announced { disk: DiskId::new(), ..for_clients(announced) });
+
+            book.announce(2, Announced { disk: DiskId::new(), ..announcement(announced) });
             assert_eq!(book.to_show(2, &log).as_ref(), log.get(&2), "that was an earlier member 2");
         }
     }

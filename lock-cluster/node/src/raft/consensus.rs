@@ -28,9 +28,9 @@ use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
 /// How long a read waits for a quorum to confirm this member's leadership.
-const READ_DEADLINE: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// The polling interval of [`Consensus::stopped`].
-const STOPPED_CHECK: Duration = Duration::from_millis(200);
+const STOPPED_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A leader without a response from a quorum for this long assumes that it is partitioned. So does a follower
 /// without a message from a leader.
 const CONTACT_TIMEOUT: Duration = Duration::from_millis(1_800);
@@ -44,9 +44,9 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) raft: Raft<Cfg<R>, StateMachine<R>>,
     pub(super) log: LogStore<R>,
     /// Serializes membership changes (`membership/reconfiguration.rs`).
-    pub(super) changing: Arc<tokio::sync::Mutex<()>>,
+    pub(super) membership_lock: Arc<tokio::sync::Mutex<()>>,
     /// The newest membership without this member that a peer has reported (`membership/members.rs`).
-    pub(super) removed: Arc<Mutex<Option<Position>>>,
+    pub(super) reported_removal: Arc<Mutex<Option<Position>>>,
     /// The members in this process's configuration, which may differ from those in the log.
     pub(super) configured: Arc<BTreeMap<u64, PeerNode>>,
     pub(crate) timing: Timing,
@@ -58,9 +58,10 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
     /// Stops the timers when cancelled.
     pub(super) stopping: CancellationToken,
+    /// Supplies the members' current addresses, which may be newer than those in the log.
     pub(super) addresses: Arc<AddressBook>,
     /// Returns the time since the last message from a leader.
-    pub(super) silence: Arc<dyn Fn() -> Duration + Send + Sync>,
+    pub(super) since_leader_contact: Arc<dyn Fn() -> Duration + Send + Sync>,
 }
 
 impl<R: ServiceRt> Clone for Consensus<R> {
@@ -69,8 +70,8 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             id: self.id,
             raft: self.raft.clone(),
             log: self.log.clone(),
-            changing: self.changing.clone(),
-            removed: self.removed.clone(),
+            membership_lock: self.membership_lock.clone(),
+            reported_removal: self.reported_removal.clone(),
             configured: self.configured.clone(),
             timing: self.timing,
             is_campaigning: self.is_campaigning.clone(),
@@ -78,7 +79,7 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             round_trips: self.round_trips.clone(),
             stopping: self.stopping.clone(),
             addresses: self.addresses.clone(),
-            silence: self.silence.clone(),
+            since_leader_contact: self.since_leader_contact.clone(),
         }
     }
 }
@@ -86,8 +87,11 @@ impl<R: ServiceRt> Clone for Consensus<R> {
 impl<R: ServiceRt> Consensus<R> {
     /// Sets the source for the time since the last message from a leader. openraft does not track it, and
     /// keeps naming a leader that has gone.
-    pub(crate) fn with_silence(mut self, silence: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
-        self.silence = Arc::new(silence);
+    pub(crate) fn with_leader_contact(
+        mut self,
+        since_leader_contact: impl Fn() -> Duration + Send + Sync + 'static,
+    ) -> Self {
+        self.since_leader_contact = Arc::new(since_leader_contact);
         self
     }
 
@@ -96,7 +100,8 @@ impl<R: ServiceRt> Consensus<R> {
         Self { addresses, ..self }
     }
 
-    /// Whether this member may bootstrap the cluster: it has the lowest configured id, and its log is empty.
+    /// Whether this member may found (bootstrap) the cluster: it has the lowest configured id, and its log is
+    /// empty.
     pub async fn may_found(&self) -> anyhow::Result<bool> {
         let has_lowest_id = self.configured.keys().next() == Some(&self.id);
         Ok(has_lowest_id && !self.raft.is_initialized().await?)
@@ -110,6 +115,7 @@ impl<R: ServiceRt> Consensus<R> {
             node.disk = disks.get(id).copied();
             node.cluster = Some(cluster);
         }
+
         tracing::info!(
             cluster.id = %cluster,
             members = ?members.keys().collect::<Vec<_>>(),
@@ -136,11 +142,12 @@ impl<R: ServiceRt> Consensus<R> {
     /// Whether this member leads, but has long been without a quorum's acknowledgement of its heartbeats or
     /// entries.
     pub(crate) fn cannot_commit(&self) -> bool {
-        let answered = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
+        let quorum_acked_at = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
         // The timers do not count a pause of the process, so `is_stalled` misses a leader that has just
         // resumed. The age of the last acknowledgement reveals that case.
-        let is_unanswered = answered.is_some_and(|at| R::since(at) > self.timing.scale(CONTACT_TIMEOUT));
-        self.is_stalled.load(Ordering::Relaxed) || (is_unanswered && self.has_other_voters())
+        let is_ack_overdue =
+            quorum_acked_at.is_some_and(|at| R::since(at) > self.timing.scale(CONTACT_TIMEOUT));
+        self.is_stalled.load(Ordering::Relaxed) || (is_ack_overdue && self.has_other_voters())
     }
 
     /// Whether other voters exist. If not, openraft never updates the time of the last quorum
@@ -151,7 +158,7 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Whether no leader has sent anything within the contact timeout. Meaningless on the leader itself.
     pub(super) fn is_leader_silent(&self) -> bool {
-        (self.silence)() > self.timing.scale(CONTACT_TIMEOUT)
+        (self.since_leader_contact)() > self.timing.scale(CONTACT_TIMEOUT)
     }
 
     /// Proposes an entry. Entries are appended in the order of submission, and only in `term`, because a
@@ -167,12 +174,13 @@ impl<R: ServiceRt> Consensus<R> {
     /// Waits until a submitted entry is applied.
     pub(crate) async fn outcome(&self, Pending(outcome): Pending<R>) -> Result<Vec<Reply>, Problem> {
         match outcome.await {
-            Ok(Ok(written)) => {
-                tracing::Span::current().record("raft.log_index", written.log_id.index);
-                Ok(written.data)
+            Ok(Ok(response)) => {
+                tracing::Span::current().record("raft.log_index", response.log_id.index);
+                Ok(response.data)
             }
             // The entry was not appended.
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(self.not_leader(&forward)),
+            // Another member may have the entry, and commit it later.
             Ok(Err(ClientWriteError::LogEntryDiscarded(_))) | Err(_) => Err(Reason::OutcomeUnknown.into()),
             Ok(Err(error)) => {
                 tracing::error!(%error, "openraft rejected an entry unexpectedly");
@@ -189,8 +197,10 @@ impl<R: ServiceRt> Consensus<R> {
         if self.cannot_commit() {
             return Err(Reason::NoLeader.into());
         }
-        let deadline = self.timing.scale(READ_DEADLINE);
-        match R::timeout(deadline, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
+
+        let timeout = self.timing.scale(READ_TIMEOUT);
+        let confirmation = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+        match R::timeout(timeout, confirmation).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 Err(self.not_leader(&forward))
@@ -212,7 +222,7 @@ impl<R: ServiceRt> Consensus<R> {
             }
             // Poll, because the metrics change several times per entry. Waking this task for each change
             // would cost more than the rest of an unbatched commit.
-            R::sleep(STOPPED_CHECK).await;
+            R::sleep(STOPPED_POLL_INTERVAL).await;
             if metrics.changed().await.is_err() {
                 return "openraft has stopped".to_owned();
             }
@@ -234,6 +244,8 @@ impl<R: ServiceRt> Consensus<R> {
         self.log.close();
     }
 
+    /// Returns the error for a request that needs the leader. It redirects the client if a live leader is
+    /// known.
     pub(super) fn not_leader(&self, forward: &ForwardToLeader<Cfg<R>>) -> Problem {
         match forward.leader_id {
             Some(id) if id != self.id && !self.is_leader_silent() => {
@@ -251,11 +263,11 @@ impl<R: ServiceRt> Consensus<R> {
 
 /// Converts configured members to the records that the log stores.
 pub(crate) fn nodes(members: &[Member]) -> BTreeMap<u64, PeerNode> {
-    let node = |member: &Member| PeerNode {
+    let to_node = |member: &Member| PeerNode {
         peer_addr: member.peer_addr.clone(),
         client_url: member.client_url(),
         disk: None,
         cluster: None,
     };
-    members.iter().map(|member| (member.id, node(member))).collect()
+    members.iter().map(|member| (member.id, to_node(member))).collect()
 }

@@ -4,11 +4,12 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// The id of a data directory.
+/// The id of a data directory. A member that restarts with an empty directory gets a new one, which tells its
+/// peers that it has lost its votes and log entries.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskId(pub(super) Uuid);
 
-/// The id of a cluster.
+/// The id of a cluster, chosen at bootstrap. Members of different clusters reject each other's connections.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterId(pub(super) Uuid);
 

@@ -7,7 +7,9 @@ use crate::timing::Timing;
 /// The number of entries between two snapshots.
 pub(crate) const SNAPSHOT_EVERY: u64 = 5_000;
 /// The number of entries that log compaction keeps, so that a slightly lagging follower needs no snapshot.
-const LOG_KEPT: u64 = 1_000;
+const RETAINED_ENTRIES: u64 = 1_000;
+/// The most entries in one `AppendEntries` request.
+const ENTRIES_PER_REQUEST_MAX: u64 = 300;
 
 /// Returns one member's configuration. Only tests pass a `snapshot_every` other than [`SNAPSHOT_EVERY`].
 pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
@@ -30,8 +32,8 @@ pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
         // have.
         enable_leader_restore: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
-        max_in_snapshot_log_to_keep: LOG_KEPT.min(snapshot_every),
-        max_payload_entries: 300,
+        max_in_snapshot_log_to_keep: RETAINED_ENTRIES.min(snapshot_every),
+        max_payload_entries: ENTRIES_PER_REQUEST_MAX,
         // Our batcher has already waited for more commands.
         api_batch_linger_ms: Some(0),
         ..Config::default()
@@ -54,9 +56,11 @@ mod tests {
 
     #[test]
     fn the_election_timeout_covers_a_round_trip_and_two_writes() {
-        for ms in [300, 1_000, 2_000] {
-            let settings = settings(SNAPSHOT_EVERY, format!("{ms}ms").parse().unwrap());
-            assert!(settings.election_timeout_max > 3 * ms);
+        for round_trip_ms in [300, 1_000, 2_000] {
+            let timing: Timing = format!("{round_trip_ms}ms").parse().unwrap();
+            let settings = settings(SNAPSHOT_EVERY, timing);
+            // Each disk write may take as long as a round trip.
+            assert!(settings.election_timeout_max > 3 * round_trip_ms);
         }
     }
 }

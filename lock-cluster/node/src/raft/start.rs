@@ -1,4 +1,4 @@
-//! Starts a member's Raft instance and its timers.
+//! Creates a [`Consensus`]: starts a member's openraft instance, and its heartbeat and election timers.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -26,7 +26,7 @@ impl<R: ServiceRt> Consensus<R> {
         id: u64,
         members: &[Member],
         log: LogStore<R>,
-        machine: StateMachine<R>,
+        state_machine: StateMachine<R>,
         network: N,
         snapshot_every: u64,
     ) -> anyhow::Result<Self>
@@ -34,14 +34,16 @@ impl<R: ServiceRt> Consensus<R> {
         N: RaftNetworkFactory<Cfg<R>>,
         N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
     {
-        Self::start_with_timing(id, members, log, machine, network, snapshot_every, Timing::default()).await
+        Self::start_with_timing(id, members, log, state_machine, network, snapshot_every, Timing::default())
+            .await
     }
 
+    /// Like [`Consensus::start`], with timeouts that are scaled by `timing`.
     pub(crate) async fn start_with_timing<N>(
         id: u64,
         members: &[Member],
         log: LogStore<R>,
-        machine: StateMachine<R>,
+        state_machine: StateMachine<R>,
         network: N,
         snapshot_every: u64,
         timing: Timing,
@@ -50,33 +52,40 @@ impl<R: ServiceRt> Consensus<R> {
         N: RaftNetworkFactory<Cfg<R>>,
         N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
     {
-        let raft =
-            Raft::new(id, Arc::new(settings(snapshot_every, timing)), network, log.clone(), machine).await?;
+        let config = Arc::new(settings(snapshot_every, timing));
+        let raft = Raft::new(id, config, network, log.clone(), state_machine).await?;
         // Wait for openraft's first metrics. Until then, the log and its disk ids appear empty.
         raft.with_raft_state(|_| ()).await?;
+
         let consensus = Self {
             id,
             raft,
             log,
-            changing: Arc::default(),
-            removed: Arc::default(),
+            membership_lock: Arc::default(),
+            reported_removal: Arc::default(),
             configured: Arc::new(nodes(members)),
             timing,
             is_campaigning: Arc::new(AtomicBool::new(true)),
             is_stalled: Arc::default(),
             round_trips: Arc::default(),
             stopping: CancellationToken::new(),
+            // A real member replaces these two defaults, through `with_addresses` and `with_leader_contact`.
             addresses: Arc::new(AddressBook::new(id, Addresses::Logged, nodes(members))),
-            silence: Arc::new(|| Duration::ZERO),
+            since_leader_contact: Arc::new(|| Duration::ZERO),
         };
-        let timers = Timers::new(consensus.clone());
-        let stopping = consensus.stopping.clone();
+        consensus.spawn_timers();
+        Ok(consensus)
+    }
+
+    /// Runs the heartbeat and election timers in a background task.
+    fn spawn_timers(&self) {
+        let timers = Timers::new(self.clone());
+        let stopping = self.stopping.clone();
         let run_timers = async move {
             // Ends when this member stops, or when openraft has stopped.
             let _ = R::select2(stopping.cancelled(), timers.run()).await;
         };
         // Dropping the handle detaches the task.
         drop(R::spawn(run_timers));
-        Ok(consensus)
     }
 }

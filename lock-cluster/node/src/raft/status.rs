@@ -26,12 +26,7 @@ impl<R: ServiceRt> Consensus<R> {
             cluster_id: cluster_of(&metrics).map(|cluster| cluster.0),
             role: self.role(&metrics),
             term: metrics.current_term,
-            // openraft keeps naming the last leader, even if it is silent, has transferred leadership, or has
-            // lost its quorum.
-            leader: metrics.current_leader.filter(|id| match *id == self.id {
-                true => metrics.state == ServerState::Leader && !self.cannot_commit(),
-                false => metrics.state != ServerState::Shutdown && !self.is_leader_silent(),
-            }),
+            leader: self.live_leader(&metrics),
             last_log_index: metrics.last_log_index,
             committed_index: metrics.local_committed.map(|position| position.index),
             applied_index: metrics.last_applied.map(|position| position.index),
@@ -56,7 +51,8 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// The longest round-trip time to a reachable peer, capped at `--max-round-trip`.
     pub(super) fn longest_round_trip(&self) -> Option<Duration> {
-        Some(self.round_trips().into_values().max()?.min(self.timing.max_round_trip()))
+        let longest = self.round_trips().into_values().max()?;
+        Some(longest.min(self.timing.max_round_trip()))
     }
 
     /// Records the round-trip time to a member, or `None` if it did not respond.
@@ -67,6 +63,18 @@ impl<R: ServiceRt> Consensus<R> {
             Some(round_trip) => round_trips.insert(member, round_trip),
             None => round_trips.remove(&member),
         };
+    }
+
+    /// Returns the leader, if it is working. openraft keeps naming the last leader, even if it is silent, has
+    /// transferred leadership, or has lost its quorum.
+    fn live_leader(&self, metrics: &RaftMetrics<Cfg<R>>) -> Option<u64> {
+        let leader = metrics.current_leader?;
+        let is_live = if leader == self.id {
+            metrics.state == ServerState::Leader && !self.cannot_commit()
+        } else {
+            metrics.state != ServerState::Shutdown && !self.is_leader_silent()
+        };
+        is_live.then_some(leader)
     }
 
     fn role(&self, metrics: &RaftMetrics<Cfg<R>>) -> Role {
@@ -80,11 +88,12 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
+    /// The members in the log, with their current addresses.
     fn members(&self, metrics: &RaftMetrics<Cfg<R>>) -> Vec<MemberStatus> {
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let log = members_of(metrics);
-        let status = |(id, logged): (&u64, &PeerNode)| {
+        let member_status = |(id, logged): (&u64, &PeerNode)| {
             let node = self.addresses.to_show(*id, &log).unwrap_or_else(|| logged.clone());
             MemberStatus {
                 id: *id,
@@ -94,33 +103,40 @@ impl<R: ServiceRt> Consensus<R> {
                 disk_recorded: logged.disk.is_some(),
             }
         };
-        membership.nodes().map(status).collect()
+        membership.nodes().map(member_status).collect()
     }
 
     /// The other members' replication progress, which only a leader knows.
     fn replication(&self, metrics: &RaftMetrics<Cfg<R>>) -> Vec<Replication> {
-        let Some(matched) = &metrics.replication else {
+        let Some(matched_by_member) = &metrics.replication else {
             return Vec::new();
         };
-        let entries = |last: Option<u64>| last.map_or(0, |index| index + 1);
+        let log_len = |last_index: Option<u64>| last_index.map_or(0, |index| index + 1);
         let silent_ms = |id: &u64| {
-            let answered = metrics.heartbeat.as_ref()?.get(id)?.as_ref()?;
-            u64::try_from(R::since(**answered).as_millis()).ok()
+            let acked_at = metrics.heartbeat.as_ref()?.get(id)?.as_ref()?;
+            u64::try_from(R::since(**acked_at).as_millis()).ok()
         };
-        let others = matched.iter().filter(|(id, _)| **id != self.id);
-        others
-            .map(|(id, matched)| {
-                let matched_index = matched.as_ref().map(|position| position.index);
-                let lag = entries(metrics.last_log_index).saturating_sub(entries(matched_index));
-                Replication { id: *id, matched_index, lag, silent_ms: silent_ms(id) }
-            })
-            .collect()
+
+        let mut followers = Vec::new();
+        for (id, matched) in matched_by_member {
+            if *id == self.id {
+                continue;
+            }
+            let matched_index = matched.as_ref().map(|position| position.index);
+            let lag = log_len(metrics.last_log_index).saturating_sub(log_len(matched_index));
+            followers.push(Replication { id: *id, matched_index, lag, silent_ms: silent_ms(id) });
+        }
+        followers
     }
 }
 
-/// Whether a change of voters is not committed yet, or lacks its second entry.
+/// Whether a change of voters is not committed yet, or is still in joint consensus, where both the old and
+/// the new set of voters apply.
 fn is_changing_voters<R: ServiceRt>(metrics: &RaftMetrics<Cfg<R>>) -> bool {
-    let newest = metrics.membership_config.membership().get_joint_config();
+    let voter_sets = metrics.membership_config.membership().get_joint_config();
     let committed = &metrics.committed_membership_config;
-    newest.len() > 1 || (committed.log_id().is_some() && newest != committed.membership().get_joint_config())
+    let is_joint = voter_sets.len() > 1;
+    let is_uncommitted =
+        committed.log_id().is_some() && voter_sets != committed.membership().get_joint_config();
+    is_joint || is_uncommitted
 }

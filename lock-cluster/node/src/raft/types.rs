@@ -142,6 +142,8 @@ pub struct Batch(Bytes);
 impl Batch {
     /// The format version, which is the first byte of every batch. A member stops if it finds an unknown one.
     const FORMAT: u8 = 2;
+    /// The format of version 0.1, which also recorded the leader.
+    const LEGACY_FORMAT: u8 = 1;
 
     /// Encodes commands.
     pub fn encode(content: &BatchContent) -> Self {
@@ -152,13 +154,13 @@ impl Batch {
 
     /// Decodes the commands. An error means that this program cannot read the log.
     pub fn decode(&self) -> io::Result<BatchContent> {
-        let invalid = |what| io::Error::new(io::ErrorKind::InvalidData, what);
+        let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
         let unreadable =
             |error: postcard::Error| invalid(format!("a batch in the log is unreadable: {error}"));
+
         match self.0.split_first() {
             Some((&Self::FORMAT, content)) => postcard::from_bytes(content).map_err(unreadable),
-            // Version 0.1 also recorded the leader.
-            Some((1, content)) => {
+            Some((&Self::LEGACY_FORMAT, content)) => {
                 let (at, _leader, commands): (_, NodeId, _) =
                     postcard::from_bytes(content).map_err(unreadable)?;
                 Ok(BatchContent { at, commands })
@@ -186,7 +188,8 @@ impl Serialize for Batch {
 
 impl<'de> Deserialize<'de> for Batch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self(Bytes::copy_from_slice(<&[u8]>::deserialize(deserializer)?)))
+        let bytes = <&[u8]>::deserialize(deserializer)?;
+        Ok(Self(Bytes::copy_from_slice(bytes)))
     }
 }
 
@@ -203,15 +206,19 @@ mod tests {
             commands: vec![Command::Expire, Command::Expire],
         };
         let batch = Batch::encode(&content);
+
         let wire = postcard::to_stdvec(&batch).unwrap();
         let received: Batch = postcard::from_bytes(&wire).unwrap();
+
         assert_eq!(received, batch);
         assert_eq!(received.decode().unwrap(), content);
     }
 
     #[test]
     fn a_batch_of_a_newer_format_is_refused() {
-        let error = Batch(Bytes::from_static(&[9, 1, 2, 3])).decode().unwrap_err();
+        const UNKNOWN_FORMAT: u8 = 9;
+        let batch = Batch(Bytes::from_static(&[UNKNOWN_FORMAT, 1, 2, 3]));
+        let error = batch.decode().unwrap_err();
         assert!(error.to_string().contains("format 9"), "{error}");
     }
 }

@@ -23,32 +23,35 @@ pub(in crate::raft) struct LogClaim {
 }
 
 impl LogClaim {
+    /// Returns a claim for each log id in the request: its entries, the previous entry and the commit
+    /// position.
     pub(in crate::raft) fn all_in(request: &AppendEntriesRequest<C>) -> impl Iterator<Item = Self> {
-        let entries = request.entries.iter().map(|entry| entry.log_id);
-        let named = entries.chain(request.prev_log_id).chain(request.leader_commit);
-        named.map(|entry| Self { leader: request.vote, entry })
+        let entry_ids = request.entries.iter().map(|entry| entry.log_id);
+        let positions = entry_ids.chain(request.prev_log_id).chain(request.leader_commit);
+        positions.map(|entry| Self { leader: request.vote, entry })
     }
 
     /// Whether this claim is impossible, given a member's current term and its last committed entry.
     fn contradicts(self, term: u64, committed: Position) -> bool {
         // A leader that was replaced may have entries that were never committed.
-        let has_all_committed = self.leader.leader_id.term >= term;
+        let is_current_leader = self.leader.leader_id.term >= term;
         // Positions are ordered by their terms first. Within one log, that is the order of their indexes.
         let fit_into_one_log = self.entry.cmp(&committed) == self.entry.index.cmp(&committed.index);
-        has_all_committed && !fit_into_one_log
+        is_current_leader && !fit_into_one_log
     }
 
-    /// Whether this member has the claim's vote and entry.
+    /// Whether this member has the claim's vote and entry. A leader checks this when a follower asks it to
+    /// confirm a claim.
     pub(in crate::raft) fn is_true_of(self, consensus: &Consensus<Tokio>) -> io::Result<bool> {
         let state = consensus.log.state()?;
         let index = self.entry.index;
         let entries = consensus.log.entries(index..index.saturating_add(1), usize::MAX)?;
-        let found = entries.first().map(|entry| entry.log_id).or(state.purged);
-        Ok(state.vote == Some(self.leader) && found == Some(self.entry))
+        let own_entry = entries.first().map(|entry| entry.log_id).or(state.purged);
+        Ok(state.vote == Some(self.leader) && own_entry == Some(self.entry))
     }
 }
 
-/// Returns a claim that contradicts what this member has committed.
+/// Returns a proof of divergence, if there is one: a claim that contradicts what this member has committed.
 pub(in crate::raft) fn find_proof(
     consensus: &Consensus<Tokio>,
     claims: impl IntoIterator<Item = LogClaim>,
@@ -74,14 +77,21 @@ mod tests {
 
     #[test]
     fn two_entries_prove_divergence_exactly_if_no_log_can_contain_both() {
-        let all_terms = (0..81).map(|number: u64| [1, 3, 9, 27].map(|digit| number / digit % 3));
-        let logs = Vec::from_iter(all_terms.filter(|terms| terms.is_sorted()));
-        let entries = || (0..3).flat_map(|term| (0..4).map(move |index| at(term, index)));
-        let has = |log: &[u64; 4], entry: Position| log[entry.index as usize] == entry.leader_id.term;
+        const TERMS: u64 = 3;
+        const LOG_LEN: u32 = 4;
+        // Model a log as the term of each entry. Counting in base `TERMS` yields every sequence of terms,
+        // and the valid logs are those whose terms never decrease.
+        let digits = |number: u64| [0, 1, 2, 3].map(|place| number / TERMS.pow(place) % TERMS);
+        let logs: Vec<_> = (0..TERMS.pow(LOG_LEN)).map(digits).filter(|terms| terms.is_sorted()).collect();
+        let entries = || (0..TERMS).flat_map(|term| (0..LOG_LEN).map(move |index| at(term, index.into())));
+        let contains = |log: &[u64], entry: Position| log[entry.index as usize] == entry.leader_id.term;
+        let current_term = TERMS;
+
         for committed in entries() {
             for sent in entries() {
-                let is_possible = logs.iter().any(|log| has(log, committed) && has(log, sent));
-                assert_eq!(claim(3, sent).contradicts(3, committed), !is_possible, "{sent}, {committed}");
+                let is_possible = logs.iter().any(|log| contains(log, committed) && contains(log, sent));
+                let is_proof = claim(current_term, sent).contradicts(current_term, committed);
+                assert_eq!(is_proof, !is_possible, "{sent}, {committed}");
             }
         }
     }
@@ -89,7 +99,11 @@ mod tests {
     /// Figure 8 of the Raft paper: the leader of term 4 has committed an entry of term 2.
     #[test]
     fn a_late_request_from_a_deposed_leader_does_not_prove_divergence() {
-        assert!(!claim(3, at(3, 2)).contradicts(4, at(2, 2)));
-        assert!(claim(5, at(3, 2)).contradicts(4, at(2, 2)));
+        let current_term = 4;
+        let committed = at(2, 2);
+        let conflicting = at(3, 2);
+
+        assert!(!claim(current_term - 1, conflicting).contradicts(current_term, committed));
+        assert!(claim(current_term + 1, conflicting).contradicts(current_term, committed));
     }
 }

@@ -16,7 +16,7 @@ use crate::raft::storage::identity::{self, Identity};
 use crate::raft::storage::log::disk::{LOG, LogFile, LogFiles};
 use crate::raft::storage::snapshot::{self, SnapshotDir};
 
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Watches the data directory of a running member.
 #[derive(Clone)]
@@ -26,7 +26,7 @@ pub(crate) struct FileWatchdog {
     log: LogFiles,
     snapshots: Arc<SnapshotDir>,
     /// The log files' metadata at the last check.
-    seen: BTreeMap<PathBuf, Metadata>,
+    last_metadata: BTreeMap<PathBuf, Metadata>,
 }
 
 impl FileWatchdog {
@@ -41,33 +41,36 @@ impl FileWatchdog {
         snapshots: Arc<SnapshotDir>,
     ) -> io::Result<Self> {
         let dir = std::path::absolute(dir)?;
-        let mut seen = BTreeMap::new();
+        let mut last_metadata = BTreeMap::new();
         for LogFile { path, .. } in log.list() {
             let file = File::open(dir.join(&path))?;
             file.sync_all()?;
-            seen.insert(path, file.metadata()?);
+            last_metadata.insert(path, file.metadata()?);
         }
+
         // The other files were synced before they were renamed into place.
         for folder in [dir.join(LOG), dir.join(snapshot::FOLDER), dir.clone()] {
             File::open(folder)?.sync_all()?;
         }
-        Ok(Self { dir, identity, log, snapshots, seen })
+        Ok(Self { dir, identity, log, snapshots, last_metadata })
     }
 
     /// Waits until one of the member's files is lost or replaced, and returns the reason.
-    pub(crate) async fn lost(mut self) -> String {
+    pub(crate) async fn wait_for_loss(mut self) -> String {
         loop {
-            tokio::time::sleep(CHECK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
+
+            // The check blocks, so a clone runs it on another thread, and comes back with the new metadata.
             let mut watchdog = self.clone();
             let files = self.log.list();
-            let checked = tokio::task::spawn_blocking(move || (watchdog.lost_file(&files), watchdog)).await;
-            let Ok((lost, watchdog)) = checked else { continue };
+            let check = tokio::task::spawn_blocking(move || (watchdog.find_lost_file(&files), watchdog));
+            let Ok((lost_path, watchdog)) = check.await else { continue };
             self = watchdog;
-            let is_purged = |path: &PathBuf| {
-                path.starts_with(LOG) && self.log.list().iter().all(|file| file.path != *path)
-            };
+
             // The log may have deleted one of its files during the check.
-            if let Some(path) = lost.filter(|path| !is_purged(path)) {
+            if let Some(path) = lost_path
+                && !self.is_purged(&path)
+            {
                 return format!(
                     "its data directory {} was deleted, emptied or replaced while it ran: a restart would \
                      lose its writes to the file {}",
@@ -78,36 +81,45 @@ impl FileWatchdog {
         }
     }
 
+    /// Whether `path` is a log file that the log no longer needs.
+    fn is_purged(&self, path: &Path) -> bool {
+        path.starts_with(LOG) && self.log.list().iter().all(|file| file.path != path)
+    }
+
     /// Returns a file that lacks acknowledged data. Blocks on the disk.
-    fn lost_file(&mut self, log: &[LogFile]) -> Option<PathBuf> {
+    fn find_lost_file(&mut self, log: &[LogFile]) -> Option<PathBuf> {
         if is_lost(self.identity.is_stored()) {
             return Some(identity::FILE.into());
         }
         if is_lost(self.snapshots.is_stored()) {
             return Some(Path::new(snapshot::FOLDER).join(snapshot::FILE));
         }
-        self.seen.retain(|path, _| log.iter().any(|file| file.path == *path));
+
+        // Forget the files that the log has purged.
+        self.last_metadata.retain(|path, _| log.iter().any(|file| file.path == *path));
         log.iter().find(|file| is_lost(self.has_records(file))).map(|file| file.path.clone())
     }
 
     /// Whether the file at this path still contains everything that the log wrote to it.
     fn has_records(&mut self, file: &LogFile) -> io::Result<bool> {
-        let found = fs::metadata(self.dir.join(&file.path))?;
+        let metadata = fs::metadata(self.dir.join(&file.path))?;
         // The log keeps its files open, so no other file can get their inode. It only appends.
-        let is_same = self.seen.get(&file.path).is_none_or(|seen| {
-            (seen.dev(), seen.ino()) == (found.dev(), found.ino()) && seen.len() <= found.len()
+        let is_same_file = self.last_metadata.get(&file.path).is_none_or(|previous| {
+            let is_same_inode = previous.dev() == metadata.dev() && previous.ino() == metadata.ino();
+            is_same_inode && previous.len() <= metadata.len()
         });
-        let is_whole_copy = file.final_bytes == Some(found.len());
-        self.seen.insert(file.path.clone(), found);
-        Ok(is_same || is_whole_copy)
+        let is_whole_copy = file.final_bytes == Some(metadata.len());
+
+        self.last_metadata.insert(file.path.clone(), metadata);
+        Ok(is_same_file || is_whole_copy)
     }
 }
 
 /// Whether a check found its file missing or changed. Other errors, such as too many open files, say nothing
 /// about the data.
-fn is_lost(is_there: io::Result<bool>) -> bool {
-    match is_there {
-        Ok(is_there) => !is_there,
+fn is_lost(check: io::Result<bool>) -> bool {
+    match check {
+        Ok(is_intact) => !is_intact,
         Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
     }
 }

@@ -14,6 +14,7 @@ pub(crate) enum UnusableData {
         "its history differs from the cluster's: its committed entries conflict with the log of the leader, \
          member {leader}. This happens if members are restored from copies made at different times"
     )]
+    /// The member has committed entries that conflict with the leader's log.
     Diverged { leader: u64 },
 }
 
@@ -21,18 +22,19 @@ pub(crate) enum UnusableData {
 pub(crate) struct RecoveryAdvice {
     pub(crate) member: Member,
     pub(crate) stale_marker: StaleMarker,
-    /// A program that hosts all members cannot replace one, and gives its own advice.
-    pub(crate) is_among_all: bool,
+    /// Whether one program hosts all members. It cannot replace a single one, and gives its own advice.
+    pub(crate) hosts_all_members: bool,
 }
 
 impl RecoveryAdvice {
     /// Returns the reason and, unless one program hosts all members, the recovery commands.
-    pub(crate) fn explain(&self, why: &UnusableData) -> String {
-        if self.is_among_all {
-            return why.to_string();
+    pub(crate) fn explain(&self, reason: &UnusableData) -> String {
+        if self.hosts_all_members {
+            return reason.to_string();
         }
+
         let Member { id, peer_addr, client_addr } = &self.member;
-        let first = match why {
+        let introduction = match reason {
             UnusableData::Lost(_) => {
                 "If its newest data still exists, put it back, and start this program again. Only if that \
                  data is lost, and while the other members run"
@@ -44,8 +46,9 @@ impl RecoveryAdvice {
             }
         };
         let last_resort = self.stale_marker.last_resort().map(|text| text + "\n").unwrap_or_default();
+
         format!(
-            "{why}.\n{first}:\n  \
+            "{reason}.\n{introduction}:\n  \
              1. lockctl members remove {id}\n  \
              2. Move its data directory aside. Start this program without --bootstrap, or with all members \
              in --member.\n  \

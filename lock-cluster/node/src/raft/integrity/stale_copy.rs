@@ -56,14 +56,16 @@ pub(in crate::raft) struct ProgressTracker {
 }
 
 impl ProgressTracker {
+    /// Records a member's progress, unless a higher one is known for the same disk.
     pub(in crate::raft) fn record(&self, member: u64, report: ObservedProgress) {
         let mut reported = lock(&self.reported);
-        let known = reported.entry(member).or_insert(report);
-        if known.disk != report.disk || known.progress < report.progress {
-            *known = report;
+        let highest = reported.entry(member).or_insert(report);
+        if highest.disk != report.disk || highest.progress < report.progress {
+            *highest = report;
         }
     }
 
+    /// Records that this member has received a snapshot that ends at `last`.
     pub(in crate::raft) fn record_snapshot(&self, last: Option<Position>) {
         let mut snapshot = lock(&self.snapshot);
         *snapshot = last.max(*snapshot);
@@ -71,26 +73,39 @@ impl ProgressTracker {
 
     /// Returns the highest progress that is known of a member. Its last report is up to a second
     /// old, but a leader also knows each entry that the member has acknowledged since.
-    pub(in crate::raft) fn seen(
+    pub(in crate::raft) fn highest_observed(
         &self,
         member: u64,
         metrics: Option<&RaftMetrics<C>>,
     ) -> Option<ObservedProgress> {
-        if let Some(acknowledged) = metrics.and_then(|metrics| acknowledged(metrics, member)) {
+        if let Some(acknowledged) = metrics.and_then(|metrics| acknowledged_progress(metrics, member)) {
             self.record(member, acknowledged);
         }
         lock(&self.reported).get(&member).copied()
     }
 
-    /// Whether this member, with this disk and this log, has lost something that was seen on it.
-    pub(in crate::raft) fn is_behind(&self, seen: ObservedProgress, disk: DiskId, log: DeviceState) -> bool {
+    /// Whether this member, with this disk and this log, has lost progress that a peer observed on it.
+    pub(in crate::raft) fn is_behind(
+        &self,
+        observed: ObservedProgress,
+        disk: DiskId,
+        log: DeviceState,
+    ) -> bool {
+        if observed.disk != disk {
+            return false;
+        }
         let term = log.vote.map_or(0, |vote| vote.leader_id.term);
-        seen.disk == disk && Progress { term, last: log.last.max(*lock(&self.snapshot)) } < seen.progress
+        let last = log.last.max(*lock(&self.snapshot));
+        let own = Progress { term, last };
+        own < observed.progress
     }
 }
 
-fn acknowledged(metrics: &RaftMetrics<C>, member: u64) -> Option<ObservedProgress> {
-    let last = (*metrics.replication.as_ref()?.get(&member)?)?;
+/// Returns what a member has acknowledged to this leader. `None` if this member does not lead, or does not
+/// know.
+fn acknowledged_progress(metrics: &RaftMetrics<C>, member: u64) -> Option<ObservedProgress> {
+    let matched_by_member = metrics.replication.as_ref()?;
+    let last = matched_by_member.get(&member).copied().flatten()?;
     let disk = metrics.membership_config.membership().get_node(&member)?.disk?;
     Some(ObservedProgress { disk, progress: Progress { term: metrics.current_term, last: Some(last) } })
 }
@@ -114,35 +129,46 @@ mod tests {
 
     #[test]
     fn a_disk_is_behind_if_it_lacks_a_vote_or_an_entry_that_no_later_leader_has_removed() {
-        let (tracker, disk) = (ProgressTracker::default(), DiskId::new());
-        let seen = ObservedProgress { disk, progress: Progress { term: 3, last: at(3, 10) } };
-        for (own, is_behind) in [
+        let tracker = ProgressTracker::default();
+        let disk = DiskId::new();
+        let observed = ObservedProgress { disk, progress: Progress { term: 3, last: at(3, 10) } };
+
+        // (the member's own log, whether it is behind)
+        let cases = [
             (log(3, at(3, 10)), false),
             (log(3, at(3, 11)), false),
+            // The leader of term 4 may have removed the entry.
             (log(4, at(2, 5)), false),
             (log(3, at(3, 9)), true),
+            // A longer log does not help if it ends in an older term.
             (log(3, at(2, 20)), true),
             (log(2, at(2, 20)), true),
             (DeviceState::default(), true),
-        ] {
-            assert_eq!(tracker.is_behind(seen, disk, own), is_behind, "{own:?}");
-            assert!(!tracker.is_behind(seen, DiskId::new(), own), "that was seen on its earlier disk");
+        ];
+        for (own, is_behind) in cases {
+            assert_eq!(tracker.is_behind(observed, disk, own), is_behind, "{own:?}");
+            assert!(!tracker.is_behind(observed, DiskId::new(), own), "that was seen on its earlier disk");
         }
+
+        // A received snapshot makes up for the entries that the log lacks.
         tracker.record_snapshot(at(3, 10));
-        assert!(!tracker.is_behind(seen, disk, log(3, at(3, 2))));
+        assert!(!tracker.is_behind(observed, disk, log(3, at(3, 2))));
     }
 
     #[test]
     fn a_lower_report_counts_only_for_a_new_disk() {
-        let (tracker, disk) = (ProgressTracker::default(), DiskId::new());
-        let seen =
+        let tracker = ProgressTracker::default();
+        let disk = DiskId::new();
+        let observed =
             |disk, index| ObservedProgress { disk, progress: Progress { term: 3, last: at(3, index) } };
-        tracker.record(2, seen(disk, 10));
-        tracker.record(2, seen(disk, 4));
-        assert_eq!(tracker.seen(2, None), Some(seen(disk, 10)));
-        assert_eq!(tracker.seen(3, None), None);
-        let replaced = seen(DiskId::new(), 1);
+
+        tracker.record(2, observed(disk, 10));
+        tracker.record(2, observed(disk, 4));
+        assert_eq!(tracker.highest_observed(2, None), Some(observed(disk, 10)));
+        assert_eq!(tracker.highest_observed(3, None), None);
+
+        let replaced = observed(DiskId::new(), 1);
         tracker.record(2, replaced);
-        assert_eq!(tracker.seen(2, None), Some(replaced));
+        assert_eq!(tracker.highest_observed(2, None), Some(replaced));
     }
 }

@@ -29,25 +29,25 @@ impl StaleMarker {
         Self { dir: dir.to_owned() }
     }
 
-    /// Writes the marker, with the progress that `witness` observed on this disk. Returns why this member
-    /// must stop.
-    pub(in crate::raft) fn write(&self, witness: u64, seen: ObservedProgress) -> String {
-        let why = older_copy(&format!("member {witness}"));
-        let content = postcard::to_extend(&seen, Vec::new()).expect("plain data");
+    /// Writes the marker, with the progress that the member `witness` observed on this disk. Returns why this
+    /// member must stop.
+    pub(in crate::raft) fn write(&self, witness: u64, observed: ObservedProgress) -> String {
+        let reason = stale_copy_message(&format!("member {witness}"));
+        let content = postcard::to_extend(&observed, Vec::new()).expect("plain data");
         match durable::replace(&self.dir, FILE, &[&content]) {
-            Ok(()) => why,
+            Ok(()) => reason,
             Err(error) => {
                 format!(
-                    "{why}. The directory could not be marked as stale ({error}), so do not start a member \
-                     on it again"
+                    "{reason}. The directory could not be marked as stale ({error}), so do not start a \
+                     member on it again"
                 )
             }
         }
     }
 
-    /// Returns why the member must not start with this disk, log and snapshot, if it must not. Removes a
-    /// marker that no longer applies.
-    pub(crate) fn refusal(
+    /// Returns the reason if a marker forbids starting with this disk, log and snapshot. Removes a marker
+    /// that no longer applies.
+    pub(crate) fn startup_blocker(
         &self,
         disk: DiskId,
         log: DeviceState,
@@ -57,17 +57,19 @@ impl StaleMarker {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             content => content?,
         };
+
         let term = log.vote.map_or(0, |vote| vote.leader_id.term);
         let last = log.last.max(snapshot);
-        let has_ended = match postcard::from_bytes::<ObservedProgress>(&content) {
-            Ok(seen) if seen.disk != disk => true,
+        let is_obsolete = match postcard::from_bytes::<ObservedProgress>(&content) {
+            Ok(observed) if observed.disk != disk => true,
             // A higher term alone is not enough: the copy may have voted just before it stopped.
             Ok(ObservedProgress { progress, .. }) => term >= progress.term && last >= progress.last,
-            Err(_damaged) => false,
+            Err(_corrupt) => false,
         };
-        if !has_ended {
-            return Ok(Some(older_copy("another member")));
+        if !is_obsolete {
+            return Ok(Some(stale_copy_message("another member")));
         }
+
         fs::remove_file(self.path())?;
         Ok(None)
     }
@@ -90,7 +92,7 @@ impl StaleMarker {
     }
 }
 
-fn older_copy(witness: &str) -> String {
+fn stale_copy_message(witness: &str) -> String {
     format!(
         "its data directory is an older copy: {witness} has seen votes or log entries on this disk that it \
          lacks, as after the restore of a disk or a virtual machine"
@@ -109,11 +111,13 @@ mod tests {
         Some(Position { leader_id: CommittedLeaderId::new(3), index })
     }
 
+    /// A log with a vote in `term`, whose last entry is `index`.
     fn log(term: u64, index: u64) -> DeviceState {
         DeviceState { vote: Some(Vote::new(term, 1)), last: entry(index), ..DeviceState::default() }
     }
 
-    fn seen() -> ObservedProgress {
+    /// The progress in the marker: a vote in term 4, and entry 10.
+    fn observed() -> ObservedProgress {
         ObservedProgress { disk: DISK, progress: Progress { term: 4, last: entry(10) } }
     }
 
@@ -121,17 +125,21 @@ mod tests {
     fn the_marker_blocks_startup_until_the_disk_has_both_the_vote_and_the_entry() {
         let dir = tempfile::tempdir().unwrap();
         let stale_marker = StaleMarker::in_directory(dir.path());
-        for (disk, log, snapshot, is_refused) in [
+
+        // (disk id, log, the snapshot's last entry, whether startup is blocked)
+        let cases = [
             (DISK, log(4, 9), None, true),
             (DISK, log(3, 10), None, true),
             (DISK, log(5, 9), None, true),
             (DISK, log(4, 10), None, false),
             (DISK, log(4, 2), entry(10), false),
             (DiskId::new(), DeviceState::default(), None, false),
-        ] {
-            stale_marker.write(2, seen());
-            assert_eq!(stale_marker.refusal(disk, log, snapshot).unwrap().is_some(), is_refused, "{log:?}");
-            assert_eq!(stale_marker.path().exists(), is_refused);
+        ];
+        for (disk, log, snapshot, is_blocked) in cases {
+            stale_marker.write(2, observed());
+            let blocker = stale_marker.startup_blocker(disk, log, snapshot).unwrap();
+            assert_eq!(blocker.is_some(), is_blocked, "{log:?}");
+            assert_eq!(stale_marker.path().exists(), is_blocked);
         }
     }
 
@@ -140,14 +148,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let stale_marker = StaleMarker::in_directory(dir.path());
         fs::write(stale_marker.path(), "").unwrap();
-        assert!(stale_marker.refusal(DISK, log(9, 99), None).unwrap().is_some());
+        assert!(stale_marker.startup_blocker(DISK, log(9, 99), None).unwrap().is_some());
     }
 
     #[test]
     fn a_failure_to_write_the_marker_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         durable::break_next_sync(dir.path(), FILE);
-        let why = StaleMarker::in_directory(dir.path()).write(2, seen());
-        assert!(why.ends_with("do not start a member on it again"), "{why}");
+        let reason = StaleMarker::in_directory(dir.path()).write(2, observed());
+        assert!(reason.ends_with("do not start a member on it again"), "{reason}");
     }
 }

@@ -11,24 +11,29 @@ use std::time::Duration;
 
 use crate::timing::Timing;
 
-// These four durations are multiples of the election timeout.
-const UNANSWERED_MAX: u32 = 2;
-/// Longer than it takes to replace a connection that has stalled.
-const UNCOMMITTED_MAX: u32 = 3;
-/// How long heartbeats pause: enough for an election and one retry.
-const SILENT_FOR: u32 = 4;
-const SENDING_FOR: u32 = 2;
+// These four durations are counted in election timeouts.
+
+/// A leader has stalled if no quorum responds for this long.
+const UNANSWERED_TIMEOUTS_MAX: u32 = 2;
+/// A leader has stalled if it commits none of its pending entries for this long. Replacing a dead connection
+/// takes less time.
+const UNCOMMITTED_TIMEOUTS_MAX: u32 = 3;
+/// How long a stalled leader pauses its heartbeats: enough for an election and one retry.
+const PAUSED_TIMEOUTS: u32 = 4;
+/// How long it then resumes them, before the next pause.
+const RESUMED_TIMEOUTS: u32 = 2;
 
 /// A leader's progress since its election.
 pub(super) struct Health {
-    timeout: Duration,
-    /// The time between two heartbeats.
-    heartbeat: Duration,
+    election_timeout: Duration,
+    heartbeat_interval: Duration,
     /// How long no quorum has responded in time.
-    unanswered: Duration,
+    unanswered_for: Duration,
     /// How long entries have been pending without any commit.
-    uncommitted: Duration,
+    uncommitted_for: Duration,
+    /// How long the current stall has lasted.
     stalled_for: Duration,
+    /// The indexes at the previous step.
     log: LogIndexes,
 }
 
@@ -53,35 +58,39 @@ pub(super) enum Stall {
 }
 
 impl Health {
-    pub(super) fn new(timing: Timing, heartbeat: Duration) -> Self {
+    pub(super) fn new(timing: Timing, heartbeat_interval: Duration) -> Self {
         Self {
-            timeout: timing.election_timeout(),
-            heartbeat,
-            unanswered: Duration::ZERO,
-            uncommitted: Duration::ZERO,
+            election_timeout: timing.election_timeout(),
+            heartbeat_interval,
+            unanswered_for: Duration::ZERO,
+            uncommitted_for: Duration::ZERO,
             stalled_for: Duration::ZERO,
             log: LogIndexes::default(),
         }
     }
 
-    /// Advances by one heartbeat. `answered` is the age of the last message that a quorum has acknowledged.
-    pub(super) fn step(&mut self, answered: Option<Duration>, log: LogIndexes) {
-        self.unanswered = match answered {
-            Some(age) if age < self.timeout => age,
-            _ => self.unanswered + self.heartbeat,
+    /// Advances by one heartbeat. `ack_age` is the age of the last message that a quorum has acknowledged.
+    pub(super) fn step(&mut self, ack_age: Option<Duration>, log: LogIndexes) {
+        self.unanswered_for = match ack_age {
+            Some(age) if age < self.election_timeout => age,
+            _ => self.unanswered_for + self.heartbeat_interval,
         };
-        let is_waiting = log.committed == self.log.committed && log.committed < log.last;
-        self.uncommitted = if is_waiting { self.uncommitted + self.heartbeat } else { Duration::ZERO };
+
+        let is_commit_stuck = log.committed == self.log.committed && log.committed < log.last;
+        self.uncommitted_for =
+            if is_commit_stuck { self.uncommitted_for + self.heartbeat_interval } else { Duration::ZERO };
+
         self.stalled_for =
-            if self.stall().is_some() { self.stalled_for + self.heartbeat } else { Duration::ZERO };
+            if self.stall().is_some() { self.stalled_for + self.heartbeat_interval } else { Duration::ZERO };
         self.log = log;
     }
 
+    /// Returns why this leader has stalled, or `None` if it is healthy.
     pub(super) fn stall(&self) -> Option<Stall> {
-        if self.unanswered >= self.timeout * UNANSWERED_MAX {
+        if self.unanswered_for >= self.election_timeout * UNANSWERED_TIMEOUTS_MAX {
             return Some(Stall::Unanswered);
         }
-        if self.uncommitted >= self.timeout * UNCOMMITTED_MAX {
+        if self.uncommitted_for >= self.election_timeout * UNCOMMITTED_TIMEOUTS_MAX {
             return Some(Stall::Uncommitted);
         }
         None
@@ -90,8 +99,9 @@ impl Health {
     /// Whether to skip this heartbeat. Entries need no such rule: a leader without a quorum accepts no new
     /// ones, and resends old ones only over a new connection.
     pub(super) fn pauses_heartbeats(&self) -> bool {
-        let timeouts = self.stalled_for.div_duration_f64(self.timeout) as u32;
-        self.stall().is_some() && timeouts % (SILENT_FOR + SENDING_FOR) < SILENT_FOR
+        let stalled_timeouts = self.stalled_for.div_duration_f64(self.election_timeout) as u32;
+        let position_in_cycle = stalled_timeouts % (PAUSED_TIMEOUTS + RESUMED_TIMEOUTS);
+        self.stall().is_some() && position_in_cycle < PAUSED_TIMEOUTS
     }
 }
 
@@ -99,42 +109,46 @@ impl Health {
 mod tests {
     use super::*;
 
-    const FRESH: Option<Duration> = Some(Duration::ZERO);
+    const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+    const STEPS_PER_SECOND: usize = 10;
+    const JUST_ACKED: Option<Duration> = Some(Duration::ZERO);
 
     fn log(last: u64, committed: u64) -> LogIndexes {
         LogIndexes { last: Some(last), committed: Some(committed) }
     }
 
     /// Returns a letter for the middle of each of twelve seconds: `.` healthy, `s` stalled and silent, `h`
-    /// stalled but sending heartbeats.
-    fn seconds(mut at: impl FnMut(u64) -> (Option<Duration>, LogIndexes)) -> String {
-        let mut health = Health::new(Timing::default(), Duration::from_millis(100));
-        let steps = (0..120).map(|step| {
-            let (answered, log) = at(step);
-            health.step(answered, log);
-            match (health.stall(), health.pauses_heartbeats()) {
-                (None, _) => '.',
-                (Some(_), true) => 's',
-                (Some(_), false) => 'h',
+    /// stalled but sending heartbeats. `inputs_at` returns the arguments for each [`Health::step`].
+    fn timeline(mut inputs_at: impl FnMut(u64) -> (Option<Duration>, LogIndexes)) -> String {
+        let mut health = Health::new(Timing::default(), HEARTBEAT_INTERVAL);
+        let steps = (0..12 * STEPS_PER_SECOND as u64).map(|step| {
+            let (ack_age, log) = inputs_at(step);
+            health.step(ack_age, log);
+            match health.stall() {
+                None => '.',
+                Some(_) if health.pauses_heartbeats() => 's',
+                Some(_) => 'h',
             }
         });
-        steps.skip(5).step_by(10).collect()
+        steps.skip(STEPS_PER_SECOND / 2).step_by(STEPS_PER_SECOND).collect()
     }
 
     #[test]
     fn an_idle_leader_is_healthy_and_so_is_one_whose_commits_are_slow_or_far_behind() {
-        assert_eq!(seconds(|_| (FRESH, log(7, 7))), "............");
-        assert_eq!(seconds(|step| (FRESH, log(1_000 + step, step / 25))), "............");
+        assert_eq!(timeline(|_| (JUST_ACKED, log(7, 7))), "............");
+        // One commit every 2.5 seconds, just within the limit.
+        assert_eq!(timeline(|step| (JUST_ACKED, log(1_000 + step, step / 25))), "............");
     }
 
     #[test]
     fn a_leader_without_acknowledgements_pauses_its_heartbeats() {
-        assert_eq!(seconds(|_| (None, log(8, 7))), "..sssshhssss");
+        assert_eq!(timeline(|_| (None, log(8, 7))), "..sssshhssss");
     }
 
     #[test]
     fn a_leader_that_cannot_commit_pauses_its_heartbeats_until_it_can() {
-        assert_eq!(seconds(|_| (FRESH, log(8, 7))), "...sssshhsss");
-        assert_eq!(seconds(|step| (FRESH, log(8, if step < 50 { 7 } else { 8 }))), "...ss.......");
+        assert_eq!(timeline(|_| (JUST_ACKED, log(8, 7))), "...sssshhsss");
+        // The entry is committed after 5 seconds.
+        assert_eq!(timeline(|step| (JUST_ACKED, log(8, if step < 50 { 7 } else { 8 }))), "...ss.......");
     }
 }

@@ -12,13 +12,15 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::Tokio;
 
 /// An election starts one heartbeat after the timeout. This is shorter, so that the cause is logged first.
-const CHECK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Remembers the last logged state, so that only changes are logged.
 pub(crate) struct LeaderMonitor {
     consensus: Consensus<Tokio>,
+    /// Whether to log the first leader after startup, or only later changes.
     logs_first_leader: bool,
     last_leader: Option<Leader>,
+    /// Whether the loss of `last_leader` has been logged.
     is_leader_lost: bool,
     /// When this member last led. Until then, it could not expect any heartbeats.
     led_at: Instant,
@@ -48,7 +50,7 @@ impl LeaderMonitor {
         loop {
             self.check_quorum(&is_reachable);
             self.check_leader();
-            sleep(CHECK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -59,10 +61,11 @@ impl LeaderMonitor {
         let reachable = membership.voter_ids().filter(|&id| is_reachable(id)).count();
         // A new member does not know any voters yet.
         let has_quorum = voters == 0 || 2 * reachable > voters;
-        match (self.has_quorum, has_quorum) {
-            (true, false) => log_cluster!(WARN, me, reachable, voters, "this member cannot reach a quorum"),
-            (false, true) => log_cluster!(RECOVERY, me, reachable, voters, "a quorum is reachable again"),
-            _ => {}
+
+        if self.has_quorum && !has_quorum {
+            log_cluster!(WARN, me, reachable, voters, "this member cannot reach a quorum");
+        } else if !self.has_quorum && has_quorum {
+            log_cluster!(RECOVERY, me, reachable, voters, "a quorum is reachable again");
         }
         self.has_quorum = has_quorum;
     }
@@ -70,26 +73,29 @@ impl LeaderMonitor {
     fn check_leader(&mut self) {
         let me = self.consensus.id;
         let timeout = self.consensus.timing.election_timeout();
-        let is_silent = (self.consensus.silence)() > timeout;
-        let (leader, leads) = {
+        let is_leader_silent = (self.consensus.since_leader_contact)() > timeout;
+        let (leader, is_leader) = {
             let metrics = self.consensus.raft.metrics();
             let metrics = metrics.borrow_watched();
             let leader = metrics.current_leader.map(|id| Leader { id, term: metrics.current_term });
             (leader, metrics.state.is_leader())
         };
-        if leads {
+        if is_leader {
             // `timers.rs` reports a leader that has stalled.
             self.led_at = Instant::now();
         }
+
         // openraft keeps naming the last leader, even after a restart.
-        match leader.filter(|leader| if leader.id == me { leads } else { !is_silent }) {
-            Some(leader) => self.note_leader(leader),
-            None if is_silent && self.led_at.elapsed() > timeout => self.note_silence(),
+        let live_leader = leader.filter(|leader| if leader.id == me { is_leader } else { !is_leader_silent });
+        match live_leader {
+            Some(leader) => self.report_leader(leader),
+            None if is_leader_silent && self.led_at.elapsed() > timeout => self.report_lost_leader(),
             None => {}
         }
     }
 
-    fn note_leader(&mut self, current: Leader) {
+    /// Logs a leader that is new, or is back after it was reported as lost.
+    fn report_leader(&mut self, current: Leader) {
         let me = self.consensus.id;
         let Leader { id: leader, term } = current;
         let message = if leader == me { "elected leader" } else { "following a new leader" };
@@ -103,7 +109,8 @@ impl LeaderMonitor {
         self.is_leader_lost = false;
     }
 
-    fn note_silence(&mut self) {
+    /// Logs the loss of the leader, once.
+    fn report_lost_leader(&mut self) {
         if let Some(Leader { id: last_leader, term }) = self.last_leader
             && !self.is_leader_lost
         {

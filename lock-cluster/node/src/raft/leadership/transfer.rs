@@ -16,16 +16,16 @@ use crate::raft::consensus::Consensus;
 use crate::raft::types::Cfg;
 use crate::runtime::ServiceRt;
 
-/// The unit tests run on a real clock, and a busy machine must not end their transfer. The simulation tests
-/// the real limits.
+/// Lengthens the timeouts in unit tests, which run on a real clock and must not time out on a busy machine.
+/// The simulation tests the real limits.
 const TIME_FACTOR: u64 = if cfg!(test) { 60 } else { 1 };
 /// The longest that a transfer delays the shutdown. A normal election would not take much longer.
-const TRANSFER_MAX: Duration = Duration::from_secs(TIME_FACTOR);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(TIME_FACTOR);
 /// A follower that has not responded for this long has probably stopped, too.
-const SILENT_MS_MAX: u64 = 500 * TIME_FACTOR;
+const LIVENESS_TIMEOUT_MS: u64 = 500 * TIME_FACTOR;
 /// How long the leader waits before it asks the next follower. If it asked all at once, they would split the
 /// votes. The first one must have time to write its vote to a slow disk.
-const ATTEMPT_MAX: Duration = Duration::from_millis(400);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(400);
 
 impl<R: ServiceRt> Consensus<R> {
     /// If this member leads, transfers leadership and waits for the successor or a timeout. The member must
@@ -34,27 +34,32 @@ impl<R: ServiceRt> Consensus<R> {
     pub async fn hand_over(&self, status: &ClusterStatus) {
         let round_trip = self.longest_round_trip().unwrap_or_default();
         // Two round trips carry the request, the election and the successor's first message.
-        let attempt_max = self.timing.scale(ATTEMPT_MAX) + 2 * round_trip;
-        let total_max = self.timing.scale(TRANSFER_MAX) + 2 * round_trip;
+        let attempt_timeout = self.timing.scale(ATTEMPT_TIMEOUT) + 2 * round_trip;
+        let transfer_timeout = self.timing.scale(TRANSFER_TIMEOUT) + 2 * round_trip;
         // Silence is measured from when the last acknowledged heartbeat was sent.
-        let silent_max = self.timing.scale(Duration::from_millis(SILENT_MS_MAX)) + 2 * round_trip;
-        let successors = successors(status, silent_max);
+        let liveness_timeout = self.timing.scale(Duration::from_millis(LIVENESS_TIMEOUT_MS)) + 2 * round_trip;
+
+        let successors = successors(status, liveness_timeout);
         if successors.is_empty() {
             return;
         }
-        let another_leads =
+
+        let has_new_leader =
             |metrics: &RaftMetrics<Cfg<R>>| metrics.current_leader.is_some_and(|id| id != self.id);
+        // Yields `None` if openraft has stopped.
         let transfer = async {
             for &successor in successors.iter().cycle() {
                 // openraft ignores this if an earlier successor already has this member's vote.
                 self.raft.trigger().transfer_leader(successor).await.ok()?;
-                if self.raft.wait(Some(attempt_max)).metrics(another_leads, "a new leader").await.is_ok() {
+                let wait = self.raft.wait(Some(attempt_timeout));
+                if wait.metrics(has_new_leader, "a new leader").await.is_ok() {
                     break;
                 }
             }
             Some(())
         };
-        match R::timeout(total_max, transfer).await {
+
+        match R::timeout(transfer_timeout, transfer).await {
             Ok(Some(())) => log_cluster!(INFO, self.id, "another member has taken over as the leader"),
             _ => log_cluster!(
                 INFO,
@@ -67,14 +72,18 @@ impl<R: ServiceRt> Consensus<R> {
 }
 
 /// Returns the responsive voters, least lagging first. Only a leader's status lists any.
-fn successors(status: &ClusterStatus, silent_max: Duration) -> Vec<u64> {
+fn successors(status: &ClusterStatus, liveness_timeout: Duration) -> Vec<u64> {
     let is_voter = |id| status.members.iter().any(|member| member.id == id && member.voter);
-    let voters = status.replication.iter().filter(|follower| is_voter(follower.id));
-    let running = voters
-        .filter(|follower| follower.silent_ms.is_some_and(|ms| Duration::from_millis(ms) <= silent_max));
-    let mut running = Vec::from_iter(running);
-    running.sort_by_key(|follower| (follower.lag, follower.silent_ms));
-    running.iter().map(|follower| follower.id).collect()
+    let is_responsive = |silent_ms| Duration::from_millis(silent_ms) <= liveness_timeout;
+
+    let mut candidates: Vec<_> = status
+        .replication
+        .iter()
+        .filter(|follower| is_voter(follower.id))
+        .filter(|follower| follower.silent_ms.is_some_and(is_responsive))
+        .collect();
+    candidates.sort_by_key(|follower| (follower.lag, follower.silent_ms));
+    candidates.iter().map(|follower| follower.id).collect()
 }
 
 #[cfg(test)]
@@ -92,18 +101,28 @@ mod tests {
             "cluster_time_ms": 0, "requests_waiting": 0, "commands_queued": 0,
         }))
         .unwrap();
-        for (id, voter, lag, silent_ms) in [
+        // (id, whether it votes, lag in entries, time since its last response)
+        let followers = [
             (2, true, 9, Some(1)),
-            (3, true, 0, Some(SILENT_MS_MAX)),
+            (3, true, 0, Some(LIVENESS_TIMEOUT_MS)),
             (4, true, 0, Some(2)),
             (5, false, 0, Some(1)),
-            (6, true, 0, Some(SILENT_MS_MAX + 1)),
+            (6, true, 0, Some(LIVENESS_TIMEOUT_MS + 1)),
             (7, true, 0, None),
-        ] {
-            let (peer_addr, client_url) = Default::default();
-            status.members.push(MemberStatus { id, peer_addr, client_url, voter, disk_recorded: true });
+        ];
+        for (id, voter, lag, silent_ms) in followers {
+            status.members.push(MemberStatus {
+                id,
+                peer_addr: String::new(),
+                client_url: String::new(),
+                voter,
+                disk_recorded: true,
+            });
             status.replication.push(Replication { id, matched_index: None, lag, silent_ms });
         }
-        assert_eq!(successors(&status, Duration::from_millis(SILENT_MS_MAX)), [4, 3, 2]);
+
+        // 4 and 3 have the same lag, but 4 responded more recently. 5 is a learner, and 6 and 7 are
+        // unresponsive.
+        assert_eq!(successors(&status, Duration::from_millis(LIVENESS_TIMEOUT_MS)), [4, 3, 2]);
     }
 }

@@ -24,22 +24,23 @@ use crate::raft::transport::{PeerNetwork, Peers};
 use crate::runtime::Tokio;
 
 /// How often the bootstrapping member queries the others.
-const QUERY_EVERY: Duration = Duration::from_millis(100);
+const QUERY_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a sole configured member waits for a leader, which would dial it ten times a second.
-const LEADER_WAIT: Duration = Duration::from_millis(500);
+const LOCAL_LEADER_WAIT: Duration = Duration::from_millis(500);
 /// That wait if the leader may be on another machine: one failed attempt and a new connection.
-const FAR_LEADER_WAIT: Duration = Duration::from_secs(2);
+const REMOTE_LEADER_WAIT: Duration = Duration::from_secs(2);
 /// How often the bootstrapping member logs whom it is waiting for.
-const LOG_EVERY: Duration = Duration::from_secs(5);
-/// How often a member logs that it is waiting for its first leader. Distant members need less time to
-/// bootstrap.
-const FIRST_LEADER_WAIT: Duration = Duration::from_secs(15);
+const MISSING_PEERS_LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a member logs that it is waiting for its first leader. Even distant members bootstrap in less
+/// time.
+const NO_LEADER_LOG_INTERVAL: Duration = Duration::from_secs(15);
 /// How often a member checks whether to query its peers, or to record a disk id or an address.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a member waits for a leader before it queries its peers. Longer than an election.
-const SILENCE: Duration = Duration::from_secs(3);
+const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The background task for these duties.
+/// The background task that bootstraps the cluster, detects this member's removal, and updates the members'
+/// records.
 pub(crate) struct Bootstrap {
     pub(crate) network: PeerNetwork,
     pub(crate) consensus: Consensus<Tokio>,
@@ -51,22 +52,31 @@ pub(crate) struct Bootstrap {
     pub(crate) is_on_loopback: bool,
 }
 
+/// What a peer reports about itself in response to a status query.
+struct PeerReport {
+    disk: DiskId,
+    has_cluster: bool,
+}
+
 impl Bootstrap {
     /// Runs until `closing` is cancelled.
     pub(crate) async fn run(self, closing: CancellationToken) {
-        let _ = closing.run_until_cancelled(self.work()).await;
+        let _ = closing.run_until_cancelled(self.bootstrap_and_maintain()).await;
     }
 
-    async fn work(self) {
-        let may_found = self.bootstrap && self.identity.cluster().is_none();
-        if may_found && matches!(self.consensus.may_found().await, Ok(true)) {
+    async fn bootstrap_and_maintain(self) {
+        let wants_bootstrap = self.bootstrap && self.identity.cluster().is_none();
+        if wants_bootstrap && matches!(self.consensus.may_found().await, Ok(true)) {
             self.bootstrap_or_wait().await;
         }
+
+        let contact_timeout = self.consensus.timing.scale(LEADER_CONTACT_TIMEOUT);
+        let log_interval = self.consensus.timing.scale(NO_LEADER_LOG_INTERVAL);
         // Query at once the first time: a member that has lost its disk must halt before it does anything
         // else.
-        let mut has_asked = false;
+        let mut has_queried = false;
         let mut has_warned = false;
-        let mut logged = Instant::now();
+        let mut logged_at = Instant::now();
         loop {
             if !has_warned && self.could_bootstrap_second_cluster() {
                 has_warned = true;
@@ -76,20 +86,16 @@ impl Bootstrap {
                      holders. From now on, start it without --bootstrap, or with all members in --member"
                 );
             }
+
             if self.consensus.leader_term().is_ok() {
-                let mut disks = self.peers.disks();
-                let me = self.identity.peer_id();
-                disks.insert(me.member, me.disk);
-                self.consensus.record_addresses().await;
-                self.consensus.record_disks(&disks).await;
-            } else if !has_asked || self.peers.silence() > self.consensus.timing.scale(SILENCE) {
-                has_asked = true;
+                self.update_member_records().await;
+            } else if !has_queried || self.peers.since_leader_contact() > contact_timeout {
+                has_queried = true;
                 self.query_peers().await;
             }
-            if logged.elapsed() >= self.consensus.timing.scale(FIRST_LEADER_WAIT)
-                && self.waits_for_leader().await
-            {
-                logged = Instant::now();
+
+            if logged_at.elapsed() >= log_interval && self.waits_for_leader().await {
+                logged_at = Instant::now();
                 tracing::warn!(
                     cluster.id = self.identity.cluster().map(tracing::field::display),
                     "this process has nothing of the cluster's log, and waits for its leader. If it is a new \
@@ -97,8 +103,17 @@ impl Bootstrap {
                      read their logs"
                 );
             }
-            sleep(CHECK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// On the leader: writes changed addresses and missing disk ids to the log.
+    async fn update_member_records(&self) {
+        let mut disks = self.peers.disks();
+        let me = self.identity.peer_id();
+        disks.insert(me.member, me.disk);
+        self.consensus.record_addresses().await;
+        self.consensus.record_disks(&disks).await;
     }
 
     /// Whether this configuration would bootstrap a second cluster if the disk were lost.
@@ -115,57 +130,67 @@ impl Bootstrap {
 
     /// Bootstraps the cluster once all peers have responded. Returns early if a cluster exists.
     async fn bootstrap_or_wait(&self) {
-        let began = Instant::now();
-        let mut logged = began;
+        let started_at = Instant::now();
+        let mut logged_at = started_at;
         let others = self.consensus.peers();
-        let leader_wait =
-            self.consensus.timing.scale(if self.is_on_loopback { LEADER_WAIT } else { FAR_LEADER_WAIT });
+        let leader_wait = if self.is_on_loopback { LOCAL_LEADER_WAIT } else { REMOTE_LEADER_WAIT };
+        let leader_wait = self.consensus.timing.scale(leader_wait);
+
         loop {
-            let answers = self.query_peers().await;
-            if answers.values().any(|(_, has_cluster)| *has_cluster) || self.peers.had_leader() {
+            let reports = self.query_peers().await;
+            if reports.values().any(|report| report.has_cluster) || self.peers.had_leader() {
                 return;
             }
-            let missing: Vec<u64> = others.keys().filter(|id| !answers.contains_key(id)).copied().collect();
-            if missing.is_empty() && (!others.is_empty() || began.elapsed() >= leader_wait) {
-                let disks = answers.into_iter().map(|(id, (disk, _))| (id, disk)).collect();
-                if let Err(error) = self.found(disks).await {
+
+            let missing: Vec<u64> = others.keys().filter(|id| !reports.contains_key(id)).copied().collect();
+            let leader_may_connect = others.is_empty() && started_at.elapsed() < leader_wait;
+            if missing.is_empty() && !leader_may_connect {
+                let disks = reports.into_iter().map(|(id, report)| (id, report.disk)).collect();
+                if let Err(error) = self.create_cluster(disks).await {
                     tracing::error!(%error, "cluster bootstrap failed");
                 }
                 return;
             }
-            if logged.elapsed() >= LOG_EVERY {
-                logged = Instant::now();
+
+            if logged_at.elapsed() >= MISSING_PEERS_LOG_INTERVAL {
+                logged_at = Instant::now();
                 tracing::warn!(
                     ?missing,
                     "bootstrap is waiting for all members to respond. Check that the missing ones are \
                      running, and that this member can reach their addresses in --member"
                 );
             }
-            sleep(QUERY_EVERY).await;
+            sleep(QUERY_INTERVAL).await;
         }
     }
 
-    async fn found(&self, mut disks: BTreeMap<u64, DiskId>) -> anyhow::Result<()> {
+    /// Founds a cluster of this member and the peers in `disks`, and starts its first election.
+    async fn create_cluster(&self, mut disks: BTreeMap<u64, DiskId>) -> anyhow::Result<()> {
         let identity = self.identity.clone();
         disks.insert(identity.peer_id().member, identity.peer_id().disk);
+
+        // The log gets the cluster id before the identity file does (`join`). So a member that crashes before
+        // the log write can bootstrap again.
         let cluster = ClusterId::new();
         identity.found(cluster)?;
         self.consensus.found(cluster, &disks).await?;
         tokio::task::spawn_blocking(move || identity.join(cluster)).await??;
+
         self.consensus.campaign().await;
         Ok(())
     }
 
-    /// Queries all peers. Returns each responder's disk id, and whether it belongs to a cluster.
-    async fn query_peers(&self) -> BTreeMap<u64, (DiskId, bool)> {
+    /// Queries all peers, and returns the reports of those that respond. If one says that this member was
+    /// removed, records that.
+    async fn query_peers(&self) -> BTreeMap<u64, PeerReport> {
         let membership = self.consensus.membership_position();
-        let asking = self.consensus.peers().into_iter().map(|(id, node)| async move {
+        let queries = self.consensus.peers().into_iter().map(|(id, node)| async move {
             let (disk, status) = self.network.query_status(id, &node, membership).await?;
-            if let Some(by) = status.removed {
-                self.consensus.learn_removal(by);
+            if let Some(position) = status.removed {
+                self.consensus.learn_removal(position);
             }
-            Some((id, (disk, status.has_cluster)))
+            Some((id, PeerReport { disk, has_cluster: status.has_cluster }))
         });
-        join_all(asking).await.into_iter().flatten().collect()
+        join_all(queries).await.into_iter().flatten().collect()
     }
 }

@@ -19,21 +19,23 @@ use crate::runtime::ServiceRt;
 impl<R: ServiceRt> Consensus<R> {
     /// Records a peer's report that the membership at `position` excludes this member.
     pub(crate) fn learn_removal(&self, position: Position) {
-        let mut removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
-        *removed = (*removed).max(Some(position));
+        let mut removal = self.reported_removal.lock().unwrap_or_else(PoisonError::into_inner);
+        *removal = (*removal).max(Some(position));
     }
 
     /// Whether this process was a member and has been removed.
     pub(in crate::raft) fn is_removed(&self, metrics: &RaftMetrics<Cfg<R>>) -> bool {
         let committed = &metrics.committed_membership_config;
-        let is_gone = committed.log_id().is_some() && committed.membership().get_node(&self.id).is_none();
-        (is_gone && metrics.membership_config.membership().get_node(&self.id).is_none())
-            || self.is_reported_removed(metrics)
+        let is_removal_committed =
+            committed.log_id().is_some() && committed.membership().get_node(&self.id).is_none();
+        let is_in_newest = metrics.membership_config.membership().get_node(&self.id).is_some();
+        (is_removal_committed && !is_in_newest) || self.is_reported_removed(metrics)
     }
 
+    /// Whether a peer has reported a removal that is newer than the membership in this member's log.
     pub(in crate::raft) fn is_reported_removed(&self, metrics: &RaftMetrics<Cfg<R>>) -> bool {
-        let removed = self.removed.lock().unwrap_or_else(PoisonError::into_inner);
-        removed.is_some() && *removed > *metrics.membership_config.log_id()
+        let removal = self.reported_removal.lock().unwrap_or_else(PoisonError::into_inner);
+        removal.is_some() && *removal > *metrics.membership_config.log_id()
     }
 
     /// The position of the newest membership in this member's log.
@@ -67,8 +69,9 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Starts an election now, instead of after an election timeout: a new cluster has no leader.
     pub(crate) async fn campaign(&self) {
+        let with_pre_vote = true;
         // An error means that the node has stopped, which is reported elsewhere.
-        let _ = self.raft.trigger().elect(true).await;
+        let _ = self.raft.trigger().elect(with_pre_vote).await;
     }
 
     /// The cluster that this member's log belongs to; `None` while the log is empty.
@@ -79,47 +82,49 @@ impl<R: ServiceRt> Consensus<R> {
     /// Returns the disk id that `member` must present. `None` if this member has no record of it, or if the
     /// record may be stale: `member` knows a newer membership, or this member was removed and receives no
     /// entries.
-    pub(crate) fn recorded_disk(&self, member: u64, its_membership: Option<Position>) -> Option<DiskId> {
+    pub(crate) fn recorded_disk(&self, member: u64, peer_membership: Option<Position>) -> Option<DiskId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let newest = &metrics.membership_config;
-        let is_outdated = its_membership > *newest.log_id() || self.is_removed(&metrics);
+        let is_outdated = peer_membership > *newest.log_id() || self.is_removed(&metrics);
         if is_outdated {
             return None;
         }
         newest.membership().get_node(&member)?.disk
     }
 
-    /// On the leader: records the disk ids in `shown` for the members that have none in the log.
-    pub(crate) async fn record_disks(&self, shown: &BTreeMap<u64, DiskId>) {
+    /// On the leader: records the disk ids in `disks` for the members that have none in the log.
+    pub(crate) async fn record_disks(&self, disks: &BTreeMap<u64, DiskId>) {
         let with_disk = |(id, node): (&u64, &PeerNode)| {
             if node.disk.is_some() {
                 return None;
             }
-            let disk = *shown.get(id)?;
+            let disk = *disks.get(id)?;
             Some((*id, PeerNode { disk: Some(disk), ..node.clone() }))
         };
-        self.record(|log| log.iter().filter_map(with_disk).collect()).await;
+        self.update_records(|log| log.iter().filter_map(with_disk).collect()).await;
     }
 
     /// On a leader: records the addresses that have changed.
     pub(crate) async fn record_addresses(&self) {
-        self.record(|log| self.addresses.to_record(log)).await;
+        self.update_records(|log| self.addresses.to_record(log)).await;
     }
 
-    /// On a leader: writes the records that `renew` returns, given those in the log.
-    async fn record(&self, renew: impl Fn(&Members) -> Members + Sync) {
-        let renewed = |metrics: &RaftMetrics<Cfg<R>>| {
-            let records = renew(&members_of(metrics));
+    /// On a leader: writes the records that `changed_records` returns, given those in the log.
+    async fn update_records(&self, changed_records: impl Fn(&Members) -> Members + Sync) {
+        let pending_records = |metrics: &RaftMetrics<Cfg<R>>| {
+            let records = changed_records(&members_of(metrics));
             (!records.is_empty()).then_some(records)
         };
-        if renewed(&self.raft.metrics().borrow_watched()).is_none() {
+        if pending_records(&self.raft.metrics().borrow_watched()).is_none() {
             return;
         }
-        // Recompute under the lock, because writing the record of a member that was just removed would add it
-        // again.
-        if let Err(error) = self.change(|view| Ok(renewed(&view.metrics).map(ChangeMembers::SetNodes))).await
-        {
+
+        // Recompute under the membership lock, because writing the record of a member that was just removed
+        // would add it again.
+        let result =
+            self.change(|view| Ok(pending_records(&view.metrics).map(ChangeMembers::SetNodes))).await;
+        if let Err(error) = result {
             tracing::debug!(%error, "the disks or addresses of members are not recorded yet");
         }
     }

@@ -27,14 +27,17 @@ use crate::raft::types::{Cfg, PeerNode, Position};
 use crate::runtime::ServiceRt;
 
 /// The timeout for a membership change.
-const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
-pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a removal or a promotion checks the other members' progress.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a completed change may take to appear in openraft's metrics.
-const METRICS_DEADLINE: Duration = Duration::from_secs(1);
+const METRICS_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member that has not responded to the leader for this long counts as down.
-const RESPONSIVE_WITHIN: Duration = Duration::from_millis(1_200);
+const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_200);
 /// How long a removal waits for the remaining voters to respond. They get ten heartbeats a second.
-const OTHERS_DEADLINE: Duration = Duration::from_secs(3);
+const REMAINING_VOTERS_TIMEOUT: Duration = Duration::from_secs(3);
+/// openraft's `retain` argument. A removed voter leaves the cluster, instead of becoming a learner.
+const RETAIN_AS_LEARNERS: bool = false;
 
 pub(super) type Change = ChangeMembers<u64, PeerNode>;
 
@@ -44,22 +47,24 @@ impl<R: ServiceRt> Consensus<R> {
         // Do this first: until its new addresses are in the log, a moved cluster dials only the members in
         // `--member`.
         self.record_addresses().await;
+
         let peer_addr = member.peer_addr.clone();
         let client_url = member.client_url();
         // The leader records the disk id later, after a handshake with the new member.
         let node = PeerNode { peer_addr, client_url, disk: None, cluster: self.cluster() };
         // The request may be retried after the member has announced another client address.
-        let is_repeated = |known: &PeerNode| {
-            known.peer_addr == member.peer_addr
-                && (known.client_url == member.client_url()
-                    || self.addresses.has_announced(member.id, &known.client_url))
+        let is_retry = |existing: &PeerNode| {
+            existing.peer_addr == member.peer_addr
+                && (existing.client_url == member.client_url()
+                    || self.addresses.has_announced(member.id, &existing.client_url))
         };
+
         self.change(|view| match view.metrics.membership_config.membership().get_node(&member.id) {
             None => Ok(Some(Change::AddNodes([(member.id, node)].into()))),
-            Some(known) if is_repeated(known) => Ok(None),
-            Some(known) => Err(refused(format!(
+            Some(existing) if is_retry(existing) => Ok(None),
+            Some(existing) => Err(membership_refused(format!(
                 "member {} already exists, at {} and {}",
-                member.id, known.peer_addr, known.client_url
+                member.id, existing.peer_addr, existing.client_url
             ))),
         })
         .await
@@ -67,19 +72,20 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Removes a member, possibly this one. Does nothing if `id` is not a member.
     pub(crate) async fn remove(&self, id: u64) -> Result<(), Problem> {
-        self.wait_for_others(id).await?;
+        self.wait_for_remaining_voters(id).await?;
         self.change(|view| {
             if !view.is_member(id) {
                 return Ok(None);
             }
-            let mut others = view.voters();
-            if !others.remove(&id) {
+            let mut remaining = view.voters();
+            let is_voter = remaining.remove(&id);
+            if !is_voter {
                 return Ok(Some(Change::RemoveNodes([id].into())));
             }
-            if others.is_empty() {
+            if remaining.is_empty() {
                 return Err(Reason::LastMember.into());
             }
-            view.check_live_quorum(&others, view.responsive_within)?;
+            view.check_live_quorum(&remaining, view.liveness_timeout)?;
             Ok(Some(Change::RemoveVoters([id].into())))
         })
         .await
@@ -93,16 +99,18 @@ impl<R: ServiceRt> Consensus<R> {
 
     /// Completes a joint consensus change whose leader died between the two entries.
     pub(crate) async fn finish_joint_consensus(&self) {
-        let Ok(_lock) = self.changing.try_lock() else {
+        let Ok(_guard) = self.membership_lock.try_lock() else {
             return;
         };
         if self.leader_term().is_err() || !self.view().is_joint_committed() {
             return;
         }
+
         tracing::info!("completing a membership change that an earlier leader began");
         // Adding no voter writes only the second entry.
-        let second_entry = self.raft.change_membership(Change::AddVoterIds(BTreeSet::new()), false);
-        match R::timeout(CHANGE_DEADLINE, second_entry).await {
+        let second_entry =
+            self.raft.change_membership(Change::AddVoterIds(BTreeSet::new()), RETAIN_AS_LEARNERS);
+        match R::timeout(CHANGE_TIMEOUT, second_entry).await {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => tracing::warn!(%error, "the membership change is not complete yet"),
             Err(_) => tracing::warn!("the membership change is not complete yet"),
@@ -114,77 +122,86 @@ impl<R: ServiceRt> Consensus<R> {
         &self,
         decide: impl FnOnce(&MembershipView<R>) -> Result<Option<Change>, Problem> + Send,
     ) -> Result<(), Problem> {
-        let changing = async {
-            let _lock = self.changing.lock().await;
+        let attempt = async {
+            let _guard = self.membership_lock.lock().await;
             self.leader_term()?;
             let view = self.view();
             if !view.is_member(self.id) {
                 // openraft cannot change members while the leader itself is being removed.
                 return Err(Reason::NoLeader.into());
             }
+
             let Some(change) = decide(&view)? else {
                 // The log already has the wanted members. But a new leader can undo an entry
                 // that is not committed.
-                return if view.is_committed() { Ok(()) } else { Err(view.pending()) };
+                return if view.is_committed() { Ok(()) } else { Err(view.pending_error()) };
             };
-            match self.raft.change_membership(change, false).await {
-                Ok(changed) => {
-                    self.wait_for_metrics(changed.log_id).await;
-                    Ok(())
-                }
-                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
-                    Err(self.not_leader(&forward))
-                }
-                Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
-                    Err(Reason::OutcomeUnknown.into())
-                }
-                // An earlier change is still in progress, although its caller has stopped waiting.
-                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
-                    ChangeMembershipError::InProgress(_),
-                ))) => Err(self.view().pending()),
-                Err(RaftError::APIError(error)) => Err(refused(error.to_string())),
-                Err(RaftError::Fatal(_)) => Err(Reason::ShuttingDown.into()),
-            }
+            self.commit_change(change).await
         };
-        match R::timeout(CHANGE_DEADLINE, changing).await {
-            Ok(changed) => changed,
-            Err(_) if self.leader_term().is_ok() => Err(self.view().pending()),
+
+        match R::timeout(CHANGE_TIMEOUT, attempt).await {
+            Ok(result) => result,
+            Err(_) if self.leader_term().is_ok() => Err(self.view().pending_error()),
             Err(_) => Err(Reason::OutcomeUnknown.into()),
+        }
+    }
+
+    /// Proposes a change, and waits until it is committed. The caller holds the membership lock.
+    async fn commit_change(&self, change: Change) -> Result<(), Problem> {
+        match self.raft.change_membership(change, RETAIN_AS_LEARNERS).await {
+            Ok(response) => {
+                self.wait_for_metrics(response.log_id).await;
+                Ok(())
+            }
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+                Err(self.not_leader(&forward))
+            }
+            Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
+                Err(Reason::OutcomeUnknown.into())
+            }
+            // An earlier change is still in progress, although its caller has stopped waiting.
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_),
+            ))) => Err(self.view().pending_error()),
+            Err(RaftError::APIError(error)) => Err(membership_refused(error.to_string())),
+            Err(RaftError::Fatal(_)) => Err(Reason::ShuttingDown.into()),
         }
     }
 
     /// Waits until openraft's metrics show the change at `position`, because the caller and the next change
     /// read them.
     async fn wait_for_metrics(&self, position: Position) {
-        let has_it = |metrics: &RaftMetrics<Cfg<R>>| {
+        let shows_change = |metrics: &RaftMetrics<Cfg<R>>| {
             *metrics.membership_config.log_id() >= Some(position)
                 && *metrics.committed_membership_config.log_id() >= Some(position)
         };
         // An error means that the member is stopping or slow. The change is committed anyway.
-        let _ = self.raft.wait(Some(METRICS_DEADLINE)).metrics(has_it, "a membership change").await;
+        let _ = self.raft.wait(Some(METRICS_TIMEOUT)).metrics(shows_change, "a membership change").await;
     }
 
     /// Waits until a majority of the voters other than `id` has responded since this call began.
-    async fn wait_for_others(&self, id: u64) -> Result<(), Problem> {
-        let began = R::now();
+    async fn wait_for_remaining_voters(&self, id: u64) -> Result<(), Problem> {
+        let started_at = R::now();
         loop {
             self.leader_term()?;
             let view = self.view();
-            let mut others = view.voters();
-            if !others.remove(&id) || others.is_empty() {
-                // It does not vote, or it is the last voter.
+            let mut remaining = view.voters();
+            let is_voter = remaining.remove(&id);
+            if !is_voter || remaining.is_empty() {
+                // Removing a learner cannot cost the quorum, and `remove` rejects the last voter.
                 return Ok(());
             }
-            match view.check_live_quorum(&others, R::since(began)) {
-                Err(_) if R::since(began) <= self.timing.scale(OTHERS_DEADLINE) => {
-                    R::sleep(CHECK_EVERY).await
+
+            match view.check_live_quorum(&remaining, R::since(started_at)) {
+                Err(_) if R::since(started_at) <= self.timing.scale(REMAINING_VOTERS_TIMEOUT) => {
+                    R::sleep(POLL_INTERVAL).await
                 }
                 // Such a leader pauses its heartbeats, so it does not know which members run.
                 Err(_) if self.cannot_commit() => {
-                    let why = "a membership change needs a quorum, but too few voters responded in time";
-                    return Err(refused(format!("{why}. Start the voters that are down")));
+                    let detail = "a membership change needs a quorum, but too few voters responded in time";
+                    return Err(membership_refused(format!("{detail}. Start the voters that are down")));
                 }
-                Err(refused) => return Err(refused),
+                Err(problem) => return Err(problem),
                 Ok(()) => return Ok(()),
             }
         }
@@ -193,7 +210,7 @@ impl<R: ServiceRt> Consensus<R> {
     pub(super) fn view(&self) -> MembershipView<R> {
         MembershipView {
             id: self.id,
-            responsive_within: self.timing.scale(RESPONSIVE_WITHIN),
+            liveness_timeout: self.timing.scale(LIVENESS_TIMEOUT),
             metrics: self.raft.metrics().borrow_watched().clone(),
         }
     }
@@ -201,8 +218,9 @@ impl<R: ServiceRt> Consensus<R> {
 
 /// The membership as of openraft's latest metrics.
 pub(super) struct MembershipView<R: ServiceRt> {
+    /// This member's id.
     id: u64,
-    responsive_within: Duration,
+    liveness_timeout: Duration,
     pub(super) metrics: RaftMetrics<Cfg<R>>,
 }
 
@@ -229,35 +247,36 @@ impl<R: ServiceRt> MembershipView<R> {
 
     /// Whether a member has responded to the leader in the last `within`.
     pub(super) fn is_responsive(&self, id: u64, within: Duration) -> bool {
-        let answered = self.metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref());
-        id == self.id || answered.is_some_and(|answered| R::since(**answered) < within)
+        let acked_at = self.metrics.heartbeat.as_ref().and_then(|acks| acks.get(&id)?.as_ref());
+        id == self.id || acked_at.is_some_and(|acked_at| R::since(**acked_at) < within)
     }
 
+    /// Fails unless a majority of `voters` has responded in the last `within`.
     fn check_live_quorum(&self, voters: &BTreeSet<u64>, within: Duration) -> Result<(), Problem> {
-        let answering = voters.iter().filter(|id| self.is_responsive(**id, within)).count();
-        match answering > voters.len() / 2 {
-            true => Ok(()),
-            false => Err(refused(format!(
-                "only {answering} of the remaining voters {voters:?} responded, so the cluster would lose \
-                 its quorum"
-            ))),
+        let responsive = voters.iter().filter(|id| self.is_responsive(**id, within)).count();
+        if responsive > voters.len() / 2 {
+            return Ok(());
         }
+        Err(membership_refused(format!(
+            "only {responsive} of the remaining voters {voters:?} responded, so the cluster would lose \
+             its quorum"
+        )))
     }
 
     /// Returns the error for an unfinished change, naming any unresponsive voters.
-    fn pending(&self) -> Problem {
-        let needs = "the membership change is waiting for a quorum";
+    fn pending_error(&self) -> Problem {
+        let summary = "the membership change is waiting for a quorum";
         let voters: BTreeSet<u64> = self.metrics.membership_config.membership().voter_ids().collect();
-        let silent: Vec<u64> =
-            voters.into_iter().filter(|id| !self.is_responsive(*id, self.responsive_within)).collect();
-        let detail = match silent.as_slice() {
-            [] => format!("{needs}. The leader completes it as soon as it can"),
-            silent => format!("{needs}. Members {silent:?} are not responding: restart them"),
+        let unresponsive: Vec<u64> =
+            voters.into_iter().filter(|id| !self.is_responsive(*id, self.liveness_timeout)).collect();
+        let detail = match unresponsive.as_slice() {
+            [] => format!("{summary}. The leader completes it as soon as it can"),
+            unresponsive => format!("{summary}. Members {unresponsive:?} are not responding: restart them"),
         };
         Problem::new(Reason::MembershipPending, detail)
     }
 }
 
-pub(super) fn refused(why: String) -> Problem {
-    Problem::new(Reason::MembershipRefused, why)
+pub(super) fn membership_refused(detail: String) -> Problem {
+    Problem::new(Reason::MembershipRefused, detail)
 }

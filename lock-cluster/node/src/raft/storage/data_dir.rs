@@ -10,6 +10,7 @@ use super::snapshot::{self, SnapshotDir};
 use super::upgrade;
 use crate::faults::NodeFaults;
 
+/// A member's persistent state: its ids, its write-ahead log and its newest snapshot.
 pub(crate) struct DataDir {
     pub(crate) identity: Arc<Identity>,
     pub(crate) log: DiskLog,
@@ -17,8 +18,8 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Opens or creates the directory of `member`. Log and snapshot errors pass through `explain`. Blocks on
-    /// the disk.
+    /// Opens or creates the directory of `member`, after converting an old format. Log and snapshot errors
+    /// pass through `explain`, which can add recovery instructions. Blocks on the disk.
     pub(crate) fn open(
         dir: &Path,
         member: u64,

@@ -21,7 +21,7 @@ pub(in crate::raft) fn create_dir(dir: &Path) -> io::Result<()> {
 }
 
 /// Returns the path of [`replace`]'s temporary file. A crash may leave it behind.
-pub(in crate::raft) fn new_file(dir: &Path, name: &str) -> PathBuf {
+pub(in crate::raft) fn temp_path(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("{name}.new"))
 }
 
@@ -31,14 +31,15 @@ fn replace_with(
     parts: &[&[u8]],
     mut sync: impl FnMut(&File) -> io::Result<()>,
 ) -> io::Result<()> {
-    let new = new_file(dir, name);
-    let mut file = File::create(&new)?;
+    let temp = temp_path(dir, name);
+    let mut file = File::create(&temp)?;
     for part in parts {
         file.write_all(part)?;
     }
     // Otherwise the rename could reach the disk before the content.
     sync(&file)?;
-    fs::rename(new, dir.join(name))?;
+
+    fs::rename(temp, dir.join(name))?;
     // Otherwise a power failure could undo the rename.
     sync(&File::open(dir)?)
 }
@@ -51,7 +52,7 @@ fn create_dir_with(dir: &Path, sync: impl FnOnce(&File) -> io::Result<()>) -> io
 /// Makes the next [`replace`] of this file fail at its sync: `/dev/null` accepts writes, but no sync.
 #[cfg(test)]
 pub(in crate::raft) fn break_next_sync(dir: &Path, name: &str) {
-    std::os::unix::fs::symlink("/dev/null", new_file(dir, name)).unwrap();
+    std::os::unix::fs::symlink("/dev/null", temp_path(dir, name)).unwrap();
 }
 
 #[cfg(test)]
@@ -60,6 +61,14 @@ mod tests {
 
     use super::*;
 
+    /// What was synced, and the contents of both files at that moment.
+    #[derive(Debug, PartialEq)]
+    struct SyncCall {
+        inode: u64,
+        target: Option<String>,
+        temp: Option<String>,
+    }
+
     fn inode(path: &Path) -> u64 {
         fs::metadata(path).unwrap().ino()
     }
@@ -67,29 +76,40 @@ mod tests {
     #[test]
     fn a_file_is_synced_before_its_rename_and_its_directory_afterwards() {
         let dir = tempfile::tempdir().unwrap();
-        let (dir, path) = (dir.path(), dir.path().join("file"));
+        let dir = dir.path();
+        let path = dir.join("file");
         fs::write(&path, "old").unwrap();
+
         let mut syncs = Vec::new();
         replace_with(dir, "file", &[b"ne", b"w"], |synced| {
-            let contents = [&path, &new_file(dir, "file")].map(|path| fs::read_to_string(path).ok());
-            syncs.push((synced.metadata()?.ino(), contents));
+            syncs.push(SyncCall {
+                inode: synced.metadata()?.ino(),
+                target: fs::read_to_string(&path).ok(),
+                temp: fs::read_to_string(temp_path(dir, "file")).ok(),
+            });
             Ok(())
         })
         .unwrap();
-        let of_file = (inode(&path), [Some("old".into()), Some("new".into())]);
-        let of_directory = (inode(dir), [Some("new".into()), None]);
-        assert_eq!(syncs, [of_file, of_directory]);
+
+        let file_sync =
+            SyncCall { inode: inode(&path), target: Some("old".into()), temp: Some("new".into()) };
+        let dir_sync = SyncCall { inode: inode(dir), target: Some("new".into()), temp: None };
+        assert_eq!(syncs, [file_sync, dir_sync]);
     }
 
     #[test]
     fn the_parent_of_a_new_directory_is_synced() {
         let parent = tempfile::tempdir().unwrap();
-        let (dir, mut sync) = (parent.path().join("dir"), None);
+        let dir = parent.path().join("dir");
+
+        // Record which inode is synced, and whether the new directory exists by then.
+        let mut sync = None;
         create_dir_with(&dir, |synced| {
             sync = Some((synced.metadata()?.ino(), dir.exists()));
             Ok(())
         })
         .unwrap();
+
         assert_eq!(sync, Some((inode(parent.path()), true)));
     }
 }

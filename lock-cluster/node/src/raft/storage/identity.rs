@@ -49,6 +49,15 @@ pub(crate) struct PeerId {
     pub(crate) cluster: Option<ClusterId>,
 }
 
+/// The parsed content of an identity file.
+pub(crate) struct IdentityFile {
+    disk: DiskId,
+    /// Whether the directory has had a log.
+    pub(crate) log_begun: bool,
+    pub(crate) cluster: Option<ClusterId>,
+}
+
+/// The cluster that a member has founded or joined.
 #[derive(Clone, Copy, Debug)]
 struct Joined {
     cluster: ClusterId,
@@ -84,7 +93,7 @@ impl Identity {
     /// identity.
     pub(crate) fn load_or_create(dir: &Path, member: u64) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
-        let identity = |disk, cluster: Option<ClusterId>| Self {
+        let build = |disk, cluster: Option<ClusterId>| Self {
             dir: dir.to_owned(),
             member,
             disk,
@@ -92,7 +101,7 @@ impl Identity {
         };
         match fs::read_to_string(dir.join(FILE)) {
             Ok(text) => {
-                let (disk, log_begun, cluster) = parse(&text, member)?;
+                let IdentityFile { disk, log_begun, cluster } = parse(&text, member)?;
                 if log_begun && !Self::has_log(dir) {
                     return Err(invalid_data(&format!(
                         "its log is gone, and with it what this member voted and acknowledged. If the log \
@@ -101,7 +110,7 @@ impl Identity {
                          {LOST_DATA_HELP}",
                     )));
                 }
-                Ok(identity(disk, cluster))
+                Ok(build(disk, cluster))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if dir.join(LOG).exists() || dir.join("snapshots").exists() {
@@ -112,9 +121,9 @@ impl Identity {
                          without --bootstrap, or with all members in --member: see {LOST_DATA_HELP}",
                     )));
                 }
-                let new = identity(DiskId::new(), None);
-                new.write(false, None)?;
-                Ok(new)
+                let identity = build(DiskId::new(), None);
+                identity.write(&identity.initial_text())?;
+                Ok(identity)
             }
             Err(error) => Err(error),
         }
@@ -126,21 +135,25 @@ impl Identity {
     /// The directory belongs to another member, or has an unknown format.
     pub(crate) fn needs_upgrade(dir: &Path, member: u64) -> io::Result<bool> {
         match fs::read_to_string(dir.join(FILE)) {
-            Ok(text) => parse(&text, member).map(|_| text.lines().next() == Some(FORMAT_2)),
+            Ok(text) => {
+                parse(&text, member)?;
+                Ok(text.lines().next() == Some(FORMAT_2))
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// Returns whether the log has begun, and the cluster; `None` if there is no identity. Changes nothing.
-    pub(crate) fn peek(dir: &Path, member: u64) -> io::Result<Option<(bool, Option<ClusterId>)>> {
+    /// Reads the identity file, if there is one. Changes nothing.
+    pub(crate) fn peek(dir: &Path, member: u64) -> io::Result<Option<IdentityFile>> {
         match fs::read_to_string(dir.join(FILE)) {
-            Ok(text) => parse(&text, member).map(|(_, log_begun, cluster)| Some((log_begun, cluster))),
+            Ok(text) => parse(&text, member).map(Some),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
 
+    /// Whether the directory has a log file with at least one record.
     pub(crate) fn has_log(dir: &Path) -> bool {
         let Ok(files) = fs::read_dir(dir.join(LOG)) else { return false };
         files.filter_map(Result::ok).any(|file| has_records(&file.path()))
@@ -148,22 +161,23 @@ impl Identity {
 
     /// Records that the directory has the current format.
     pub(crate) fn mark_upgraded(&self) -> io::Result<()> {
-        self.write(true, self.cluster())
+        self.write(&self.text_with_log(self.cluster()))
     }
 
     /// Records that the log exists.
-    pub(crate) fn log_begun(&self) -> io::Result<()> {
-        let cluster = self.cluster();
-        match fs::read_to_string(self.dir.join(FILE))? == self.text(true, cluster) {
-            true => Ok(()),
-            false => self.write(true, cluster),
+    pub(crate) fn mark_log_begun(&self) -> io::Result<()> {
+        let text = self.text_with_log(self.cluster());
+        if fs::read_to_string(self.dir.join(FILE))? != text {
+            self.write(&text)?;
         }
+        Ok(())
     }
 
     /// Whether the directory still has this identity. Blocks on the disk.
     pub(crate) fn is_stored(&self) -> io::Result<bool> {
-        let text = fs::read(self.dir.join(FILE))?;
-        Ok(parse(&String::from_utf8_lossy(&text), self.member).is_ok_and(|(disk, ..)| disk == self.disk))
+        let bytes = fs::read(self.dir.join(FILE))?;
+        let stored = parse(&String::from_utf8_lossy(&bytes), self.member);
+        Ok(stored.is_ok_and(|stored| stored.disk == self.disk))
     }
 
     pub(crate) fn peer_id(&self) -> PeerId {
@@ -205,7 +219,7 @@ impl Identity {
             }
             Some(Joined { is_written: true, .. }) => Ok(()),
             Some(_) | None => {
-                self.write(true, Some(new))?;
+                self.write(&self.text_with_log(Some(new)))?;
                 *joined = Some(Joined { cluster: new, is_written: true });
                 Ok(())
             }
@@ -216,45 +230,53 @@ impl Identity {
         self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn text(&self, log_begun: bool, cluster: Option<ClusterId>) -> String {
-        let log_begun = if log_begun { format!("{LOG_BEGUN}\n") } else { String::new() };
-        let cluster = cluster.map(|cluster| format!("cluster {cluster}\n")).unwrap_or_default();
-        format!("{FORMAT}\nmember {}\ndisk {}\n{log_begun}{cluster}", self.member, self.disk)
+    /// Returns the file's content before there is a log.
+    fn initial_text(&self) -> String {
+        format!("{FORMAT}\nmember {}\ndisk {}\n", self.member, self.disk)
+    }
+
+    /// Returns the file's content once the log has begun.
+    fn text_with_log(&self, cluster: Option<ClusterId>) -> String {
+        let cluster_line = cluster.map(|cluster| format!("cluster {cluster}\n")).unwrap_or_default();
+        format!("{}{LOG_BEGUN}\n{cluster_line}", self.initial_text())
     }
 
     /// Replaces the file durably.
-    fn write(&self, log_begun: bool, cluster: Option<ClusterId>) -> io::Result<()> {
-        durable::replace(&self.dir, FILE, &[self.text(log_begun, cluster).as_bytes()])
+    fn write(&self, text: &str) -> io::Result<()> {
+        durable::replace(&self.dir, FILE, &[text.as_bytes()])
     }
 }
 
-/// Parses the identity file into the disk id, whether the log has begun, and the cluster id.
-fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>)> {
+/// Parses the identity file, and checks that it belongs to `member`.
+fn parse(text: &str, member: u64) -> io::Result<IdentityFile> {
     let mut lines = text.lines();
     let damaged = || {
         invalid_data(&format!(
             "its identity is damaged. Put the file back, or replace the member: see {LOST_DATA_HELP}"
         ))
     };
+
     match lines.next() {
         Some(FORMAT | FORMAT_2) => {}
         Some(other) if other.starts_with("lock-node ") => {
-            let why = format!(
+            let message = format!(
                 "another version of this program wrote it ({other}; this one writes {FORMAT}), and its log \
                  cannot be read. It was not changed: start that version",
             );
-            return Err(io::Error::new(io::ErrorKind::Unsupported, why));
+            return Err(io::Error::new(io::ErrorKind::Unsupported, message));
         }
         _ => return Err(damaged()),
     }
-    let mut value = |key: &str| Some(lines.next()?.strip_prefix(key)?.to_owned());
-    let owner: u64 = value("member ").and_then(|id| id.parse().ok()).ok_or_else(damaged)?;
-    let disk: Uuid = value("disk ").and_then(|disk| disk.parse().ok()).ok_or_else(damaged)?;
+
+    let mut next_value = |key: &str| Some(lines.next()?.strip_prefix(key)?.to_owned());
+    let owner: u64 = next_value("member ").and_then(|id| id.parse().ok()).ok_or_else(damaged)?;
+    let disk: Uuid = next_value("disk ").and_then(|disk| disk.parse().ok()).ok_or_else(damaged)?;
     if owner != member {
         return Err(invalid_data(&format!("it belongs to member {owner}, but this is member {member}")));
     }
-    let rest: Vec<&str> = lines.filter(|line| *line != OLDER_COPY_MARK).collect();
-    let cluster = match rest.as_slice() {
+
+    let optional_lines: Vec<&str> = lines.filter(|line| *line != OLDER_COPY_MARK).collect();
+    let cluster = match optional_lines.as_slice() {
         [] | [LOG_BEGUN] => None,
         [LOG_BEGUN, cluster] => {
             let cluster = cluster.strip_prefix("cluster ").and_then(|cluster| cluster.parse().ok());
@@ -262,32 +284,33 @@ fn parse(text: &str, member: u64) -> io::Result<(DiskId, bool, Option<ClusterId>
         }
         _ => return Err(damaged()),
     };
-    Ok((DiskId(disk), !rest.is_empty(), cluster))
+    Ok(IdentityFile { disk: DiskId(disk), log_begun: !optional_lines.is_empty(), cluster })
 }
 
-fn invalid_data(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
+fn invalid_data(message: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message.to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn begun(dir: &Path, member: u64) -> Identity {
+    fn identity_with_log(dir: &Path, member: u64) -> Identity {
         let identity = Identity::load_or_create(dir, member).unwrap();
         fs::create_dir_all(dir.join(LOG)).unwrap();
         fs::write(dir.join(LOG).join("chunk.wal"), "a first record, and entries").unwrap();
-        identity.log_begun().unwrap();
+        identity.mark_log_begun().unwrap();
         identity
     }
 
     #[test]
     fn a_directory_keeps_its_id_and_two_never_share_one() {
-        let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let one = tempfile::tempdir().unwrap();
+        let other = tempfile::tempdir().unwrap();
         let disk = |dir: &Path| Identity::load_or_create(dir, 3).unwrap().peer_id().disk;
-        let named = disk(one.path());
-        assert_eq!(disk(one.path()), named);
-        assert_ne!(disk(other.path()), named);
+        let first_id = disk(one.path());
+        assert_eq!(disk(one.path()), first_id);
+        assert_ne!(disk(other.path()), first_id);
     }
 
     #[test]
@@ -309,15 +332,16 @@ mod tests {
     #[test]
     fn a_directory_whose_log_was_removed_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let identity = begun(dir.path(), 1);
-        identity.log_begun().unwrap();
-        let again = Identity::load_or_create(dir.path(), 1).unwrap();
-        assert_eq!(again.peer_id().disk, identity.peer_id().disk);
+        let identity = identity_with_log(dir.path(), 1);
+        identity.mark_log_begun().unwrap();
+        let reloaded = Identity::load_or_create(dir.path(), 1).unwrap();
+        assert_eq!(reloaded.peer_id().disk, identity.peer_id().disk);
 
         let log = dir.path().join(LOG);
         fs::remove_file(log.join("chunk.wal")).unwrap();
         let error = Identity::load_or_create(dir.path(), 1).unwrap_err();
         assert!(error.to_string().contains("its log is gone"), "{error}");
+
         fs::remove_dir(&log).unwrap();
         assert!(Identity::load_or_create(dir.path(), 1).is_err());
     }
@@ -325,34 +349,40 @@ mod tests {
     #[test]
     fn a_member_stays_in_the_cluster_that_it_joined_first() {
         let dir = tempfile::tempdir().unwrap();
-        let (ours, other) = (ClusterId::new(), ClusterId::new());
-        let identity = begun(dir.path(), 1);
+        let ours = ClusterId::new();
+        let other = ClusterId::new();
+        let identity = identity_with_log(dir.path(), 1);
         assert_eq!(identity.cluster(), None);
         identity.join(ours).unwrap();
         identity.join(ours).unwrap();
+
         let error = identity.join(other).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert!(error.to_string().contains(&other.to_string()), "{error}");
 
-        let again = Identity::load_or_create(dir.path(), 1).unwrap();
-        assert_eq!(again.cluster(), Some(ours));
-        assert!(again.join(other).is_err());
-        assert!(again.found(other).is_err());
-        again.log_begun().unwrap();
+        let reloaded = Identity::load_or_create(dir.path(), 1).unwrap();
+        assert_eq!(reloaded.cluster(), Some(ours));
+        assert!(reloaded.join(other).is_err());
+        assert!(reloaded.found(other).is_err());
+        reloaded.mark_log_begun().unwrap();
         assert_eq!(Identity::load_or_create(dir.path(), 1).unwrap().cluster(), Some(ours));
     }
 
     #[test]
     fn a_founder_that_crashed_before_its_cluster_was_written_belongs_to_none() {
         let dir = tempfile::tempdir().unwrap();
-        let (first, second) = (ClusterId::new(), ClusterId::new());
-        let identity = begun(dir.path(), 1);
+        let first = ClusterId::new();
+        let second = ClusterId::new();
+        let identity = identity_with_log(dir.path(), 1);
+
         identity.found(first).unwrap();
         assert!(identity.join(second).is_err(), "it founds its own");
-        let again = Identity::load_or_create(dir.path(), 1).unwrap();
-        assert_eq!(again.cluster(), None);
-        again.found(second).unwrap();
-        again.join(second).unwrap();
+
+        // The member restarts without having called `join`.
+        let reloaded = Identity::load_or_create(dir.path(), 1).unwrap();
+        assert_eq!(reloaded.cluster(), None);
+        reloaded.found(second).unwrap();
+        reloaded.join(second).unwrap();
         let founded = Identity::load_or_create(dir.path(), 1).unwrap();
         assert_eq!(founded.cluster(), Some(second));
     }
@@ -371,14 +401,15 @@ mod tests {
     fn a_damaged_identity_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let disk = DiskId::new();
-        for text in [
+        let damaged_files = [
             String::new(),
             "lock-node 4\nmember 1\ndisk 7\n".to_owned(),
             "lock-node 4\ndisk 7\n".to_owned(),
             format!("lock-node 4\nmember 1\ndisk {disk}\nlog begun\ncluster 7\n"),
             // There is no cluster before there is a log.
             format!("lock-node 4\nmember 1\ndisk {disk}\ncluster {disk}\n"),
-        ] {
+        ];
+        for text in damaged_files {
             fs::write(dir.path().join(FILE), &text).unwrap();
             assert!(Identity::load_or_create(dir.path(), 1).is_err(), "{text:?} was accepted");
         }

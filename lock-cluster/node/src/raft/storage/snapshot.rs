@@ -27,6 +27,14 @@ use super::durable;
 use crate::raft::types::{Membership, Meta, Position, Snapshot};
 use crate::runtime::Tokio;
 
+/// The name of the directory, within the data directory.
+pub(crate) const FOLDER: &str = "snapshots";
+pub(crate) const FILE: &str = "snapshot";
+/// Changes with the format.
+const MAGIC: &[u8; 8] = b"LTSNAP01";
+/// The size of what precedes the header: the magic, and the header's length and checksum.
+const PREFIX_BYTES: usize = MAGIC.len() + 2 * size_of::<u32>();
+
 /// Where a state machine keeps its snapshot. The simulation has one on its model of a disk.
 pub trait SnapshotStore: Send + Sync + 'static {
     /// Stores `snapshot` durably, unless the stored one is at least as new.
@@ -42,22 +50,30 @@ pub struct SnapshotDir {
     stored: Arc<Mutex<Option<StoredFile>>>,
 }
 
+/// What is remembered about the snapshot on disk.
 struct StoredFile {
     last: Option<Position>,
     fingerprint: Fingerprint,
 }
 
-/// A snapshot file's length, and its first bytes up to and including the header checksum.
-type Fingerprint = (u64, Vec<u8>);
+/// Identifies a snapshot file without reading all of it. The prefix ends with the checksum of the header,
+/// which in turn contains the checksum of the state.
+#[derive(PartialEq)]
+struct Fingerprint {
+    file_len: u64,
+    prefix: Vec<u8>,
+}
 
 impl SnapshotDir {
     /// Opens the directory, and checks the snapshot in it.
     pub fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
-        match fs::remove_file(durable::new_file(dir, FILE)) {
+        // A crash may have left a half-written snapshot behind.
+        match fs::remove_file(durable::temp_path(dir, FILE)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
+
         let stored = match read(dir)? {
             Some(Snapshot { meta, .. }) => {
                 Some(StoredFile { last: meta.last_log_id, fingerprint: fingerprint(dir)? })
@@ -88,7 +104,8 @@ impl SnapshotStore for SnapshotDir {
         let save = move || -> io::Result<()> {
             let mut stored = stored.lock().unwrap_or_else(PoisonError::into_inner);
             let last = snapshot.meta.last_log_id;
-            if stored.as_ref().and_then(|stored| stored.last) < last {
+            let stored_last = stored.as_ref().and_then(|stored| stored.last);
+            if stored_last < last {
                 write(&dir, &snapshot)?;
                 *stored = Some(StoredFile { last, fingerprint: fingerprint(&dir)? });
             }
@@ -112,12 +129,7 @@ pub(crate) fn convert_format_2(from: &Path, to: &Path) -> io::Result<()> {
     write(to, &Snapshot { meta, snapshot: snapshot.slice_ref(state) })
 }
 
-/// The name of the directory, within the data directory.
-pub(crate) const FOLDER: &str = "snapshots";
-pub(crate) const FILE: &str = "snapshot";
-/// Changes with the format.
-const MAGIC: &[u8; 8] = b"LTSNAP01";
-
+/// Describes the state that follows it in the file.
 #[derive(Serialize, Deserialize)]
 struct Header {
     last: Option<Position>,
@@ -127,17 +139,19 @@ struct Header {
 }
 
 fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Result<()> {
-    let header = postcard::to_stdvec(&Header {
+    let header = Header {
         last: meta.last_log_id,
         membership: meta.last_membership.clone(),
         state_bytes: state.len() as u64,
         state_crc: crc32fast::hash(state),
-    });
-    let header = header.map_err(io::Error::other)?;
+    };
+    let header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
+
     // Until the first snapshot, the directory is empty, and a cleanup tool may remove it.
     if !dir.try_exists()? {
         durable::create_dir(dir)?;
     }
+
     let header_bytes = u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes();
     let header_crc = crc32fast::hash(&header).to_le_bytes();
     durable::replace(dir, FILE, &[MAGIC, &header_bytes, &header_crc, &header, state])
@@ -145,9 +159,9 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
 
 fn fingerprint(dir: &Path) -> io::Result<Fingerprint> {
     let file = File::open(dir.join(FILE))?;
-    let mut beginning = Vec::new();
-    (&file).take(MAGIC.len() as u64 + 8).read_to_end(&mut beginning)?;
-    Ok((file.metadata()?.len(), beginning))
+    let mut prefix = Vec::new();
+    (&file).take(PREFIX_BYTES as u64).read_to_end(&mut prefix)?;
+    Ok(Fingerprint { file_len: file.metadata()?.len(), prefix })
 }
 
 fn read(dir: &Path) -> io::Result<Option<Snapshot>> {
@@ -157,16 +171,18 @@ fn read(dir: &Path) -> io::Result<Option<Snapshot>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    parse(file).map(Some).map_err(|what| {
-        let what = format!("the snapshot {} is damaged: {what}", path.display());
-        io::Error::new(io::ErrorKind::InvalidData, what)
+    parse(file).map(Some).map_err(|reason| {
+        let message = format!("the snapshot {} is damaged: {reason}", path.display());
+        io::Error::new(io::ErrorKind::InvalidData, message)
     })
 }
 
+/// Decodes and verifies a snapshot file. The error says what is wrong with it.
 fn parse(mut file: Bytes) -> Result<Snapshot, &'static str> {
-    if file.len() < MAGIC.len() + 8 || file.split_to(MAGIC.len()) != MAGIC[..] {
+    if file.len() < PREFIX_BYTES || file.split_to(MAGIC.len()) != MAGIC[..] {
         return Err("it does not begin like a snapshot");
     }
+
     let header_bytes = file.get_u32_le() as usize;
     let header_crc = file.get_u32_le();
     if file.len() < header_bytes {
@@ -177,6 +193,7 @@ fn parse(mut file: Bytes) -> Result<Snapshot, &'static str> {
         return Err("the checksum of its header is wrong");
     }
     let header: Header = postcard::from_bytes(&header).map_err(|_| "its header is unreadable")?;
+
     if file.len() as u64 != header.state_bytes || crc32fast::hash(&file) != header.state_crc {
         return Err("the checksum of its state is wrong");
     }
@@ -197,7 +214,7 @@ mod tests {
         }
     }
 
-    async fn stored(store: &SnapshotDir) -> Option<Bytes> {
+    async fn load_state(store: &SnapshotDir) -> Option<Bytes> {
         store.load().await.unwrap().map(|snapshot| snapshot.snapshot)
     }
 
@@ -205,33 +222,37 @@ mod tests {
     async fn a_stored_snapshot_is_only_replaced_by_a_newer_one() {
         let dir = tempfile::tempdir().unwrap();
         let store = SnapshotDir::open(dir.path()).unwrap();
-        assert_eq!(stored(&store).await, None);
+        assert_eq!(load_state(&store).await, None);
         store.save(snapshot(1, 10, "ten")).await.unwrap();
         store.save(snapshot(1, 5, "five, built later")).await.unwrap();
-        assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
+        assert_eq!(load_state(&store).await.as_deref(), Some(&b"ten"[..]));
         store.save(snapshot(2, 20, "twenty")).await.unwrap();
 
         let reopened = SnapshotDir::open(dir.path()).unwrap();
         reopened.save(snapshot(1, 19, "nineteen, after a restart")).await.unwrap();
-        assert_eq!(stored(&reopened).await.as_deref(), Some(&b"twenty"[..]));
+        assert_eq!(load_state(&reopened).await.as_deref(), Some(&b"twenty"[..]));
     }
 
     #[tokio::test]
     async fn is_stored_requires_the_newest_snapshot_once_there_is_one() {
         let data = tempfile::tempdir().unwrap();
-        let (dir, file) = (data.path().join(FOLDER), data.path().join(FOLDER).join(FILE));
+        let dir = data.path().join(FOLDER);
+        let file = dir.join(FILE);
         let store = SnapshotDir::open(&dir).unwrap();
+
+        // Before the first snapshot, there is nothing to lose.
         fs::remove_dir(&dir).unwrap();
         assert!(store.is_stored().unwrap());
+
         store.save(snapshot(1, 10, "ten")).await.unwrap();
         let older = fs::read(&file).unwrap();
         store.save(snapshot(1, 11, "ten")).await.unwrap();
         let newest = fs::read(&file).unwrap();
         fs::remove_file(&file).unwrap();
         assert_eq!(store.is_stored().unwrap_err().kind(), io::ErrorKind::NotFound);
-        for (content, is_stored) in
-            [(&older[..], false), (&newest[..newest.len() - 1], false), (&newest, true)]
-        {
+
+        let truncated = &newest[..newest.len() - 1];
+        for (content, is_stored) in [(&older[..], false), (truncated, false), (&newest, true)] {
             fs::write(&file, content).unwrap();
             assert_eq!(store.is_stored().unwrap(), is_stored);
         }
@@ -242,9 +263,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = SnapshotDir::open(dir.path()).unwrap();
         store.save(snapshot(1, 10, "ten")).await.unwrap();
+
         durable::break_next_sync(dir.path(), FILE);
+
         store.save(snapshot(1, 11, "eleven")).await.expect_err("its sync fails");
-        assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
+        assert_eq!(load_state(&store).await.as_deref(), Some(&b"ten"[..]));
     }
 
     #[tokio::test]
@@ -254,21 +277,23 @@ mod tests {
         fs::write(dir.path().join("snapshot.new"), b"LTSN").unwrap();
         let store = SnapshotDir::open(dir.path()).unwrap();
         assert!(!dir.path().join("snapshot.new").exists());
-        assert_eq!(stored(&store).await.as_deref(), Some(&b"ten"[..]));
+        assert_eq!(load_state(&store).await.as_deref(), Some(&b"ten"[..]));
     }
 
     #[tokio::test]
     async fn a_flipped_bit_anywhere_is_noticed() {
         let dir = tempfile::tempdir().unwrap();
         SnapshotDir::open(dir.path()).unwrap().save(snapshot(1, 10, "ten")).await.unwrap();
-        let whole = fs::read(dir.path().join(FILE)).unwrap();
-        for at in 0..whole.len() {
-            let mut damaged = whole.clone();
-            damaged[at] ^= 0x10;
+        let intact = fs::read(dir.path().join(FILE)).unwrap();
+
+        for offset in 0..intact.len() {
+            let mut damaged = intact.clone();
+            damaged[offset] ^= 0x10;
             fs::write(dir.path().join(FILE), damaged).unwrap();
-            assert!(SnapshotDir::open(dir.path()).is_err(), "byte {at} was flipped unnoticed");
+            assert!(SnapshotDir::open(dir.path()).is_err(), "byte {offset} was flipped unnoticed");
         }
-        fs::write(dir.path().join(FILE), &whole[..whole.len() - 1]).unwrap();
+
+        fs::write(dir.path().join(FILE), &intact[..intact.len() - 1]).unwrap();
         assert!(SnapshotDir::open(dir.path()).is_err(), "a missing byte went unnoticed");
     }
 }

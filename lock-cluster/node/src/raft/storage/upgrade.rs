@@ -11,9 +11,11 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
+use super::log::disk::LOG;
 use super::log::format_2;
 use crate::raft::{Identity, snapshot};
 
+/// The staging folder, within the data directory.
 const CONVERTED: &str = "converted";
 
 /// Converts the directory of `member` if it needs that. Blocks on the disk.
@@ -22,16 +24,22 @@ pub(crate) fn run(dir: &Path, member: u64) -> io::Result<()> {
     if Identity::needs_upgrade(dir, member)? {
         let identity = Identity::load_or_create(dir, member)?;
         // Open the log first, because that locks the directory against a member that is still running.
-        let log = format_2::Log::open(&dir.join("log"))?;
+        let log = format_2::Log::open(&dir.join(LOG))?;
+
+        // Step 1: convert, discarding what an interrupted attempt has left.
         remove_if_present(&converted)?;
-        log.copy_to(&converted.join("log"))?;
-        snapshot::convert_format_2(&dir.join("snapshots"), &converted.join("snapshots"))?;
+        log.copy_to(&converted.join(LOG))?;
+        snapshot::convert_format_2(&dir.join(snapshot::FOLDER), &converted.join(snapshot::FOLDER))?;
         File::open(&converted)?.sync_all()?;
         File::open(dir)?.sync_all()?;
+
+        // Step 2: commit.
         identity.mark_upgraded()?;
         tracing::info!(dir = %dir.display(), "converted the lock data of an earlier release");
     }
-    for folder in ["log", "snapshots"] {
+
+    // Step 3: move the folders into place. This runs at every start, in case of a crash after the commit.
+    for folder in [LOG, snapshot::FOLDER] {
         if converted.join(folder).try_exists()? {
             remove_if_present(&dir.join(folder))?;
             fs::rename(converted.join(folder), dir.join(folder))?;

@@ -8,23 +8,35 @@ use lock_api::{Reason, Role};
 use lock_core::Command;
 use testkit::{DEADLINE, eventually};
 
-use super::{HeldFlushes, a_cluster, identity, listen, lone_node, member};
-use crate::Member;
+use super::{HeldFlushes, cluster_id, identity, listen, lone_node, start_member, two_members};
 use crate::cluster_tests::retry_on;
 
 /// Long enough for a thousand commits, if they did not wait for the disk.
 const OBSERVE_FOR: Duration = Duration::from_millis(300);
 
+/// Makes the log device hold back its flushes from now on.
+fn hold_flushes(held: &HeldFlushes) {
+    *held.lock().unwrap() = Some(Vec::new());
+}
+
+/// Stops holding flushes back, and completes each held one with `result()`.
+fn release_flushes(held: &HeldFlushes, result: impl Fn() -> io::Result<()>) {
+    let flushes = held.lock().unwrap().take().unwrap();
+    for done in flushes {
+        done(result());
+    }
+}
+
 /// Waits until the device holds a flush back, and asserts that the proposal stays pending.
-async fn assert_waits_for_flush(proposed: impl Future, held: &HeldFlushes) {
-    let waited = async {
+async fn assert_waits_for_flush(proposal: impl Future, held: &HeldFlushes) {
+    let observation = async {
         eventually(DEADLINE, "a flush", async || held.lock().unwrap().as_ref()?.first().map(|_| ())).await;
         tokio::time::sleep(OBSERVE_FOR).await;
     };
     tokio::select! {
         biased;
-        _ = proposed => panic!("answered before it was durable"),
-        () = waited => {}
+        _ = proposal => panic!("answered before it was durable"),
+        () = observation => {}
     }
 }
 
@@ -36,16 +48,15 @@ async fn nothing_is_answered_before_its_flush() {
     eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
 
     let before = service.status();
-    *held.lock().unwrap() = Some(Vec::new());
-    let mut proposed = Box::pin(service.propose(Command::Expire));
-    assert_waits_for_flush(&mut proposed, &held).await;
-    let meanwhile = service.status();
-    assert!(meanwhile.last_log_index > before.last_log_index, "it was appended");
-    assert_eq!(meanwhile.committed_index, before.last_log_index, "and not counted");
+    hold_flushes(&held);
+    let mut proposal = Box::pin(service.propose(Command::Expire));
+    assert_waits_for_flush(&mut proposal, &held).await;
+    let while_held = service.status();
+    assert!(while_held.last_log_index > before.last_log_index, "it was appended");
+    assert_eq!(while_held.committed_index, before.last_log_index, "and not counted");
 
-    let flushes = held.lock().unwrap().take().unwrap();
-    flushes.into_iter().for_each(|done| done(Ok(())));
-    proposed.await.unwrap();
+    release_flushes(&held, || Ok(()));
+    proposal.await.unwrap();
     service.stop();
     consensus.shutdown().await;
 }
@@ -57,16 +68,15 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
     eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
 
-    *held.lock().unwrap() = Some(Vec::new());
-    let mut proposed = Box::pin(service.propose(Command::Expire));
-    assert_waits_for_flush(&mut proposed, &held).await;
-    let full = || io::Error::new(io::ErrorKind::StorageFull, "no space left on device");
-    let flushes = held.lock().unwrap().take().unwrap();
-    flushes.into_iter().for_each(|done| done(Err(full())));
+    hold_flushes(&held);
+    let mut proposal = Box::pin(service.propose(Command::Expire));
+    assert_waits_for_flush(&mut proposal, &held).await;
+    let disk_full = || io::Error::new(io::ErrorKind::StorageFull, "no space left on device");
+    release_flushes(&held, || Err(disk_full()));
 
     let reason = tokio::time::timeout(DEADLINE, consensus.stopped()).await.expect("it stops");
     assert!(reason.contains("no space left"), "{reason}");
-    assert!(proposed.await.unwrap_err().reason.outcome_unknown(), "it may yet be on the disk");
+    assert!(proposal.await.unwrap_err().reason.outcome_unknown(), "it may yet be on the disk");
     assert!(service.propose(Command::Expire).await.is_err());
 }
 
@@ -78,67 +88,63 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_leader_does_not_count_its_unflushed_entries_towards_the_quorum() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let ports = testkit::free_ports(4);
-    let members: Vec<Member> = [(1, 0), (2, 2)]
-        .map(|(id, at)| Member {
-            id,
-            peer_addr: format!("127.0.0.1:{}", ports[at]),
-            client_addr: format!("127.0.0.1:{}", ports[at + 1]),
-        })
-        .into();
+    let members = two_members();
     let identities = [identity(dirs[0].path(), 1), identity(dirs[1].path(), 2)];
     let (first, first_service) =
-        member(&members, &identities[0], dirs[0].path(), HeldFlushes::default()).await;
+        start_member(&members, &identities[0], dirs[0].path(), HeldFlushes::default()).await;
     let held = HeldFlushes::default();
-    let (second, second_service) = member(&members, &identities[1], dirs[1].path(), held.clone()).await;
+    let (second, second_service) = start_member(&members, &identities[1], dirs[1].path(), held.clone()).await;
     let second_port = listen(&members[1], &identities[1], &second);
-    identities[0].found(a_cluster()).unwrap();
-    first.found(a_cluster(), &Default::default()).await.unwrap();
+    identities[0].found(cluster_id()).unwrap();
+    first.found(cluster_id(), &Default::default()).await.unwrap();
     eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
 
     // Create an entry that the second member has appended but not flushed. A quorum needs both members.
-    *held.lock().unwrap() = Some(Vec::new());
-    let mut proposed = Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Command::Expire)));
-    assert_waits_for_flush(&mut proposed, &held).await;
-    let index = first_service.status().last_log_index;
+    hold_flushes(&held);
+    let mut proposal = Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Command::Expire)));
+    assert_waits_for_flush(&mut proposal, &held).await;
+    let unflushed_index = first_service.status().last_log_index;
     eventually(DEADLINE, "the second has it", async || {
-        (second_service.status().last_log_index >= index).then_some(())
+        (second_service.status().last_log_index >= unflushed_index).then_some(())
     })
     .await;
 
     // The first member restarts while the entry is still uncommitted, and votes for the second.
     first_service.stop();
-    drop((proposed, second_port));
+    drop(proposal);
+    drop(second_port);
     first.shutdown().await;
     eventually(DEADLINE, "the second is out of reach", async || {
-        let reached = tokio::net::TcpStream::connect(&members[1].peer_addr).await;
-        reached.is_err().then_some(())
+        let connection = tokio::net::TcpStream::connect(&members[1].peer_addr).await;
+        connection.is_err().then_some(())
     })
     .await;
     let (first, first_service) =
-        member(&members, &identities[0], dirs[0].path(), HeldFlushes::default()).await;
+        start_member(&members, &identities[0], dirs[0].path(), HeldFlushes::default()).await;
     let _first_port = listen(&members[0], &identities[0], &first);
     eventually(DEADLINE, "the second leads, and the first has all its entries", async || {
-        let (leader, follower) = (second_service.status(), first_service.status());
-        (leader.role == Role::Leader
-            && leader.last_log_index > index
-            && follower.last_log_index == leader.last_log_index)
-            .then_some(())
+        let leader = second_service.status();
+        let follower = first_service.status();
+        let has_begun_term = leader.role == Role::Leader && leader.last_log_index > unflushed_index;
+        let is_replicated = follower.last_log_index == leader.last_log_index;
+        (has_begun_term && is_replicated).then_some(())
     })
     .await;
+
+    // Only the first member has the entry on disk, so it must stay uncommitted.
     tokio::time::sleep(OBSERVE_FOR).await;
     assert!(
-        second_service.status().committed_index < index,
+        second_service.status().committed_index < unflushed_index,
         "committed with one disk of two: {:?}",
         second_service.status()
     );
 
-    let flushes = held.lock().unwrap().take().unwrap();
-    flushes.into_iter().for_each(|done| done(Ok(())));
+    release_flushes(&held, || Ok(()));
     eventually(DEADLINE, "it is committed", async || {
-        (second_service.status().committed_index > index).then_some(())
+        (second_service.status().committed_index > unflushed_index).then_some(())
     })
     .await;
+
     for (service, consensus) in [(first_service, first), (second_service, second)] {
         service.stop();
         consensus.shutdown().await;

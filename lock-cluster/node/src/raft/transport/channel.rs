@@ -39,9 +39,11 @@ pub(super) const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
 pub(super) const PROTOCOL: &[u8] = b"lock-node peers 9";
 /// The largest frame: a request with a mebibyte of entries and one entry more, or a snapshot chunk.
 pub(super) const FRAME_BYTES_MAX: usize = 4 << 20;
-/// A public key and an authentication tag.
-const HANDSHAKE_BYTES: usize = 32 + TAG_BYTES;
+/// The size of each handshake message: a public key and an authentication tag.
+const HANDSHAKE_BYTES: usize = PUBLIC_KEY_BYTES + TAG_BYTES;
+const PUBLIC_KEY_BYTES: usize = 32;
 const TAG_BYTES: usize = 16;
+/// The size of a record's length prefix.
 const LENGTH_BYTES: usize = 2;
 /// The largest plaintext in one record.
 const CONTENT_BYTES_MAX: usize = u16::MAX as usize - TAG_BYTES;
@@ -58,6 +60,13 @@ impl Key {
     }
 }
 
+/// Which end of a connection this member is.
+#[derive(Clone, Copy)]
+pub(super) enum Side {
+    Initiator,
+    Acceptor,
+}
+
 /// An encrypted connection to a member that knows the secret.
 pub(super) struct Channel {
     pub(super) sender: Sender,
@@ -71,12 +80,12 @@ impl Channel {
             let (reader, writer) = stream.into_split();
             (DelayedReader::new(reader, faults.clone()), writer)
         };
-        Self::over(stream, split, key, true).await
+        Self::establish(stream, split, key, Side::Initiator).await
     }
 
     /// Encrypts a connection that this member has accepted.
     pub(super) async fn accept(stream: TcpStream, key: &Key) -> io::Result<Self> {
-        Self::over(stream, TcpStream::into_split, key, false).await
+        Self::establish(stream, TcpStream::into_split, key, Side::Acceptor).await
     }
 
     /// Whether the other end has neither sent anything nor closed the connection.
@@ -84,42 +93,49 @@ impl Channel {
         self.receiver.next().now_or_never().is_none()
     }
 
-    pub(super) async fn over<S, R, W>(
+    /// Runs the Noise handshake on `stream`, and then splits it into its two halves with `split`.
+    pub(super) async fn establish<S, R, W>(
         mut stream: S,
         split: impl FnOnce(S) -> (R, W),
-        Key(key): &Key,
-        is_initiator: bool,
+        key: &Key,
+        side: Side,
     ) -> io::Result<Self>
     where
         S: AsyncRead + AsyncWrite + Unpin,
         R: AsyncRead + Send + Sync + Unpin + 'static,
         W: AsyncWrite + Send + Sync + Unpin + 'static,
     {
-        let builder = Builder::new(PATTERN.parse().map_err(io::Error::other)?);
-        let builder = builder.psk(0, key).and_then(|builder| builder.prologue(PROTOCOL));
-        let noise = builder.and_then(|builder| match is_initiator {
-            true => builder.build_initiator(),
-            false => builder.build_responder(),
-        });
-        let noise = Arc::new(noise_handshake(&mut stream, noise.map_err(io::Error::other)?).await?);
+        let noise = noise_state(key, side).map_err(io::Error::other)?;
+        let noise = Arc::new(noise_handshake(&mut stream, noise).await?);
+
         let (reader, writer) = split(stream);
         Ok(Self {
             sender: Sender {
                 io: Box::new(writer),
                 noise: noise.clone(),
-                records: 0,
-                plain: BytesMut::new(),
-                sealed: BytesMut::new(),
+                nonce: 0,
+                plaintext: BytesMut::new(),
+                ciphertext: BytesMut::new(),
             },
             receiver: Receiver {
                 io: Box::new(reader),
                 noise,
-                records: 0,
-                sealed: BytesMut::new(),
-                plain: BytesMut::new(),
+                nonce: 0,
+                ciphertext: BytesMut::new(),
+                plaintext: BytesMut::new(),
                 partial_reads: PartialReads::default(),
             },
         })
+    }
+}
+
+/// Prepares one side of the Noise handshake.
+fn noise_state(Key(key): &Key, side: Side) -> Result<HandshakeState, snow::Error> {
+    // The key's position is the 0 in the pattern's `psk0`.
+    let builder = Builder::new(PATTERN.parse()?).psk(0, key)?.prologue(PROTOCOL)?;
+    match side {
+        Side::Initiator => builder.build_initiator(),
+        Side::Acceptor => builder.build_responder(),
     }
 }
 
@@ -140,8 +156,8 @@ async fn noise_handshake(
                 }
                 _ => error,
             })?;
-            let unknown = "it does not know the cluster's secret, or runs another version";
-            noise.read_message(&message, &mut []).map_err(|_| denied(unknown))?;
+            let reason = "it does not know the cluster's secret, or runs another version";
+            noise.read_message(&message, &mut []).map_err(|_| denied(reason))?;
         }
     }
     noise.into_stateless_transport_mode().map_err(io::Error::other)
@@ -151,44 +167,49 @@ async fn noise_handshake(
 pub(super) struct Sender {
     io: Box<dyn AsyncWrite + Send + Sync + Unpin>,
     noise: Arc<StatelessTransportState>,
-    /// The number of records encrypted so far. It is the next record's nonce, so it must never repeat.
-    records: u64,
+    /// The next record's nonce, which must never repeat: the number of records encrypted so far.
+    nonce: u64,
     /// Frames that are not encrypted yet.
-    plain: BytesMut,
+    plaintext: BytesMut,
     /// Records that are not written yet.
-    sealed: BytesMut,
+    ciphertext: BytesMut,
 }
 
 impl Sender {
     /// Adds a value as one frame, to be written later.
     pub(super) fn put(&mut self, value: &impl Serialize) -> io::Result<()> {
-        frame::put(&mut self.plain, value, FRAME_BYTES_MAX)
+        frame::put(&mut self.plaintext, value, FRAME_BYTES_MAX)
     }
 
-    /// Adds bytes as one frame, to be written later. An empty frame is a ping.
+    /// Adds bytes as one frame, to be written later.
     pub(super) fn put_raw(&mut self, bytes: &[u8]) -> io::Result<()> {
-        frame::put_raw(&mut self.plain, bytes, FRAME_BYTES_MAX)
+        frame::put_raw(&mut self.plaintext, bytes, FRAME_BYTES_MAX)
+    }
+
+    /// Adds a ping (an empty frame), to be written later.
+    pub(super) fn put_ping(&mut self) -> io::Result<()> {
+        self.put_raw(&[])
     }
 
     /// How many bytes wait to be written.
-    pub(super) fn waiting(&self) -> usize {
-        self.plain.len() + self.sealed.len()
+    pub(super) fn buffered_bytes(&self) -> usize {
+        self.plaintext.len() + self.ciphertext.len()
     }
 
     /// Writes some of the buffered bytes. Cancel-safe.
     pub(super) async fn write_some(&mut self) -> io::Result<()> {
-        if self.sealed.is_empty() {
-            self.seal()?;
+        if self.ciphertext.is_empty() {
+            self.encrypt_frames()?;
         }
-        match self.io.write_buf(&mut self.sealed).await? {
-            0 if !self.sealed.is_empty() => Err(io::ErrorKind::WriteZero.into()),
+        match self.io.write_buf(&mut self.ciphertext).await? {
+            0 if !self.ciphertext.is_empty() => Err(io::ErrorKind::WriteZero.into()),
             _ => Ok(()),
         }
     }
 
     /// Writes all buffered bytes.
     pub(super) async fn write_all(&mut self) -> io::Result<()> {
-        while self.waiting() > 0 {
+        while self.buffered_bytes() > 0 {
             self.write_some().await?;
         }
         Ok(())
@@ -200,17 +221,18 @@ impl Sender {
         self.write_all().await
     }
 
-    fn seal(&mut self) -> io::Result<()> {
-        for content in self.plain.chunks(CONTENT_BYTES_MAX) {
+    /// Encrypts all buffered frames into as few records as possible.
+    fn encrypt_frames(&mut self) -> io::Result<()> {
+        for content in self.plaintext.chunks(CONTENT_BYTES_MAX) {
             let length = content.len() + TAG_BYTES;
-            self.sealed.put_u16_le(u16::try_from(length).map_err(io::Error::other)?);
-            let start = self.sealed.len();
-            self.sealed.resize(start + length, 0);
-            let record = &mut self.sealed[start..];
-            self.noise.write_message(self.records, content, record).map_err(io::Error::other)?;
-            self.records += 1;
+            self.ciphertext.put_u16_le(u16::try_from(length).map_err(io::Error::other)?);
+            let start = self.ciphertext.len();
+            self.ciphertext.resize(start + length, 0);
+            let record = &mut self.ciphertext[start..];
+            self.noise.write_message(self.nonce, content, record).map_err(io::Error::other)?;
+            self.nonce += 1;
         }
-        self.plain.clear();
+        self.plaintext.clear();
         Ok(())
     }
 }
@@ -219,11 +241,12 @@ impl Sender {
 pub(super) struct Receiver {
     io: Box<dyn AsyncRead + Send + Sync + Unpin>,
     noise: Arc<StatelessTransportState>,
-    records: u64,
+    /// The next record's nonce: the number of records decrypted so far.
+    nonce: u64,
     /// Received, but not yet decrypted.
-    sealed: BytesMut,
+    ciphertext: BytesMut,
     /// Decrypted, but not yet a complete frame.
-    plain: BytesMut,
+    plaintext: BytesMut,
     pub(super) partial_reads: PartialReads,
 }
 
@@ -236,6 +259,10 @@ impl PartialReads {
     pub(super) fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
+
+    fn increment(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 impl Receiver {
@@ -243,31 +270,35 @@ impl Receiver {
     pub(super) async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let mut has_read = false;
         loop {
-            if let Some(frame) = frame::take(&mut self.plain, FRAME_BYTES_MAX)? {
+            if let Some(frame) = frame::take(&mut self.plaintext, FRAME_BYTES_MAX)? {
                 return Ok(Some(frame));
             }
-            if self.open_record()? {
+            if self.decrypt_record()? {
                 continue;
             }
+
+            // More bytes are needed.
             if has_read {
-                self.partial_reads.0.fetch_add(1, Ordering::Relaxed);
+                self.partial_reads.increment();
             }
             has_read = true;
-            self.sealed.reserve(READ_BYTES);
-            if self.io.read_buf(&mut self.sealed).await? == 0 {
-                return match self.sealed.is_empty() && self.plain.is_empty() {
-                    true => Ok(None),
-                    false => Err(io::ErrorKind::UnexpectedEof.into()),
-                };
+            self.ciphertext.reserve(READ_BYTES);
+            if self.io.read_buf(&mut self.ciphertext).await? == 0 {
+                let is_between_frames = self.ciphertext.is_empty() && self.plaintext.is_empty();
+                return if is_between_frames { Ok(None) } else { Err(io::ErrorKind::UnexpectedEof.into()) };
             }
         }
     }
 
-    /// Like [`Receiver::next`], but fails if nothing arrives for `silence`. The frame may take longer.
-    pub(super) async fn next_unless_silent(&mut self, silence: Duration) -> io::Result<Option<Bytes>> {
+    /// Like [`Receiver::next`], but fails if nothing arrives for `idle_timeout`. The frame may take longer.
+    pub(super) async fn next_with_idle_timeout(
+        &mut self,
+        idle_timeout: Duration,
+    ) -> io::Result<Option<Bytes>> {
         loop {
             let partial_reads = self.partial_reads.count();
-            match timeout(silence, self.next()).await {
+            match timeout(idle_timeout, self.next()).await {
+                // Part of the frame has arrived, so keep waiting.
                 Err(_) if self.partial_reads.count() > partial_reads => {}
                 frame => return frame?,
             }
@@ -275,45 +306,46 @@ impl Receiver {
     }
 
     /// The next frame. The end of the connection is an error.
-    pub(super) async fn expect(&mut self) -> io::Result<Bytes> {
+    pub(super) async fn expect_frame(&mut self) -> io::Result<Bytes> {
         self.next().await?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
     /// The next frame as a value.
     pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
-        decode(&self.expect().await?)
+        decode(&self.expect_frame().await?)
     }
 
     /// Decrypts the next record. Returns `false` if it has not fully arrived.
-    fn open_record(&mut self) -> io::Result<bool> {
-        let Some(length) = self.sealed.first_chunk::<LENGTH_BYTES>() else {
+    fn decrypt_record(&mut self) -> io::Result<bool> {
+        let Some(length) = self.ciphertext.first_chunk::<LENGTH_BYTES>() else {
             return Ok(false);
         };
         let length = usize::from(u16::from_le_bytes(*length));
-        let Some(record) = self.sealed.get(LENGTH_BYTES..LENGTH_BYTES + length) else {
+        let Some(record) = self.ciphertext.get(LENGTH_BYTES..LENGTH_BYTES + length) else {
             return Ok(false);
         };
-        let start = self.plain.len();
-        self.plain.resize(start + length, 0);
-        let opened = self.noise.read_message(self.records, record, &mut self.plain[start..]);
-        let opened = opened.map_err(|_| {
+
+        let start = self.plaintext.len();
+        self.plaintext.resize(start + length, 0);
+        let decrypted = self.noise.read_message(self.nonce, record, &mut self.plaintext[start..]);
+        let content_bytes = decrypted.map_err(|_| {
             io::Error::new(io::ErrorKind::InvalidData, "an encrypted record failed authentication")
         })?;
-        self.plain.truncate(start + opened);
-        self.records += 1;
-        self.sealed.advance(LENGTH_BYTES + length);
+        self.plaintext.truncate(start + content_bytes);
+        self.nonce += 1;
+        self.ciphertext.advance(LENGTH_BYTES + length);
         Ok(true)
     }
 }
 
 /// Returns the error for a peer that is reachable, but rejects this member or is rejected by it.
-pub(super) fn denied(why: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, why.into())
+pub(super) fn denied(reason: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, reason.into())
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{DuplexStream, duplex, split};
+    use tokio::io::{duplex, split};
 
     use super::*;
     use crate::raft::transport::tests::pair;
@@ -322,14 +354,17 @@ mod tests {
         Key::new(Secret::new(secret).as_ref())
     }
 
-    async fn connect(opener: &str, acceptor: &str) -> (io::Result<Channel>, io::Result<Channel>) {
-        let (near, far): (DuplexStream, DuplexStream) = duplex(1024);
-        let (opener, acceptor) = (key(opener), key(acceptor));
-        let accepting = async {
-            // An error closes the connection, as on the peer port.
-            Channel::over(far, split, &acceptor, false).await
-        };
-        tokio::join!(Channel::over(near, split, &opener, true), accepting)
+    async fn connect(
+        initiator_secret: &str,
+        acceptor_secret: &str,
+    ) -> (io::Result<Channel>, io::Result<Channel>) {
+        let (near, far) = duplex(1024);
+        let initiator_key = key(initiator_secret);
+        let acceptor_key = key(acceptor_secret);
+        // An error drops the stream, which closes the connection, as on the peer port.
+        let initiate = Channel::establish(near, split, &initiator_key, Side::Initiator);
+        let accept = Channel::establish(far, split, &acceptor_key, Side::Acceptor);
+        tokio::join!(initiate, accept)
     }
 
     #[tokio::test]
@@ -337,10 +372,11 @@ mod tests {
         let (opened, accepted) = connect("ours", "ours").await;
         assert!(opened.is_ok());
         assert!(accepted.is_ok());
-        for (opener, acceptor) in [("a guess", "ours"), ("", "ours"), ("ours", "")] {
-            let (opened, accepted) = connect(opener, acceptor).await;
-            for refused in [opened.err().unwrap(), accepted.err().unwrap()] {
-                assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied, "{refused}");
+
+        for (initiator_secret, acceptor_secret) in [("a guess", "ours"), ("", "ours"), ("ours", "")] {
+            let (opened, accepted) = connect(initiator_secret, acceptor_secret).await;
+            for error in [opened.err().unwrap(), accepted.err().unwrap()] {
+                assert_eq!(error.kind(), io::ErrorKind::PermissionDenied, "{error}");
             }
         }
     }
@@ -349,9 +385,10 @@ mod tests {
     async fn a_caller_that_does_not_know_the_secret_receives_nothing() {
         let (mut caller, port) = duplex(1024);
         caller.write_all(&[0xa5; HANDSHAKE_BYTES]).await.unwrap();
-        let refused = Channel::over(port, split, &key("ours"), false).await;
-        assert!(refused.is_err());
-        drop(refused);
+        let accepted = Channel::establish(port, split, &key("ours"), Side::Acceptor).await;
+        assert!(accepted.is_err());
+        drop(accepted);
+
         let mut received = Vec::new();
         caller.read_to_end(&mut received).await.unwrap();
         assert!(received.is_empty(), "{received:?}");
@@ -360,6 +397,7 @@ mod tests {
     #[tokio::test]
     async fn frames_of_any_size_arrive_in_order_and_changed_records_do_not() {
         let (mut near, mut far) = pair(64 << 10).await;
+        // With its length prefix of four bytes, the third frame fills exactly one record.
         let sizes = [0, 1, CONTENT_BYTES_MAX - 4, CONTENT_BYTES_MAX, 1 << 20];
         let sending = async {
             for size in sizes {
@@ -369,14 +407,15 @@ mod tests {
         };
         let receiving = async {
             for size in sizes {
-                assert_eq!(far.receiver.expect().await.unwrap(), vec![7; size]);
+                assert_eq!(far.receiver.expect_frame().await.unwrap(), vec![7; size]);
             }
         };
         tokio::join!(sending, receiving);
 
+        // Flip one bit of an encrypted record.
         near.sender.put_raw(b"one").unwrap();
-        near.sender.seal().unwrap();
-        *near.sender.sealed.last_mut().unwrap() ^= 1;
+        near.sender.encrypt_frames().unwrap();
+        *near.sender.ciphertext.last_mut().unwrap() ^= 1;
         near.sender.write_all().await.unwrap();
         assert_eq!(far.receiver.next().await.unwrap_err().kind(), io::ErrorKind::InvalidData);
     }

@@ -57,7 +57,7 @@ impl PeerNetwork {
         membership: Option<Position>,
     ) -> Option<(DiskId, PeerStatus)> {
         let peer = self.peer(id, node);
-        let reply = peer.status(membership).await.inspect_err(|error| peer.report(error)).ok()?;
+        let reply = peer.status(membership).await.inspect_err(|error| peer.log_unreachable(error)).ok()?;
         Some((reply.disk, reply.response))
     }
 }
@@ -81,77 +81,85 @@ pub(super) struct RpcReply<T> {
 impl Peer {
     /// Asks the peer whether this member still belongs to the cluster.
     pub(super) async fn status(&self, membership: Option<Position>) -> io::Result<RpcReply<PeerStatus>> {
-        match self.call(PeerRequest::Status(membership)).await? {
-            RpcReply { response: PeerResponse::Status(response), disk, round_trip } => {
-                Ok(RpcReply { response, disk, round_trip })
-            }
-            other => Err(unexpected(other.response)),
+        let RpcReply { response, disk, round_trip } = self.call(PeerRequest::Status(membership)).await?;
+        match response {
+            PeerResponse::Status(response) => Ok(RpcReply { response, disk, round_trip }),
+            other => Err(unexpected_response(other)),
         }
     }
 
+    /// Asks the peer whether it made this claim about its log, which could also come from a copy of it.
     pub(super) async fn confirm(&self, claim: LogClaim) -> io::Result<RpcReply<bool>> {
-        match self.call(PeerRequest::Confirm(claim)).await? {
-            RpcReply { response: PeerResponse::Confirmed(response), disk, round_trip } => {
-                Ok(RpcReply { response, disk, round_trip })
-            }
-            other => Err(unexpected(other.response)),
+        let RpcReply { response, disk, round_trip } = self.call(PeerRequest::Confirm(claim)).await?;
+        match response {
+            PeerResponse::Confirmed(response) => Ok(RpcReply { response, disk, round_trip }),
+            other => Err(unexpected_response(other)),
         }
     }
 
-    /// Ignores openraft's RPC timeout, because a late vote still counts while the election lasts.
-    async fn request_vote(&self, call: PeerRequest) -> Result<VoteResponse<C>, RPCError<C>> {
-        let reply = match self.call(call).await {
+    /// Sends a vote or pre-vote request. Ignores openraft's RPC timeout, because a late vote still counts
+    /// while the election lasts.
+    async fn request_vote(&self, request: PeerRequest) -> Result<VoteResponse<C>, RPCError<C>> {
+        let reply = match self.call(request).await {
             Ok(reply) => reply,
             Err(error) => {
-                self.report(&error);
+                self.log_unreachable(&error);
                 return Err(unreachable(error));
             }
         };
         match reply.response {
             PeerResponse::Vote(response) => Ok(response),
-            other => Err(unreachable(unexpected(other))),
+            other => Err(unreachable(unexpected_response(other))),
         }
     }
 
-    async fn call(&self, call: PeerRequest) -> io::Result<RpcReply<PeerResponse>> {
+    /// Performs an RPC. Repeats it once on another connection if the first one is broken or slow.
+    async fn call(&self, request: PeerRequest) -> io::Result<RpcReply<PeerResponse>> {
         self.wait_out_partition().await?;
         let connection = self.connection(Purpose::Rpc).await?;
-        let mut first = pin!(self.call_over(connection, &call));
+        let mut first_attempt = pin!(self.call_over(connection, &request));
+
         // Hedge the request. A firewall may have silently dropped the pooled connection. If a new connection
         // opens before the pooled one responds, the other pooled ones are probably dead too.
-        let replacement = async {
+        let open_replacement = async {
             sleep(self.network.timing.scale(CALL_OVERDUE)).await;
             self.open(Purpose::Rpc).await
         };
         let replacement = tokio::select! {
             biased;
-            reply = &mut first => match reply {
+            reply = &mut first_attempt => match reply {
                 // The peer's machine has restarted, or the peer is older than version 0.6 and closes the
                 // connection after one RPC.
                 Err(error) if error.kind() != io::ErrorKind::TimedOut => None,
                 reply => return reply,
             },
-            Ok(connection) = replacement => Some(connection),
+            Ok(connection) = open_replacement => Some(connection),
         };
+
         self.close_spares();
         // All of these RPCs are safe to retry.
         match replacement {
             Some(connection) => tokio::select! {
-                Ok(reply) = first => Ok(reply),
-                reply = self.call_over(connection, &call) => reply,
+                Ok(reply) = first_attempt => Ok(reply),
+                reply = self.call_over(connection, &request) => reply,
             },
-            None => self.call_over(self.connection(Purpose::Rpc).await?, &call).await,
+            None => {
+                let connection = self.connection(Purpose::Rpc).await?;
+                self.call_over(connection, &request).await
+            }
         }
     }
 
+    /// Performs an RPC on `connection`, and returns the connection to the pool if a response arrives.
     async fn call_over(
         &self,
         mut connection: Connection,
-        call: &PeerRequest,
+        request: &PeerRequest,
     ) -> io::Result<RpcReply<PeerResponse>> {
         let sent_at = Instant::now();
-        connection.channel.sender.send(call).await?;
-        let frame = self.with_deadline(connection.channel.receiver.expect()).await??;
+        connection.channel.sender.send(request).await?;
+        let frame = self.with_deadline(connection.channel.receiver.expect_frame()).await??;
+
         let (response, progress) = decode_with_extension(&frame)?;
         if let Some(progress) = progress {
             self.network.peers.progress.record(self.id, ObservedProgress { disk: connection.disk, progress });
@@ -163,15 +171,16 @@ impl Peer {
 
     /// Blocks while the fault point `raft.peer/<id>` simulates a partition.
     async fn wait_out_partition(&self) -> io::Result<()> {
-        self.with_deadline(async {
-            while !self.network.faults.can_send_to(self.id) || !self.network.faults.can_receive_from(self.id)
-            {
+        let faults = &self.network.faults;
+        let healed = async {
+            while !faults.can_send_to(self.id) || !faults.can_receive_from(self.id) {
                 sleep(RECONNECT_PAUSE).await;
             }
-        })
-        .await
+        };
+        self.with_deadline(healed).await
     }
 
+    /// Returns a connection for a replication stream.
     async fn append_channel(&self) -> Result<Channel, RPCError<C>> {
         match self.connection(Purpose::Append).await {
             Ok(Connection { channel, disk, .. }) => {
@@ -179,7 +188,7 @@ impl Peer {
                 Ok(channel)
             }
             Err(error) => {
-                self.report(&error);
+                self.log_unreachable(&error);
                 // openraft backs off only after it has sent a request, and there has been none yet. Without
                 // this pause, it would reconnect to a dead member thousands of times a second.
                 sleep(RECONNECT_PAUSE).await;
@@ -189,11 +198,13 @@ impl Peer {
     }
 
     async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> io::Result<SnapshotResult> {
-        let stall = self.network.timing.scale(SNAPSHOT_STALL_DEADLINE);
+        let stall_deadline = self.network.timing.scale(SNAPSHOT_STALL_DEADLINE);
         self.wait_out_partition().await?;
-        let connection = self.open(Purpose::Snapshot).await.inspect_err(|error| self.report(error))?;
+        let connection =
+            self.open(Purpose::Snapshot).await.inspect_err(|error| self.log_unreachable(error))?;
         self.network.peers.note_disk(self.id, connection.disk);
         let mut channel = connection.channel;
+
         let Snapshot { meta, snapshot: state } = snapshot;
         tracing::info!(peer.id = self.id, bytes = state.len(), "sending a snapshot to a member");
         channel.sender.put(&SnapshotHeader {
@@ -202,7 +213,7 @@ impl Peer {
             membership: meta.last_membership,
             state_bytes: state.len() as u64,
         })?;
-        send_state(channel, &state, stall).await
+        send_state(channel, &state, stall_deadline).await
     }
 }
 
@@ -235,30 +246,34 @@ impl RaftNetworkV2<C> for PeerLink {
 
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<C>,
+        request: AppendEntriesRequest<C>,
         option: RPCOption,
     ) -> Result<AppendResult<C>, RPCError<C>> {
-        let mut responses = self.stream_append(futures::stream::iter([rpc]), option).await?;
+        let mut responses = self.stream_append(futures::stream::iter([request]), option).await?;
         responses.next().await.unwrap_or_else(|| Err(broken(io::ErrorKind::UnexpectedEof.into())))
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.peer.request_vote(PeerRequest::Vote(WireVoteRequest::new(rpc))).await
+    async fn vote(&mut self, request: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        self.peer.request_vote(PeerRequest::Vote(WireVoteRequest::new(request))).await
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.peer.request_vote(PeerRequest::PreVote(WireVoteRequest::new(rpc))).await
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<C>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<C>, RPCError<C>> {
+        self.peer.request_vote(PeerRequest::PreVote(WireVoteRequest::new(request))).await
     }
 
     async fn transfer_leader(
         &mut self,
-        req: TransferLeaderRequest<C>,
+        request: TransferLeaderRequest<C>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        let reply = self.peer.call(PeerRequest::TransferLeader(req)).await.map_err(unreachable)?;
+        let reply = self.peer.call(PeerRequest::TransferLeader(request)).await.map_err(unreachable)?;
         match reply.response {
             PeerResponse::LeaderTransferred => Ok(Ok(())),
-            other => Err(unreachable(unexpected(other))),
+            other => Err(unreachable(unexpected_response(other))),
         }
     }
 
@@ -273,22 +288,23 @@ impl RaftNetworkV2<C> for PeerLink {
         let failed = |error: io::Error| StreamingError::Unreachable(Unreachable::new(&error));
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.peer.send_snapshot(vote, snapshot) => match sent {
+            result = self.peer.send_snapshot(vote, snapshot) => match result {
                 Ok(SnapshotResult::Done(vote)) => Ok(SnapshotResponse::new(vote)),
-                Ok(SnapshotResult::Failed(why)) => Err(failed(io::Error::other(why))),
+                Ok(SnapshotResult::Failed(reason)) => Err(failed(io::Error::other(reason))),
                 Err(error) => Err(failed(error)),
             },
         }
     }
 }
 
-fn unexpected(response: PeerResponse) -> io::Error {
-    let why = match response {
-        PeerResponse::Failed(why) => why,
+/// Returns the error for a peer's failure, or for a response of the wrong kind.
+fn unexpected_response(response: PeerResponse) -> io::Error {
+    let reason = match response {
+        PeerResponse::Failed(reason) => reason,
         PeerResponse::Vote(_)
         | PeerResponse::LeaderTransferred
         | PeerResponse::Status(_)
         | PeerResponse::Confirmed(_) => "the peer's response does not match the request".to_owned(),
     };
-    io::Error::other(why)
+    io::Error::other(reason)
 }

@@ -25,9 +25,10 @@ pub struct CommitHold<R: ServiceRt, I> {
     held: Option<Held<R, I>>,
 }
 
+/// A commit-only request, and when it must be sent.
 struct Held<R: ServiceRt, I> {
     request: AppendEntriesRequest<Cfg<R>>,
-    until: I,
+    due: I,
 }
 
 impl<R: ServiceRt, I> Default for CommitHold<R, I> {
@@ -43,22 +44,24 @@ impl<R: ServiceRt, I: Copy + Add<Duration, Output = I>> CommitHold<R, I> {
         now: I,
         request: AppendEntriesRequest<Cfg<R>>,
     ) -> impl Iterator<Item = AppendEntriesRequest<Cfg<R>>> + use<R, I> {
-        let before = self.held.take();
+        let previous = self.held.take();
         // A second commit does not extend the delay.
-        let until = before.as_ref().map_or(now + COMMIT_HELD, |held| held.until);
-        let first = before.map(|held| held.request).filter(|held| !supersedes(&request, held));
-        let second = if request.entries.is_empty() {
-            self.held = Some(Held { request, until });
+        let due = previous.as_ref().map_or(now + COMMIT_HELD, |held| held.due);
+
+        // The held request goes first, unless the new one makes it redundant.
+        let released = previous.map(|held| held.request).filter(|held| !supersedes(&request, held));
+        let forwarded = if request.entries.is_empty() {
+            self.held = Some(Held { request, due });
             None
         } else {
             Some(request)
         };
-        first.into_iter().chain(second)
+        released.into_iter().chain(forwarded)
     }
 
     /// When the held request must be sent; `None` if there is none.
     pub fn due(&self) -> Option<I> {
-        self.held.as_ref().map(|held| held.until)
+        self.held.as_ref().map(|held| held.due)
     }
 
     /// Takes the held request, once it is due or the stream has ended.
@@ -107,7 +110,8 @@ mod tests {
         Request { entries: vec![entry], ..commit_only(last, committed) }
     }
 
-    fn hold() -> CommitHold<Tokio, Duration> {
+    /// Returns a hold whose instants are durations since the start of the test.
+    fn new_hold() -> CommitHold<Tokio, Duration> {
         CommitHold::default()
     }
 
@@ -116,16 +120,17 @@ mod tests {
         requests.into_iter().map(|request| request.to_string()).collect()
     }
 
-    fn passed(hold: &mut CommitHold<Tokio, Duration>, request: Request) -> Vec<String> {
+    /// Passes a request at time zero, and returns what is sent at once.
+    fn pass_now(hold: &mut CommitHold<Tokio, Duration>, request: Request) -> Vec<String> {
         formatted(hold.pass(Duration::ZERO, request))
     }
 
     #[test]
     fn a_commit_is_sent_with_the_entries_that_follow() {
-        let mut hold = hold();
-        assert!(passed(&mut hold, commit_only(7, 6)).is_empty());
-        assert!(passed(&mut hold, commit_only(7, 7)).is_empty());
-        assert_eq!(passed(&mut hold, with_entry(7, 7)), formatted([with_entry(7, 7)]));
+        let mut hold = new_hold();
+        assert!(pass_now(&mut hold, commit_only(7, 6)).is_empty());
+        assert!(pass_now(&mut hold, commit_only(7, 7)).is_empty());
+        assert_eq!(pass_now(&mut hold, with_entry(7, 7)), formatted([with_entry(7, 7)]));
         assert!(hold.due().is_none());
         assert!(hold.release().is_none());
     }
@@ -135,10 +140,11 @@ mod tests {
         let next_term = Request { vote: Vote::new_committed(2, 2), ..with_entry(7, 7) };
         let behind_another_entry = with_entry(8, 7);
         let with_an_older_commit = with_entry(7, 6);
+
         for other in [next_term, behind_another_entry, with_an_older_commit] {
-            let mut hold = hold();
-            assert!(passed(&mut hold, commit_only(7, 7)).is_empty());
-            assert_eq!(passed(&mut hold, other.clone()), formatted([commit_only(7, 7), other]));
+            let mut hold = new_hold();
+            assert!(pass_now(&mut hold, commit_only(7, 7)).is_empty());
+            assert_eq!(pass_now(&mut hold, other.clone()), formatted([commit_only(7, 7), other]));
             assert!(hold.due().is_none());
             assert!(hold.release().is_none());
         }
@@ -146,11 +152,13 @@ mod tests {
 
     #[test]
     fn a_commit_is_held_once_however_many_follow() {
-        let mut hold = hold();
-        assert!(passed(&mut hold, commit_only(7, 6)).is_empty());
+        let mut hold = new_hold();
+        assert!(pass_now(&mut hold, commit_only(7, 6)).is_empty());
         assert_eq!(hold.due(), Some(COMMIT_HELD));
+
         assert_eq!(hold.pass(COMMIT_HELD / 2, commit_only(7, 7)).count(), 0);
         assert_eq!(hold.due(), Some(COMMIT_HELD));
+
         assert_eq!(formatted(hold.release()), formatted([commit_only(7, 7)]));
         assert!(hold.due().is_none());
         assert!(hold.release().is_none());

@@ -15,9 +15,9 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::channel::{Channel, Key};
-use super::errors::silent_for;
+use super::errors::no_response;
 use super::handshake::{HandshakeRequest, Purpose, has_lost_its_disk, initiate};
-use super::limits::{CONNECT_DEADLINE, PING_EVERY, RECONNECT_PAUSE};
+use super::limits::{CONNECT_DEADLINE, IDLE_PING_INTERVAL, RECONNECT_PAUSE};
 use super::peers::Peers;
 use crate::cluster_log::log_cluster;
 use crate::config::Addresses;
@@ -32,8 +32,9 @@ use crate::timing::Timing;
 /// The most spares per peer and purpose. Any further ones are closed.
 const SPARES_MAX: usize = 4;
 
-const NOT_LISTED: &str = "it is missing from --member, and all addresses in that list are new. So this may \
-    be a copy of a cluster, which must not call the address in its log. Add the member to --member; in a \
+/// The error for a peer that has no address that may be dialed: see `address_book.rs`.
+const NOT_LISTED_ERROR: &str = "it is missing from --member, and all addresses in that list are new. So this \
+    may be a copy of a cluster, which must not call the address in its log. Add the member to --member; in a \
     copy, do not give it the address of its original";
 
 /// What a member needs to reach its peers. Clones share the pool.
@@ -46,6 +47,7 @@ pub(crate) struct PeerNetwork {
     pub(super) timing: Timing,
     addresses: Arc<AddressBook>,
     spares: Arc<Mutex<Vec<Connection>>>,
+    /// Wakes the callers that are waiting for a connection.
     spare_added: Arc<Notify>,
 }
 
@@ -70,9 +72,14 @@ impl PeerNetwork {
         }
     }
 
-    /// Sets the address book and the timeouts.
-    pub(crate) fn with(self, addresses: Arc<AddressBook>, timing: Timing) -> Self {
-        Self { addresses, timing, ..self }
+    /// Sets the address book that decides where peers are dialed.
+    pub(crate) fn with_addresses(self, addresses: Arc<AddressBook>) -> Self {
+        Self { addresses, ..self }
+    }
+
+    /// Sets the timing that scales all timeouts.
+    pub(crate) fn with_timing(self, timing: Timing) -> Self {
+        Self { timing, ..self }
     }
 
     pub(super) fn peer(&self, id: u64, node: &PeerNode) -> Peer {
@@ -95,6 +102,7 @@ pub(super) struct Connection {
     /// The peer's disk id.
     pub(super) disk: DiskId,
     handshake: HandshakeRequest,
+    /// The address in the peer's record at the time, which may differ from the one dialed.
     peer_addr: String,
     used_at: Instant,
 }
@@ -113,14 +121,15 @@ impl Peer {
     pub(super) async fn connection(&self, purpose: Purpose) -> io::Result<Connection> {
         let mut opening = None;
         loop {
+            // Subscribe before checking, so that a spare that is added in between is not missed.
             let spare_added = self.network.spare_added.notified();
             if let Some(spare) = self.take_spare(purpose) {
                 return Ok(spare);
             }
             tokio::select! {
                 biased;
-                opened = opening.get_or_insert_with(|| self.open_in_background(purpose)) => {
-                    return opened.map_err(io::Error::other)?;
+                result = opening.get_or_insert_with(|| self.open_in_background(purpose)) => {
+                    return result.map_err(io::Error::other)?;
                 }
                 () = spare_added => {}
             }
@@ -146,12 +155,12 @@ impl Peer {
     /// Pings each spare that the peer would soon close as idle.
     pub(super) fn send_pings(&self) {
         self.network.spares().retain_mut(|Connection { channel, handshake, used_at, .. }| {
-            if handshake.to != self.id || used_at.elapsed() < PING_EVERY {
+            if handshake.to != self.id || used_at.elapsed() < IDLE_PING_INTERVAL {
                 return true;
             }
             *used_at = Instant::now();
             // On a healthy idle connection, the write completes immediately.
-            channel.sender.put_raw(&[]).is_ok()
+            channel.sender.put_ping().is_ok()
                 && matches!(channel.sender.write_all().now_or_never(), Some(Ok(())))
         });
     }
@@ -163,7 +172,7 @@ impl Peer {
     }
 
     fn is_for(&self, spare: &Connection, purpose: Purpose) -> bool {
-        (spare.handshake.to, spare.handshake.purpose) == (self.id, purpose)
+        spare.handshake.to == self.id && spare.handshake.purpose == purpose
     }
 
     /// Returns all spares, after closing this peer's broken or stale ones. Since their handshake, this member
@@ -173,52 +182,57 @@ impl Peer {
         let disk = self.recorded_disk();
         let mut spares = self.network.spares();
         spares.retain_mut(|spare| {
+            if spare.handshake.to != self.id {
+                return true;
+            }
             let is_same_member =
                 spare.peer_addr == self.node.peer_addr && disk.is_none_or(|disk| disk == spare.disk);
-            spare.handshake.to != self.id
-                || (spare.handshake.from == me && is_same_member && spare.channel.is_idle())
+            spare.handshake.from == me && is_same_member && spare.channel.is_idle()
         });
         spares
     }
 
+    /// The disk id that the peer must present, if it is known.
     fn recorded_disk(&self) -> Option<DiskId> {
-        self.network.peers.recorded(self.id).0.or(self.node.disk)
+        self.network.peers.recorded_disk(self.id).or(self.node.disk)
     }
 
     /// Opens a connection in a detached task, which ends within the deadline of [`Peer::open`].
     fn open_in_background(&self, purpose: Purpose) -> oneshot::Receiver<io::Result<Connection>> {
         let peer = self.clone();
-        let (caller, opened) = oneshot::channel();
+        let (result_tx, result_rx) = oneshot::channel();
         tokio::spawn(async move {
-            if let Err(Ok(unclaimed)) = caller.send(peer.open(purpose).await) {
+            let result = peer.open(purpose).await;
+            // If the caller has stopped waiting, `send` gives the result back.
+            if let Err(Ok(unclaimed)) = result_tx.send(result) {
                 peer.keep(unclaimed);
             }
         });
-        opened
+        result_rx
     }
 
-    /// Opens a new connection.
+    /// Opens a new connection. Halts this member if the peer rejects it for having lost its disk.
     pub(super) async fn open(&self, purpose: Purpose) -> io::Result<Connection> {
-        let opened = self.with_deadline(self.open_at_any_address(purpose)).await.flatten();
-        match &opened {
+        let result = self.with_deadline(self.open_at_any_address(purpose)).await.flatten();
+        match &result {
             Ok(_) => {}
             Err(error) if has_lost_its_disk(error) => {
                 self.network.peers.halt(UnusableData::Lost(error.to_string()))
             }
             Err(_) => self.network.addresses.forget(self.id),
         }
-        opened
+        result
     }
 
     /// Applies a deadline far above the configured round trip, so that a slow peer's latency can still be
     /// measured.
     pub(super) async fn with_deadline<T>(&self, response: impl Future<Output = T>) -> io::Result<T> {
         let deadline = self.network.timing.scale(CONNECT_DEADLINE);
-        timeout(deadline, response).await.map_err(|_| silent_for(deadline))
+        timeout(deadline, response).await.map_err(|_| no_response(deadline))
     }
 
     /// Logs that the peer is unreachable, unless this outage and its cause are known.
-    pub(super) fn report(&self, error: &io::Error) {
+    pub(super) fn log_unreachable(&self, error: &io::Error) {
         if !has_lost_its_disk(error) && self.network.peers.outages.note_failure(self.id, error) {
             let me = self.network.identity.peer_id().member;
             let id = self.id;
@@ -234,17 +248,19 @@ impl Peer {
         self.network.addresses.to_dial(self.id, record, &log)
     }
 
+    /// Dials the peer. If it has two addresses, the first gets a head start, and the first success wins.
     async fn open_at_any_address(&self, purpose: Purpose) -> io::Result<Connection> {
         match self.addresses().as_slice() {
-            [] => Err(io::Error::other(NOT_LISTED)),
+            [] => Err(io::Error::other(NOT_LISTED_ERROR)),
             [only] => self.open_at(only, purpose).await,
             [first, second, ..] => {
-                let at_first = self.open_at(first, purpose);
-                let at_second = async {
+                let first_attempt = self.open_at(first, purpose);
+                let second_attempt = async {
                     sleep(RECONNECT_PAUSE).await;
                     self.open_at(second, purpose).await
                 };
-                Ok(select_ok([at_first.boxed(), at_second.boxed()]).await?.0)
+                let (connection, _) = select_ok([first_attempt.boxed(), second_attempt.boxed()]).await?;
+                Ok(connection)
             }
         }
     }
@@ -254,7 +270,8 @@ impl Peer {
         let stream = TcpStream::connect(addr).await?;
         stream.set_nodelay(true)?;
         let mut channel = Channel::open(stream, key, faults).await?;
-        let (_, membership) = peers.recorded(self.id);
+
+        let membership = peers.membership_position();
         let handshake = HandshakeRequest { from: identity.peer_id(), to: self.id, purpose, membership };
         let disk = initiate(&mut channel, &handshake, addr, self.recorded_disk(), peers).await?;
         Ok(Connection {

@@ -8,21 +8,23 @@ use openraft::errors::{NetworkError, RPCError, Unreachable};
 use crate::raft::types::C;
 use crate::timing::SETTING;
 
-pub(super) fn timed_out(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long"))
+pub(super) fn timed_out(operation: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, format!("{operation} took too long"))
 }
 
-pub(super) fn silent_for(time: Duration) -> io::Error {
-    let why = format!("no response for {} ms; if it is only far away, raise {SETTING}", time.as_millis());
-    io::Error::new(io::ErrorKind::TimedOut, why)
+/// Returns the error for a peer that has not responded in time, with advice for the operator.
+pub(super) fn no_response(waited: Duration) -> io::Error {
+    let message =
+        format!("no response for {} ms; if it is only far away, raise {SETTING}", waited.as_millis());
+    io::Error::new(io::ErrorKind::TimedOut, message)
 }
 
-/// openraft backs off before it retries.
+/// Reports a peer as unreachable. openraft backs off before it retries.
 pub(super) fn unreachable(error: io::Error) -> RPCError<C> {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
-/// openraft retries soon.
+/// Reports a failed connection. openraft retries soon.
 pub(super) fn broken(error: io::Error) -> RPCError<C> {
     RPCError::Network(NetworkError::new(&error))
 }

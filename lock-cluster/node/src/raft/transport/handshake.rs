@@ -46,6 +46,11 @@ pub(super) struct HandshakeRequest {
     pub(super) membership: Option<Position>,
 }
 
+/// The first frame since release 0.7, which adds [`Accepted::accepts_pings`].
+type RequestWithPings = (HandshakeRequest, Option<HandshakeExtension>, bool);
+/// The first frame since release 0.8, which adds the address that the initiator dialed.
+type RequestWithAddress = (HandshakeRequest, Option<HandshakeExtension>, bool, String);
+
 /// An accepted handshake.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Accepted {
@@ -70,6 +75,7 @@ pub(super) enum Rejection {
     #[error(
         "it belongs to cluster {opening}, not to {accepting}: the addresses of two clusters are mixed up"
     )]
+    /// `opening` is the initiator's cluster, and `accepting` the acceptor's.
     OtherCluster { opening: ClusterId, accepting: ClusterId },
     #[error(
         "its disk id differs from the one recorded for this member, so its votes and log entries are lost. \
@@ -86,58 +92,62 @@ struct Rejected(Rejection);
 
 /// Whether the peer rejected this member for having lost its disk.
 pub(super) fn has_lost_its_disk(error: &io::Error) -> bool {
-    let refused = error.get_ref().and_then(|inner| inner.downcast_ref::<Rejected>());
-    refused.is_some_and(|Rejected(why)| *why == Rejection::LostDisk)
+    let rejected = error.get_ref().and_then(|inner| inner.downcast_ref::<Rejected>());
+    rejected.is_some_and(|Rejected(reason)| *reason == Rejection::LostDisk)
 }
 
-/// Performs the initiator's side. Returns the acceptor's disk id, which must equal `recorded` if that is
-/// known. `called_at` is the address that was dialed.
+/// Performs the initiator's side. Returns the acceptor's disk id, which must equal `recorded_disk` if that is
+/// known.
 pub(super) async fn initiate(
     channel: &mut Channel,
     handshake: &HandshakeRequest,
-    called_at: &str,
-    recorded: Option<DiskId>,
+    dialed_addr: &str,
+    recorded_disk: Option<DiskId>,
     peers: &Peers,
 ) -> io::Result<DiskId> {
     let accepts_pings = true;
-    channel.sender.send(&(handshake, peers.extension_for(handshake.to), accepts_pings, called_at)).await?;
-    let frame = channel.receiver.expect().await?;
+    // Newer fields go at the end, where earlier releases ignore them.
+    channel.sender.send(&(handshake, peers.extension_for(handshake.to), accepts_pings, dialed_addr)).await?;
+
+    let frame = channel.receiver.expect_frame().await?;
     let (HandshakeResponse { disk, rejection }, extension) =
         decode_with_extension::<_, HandshakeExtension>(&frame)?;
-    let is_recorded = recorded.is_none_or(|recorded| recorded == disk);
+
+    let disk_matches = recorded_disk.is_none_or(|recorded_disk| recorded_disk == disk);
     match rejection {
-        Some(Rejection::LostDisk) if !is_recorded => Err(denied(
+        Some(Rejection::LostDisk) if !disk_matches => Err(denied(
             "the peer says that this member has lost its disk, but its own is not the one that the log \
              records",
         )),
-        Some(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Rejected(why))),
-        None if !is_recorded => Err(denied(format!("the peer was rejected: {}", Rejection::LostDisk))),
-        None => peers.apply_extension(handshake.to, called_at, disk, extension).map(|()| disk),
+        Some(reason) => Err(io::Error::new(io::ErrorKind::PermissionDenied, Rejected(reason))),
+        None if !disk_matches => Err(denied(format!("the peer was rejected: {}", Rejection::LostDisk))),
+        None => {
+            peers.apply_extension(handshake.to, dialed_addr, disk, extension)?;
+            Ok(disk)
+        }
     }
 }
 
-/// Performs the acceptor's side. `recorded` returns the disk id that a member must have, given the newest
-/// membership that it knows.
+/// Performs the acceptor's side. `recorded_disk` returns the disk id that a member must have, given the
+/// newest membership that it knows.
 pub(super) async fn receive(
     channel: &mut Channel,
     me: PeerId,
-    recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
+    recorded_disk: impl Fn(u64, Option<Position>) -> Option<DiskId>,
     peers: &Peers,
 ) -> io::Result<Result<Accepted, Rejection>> {
-    let frame = channel.receiver.expect().await?;
+    let frame = channel.receiver.expect_frame().await?;
     let (handshake, extension) = decode_with_extension::<HandshakeRequest, HandshakeExtension>(&frame)?;
-    let accepts_pings =
-        matches!(decode::<(HandshakeRequest, Option<HandshakeExtension>, bool)>(&frame), Ok((.., true)));
-    let rejection = rejection(&handshake, me, recorded);
+    let accepts_pings = matches!(decode::<RequestWithPings>(&frame), Ok((.., true)));
+
+    let rejection = rejection(&handshake, me, recorded_disk);
     if rejection.is_none() {
         peers.check(handshake.from.member, extension.as_ref())?;
-        // Releases before 0.8 do not send the address that they dialed.
-        if let Ok((.., called_at)) =
-            decode::<(HandshakeRequest, Option<HandshakeExtension>, bool, String)>(&frame)
-        {
-            peers.note_call_at(&called_at);
+        if let Ok((.., dialed_addr)) = decode::<RequestWithAddress>(&frame) {
+            peers.note_reached_at(&dialed_addr);
         }
     }
+
     let response = HandshakeResponse { disk: me.disk, rejection };
     channel.sender.send(&(response, peers.extension_for(handshake.from.member))).await?;
     match rejection {
@@ -150,18 +160,21 @@ pub(super) async fn receive(
 pub(super) fn rejection(
     handshake: &HandshakeRequest,
     me: PeerId,
-    recorded: impl Fn(u64, Option<Position>) -> Option<DiskId>,
+    recorded_disk: impl Fn(u64, Option<Position>) -> Option<DiskId>,
 ) -> Option<Rejection> {
     let from = handshake.from;
-    match (from.cluster, me.cluster) {
-        _ if handshake.to != me.member => Some(Rejection::OtherMember),
-        (Some(opening), Some(accepting)) if opening != accepting => {
-            Some(Rejection::OtherCluster { opening, accepting })
-        }
-        _ => recorded(from.member, handshake.membership)
-            .filter(|recorded| *recorded != from.disk)
-            .map(|_| Rejection::LostDisk),
+    if handshake.to != me.member {
+        return Some(Rejection::OtherMember);
     }
+    if let (Some(opening), Some(accepting)) = (from.cluster, me.cluster)
+        && opening != accepting
+    {
+        return Some(Rejection::OtherCluster { opening, accepting });
+    }
+    if recorded_disk(from.member, handshake.membership).is_some_and(|disk| disk != from.disk) {
+        return Some(Rejection::LostDisk);
+    }
+    None
 }
 
 #[cfg(test)]
@@ -169,26 +182,49 @@ mod tests {
     use super::*;
     use crate::raft::transport::tests::pair;
 
+    /// The initiator's result, and the acceptor's.
     type Outcomes = (io::Result<DiskId>, Result<Accepted, Rejection>);
 
     fn peer(member: u64, cluster: Option<ClusterId>) -> PeerId {
         PeerId { member, disk: DiskId::new(), cluster }
     }
 
-    /// Runs a handshake in which member 1 expects member `to`, and member 2 accepts. The last argument has
-    /// each side's record of the other's disk id.
-    async fn run_handshake(
-        [opening, accepting]: [Option<ClusterId>; 2],
+    /// What the two ends know before a handshake. Member 1 initiates it, and member 2 accepts.
+    struct Setup {
+        /// The member that the initiator expects.
         to: u64,
-        [recorded_of_2, recorded_of_1]: [Option<DiskId>; 2],
-    ) -> Outcomes {
+        initiator_cluster: Option<ClusterId>,
+        acceptor_cluster: Option<ClusterId>,
+        /// The disk id that the acceptor's log records for the initiator.
+        initiator_record: Option<DiskId>,
+        /// The disk id that the initiator's log records for the acceptor.
+        acceptor_record: Option<DiskId>,
+    }
+
+    /// Two new members, which accept each other.
+    const NEW_MEMBERS: Setup = Setup {
+        to: 2,
+        initiator_cluster: None,
+        acceptor_cluster: None,
+        initiator_record: None,
+        acceptor_record: None,
+    };
+
+    /// Returns a record that matches neither member's disk.
+    fn wrong_disk() -> Option<DiskId> {
+        Some(DiskId::new())
+    }
+
+    async fn run_handshake(setup: Setup) -> Outcomes {
         let (mut near, mut far) = pair(1024).await;
-        let (from, me) = (peer(1, opening), peer(2, accepting));
-        let handshake = HandshakeRequest { from, to, purpose: Purpose::Append, membership: None };
+        let from = peer(1, setup.initiator_cluster);
+        let me = peer(2, setup.acceptor_cluster);
+        let handshake = HandshakeRequest { from, to: setup.to, purpose: Purpose::Append, membership: None };
         let peers = Peers::new(None);
+
         let (opened, accepted) = tokio::join!(
-            initiate(&mut near, &handshake, "m2:1", recorded_of_2, &peers),
-            receive(&mut far, me, |from, _| recorded_of_1.filter(|_| from == 1), &peers)
+            initiate(&mut near, &handshake, "m2:1", setup.acceptor_record, &peers),
+            receive(&mut far, me, |from, _| setup.initiator_record.filter(|_| from == 1), &peers)
         );
         if let Ok(disk) = &opened {
             assert_eq!(*disk, me.disk);
@@ -198,14 +234,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_looks_for_another_member_is_refused() {
-        let (opened, accepted) = run_handshake([None, None], 3, [None, None]).await;
+        let (opened, accepted) = run_handshake(Setup { to: 3, ..NEW_MEMBERS }).await;
         assert!(opened.unwrap_err().to_string().contains("a different member"));
         assert_eq!(accepted, Err(Rejection::OtherMember));
     }
 
     #[tokio::test]
     async fn a_leader_of_an_earlier_release_gets_no_pings() {
-        assert!(run_handshake([None, None], 2, [None, None]).await.1.unwrap().accepts_pings);
+        let (_, accepted) = run_handshake(NEW_MEMBERS).await;
+        assert!(accepted.unwrap().accepts_pings);
+
+        // Earlier releases send the request alone, or with only its extension.
         let handshake =
             HandshakeRequest { from: peer(1, None), to: 2, purpose: Purpose::Append, membership: None };
         let extension = HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen: None };
@@ -220,13 +259,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_disk_that_is_not_the_recorded_one_is_refused_by_either_end() {
-        let other = Some(DiskId::new());
-        let (opened, accepted) = run_handshake([None, None], 2, [None, other]).await;
+        let setup = Setup { initiator_record: wrong_disk(), ..NEW_MEMBERS };
+        let (opened, accepted) = run_handshake(setup).await;
         let error = opened.unwrap_err();
         assert!(has_lost_its_disk(&error), "{error}");
         assert_eq!(accepted, Err(Rejection::LostDisk));
 
-        let (opened, _) = run_handshake([None, None], 2, [other, None]).await;
+        let setup = Setup { acceptor_record: wrong_disk(), ..NEW_MEMBERS };
+        let (opened, _) = run_handshake(setup).await;
         let error = opened.unwrap_err();
         assert!(error.to_string().contains("add it again"), "{error}");
         assert!(!has_lost_its_disk(&error), "the accepting end has lost its disk");
@@ -234,8 +274,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_has_lost_its_disk_cannot_stop_another_one() {
-        let (recorded, other) = (Some(DiskId::new()), Some(DiskId::new()));
-        let (opened, accepted) = run_handshake([None, None], 2, [recorded, other]).await;
+        let setup = Setup { initiator_record: wrong_disk(), acceptor_record: wrong_disk(), ..NEW_MEMBERS };
+        let (opened, accepted) = run_handshake(setup).await;
         let error = opened.unwrap_err();
         assert!(!has_lost_its_disk(&error), "{error}");
         assert_eq!(accepted, Err(Rejection::LostDisk));
@@ -243,20 +283,29 @@ mod tests {
 
     #[tokio::test]
     async fn members_of_different_clusters_are_rejected_and_one_without_a_cluster_is_accepted() {
-        let (opening, accepting) = (ClusterId::new(), ClusterId::new());
+        let opening = ClusterId::new();
+        let accepting = ClusterId::new();
         // Their disk ids also differ from the records, which must not halt either member.
-        let disks = [Some(DiskId::new()), Some(DiskId::new())];
-        let (opened, accepted) = run_handshake([Some(opening), Some(accepting)], 2, disks).await;
+        let setup = Setup {
+            to: 2,
+            initiator_cluster: Some(opening),
+            acceptor_cluster: Some(accepting),
+            initiator_record: wrong_disk(),
+            acceptor_record: wrong_disk(),
+        };
+        let (opened, accepted) = run_handshake(setup).await;
         assert_eq!(accepted, Err(Rejection::OtherCluster { opening, accepting }));
         let error = opened.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert!(error.to_string().contains(&accepting.to_string()), "{error}");
         assert!(!has_lost_its_disk(&error), "{error}");
 
-        for clusters in [[Some(opening), Some(opening)], [Some(opening), None], [None, Some(accepting)]] {
-            let (opened, accepted) = run_handshake(clusters, 2, [None, None]).await;
+        let compatible = [(Some(opening), Some(opening)), (Some(opening), None), (None, Some(accepting))];
+        for (initiator_cluster, acceptor_cluster) in compatible {
+            let setup = Setup { initiator_cluster, acceptor_cluster, ..NEW_MEMBERS };
+            let (opened, accepted) = run_handshake(setup).await;
             opened.unwrap();
-            assert_eq!(accepted.unwrap().handshake.from.cluster, clusters[0]);
+            assert_eq!(accepted.unwrap().handshake.from.cluster, initiator_cluster);
         }
     }
 }

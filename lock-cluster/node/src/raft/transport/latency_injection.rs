@@ -15,45 +15,58 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use crate::faults::NodeFaults;
 
 /// The most delayed reads to buffer. Further bytes stay in the socket.
-const WAITING_MAX: usize = 1_024;
+const QUEUED_READS_MAX: usize = 1_024;
 
 /// A reader that delays its bytes while the fault is armed.
 pub(super) struct DelayedReader<R> {
     reader: R,
     faults: NodeFaults,
-    /// The delayed reads, each with its delivery timer.
-    waiting: VecDeque<(Pin<Box<Sleep>>, Bytes)>,
+    /// The delayed reads, oldest first.
+    queue: VecDeque<DelayedRead>,
+}
+
+/// The bytes of one read, which are delivered when the timer fires.
+struct DelayedRead {
+    timer: Pin<Box<Sleep>>,
+    bytes: Bytes,
 }
 
 impl<R> DelayedReader<R> {
     pub(super) fn new(reader: R, faults: NodeFaults) -> Self {
-        Self { reader, faults, waiting: VecDeque::new() }
+        Self { reader, faults, queue: VecDeque::new() }
     }
 }
 
 impl<R: AsyncRead + Unpin> AsyncRead for DelayedReader<R> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let Self { reader, faults, waiting } = self.get_mut();
+        let Self { reader, faults, queue } = self.get_mut();
         let start = buf.filled().len();
-        while waiting.len() < WAITING_MAX && Pin::new(&mut *reader).poll_read(cx, buf)?.is_ready() {
-            let read = &buf.filled()[start..];
+
+        // Move the available bytes into the queue, using `buf` as scratch space.
+        while queue.len() < QUEUED_READS_MAX && Pin::new(&mut *reader).poll_read(cx, buf)?.is_ready() {
+            let received = &buf.filled()[start..];
+            let is_eof = received.is_empty();
             let delay = faults.round_trip_delay();
-            if waiting.is_empty() && (delay.is_none() || read.is_empty()) {
+            if queue.is_empty() && (delay.is_none() || is_eof) {
+                // There is nothing to delay, so the read passes through.
                 return Poll::Ready(Ok(()));
             }
-            if read.is_empty() {
+            if is_eof {
                 // EOF is read again once the delayed bytes have been delivered.
                 break;
             }
-            let due = sleep_until(Instant::now() + delay.unwrap_or_default());
-            waiting.push_back((Box::pin(due), Bytes::copy_from_slice(read)));
+            let timer = sleep_until(Instant::now() + delay.unwrap_or_default());
+            queue.push_back(DelayedRead { timer: Box::pin(timer), bytes: Bytes::copy_from_slice(received) });
             buf.set_filled(start);
         }
-        let Some((due, bytes)) = waiting.front_mut() else { return Poll::Pending };
-        ready!(due.as_mut().poll(cx));
-        buf.put_slice(&bytes.split_to(bytes.len().min(buf.remaining())));
+
+        // Deliver the oldest read once it is due.
+        let Some(DelayedRead { timer, bytes }) = queue.front_mut() else { return Poll::Pending };
+        ready!(timer.as_mut().poll(cx));
+        let len = bytes.len().min(buf.remaining());
+        buf.put_slice(&bytes.split_to(len));
         if bytes.is_empty() {
-            waiting.pop_front();
+            queue.pop_front();
         }
         Poll::Ready(Ok(()))
     }
@@ -74,7 +87,9 @@ mod tests {
         let rule = serde_json::from_str(r#"{"effect": "delay=80ms"}"#).unwrap();
         faults.switches().arm("raft.round-trip", rule).unwrap();
         let (near, mut far) = duplex(64);
-        let (mut near, began) = (DelayedReader::new(near, faults.clone()), Instant::now());
+        let mut near = DelayedReader::new(near, faults.clone());
+        let started_at = Instant::now();
+
         tokio::spawn(async move {
             for byte in 1..=3 {
                 far.write_u8(byte).await.unwrap();
@@ -85,8 +100,11 @@ mod tests {
         });
         let mut arrived = Vec::new();
         while let Ok(byte) = near.read_u8().await {
-            arrived.push((byte, began.elapsed().as_millis()));
+            arrived.push((byte, started_at.elapsed().as_millis()));
         }
+
+        // Bytes 1 to 3 are sent at 0, 10 and 20 ms, and take 80 ms. Byte 4 has no delay, but waits behind
+        // byte 3.
         assert_eq!(arrived, [(1, 80), (2, 90), (3, 100), (4, 100)]);
     }
 }

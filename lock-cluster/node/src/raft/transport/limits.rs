@@ -21,11 +21,11 @@ pub const STALL_DEADLINE: Duration = Duration::from_secs(2);
 /// The stall deadline for snapshots. It is longer, because a failed transfer restarts from the beginning.
 pub(super) const SNAPSHOT_STALL_DEADLINE: Duration = Duration::from_secs(10);
 /// How often a member pings the sender while it receives a large message.
-pub(super) const PROGRESS_EVERY: Duration = Duration::from_millis(500);
+pub(super) const PROGRESS_PING_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an RPC waits before it also tries a new connection. Dead spares must be closed before an election
 /// ends, or the new leader would replicate over them.
 pub const CALL_OVERDUE: Duration = Duration::from_millis(500);
 /// How often an idle connection sends a ping (an empty frame).
-pub(super) const PING_EVERY: Duration = Duration::from_secs(10);
+pub(super) const IDLE_PING_INTERVAL: Duration = Duration::from_secs(10);
 /// The receiver closes a connection that has been idle this long: more than two ping intervals.
 pub(super) const IDLE_DEADLINE: Duration = Duration::from_secs(25);

@@ -18,7 +18,7 @@ use crate::raft::types::{C, Membership, Position, Vote};
 
 /// The most snapshot bytes in one frame.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
-/// The largest state that is accepted from a peer.
+/// The largest snapshot state that is accepted from a peer.
 pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;
 
 /// Rejects a request that has the vote of one term and the commit position of a later one.
@@ -34,19 +34,25 @@ pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     }
 }
 
-/// Decodes a message and its optional extension. Releases before 0.6 send no extensions, and ignore them.
-pub(super) fn decode_with_extension<T: DeserializeOwned, A: DeserializeOwned>(
+/// Decodes a message and its extension: an optional value that follows it in the same frame. Releases before
+/// 0.6 send no extensions, and ignore them.
+pub(super) fn decode_with_extension<T: DeserializeOwned, E: DeserializeOwned>(
     frame: &[u8],
-) -> io::Result<(T, Option<A>)> {
+) -> io::Result<(T, Option<E>)> {
     let (message, rest) = postcard::take_from_bytes(frame)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok((message, if rest.is_empty() { None } else { decode(rest)? }))
+    let extension = if rest.is_empty() { None } else { decode(rest)? };
+    Ok((message, extension))
 }
 
 /// The `AppendEntries` response. After a conflict, it includes a hint about the follower's log, which saves
 /// the leader many round trips.
 #[derive(Serialize)]
-pub(super) struct AppendResponse(StreamAppendResult<C>, Option<Vec<Position>>);
+pub(super) struct AppendResponse {
+    result: StreamAppendResult<C>,
+    /// An extension: see [`decode_with_extension`].
+    hint: Option<Vec<Position>>,
+}
 
 impl AppendResponse {
     pub(super) fn new(mut result: AppendResult<C>) -> Self {
@@ -54,7 +60,7 @@ impl AppendResponse {
             Err(AppendError::Conflict { hint, .. }) => hint.take().map(|hint| hint.log_ids),
             _ => None,
         };
-        Self(result.map_err(Into::into), hint)
+        Self { result: result.map_err(Into::into), hint }
     }
 
     pub(super) fn decode(frame: &[u8]) -> io::Result<AppendResult<C>> {
@@ -81,12 +87,12 @@ impl WireVoteRequest {
         Self { vote, last_log_id, is_transfer: leadership_transfer_from.is_some() }
     }
 
-    /// Converts the request for a voter whose vote is `own`. openraft needs to know the transferring leader.
-    /// A term has at most one leader, so a voter in the previous term can supply it.
-    pub(super) fn into_request(self, own: Vote) -> VoteRequest<C> {
+    /// Converts the request for a voter whose vote is `own_vote`. openraft needs to know the transferring
+    /// leader. A term has at most one leader, so a voter in the previous term can supply it.
+    pub(super) fn into_request(self, own_vote: Vote) -> VoteRequest<C> {
         let Self { vote, last_log_id, is_transfer } = self;
-        let is_from_own_leader = is_transfer && own.leader_id.term + 1 == vote.leader_id.term;
-        VoteRequest { vote, last_log_id, leadership_transfer_from: is_from_own_leader.then_some(own) }
+        let is_from_own_leader = is_transfer && own_vote.leader_id.term + 1 == vote.leader_id.term;
+        VoteRequest { vote, last_log_id, leadership_transfer_from: is_from_own_leader.then_some(own_vote) }
     }
 }
 
@@ -135,6 +141,7 @@ pub(super) struct SnapshotHeader {
 /// The response once the snapshot is installed or rejected. Until then, the receiver pings.
 #[derive(Serialize, Deserialize)]
 pub(super) enum SnapshotResult {
+    /// Carries the receiver's vote.
     Done(Vote),
     Failed(String),
 }

@@ -12,9 +12,11 @@ use tokio::time::Instant;
 
 /// The most causes that are logged for one outage.
 const CAUSES_MAX: usize = 8;
-/// For this long, a response outweighs a network error, and a rejection outweighs a response.
-const RECENT: Duration = Duration::from_secs(2);
+/// For this long after a response, network errors are ignored. For as long after a rejection, responses do
+/// not end the outage.
+const DEBOUNCE_WINDOW: Duration = Duration::from_secs(2);
 
+/// Each peer's reachability, by member id.
 #[derive(Debug, Default)]
 pub(crate) struct Outages(Mutex<BTreeMap<u64, PeerState>>);
 
@@ -35,16 +37,18 @@ enum Cause {
 }
 
 impl Outages {
-    /// Returns whether this error begins an outage, or reveals a new cause.
+    /// Records a failed call. Returns whether to log it: it begins an outage, or reveals a new cause.
     pub(super) fn note_failure(&self, member: u64, error: &io::Error) -> bool {
         let mut peers = self.peers();
         let peer = peers.entry(member).or_default();
-        let is_network = error.raw_os_error().is_some() || matches!(error.kind(), TimedOut | UnexpectedEof);
-        if is_network && is_recent(peer.responded_at) {
+        let is_network_error =
+            error.raw_os_error().is_some() || matches!(error.kind(), TimedOut | UnexpectedEof);
+        if is_network_error && is_recent(peer.responded_at) {
             // The call may predate a recovery, or all members are stopping. A real outage fails again.
             return false;
         }
-        let cause = if is_network { Cause::Network } else { Cause::Other(error.to_string()) };
+
+        let cause = if is_network_error { Cause::Network } else { Cause::Other(error.to_string()) };
         if error.kind() == PermissionDenied {
             peer.rejected_at = Some(Instant::now());
         }
@@ -55,7 +59,7 @@ impl Outages {
         is_new
     }
 
-    /// Returns whether this response ends an outage.
+    /// Records a response. Returns whether it ends an outage.
     pub(super) fn note_response(&self, member: u64) -> bool {
         let mut peers = self.peers();
         let peer = peers.entry(member).or_default();
@@ -68,6 +72,7 @@ impl Outages {
         has_recovered
     }
 
+    /// Whether no outage of this member is known.
     pub(crate) fn is_reachable(&self, member: u64) -> bool {
         self.peers().get(&member).is_none_or(|peer| peer.causes.is_empty())
     }
@@ -78,7 +83,7 @@ impl Outages {
 }
 
 fn is_recent(time: Option<Instant>) -> bool {
-    time.is_some_and(|time| time.elapsed() < RECENT)
+    time.is_some_and(|time| time.elapsed() < DEBOUNCE_WINDOW)
 }
 
 #[cfg(test)]
@@ -87,24 +92,36 @@ mod tests {
 
     use super::*;
 
+    const EPIPE: i32 = 32;
+    const PEER: u64 = 2;
+    const OTHER_PEER: u64 = 3;
+
     #[tokio::test(start_paused = true)]
     async fn an_outage_is_reported_once_per_cause_and_once_at_its_end() {
         let outages = Outages::default();
         let timeout = TimedOut.into();
         let rejection = PermissionDenied.into();
-        assert!(outages.note_failure(2, &timeout));
-        assert!(!outages.note_failure(2, &io::Error::from_raw_os_error(32)));
-        assert!(!outages.note_failure(2, &UnexpectedEof.into()));
-        assert_eq!([2, 3].map(|member| outages.is_reachable(member)), [false, true]);
-        assert!(outages.note_failure(2, &rejection));
-        assert!(!outages.note_failure(2, &rejection));
-        assert!(!outages.note_response(2), "it still rejects connections");
 
-        advance(RECENT).await;
-        assert!(outages.note_response(2));
-        assert!(!outages.note_response(2));
-        assert!(!outages.note_failure(2, &timeout), "a call from before the recovery");
-        advance(RECENT).await;
-        assert!(outages.note_failure(2, &timeout));
+        // Different network errors count as one cause.
+        assert!(outages.note_failure(PEER, &timeout));
+        assert!(!outages.note_failure(PEER, &io::Error::from_raw_os_error(EPIPE)));
+        assert!(!outages.note_failure(PEER, &UnexpectedEof.into()));
+        assert!(!outages.is_reachable(PEER));
+        assert!(outages.is_reachable(OTHER_PEER));
+
+        // A rejection is a new cause.
+        assert!(outages.note_failure(PEER, &rejection));
+        assert!(!outages.note_failure(PEER, &rejection));
+        assert!(!outages.note_response(PEER), "it still rejects connections");
+
+        // The peer recovers.
+        advance(DEBOUNCE_WINDOW).await;
+        assert!(outages.note_response(PEER));
+        assert!(!outages.note_response(PEER));
+        assert!(!outages.note_failure(PEER, &timeout), "a call from before the recovery");
+
+        // A second outage begins.
+        advance(DEBOUNCE_WINDOW).await;
+        assert!(outages.note_failure(PEER, &timeout));
     }
 }

@@ -1,10 +1,12 @@
 //! State that all connections share: what this member has learned about its peers, and whether it must halt.
+//!
+//! A member halts (stops for safety) when its data turns out to be lost, stale or diverged: see `integrity`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use openraft::RaftMetrics;
@@ -68,7 +70,7 @@ pub(crate) struct Peers {
     /// Whether a leader has ever opened a connection for entries.
     had_leader: AtomicBool,
     /// Set once openraft has started, which needs the network first.
-    log: OnceLock<Metrics>,
+    metrics: OnceLock<Metrics>,
     /// The disk ids from the peers' handshakes.
     disks: Mutex<BTreeMap<u64, DiskId>>,
     /// Why this member must halt.
@@ -87,7 +89,7 @@ impl Peers {
             local,
             last_contact: Mutex::default(),
             had_leader: AtomicBool::new(false),
-            log: OnceLock::new(),
+            metrics: OnceLock::new(),
             disks: Mutex::default(),
             halted: watch::Sender::new(None),
             progress: ProgressTracker::default(),
@@ -96,10 +98,11 @@ impl Peers {
         }
     }
 
+    /// Returns the extension to send in a handshake with `member`.
     pub(super) fn extension_for(&self, member: u64) -> Option<HandshakeExtension> {
         let me = &self.local.as_ref()?.member;
-        let metrics = self.log.get().map(WatchReceiver::borrow_watched);
-        let seen = self.progress.seen(member, metrics.as_deref());
+        let metrics = self.metrics.get().map(WatchReceiver::borrow_watched);
+        let seen = self.progress.highest_observed(member, metrics.as_deref());
         Some(HandshakeExtension { peer_addr: me.peer_addr.clone(), client_url: me.client_url(), seen })
     }
 
@@ -108,13 +111,13 @@ impl Peers {
         if self.halted.borrow().is_some() {
             return Err(io::Error::other("this member must stop"));
         }
-        match self.is_behind(extension)? {
-            true => Err(denied(format!(
+        if self.is_behind(extension)? {
+            return Err(denied(format!(
                 "member {member} has seen votes or log entries that this disk lacks. If it is a member of \
                  this cluster, and no copy, replace this member: see {LOST_DATA_HELP}"
-            ))),
-            false => Ok(()),
+            )));
         }
+        Ok(())
     }
 
     /// Applies the extension of an accepted process that this member has dialed at a peer's address.
@@ -124,28 +127,32 @@ impl Peers {
     pub(super) fn apply_extension(
         &self,
         member: u64,
-        called_at: &str,
+        dialed_addr: &str,
         disk: DiskId,
         extension: Option<HandshakeExtension>,
     ) -> io::Result<()> {
         let (Some(local), Some(extension)) = (&self.local, extension) else {
             return self.check(member, None);
         };
-        let is_present = self.recorded(member).0 == Some(disk);
+
+        // Only a peer whose disk id is in the log can make this member halt.
+        let is_current_member = self.recorded_disk(member) == Some(disk);
         if let Some(seen) = extension.seen
-            && is_present
+            && is_current_member
             && self.is_behind(Some(&extension))?
         {
             self.halt_after(|| UnusableData::Lost(local.stale_marker.write(member, seen)));
         }
         self.check(member, Some(&extension))?;
-        let peer_addr = (extension.peer_addr == called_at).then_some(extension.peer_addr);
+
+        // Adopt the announced peer address only if this connection has shown that it works.
+        let peer_addr = (extension.peer_addr == dialed_addr).then_some(extension.peer_addr);
         local.addresses.announce(member, Announced { disk, peer_addr, client_url: extension.client_url });
         Ok(())
     }
 
     /// Records that a peer reached this member at `addr`.
-    pub(super) fn note_call_at(&self, addr: &str) {
+    pub(super) fn note_reached_at(&self, addr: &str) {
         if let Some(local) = &self.local
             && local.member.peer_addr == addr
         {
@@ -153,6 +160,7 @@ impl Peers {
         }
     }
 
+    /// Whether the extension's sender has observed progress that this member's disk lacks.
     fn is_behind(&self, extension: Option<&HandshakeExtension>) -> io::Result<bool> {
         let (Some(local), Some(seen)) = (&self.local, extension.and_then(|extension| extension.seen)) else {
             return Ok(false);
@@ -162,18 +170,16 @@ impl Peers {
 
     /// Records that a message from a leader has arrived.
     pub(super) fn note_contact(&self) {
-        *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *lock(&self.last_contact) = Some(Instant::now());
     }
 
     /// Returns the time since the last message from a leader, or `Duration::MAX` if there was none since
     /// startup: the leader in the stored vote may be long gone.
-    pub(crate) fn silence(&self) -> Duration {
-        self.last_contact
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .map_or(Duration::MAX, |at| at.elapsed())
+    pub(crate) fn since_leader_contact(&self) -> Duration {
+        lock(&self.last_contact).map_or(Duration::MAX, |at| at.elapsed())
     }
 
+    /// Records that a leader has opened a connection for entries.
     pub(super) fn note_leader(&self) {
         self.had_leader.store(true, Ordering::Relaxed);
     }
@@ -182,41 +188,44 @@ impl Peers {
         self.had_leader.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn read_log(&self, log: Metrics) {
-        // There is one log, so a second call changes nothing.
-        let _ = self.log.set(log);
+    /// Provides openraft's metrics, and with them the disk ids and addresses in the log.
+    pub(crate) fn set_metrics(&self, metrics: Metrics) {
+        // A member has one Raft instance, so a second call changes nothing.
+        let _ = self.metrics.set(metrics);
     }
 
+    /// The members in the log; none before openraft has started.
     pub(super) fn logged_members(&self) -> Members {
-        self.log.get().map(|log| members_of(&log.borrow_watched())).unwrap_or_default()
+        self.metrics.get().map(|metrics| members_of(&metrics.borrow_watched())).unwrap_or_default()
     }
 
-    /// The disk id that the log records for a member, and the position of the newest membership in the log.
-    pub(super) fn recorded(&self, member: u64) -> (Option<DiskId>, Option<Position>) {
-        let Some(log) = self.log.get() else {
-            return (None, None);
-        };
-        let metrics = log.borrow_watched();
-        let membership = &metrics.membership_config;
-        let disk = membership.membership().get_node(&member).and_then(|node| node.disk);
-        (disk, *membership.log_id())
+    /// The disk id that the log records for a member.
+    pub(super) fn recorded_disk(&self, member: u64) -> Option<DiskId> {
+        let metrics = self.metrics.get()?.borrow_watched();
+        metrics.membership_config.membership().get_node(&member)?.disk
+    }
+
+    /// The position of the newest membership in the log.
+    pub(super) fn membership_position(&self) -> Option<Position> {
+        let metrics = self.metrics.get()?.borrow_watched();
+        *metrics.membership_config.log_id()
     }
 
     pub(super) fn note_disk(&self, member: u64, disk: DiskId) {
-        self.disks.lock().unwrap_or_else(PoisonError::into_inner).insert(member, disk);
+        lock(&self.disks).insert(member, disk);
     }
 
     pub(super) fn forget_disk(&self, member: u64) {
-        self.disks.lock().unwrap_or_else(PoisonError::into_inner).remove(&member);
+        lock(&self.disks).remove(&member);
     }
 
     pub(in crate::raft) fn disks(&self) -> BTreeMap<u64, DiskId> {
-        self.disks.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.disks).clone()
     }
 
     /// Halts this member. Only the first reason is kept.
-    pub(crate) fn halt(&self, why: UnusableData) {
-        self.halt_after(|| why);
+    pub(crate) fn halt(&self, reason: UnusableData) {
+        self.halt_after(|| reason);
     }
 
     /// Halts this member after `last_step`, which returns the reason. No handshake is accepted during that
@@ -225,9 +234,9 @@ impl Peers {
         self.halted.send_if_modified(|halted| {
             let is_first = halted.is_none();
             if is_first {
-                let why = last_step();
-                tracing::error!(%why, "this member must stop");
-                *halted = Some(why);
+                let reason = last_step();
+                tracing::error!(why = %reason, "this member must stop");
+                *halted = Some(reason);
             }
             is_first
         });
@@ -236,9 +245,9 @@ impl Peers {
     /// Waits until this member has halted, and returns the reason.
     pub(crate) async fn halted(&self) -> UnusableData {
         let mut halted = self.halted.subscribe();
-        let why = halted.wait_for(Option::is_some).await.ok().and_then(|why| why.clone());
-        match why {
-            Some(why) => why,
+        let reason = halted.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        match reason {
+            Some(reason) => reason,
             // The sender lives as long as `self`.
             None => std::future::pending().await,
         }
@@ -247,26 +256,39 @@ impl Peers {
 
 /// Throttles log messages about rejected incoming connections, which can arrive ten thousand times a second.
 #[derive(Debug, Default)]
-pub(super) struct LogThrottle(Mutex<Option<(String, Instant)>>);
+pub(super) struct LogThrottle {
+    last: Mutex<Option<LoggedProblem>>,
+}
+
+#[derive(Debug)]
+struct LoggedProblem {
+    problem: String,
+    logged_at: Instant,
+}
 
 /// How often the same problem is logged.
-const REPEAT_EVERY: Duration = Duration::from_secs(60);
+const SAME_PROBLEM_INTERVAL: Duration = Duration::from_secs(60);
 /// How often different problems are logged.
-const LOG_EVERY: Duration = Duration::from_secs(1);
+const NEW_PROBLEM_INTERVAL: Duration = Duration::from_secs(1);
 
 impl LogThrottle {
     /// Whether to log this problem now. If so, counts it as logged.
     pub(super) fn should_log(&self, problem: &dyn Display) -> bool {
         let problem = problem.to_string();
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let should_log = logged
-            .as_ref()
-            .is_none_or(|(last, at)| at.elapsed() >= if *last == problem { REPEAT_EVERY } else { LOG_EVERY });
+        let mut last = lock(&self.last);
+        let should_log = last.as_ref().is_none_or(|last| {
+            let interval = if last.problem == problem { SAME_PROBLEM_INTERVAL } else { NEW_PROBLEM_INTERVAL };
+            last.logged_at.elapsed() >= interval
+        });
         if should_log {
-            *logged = Some((problem, Instant::now()));
+            *last = Some(LoggedProblem { problem, logged_at: Instant::now() });
         }
         should_log
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -282,10 +304,12 @@ mod tests {
         assert!(should_log("refused"));
         assert!(!should_log("refused"));
         assert!(!should_log("late"));
-        advance(LOG_EVERY).await;
+
+        advance(NEW_PROBLEM_INTERVAL).await;
         assert!(!should_log("refused"));
         assert!(should_log("late"));
-        advance(REPEAT_EVERY).await;
+
+        advance(SAME_PROBLEM_INTERVAL).await;
         assert!(should_log("late"));
     }
 }

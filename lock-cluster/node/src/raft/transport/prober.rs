@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::connection_pool::{Peer, PeerNetwork};
-use super::errors::silent_for;
+use super::errors::no_response;
 use super::handshake::Purpose;
 use super::limits::{MEASURE_EVERY, SPARES};
 use crate::cluster_log::log_cluster;
@@ -25,52 +25,64 @@ use crate::runtime::Tokio;
 use crate::timing::advice;
 
 /// How often the list of members is read.
-const CHECK_EVERY: Duration = Duration::from_millis(250);
+const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A peer that has not responded for this long is logged as unreachable.
 const PROBE_OVERDUE: Duration = Duration::from_secs(2);
-/// A single slow response is normal on a busy machine, and is not reported.
+/// How many slow responses in a row are reported. A single one is normal on a busy machine.
 const SLOW_IN_A_ROW: u32 = 3;
+
+/// The task that probes one peer. Dropping it stops the task.
+struct ProbeTask {
+    /// The peer's record when the task started.
+    node: PeerNode,
+    _handle: AbortOnDropHandle<()>,
+}
 
 /// Runs one task for each other member in the log, until it is dropped.
 pub(crate) async fn probe_peers(network: PeerNetwork, consensus: Consensus<Tokio>) {
-    let mut tasks: BTreeMap<u64, (PeerNode, AbortOnDropHandle<()>)> = BTreeMap::new();
+    let mut tasks: BTreeMap<u64, ProbeTask> = BTreeMap::new();
     loop {
         let members = consensus.other_members();
-        tasks.retain(|id, (node, _)| {
-            let stays = members.get(id) == Some(node);
-            if !stays {
+
+        // Stop probing the members that were removed, or whose record has changed.
+        tasks.retain(|id, ProbeTask { node, .. }| {
+            let is_unchanged = members.get(id) == Some(node);
+            if !is_unchanged {
                 network.peer(*id, node).close_spares();
                 consensus.set_round_trip(*id, None);
             }
-            stays
+            is_unchanged
         });
+
         for (id, node) in members {
             tasks.entry(id).or_insert_with(|| {
-                let task = tokio::spawn(stay_connected(network.peer(id, &node), consensus.clone()));
-                (node, AbortOnDropHandle::new(task))
+                let task = tokio::spawn(probe_forever(network.peer(id, &node), consensus.clone()));
+                ProbeTask { node, _handle: AbortOnDropHandle::new(task) }
             });
         }
-        sleep(CHECK_EVERY).await;
+        sleep(MEMBERSHIP_POLL_INTERVAL).await;
     }
 }
 
-async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
+/// Probes one peer, and replaces its spare connections, until the task is aborted.
+async fn probe_forever(peer: Peer, consensus: Consensus<Tokio>) {
     let mut latency = LatencyMonitor::new(peer.network.timing.slow_round_trip(), SLOW_IN_A_ROW);
     let mut last_round_trip = Duration::ZERO;
     loop {
         // Allowing for the last round trip keeps a slow peer from being reported at every probe.
-        let overdue = peer.network.timing.scale(PROBE_OVERDUE).max(2 * last_round_trip);
-        let ((), round_trip) = join(open_spares(&peer), probe(&peer, overdue)).await;
+        let overdue_after = peer.network.timing.scale(PROBE_OVERDUE).max(2 * last_round_trip);
+        let ((), round_trip) = join(open_spares(&peer), probe(&peer, overdue_after)).await;
         consensus.set_round_trip(peer.id, round_trip.as_ref().ok().copied());
+
         match round_trip {
             Ok(round_trip) => {
                 last_round_trip = round_trip;
-                report(&peer, round_trip, &mut latency);
+                log_changes(&peer, round_trip, &mut latency);
                 peer.send_pings();
             }
             Err(error) => {
                 peer.close_spares();
-                peer.report(&error);
+                peer.log_unreachable(&error);
             }
         }
         sleep(MEASURE_EVERY).await;
@@ -78,33 +90,40 @@ async fn stay_connected(peer: Peer, consensus: Consensus<Tokio>) {
 }
 
 /// Returns the round trip. Reports an overdue response, but keeps waiting in order to measure it.
-async fn probe(peer: &Peer, overdue: Duration) -> io::Result<Duration> {
+async fn probe(peer: &Peer, overdue_after: Duration) -> io::Result<Duration> {
     let mut call = pin!(peer.status(None));
-    let reply = match timeout(overdue, &mut call).await {
+    let reply = match timeout(overdue_after, &mut call).await {
         Ok(reply) => reply,
         Err(_elapsed) => {
-            peer.report(&silent_for(overdue));
+            peer.log_unreachable(&no_response(overdue_after));
             call.await
         }
     };
     Ok(reply?.round_trip)
 }
 
+/// Opens the missing spare connections concurrently. Failures are ignored.
 async fn open_spares(peer: &Peer) {
-    let missing = |purpose| (peer.count_spares(purpose)..SPARES).map(move |_| purpose);
-    let purposes: Vec<Purpose> = missing(Purpose::Rpc).chain(missing(Purpose::Append)).collect();
-    let opened = join_all(purposes.into_iter().map(|purpose| peer.open(purpose))).await;
-    for connection in opened.into_iter().flatten() {
+    let mut attempts = Vec::new();
+    for purpose in [Purpose::Rpc, Purpose::Append] {
+        for _ in peer.count_spares(purpose)..SPARES {
+            attempts.push(peer.open(purpose));
+        }
+    }
+    let results = join_all(attempts).await;
+    for connection in results.into_iter().flatten() {
         peer.keep(connection);
     }
 }
 
-fn report(peer: &Peer, round_trip: Duration, latency: &mut LatencyMonitor) {
+/// After a response, logs whether the peer has become reachable, slow or fast again.
+fn log_changes(peer: &Peer, round_trip: Duration, latency: &mut LatencyMonitor) {
     let me = peer.network.identity.peer_id().member;
     let id = peer.id;
     if peer.network.peers.outages.note_response(id) {
         log_cluster!(RECOVERY, me, peer.id = id, "member {id} is reachable again");
     }
+
     let timing = peer.network.timing;
     let ms = round_trip.as_millis();
     match latency.observe(round_trip) {

@@ -21,7 +21,7 @@ use super::channel::{Channel, Receiver, denied};
 use super::connection_pool::PeerNetwork;
 use super::handshake::{self, Accepted, HandshakeRequest, Purpose};
 use super::limits::{
-    IDLE_DEADLINE, PROGRESS_EVERY, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE, STALL_DEADLINE,
+    IDLE_DEADLINE, PROGRESS_PING_INTERVAL, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE, STALL_DEADLINE,
 };
 use super::messages::{
     AppendResponse, PeerRequest, PeerResponse, PeerStatus, SnapshotHeader, SnapshotResult, check_terms,
@@ -41,6 +41,8 @@ use crate::runtime::Tokio;
 const CONNECTIONS_MAX: usize = 512;
 /// The most responses in one system call.
 const RESPONSES_PER_WRITE: usize = 64;
+/// The delay after a failed `accept`.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The peer port's server. Each connection has a clone.
 #[derive(Clone)]
@@ -57,10 +59,13 @@ impl PeerPort {
         loop {
             tokio::select! {
                 () = closing.cancelled() => break,
+                // Reap the tasks of closed connections.
                 Some(_) = connections.join_next() => {}
                 accepted = listener.accept() => match accepted {
                     Ok((stream, from)) => match slots.take() {
-                        Some(slot) => drop(connections.spawn(self.clone().connection(stream, from, slot))),
+                        Some(slot) => {
+                            connections.spawn(self.clone().run_connection(stream, from, slot));
+                        }
                         None => tracing::warn!(
                             peer.addr = %from,
                             "members have all connections of the peer port"
@@ -70,7 +75,7 @@ impl PeerPort {
                         // Usually the process is out of file descriptors, so an immediate retry would not
                         // help.
                         tracing::warn!(%error, "cannot accept a connection on the peer port");
-                        sleep(Duration::from_millis(50)).await;
+                        sleep(ACCEPT_RETRY_DELAY).await;
                     }
                 },
             }
@@ -78,8 +83,9 @@ impl PeerPort {
         connections.shutdown().await;
     }
 
-    async fn connection(self, stream: TcpStream, from: SocketAddr, slot: Slot) {
-        match self.handle(stream, slot).await {
+    /// Serves one connection, and logs the error that ends it.
+    async fn run_connection(self, stream: TcpStream, from: SocketAddr, slot: Slot) {
+        match self.serve_connection(stream, slot).await {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 if self.network.peers.log_throttle.should_log(&error) {
                     tracing::warn!(peer.addr = %from, %error, "a connection to the peer port was rejected");
@@ -90,41 +96,44 @@ impl PeerPort {
         }
     }
 
-    async fn handle(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
+    /// Authenticates the peer, and serves the purpose that its handshake names. `slot` is the connection's
+    /// share of [`CONNECTIONS_MAX`], and is lost if the connection is evicted.
+    async fn serve_connection(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let handshaking = async {
-            let mut channel = Channel::accept(stream, &self.network.key).await?;
-            let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
-            let handshake = handshake::receive(
-                &mut channel,
-                self.network.identity.peer_id(),
-                recorded,
-                &self.network.peers,
-            )
-            .await?;
-            io::Result::Ok((handshake.map_err(|rejection| denied(rejection.to_string()))?, channel))
-        };
+        let handshaking = self.authenticate(stream);
         let (Accepted { handshake, accepts_pings }, channel) = tokio::select! {
-            done = timeout(self.stall_deadline(), handshaking) => done??,
+            result = timeout(self.stall_deadline(), handshaking) => result??,
             () = slot.lost() => return Ok(()),
         };
         // The peer is authenticated, so its connection can no longer be evicted.
         slot.work();
+
         match handshake.purpose {
             Purpose::Append => {
                 // Record this before any entry arrives: if this member has lost its disk, the leader closes
                 // the connection now.
                 self.network.peers.note_leader();
-                self.append(handshake, channel, accepts_pings).await
+                self.serve_replication(handshake, channel, accepts_pings).await
             }
-            Purpose::Rpc => self.calls(handshake, channel).await,
-            Purpose::Snapshot => self.snapshot(handshake, channel).await,
+            Purpose::Rpc => self.serve_rpcs(handshake, channel).await,
+            Purpose::Snapshot => self.serve_snapshot(handshake, channel).await,
+        }
+    }
+
+    /// Encrypts the connection, and performs the handshake. A rejected peer is an error.
+    async fn authenticate(&self, stream: TcpStream) -> io::Result<(Accepted, Channel)> {
+        let PeerNetwork { key, identity, peers, .. } = &self.network;
+        let mut channel = Channel::accept(stream, key).await?;
+        let recorded_disk = |member, membership| self.consensus.recorded_disk(member, membership);
+        match handshake::receive(&mut channel, identity.peer_id(), recorded_disk, peers).await? {
+            Ok(accepted) => Ok((accepted, channel)),
+            Err(rejection) => Err(denied(rejection.to_string())),
         }
     }
 
     /// Joins the sender's cluster, if this member has none yet. This must precede handling an entry, a
     /// snapshot or a vote request.
-    async fn join(&self, cluster: Option<ClusterId>) -> io::Result<()> {
+    async fn join_cluster(&self, cluster: Option<ClusterId>) -> io::Result<()> {
         let cluster = cluster.ok_or_else(|| denied("it belongs to no cluster"))?;
         if self.network.identity.has_joined(cluster) {
             return Ok(());
@@ -140,8 +149,8 @@ impl PeerPort {
     /// Whether the handshake would still be accepted. The peer may have been replaced since it opened this
     /// pooled connection.
     fn still_accepts(&self, handshake: &HandshakeRequest) -> bool {
-        let recorded = |member, membership| self.consensus.recorded_disk(member, membership);
-        handshake::rejection(handshake, self.network.identity.peer_id(), recorded).is_none()
+        let recorded_disk = |member, membership| self.consensus.recorded_disk(member, membership);
+        handshake::rejection(handshake, self.network.identity.peer_id(), recorded_disk).is_none()
     }
 
     /// Serves a replication stream: passes each request to openraft, and sends the responses in the same
@@ -149,7 +158,7 @@ impl PeerPort {
     ///
     /// On a slow network, receiving one request can outlast the leader's stall deadline. So the follower
     /// pings the leader while bytes arrive.
-    async fn append(
+    async fn serve_replication(
         &self,
         handshake: HandshakeRequest,
         channel: Channel,
@@ -157,37 +166,40 @@ impl PeerPort {
     ) -> io::Result<()> {
         let Channel { mut sender, receiver } = channel;
         let partial_reads = receiver.partial_reads.clone();
-        let mut reported = receiver.partial_reads.count();
-        let mut reports = interval(PROGRESS_EVERY);
-        reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut reported_reads = receiver.partial_reads.count();
+        let mut ping_timer = interval(PROGRESS_PING_INTERVAL);
+        ping_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let receiver = Arc::new(Mutex::new(receiver));
+
         // openraft ends its stream when it rejects a request. The leader then starts another.
         loop {
             // One of openraft's tasks reads the requests, and ends when `responses` does.
-            let requests = self.clone().requests(handshake, receiver.clone().lock_owned().await);
+            let requests = self.clone().append_requests(handshake, receiver.clone().lock_owned().await);
             let responses = self.consensus.raft().stream_append(Box::pin(requests));
             let mut responses = Box::pin(responses).ready_chunks(RESPONSES_PER_WRITE);
-            let mut is_refused = false;
-            while !is_refused {
-                let ready = tokio::select! {
+            let mut is_rejected = false;
+            while !is_rejected {
+                let batch = tokio::select! {
                     biased;
-                    ready = responses.next() => ready,
-                    _ = reports.tick(), if accepts_pings => {
-                        if partial_reads.count() == reported {
+                    batch = responses.next() => batch,
+                    _ = ping_timer.tick(), if accepts_pings => {
+                        if partial_reads.count() == reported_reads {
                             continue;
                         }
-                        sender.put_raw(&[])?;
+                        sender.put_ping()?;
+                        // An empty batch, so that the code below writes the ping.
                         Some(Vec::new())
                     }
                 };
-                reported = partial_reads.count();
-                let Some(ready) = ready else { return Ok(()) };
-                for response in ready {
+                reported_reads = partial_reads.count();
+                let Some(batch) = batch else { return Ok(()) };
+
+                for response in batch {
                     let response = response.map_err(io::Error::other)?;
-                    is_refused |= response.is_err();
+                    is_rejected |= response.is_err();
                     sender.put(&AppendResponse::new(response))?;
                 }
-                if is_refused {
+                if is_rejected {
                     // Wait for that task to end, or it could consume the next stream's first request.
                     drop(receiver.lock().await);
                 }
@@ -199,7 +211,9 @@ impl PeerPort {
         }
     }
 
-    fn requests(
+    /// Returns the leader's requests as a stream, which ends with the connection or at the first unsafe
+    /// request.
+    fn append_requests(
         self,
         handshake: HandshakeRequest,
         receiver: OwnedMutexGuard<Receiver>,
@@ -228,7 +242,7 @@ impl PeerPort {
         handshake: HandshakeRequest,
         request: &AppendEntriesRequest<C>,
     ) -> io::Result<()> {
-        self.join(handshake.from.cluster).await?;
+        self.join_cluster(handshake.from.cluster).await?;
         check_terms(request)?;
         match divergence::find_proof(&self.consensus, LogClaim::all_in(request)) {
             // Boxed, because each request would otherwise carry the large future of this rare case.
@@ -245,45 +259,53 @@ impl PeerPort {
     }
 
     /// Serves RPCs, one at a time.
-    async fn calls(
+    async fn serve_rpcs(
         &self,
         handshake: HandshakeRequest,
         Channel { mut sender, mut receiver }: Channel,
     ) -> io::Result<()> {
-        while let Some(call) = next_request(&mut receiver).await
+        while let Some(request) = next_request(&mut receiver).await
             && self.still_accepts(&handshake)
         {
             // As with TCP's retransmissions, a request arrives if the partition heals soon enough.
             tokio::select! {
                 biased;
                 () = self.wait_out_partition(handshake.from.member) => {}
-                given_up = blackhole() => return given_up,
+                result = blackhole() => return result,
             }
-            let response = (self.call(handshake, call).await?, Progress::durable(&self.consensus));
+
+            let response = self.handle_rpc(handshake, request).await?;
+            let progress = Progress::durable(&self.consensus);
             if !self.network.faults.can_send_to(handshake.from.member) {
                 return blackhole().await;
             }
-            timeout(self.stall_deadline(), sender.send(&response)).await??;
+            timeout(self.stall_deadline(), sender.send(&(response, progress))).await??;
         }
         Ok(())
     }
 
-    async fn call(&self, handshake: HandshakeRequest, call: PeerRequest) -> io::Result<PeerResponse> {
-        if !matches!(call, PeerRequest::Status(_) | PeerRequest::Confirm(_)) {
-            self.join(handshake.from.cluster).await?;
+    async fn handle_rpc(
+        &self,
+        handshake: HandshakeRequest,
+        request: PeerRequest,
+    ) -> io::Result<PeerResponse> {
+        let is_read_only = matches!(request, PeerRequest::Status(_) | PeerRequest::Confirm(_));
+        if !is_read_only {
+            self.join_cluster(handshake.from.cluster).await?;
         }
+
         let failed = |error: &dyn std::fmt::Display| PeerResponse::Failed(error.to_string());
         let raft = self.consensus.raft();
-        let own = raft.metrics().borrow_watched().vote;
-        Ok(match call {
-            PeerRequest::Vote(request) => raft
-                .vote(request.into_request(own))
-                .await
-                .map_or_else(|error| failed(&error), PeerResponse::Vote),
-            PeerRequest::PreVote(request) => raft
-                .pre_vote(request.into_request(own))
-                .await
-                .map_or_else(|error| failed(&error), PeerResponse::Vote),
+        let own_vote = raft.metrics().borrow_watched().vote;
+        Ok(match request {
+            PeerRequest::Vote(request) => match raft.vote(request.into_request(own_vote)).await {
+                Ok(response) => PeerResponse::Vote(response),
+                Err(error) => failed(&error),
+            },
+            PeerRequest::PreVote(request) => match raft.pre_vote(request.into_request(own_vote)).await {
+                Ok(response) => PeerResponse::Vote(response),
+                Err(error) => failed(&error),
+            },
             PeerRequest::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
                 Ok(Ok(())) => PeerResponse::LeaderTransferred,
                 Ok(Err(error)) => failed(&error),
@@ -297,16 +319,18 @@ impl PeerPort {
                     Some(_) => Ok(true),
                     None => raft.is_initialized().await,
                 };
-                let removed = self.removed(handshake.from.member, membership);
-                let status = |has_cluster| PeerResponse::Status(PeerStatus { has_cluster, removed });
-                has_cluster.map_or_else(|error| failed(&error), status)
+                let removed = self.removal_position(handshake.from.member, membership);
+                match has_cluster {
+                    Ok(has_cluster) => PeerResponse::Status(PeerStatus { has_cluster, removed }),
+                    Err(error) => failed(&error),
+                }
             }
         })
     }
 
     /// The position of the committed membership, if the peer is not part of it and knows an older one. A peer
     /// that knows none was never a member: it is being added, or waits for that.
-    fn removed(&self, peer: u64, known: Option<Position>) -> Option<Position> {
+    fn removal_position(&self, peer: u64, known: Option<Position>) -> Option<Position> {
         let metrics = self.consensus.raft().metrics();
         let metrics = metrics.borrow_watched();
         let committed = &metrics.committed_membership_config;
@@ -314,7 +338,8 @@ impl PeerPort {
         committed.log_id().filter(|newest| is_removed && known.is_some_and(|known| known < *newest))
     }
 
-    async fn snapshot(
+    /// Receives one snapshot, installs it, and sends the result.
+    async fn serve_snapshot(
         &self,
         handshake: HandshakeRequest,
         Channel { mut sender, mut receiver }: Channel,
@@ -322,13 +347,16 @@ impl PeerPort {
         if !self.network.faults.can_receive_from(handshake.from.member) {
             return blackhole().await;
         }
+
         let stall_deadline = self.consensus.timing.scale(SNAPSHOT_STALL_DEADLINE);
         let header: SnapshotHeader = timeout(stall_deadline, receiver.receive()).await??;
-        self.join(handshake.from.cluster).await?;
+        self.join_cluster(handshake.from.cluster).await?;
+
         let claim = header.last.map(|entry| LogClaim { leader: header.vote, entry });
         if let Some(proof) = divergence::find_proof(&self.consensus, claim) {
             return Err(reject_diverged(&self.network, handshake.from.member, proof).await);
         }
+
         let installing = async {
             let state = receive_state(&mut receiver, header.state_bytes, stall_deadline).await?;
             tracing::info!(peer.id = handshake.from.member, bytes = state.len(), "received a snapshot");
@@ -370,7 +398,7 @@ async fn is_confirmed(network: &PeerNetwork, sender: u64, proof: LogClaim) -> bo
 /// Returns the next request, or `None` once the connection is closed, broken or idle for too long.
 async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T> {
     loop {
-        let request = match receiver.next_unless_silent(IDLE_DEADLINE).await {
+        let request = match receiver.next_with_idle_timeout(IDLE_DEADLINE).await {
             Ok(None) => return None,
             // A ping.
             Ok(Some(frame)) if frame.is_empty() => continue,
@@ -381,7 +409,8 @@ async fn next_request<T: DeserializeOwned>(receiver: &mut Receiver) -> Option<T>
     }
 }
 
-/// With the fault point `raft.peer/<id>` armed: sends nothing until the other end has given up.
+/// Simulates a partition for the fault point `raft.peer/<id>`: sends nothing until the other end has given
+/// up.
 async fn blackhole() -> io::Result<()> {
     sleep(STALL_DEADLINE * 2).await;
     Ok(())

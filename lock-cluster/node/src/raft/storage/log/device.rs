@@ -28,21 +28,29 @@ pub type Flushed = Box<dyn FnOnce(io::Result<()>) + Send>;
 pub trait LogDevice: Send + 'static {
     /// The state, including writes that are not durable yet.
     fn state(&self) -> DeviceState;
+
     /// Reads the existing entries in `range`, up to a total of `bytes_max`. The first entry is returned even
     /// if it is larger.
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>>;
+
     /// Queues a vote.
     fn save_vote(&mut self, vote: Vote) -> io::Result<()>;
+
     /// Queues entries that follow the last one.
     fn append(&mut self, entries: Vec<LogEntry>) -> io::Result<()>;
+
     /// Queues the removal of the entry at `index` and of all later ones.
     fn truncate(&mut self, index: u64) -> io::Result<()>;
+
     /// Queues the removal of all entries up to `upto`, which may lie beyond the last.
     fn purge(&mut self, upto: Position) -> io::Result<()>;
+
     /// Queues the last committed position.
     fn save_committed(&mut self, committed: Position) -> io::Result<()>;
+
     /// How often fdatasync was called. One call may serve several flushes.
     fn syncs(&self) -> u64;
+
     /// Makes everything that was queued durable. `done` is called in the order of the flushes.
     fn flush(&mut self, done: Flushed) -> io::Result<()>;
 }

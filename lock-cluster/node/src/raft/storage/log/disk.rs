@@ -42,6 +42,7 @@ use crate::raft::types::{LogEntry, Payload, Position, Vote, content_bytes};
 /// The name of the log's directory, within the data directory.
 pub(crate) const LOG: &str = "log";
 
+/// The limits for one file of the log, which `raft-log` calls a chunk.
 const CHUNK_BYTES_MAX: usize = 4 << 20;
 const CHUNK_RECORDS_MAX: usize = 64 << 10;
 const CACHE_BYTES_MAX: usize = 4 << 20;
@@ -55,34 +56,36 @@ const FIRST_RECORD_BYTES: u64 = 18;
 /// Whether this is a log file with at least one record. `raft-log` deletes files without records, and starts
 /// a new log if none is left.
 pub(crate) fn has_records(file: &Path) -> bool {
-    let is_long_enough = file.metadata().is_ok_and(|found| found.len() >= FIRST_RECORD_BYTES);
+    let is_long_enough = file.metadata().is_ok_and(|metadata| metadata.len() >= FIRST_RECORD_BYTES);
     is_long_enough && file.extension().is_some_and(|extension| extension == "wal")
 }
 
 /// A log in a directory.
 pub struct DiskLog {
-    flushes: GroupCommit,
+    group_commit: GroupCommit,
     log: Arc<Mutex<RaftLog<DiskTypes>>>,
-    pub(crate) watch: DiskMonitor,
+    /// Times each flush, so that a slow disk is reported.
+    pub(crate) monitor: DiskMonitor,
     /// Last, so that it is dropped after the log.
     _lock: DirLock,
 }
 
+/// An exclusive advisory lock on a directory, held until it is dropped.
 struct DirLock(File);
 
 impl DirLock {
-    fn take(dir: &Path) -> io::Result<Self> {
+    fn acquire(dir: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(dir)?;
-        let open = File::open(dir)?;
-        if let Err(TryLockError::WouldBlock) = open.try_lock() {
-            let why = format!(
+        let handle = File::open(dir)?;
+        if let Err(TryLockError::WouldBlock) = handle.try_lock() {
+            let message = format!(
                 "the log in {} is already locked by another process; stop that one first",
                 dir.display()
             );
-            return Err(io::Error::new(io::ErrorKind::WouldBlock, why));
+            return Err(io::Error::new(io::ErrorKind::WouldBlock, message));
         }
         // Ignore other errors, because NFS cannot lock a directory. Only `raft-log`'s own lock applies then.
-        Ok(Self(open))
+        Ok(Self(handle))
     }
 }
 
@@ -97,21 +100,24 @@ impl Drop for DirLock {
 impl DiskLog {
     /// Opens the log in `dir`, or creates it.
     pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
-        let _lock = DirLock::take(dir)?;
+        let dir_lock = DirLock::acquire(dir)?;
         let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
-        let watch = DiskMonitor::default();
-        let shared = log.clone();
-        let watching = watch.clone();
-        let flushes = GroupCommit::start(Arc::new(move |done| {
-            watching.begin_write();
-            let on_flush = OnFlush { done, delay: faults.append_delay(), watch: watching.clone() };
-            let mut log = shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let monitor = DiskMonitor::default();
+
+        let flush_log = log.clone();
+        let flush_monitor = monitor.clone();
+        let group_commit = GroupCommit::start(Arc::new(move |done| {
+            flush_monitor.begin_write();
+            let on_flush = OnFlush { done, delay: faults.append_delay(), monitor: flush_monitor.clone() };
+            let mut log = flush_log.lock().unwrap_or_else(PoisonError::into_inner);
+            let with_fsync = true;
             // After an error, `done` is dropped. That fails its flushes, which stops the member.
-            if let Err(error) = log.flush(true, Some(on_flush)) {
+            if let Err(error) = log.flush(with_fsync, Some(on_flush)) {
                 tracing::error!(%error, "the log cannot be written");
             }
         }))?;
-        Ok(Self { flushes, log, watch, _lock })
+
+        Ok(Self { group_commit, log, monitor, _lock: dir_lock })
     }
 
     pub(crate) fn files(&self) -> LogFiles {
@@ -127,6 +133,7 @@ impl DiskLog {
 #[derive(Clone)]
 pub(crate) struct LogFiles(Weak<Mutex<RaftLog<DiskTypes>>>);
 
+/// One file of the log.
 pub(crate) struct LogFile {
     /// Relative to the data directory.
     pub(crate) path: PathBuf,
@@ -135,22 +142,26 @@ pub(crate) struct LogFile {
 }
 
 impl LogFiles {
+    /// Returns the current files, or none once the log is closed.
     pub(crate) fn list(&self) -> Vec<LogFile> {
         let Some(log) = self.0.upgrade() else { return Vec::new() };
         let stat = log.lock().unwrap_or_else(PoisonError::into_inner).stat();
-        let closed = stat.closed_chunks.iter().map(|chunk| (chunk.chunk_id, Some(chunk.size)));
-        let file = |(id, final_bytes)| LogFile {
-            path: Path::new(LOG).join(raft_log::chunked_wal::Config::chunk_file_name(id)),
-            final_bytes,
-        };
-        closed.chain([(stat.open_chunk.chunk_id, None)]).map(file).collect()
+        let path_of =
+            |chunk_id| Path::new(LOG).join(raft_log::chunked_wal::Config::chunk_file_name(chunk_id));
+
+        let mut files = Vec::new();
+        for chunk in &stat.closed_chunks {
+            files.push(LogFile { path: path_of(chunk.chunk_id), final_bytes: Some(chunk.size) });
+        }
+        files.push(LogFile { path: path_of(stat.open_chunk.chunk_id), final_bytes: None });
+        files
     }
 }
 
 /// Opens the files in `dir`, whose records have the types `T`.
 pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
     std::fs::create_dir_all(dir)?;
-    let shown = dir.display();
+
     let mut config = Config::new(utf8_path(dir)?);
     config.wal.flush_batch_wait = Some(Duration::ZERO);
     config.wal.chunk_max_size = Some(CHUNK_BYTES_MAX);
@@ -158,8 +169,9 @@ pub(super) fn open<T: Types>(dir: &Path) -> io::Result<RaftLog<T>> {
     config.wal.read_buffer_size = Some(REPLAY_BUFFER_BYTES);
     config.wal.truncate_incomplete_record = Some(true);
     config.log_cache_capacity = Some(CACHE_BYTES_MAX);
+
     RaftLog::open(Arc::new(config))
-        .map_err(|error| io::Error::new(error.kind(), format!("the log in {shown}: {error}")))
+        .map_err(|error| io::Error::new(error.kind(), format!("the log in {}: {error}", dir.display())))
 }
 
 /// Returns a UTF-8 path to `dir`, which `raft-log` requires. Falls back to Linux's `/proc/self/fd`.
@@ -171,7 +183,8 @@ fn utf8_path(dir: &Path) -> io::Result<String> {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "the data directory's name is not UTF-8"));
     }
     // Leak the descriptor: `raft-log`'s thread can outlive the log, and must not find the number reused.
-    Ok(format!("/proc/self/fd/{}", std::fs::File::open(dir)?.into_raw_fd()))
+    let descriptor = File::open(dir)?.into_raw_fd();
+    Ok(format!("/proc/self/fd/{descriptor}"))
 }
 
 impl LogDevice for DiskLog {
@@ -179,10 +192,10 @@ impl LogDevice for DiskLog {
         let log = self.log();
         let state = log.log_state();
         DeviceState {
-            vote: state.vote().map(|vote| vote.0),
-            last: state.last().map(|at| at.0),
-            committed: state.committed().map(|at| at.0),
-            purged: state.purged().map(|at| at.0),
+            vote: state.vote().map(|Record(vote)| *vote),
+            last: state.last().map(|Record(position)| *position),
+            committed: state.committed().map(|Record(position)| *position),
+            purged: state.purged().map(|Record(position)| *position),
         }
     }
 
@@ -211,7 +224,7 @@ impl LogDevice for DiskLog {
 
     fn truncate(&mut self, index: u64) -> io::Result<()> {
         // Without this check, the crate would report the entry before `index` as missing.
-        if self.log().log_state().last().is_none_or(|last| last.0.index < index) {
+        if self.log().log_state().last().is_none_or(|Record(last)| last.index < index) {
             return Ok(());
         }
         self.log().truncate(index).map(drop)
@@ -232,7 +245,7 @@ impl LogDevice for DiskLog {
     }
 
     fn flush(&mut self, done: Flushed) -> io::Result<()> {
-        self.flushes.flush(done);
+        self.group_commit.flush(done);
         Ok(())
     }
 }
@@ -263,7 +276,7 @@ pub(super) struct OnFlush {
     /// The fault point `raft.append`: sleeping here delays this flush and all later ones, as a slow disk
     /// does.
     delay: Option<Duration>,
-    watch: DiskMonitor,
+    monitor: DiskMonitor,
 }
 
 impl Callback for OnFlush {
@@ -271,7 +284,7 @@ impl Callback for OnFlush {
         if let Some(delay) = self.delay {
             std::thread::sleep(delay);
         }
-        self.watch.end_write();
+        self.monitor.end_write();
         (self.done)(result);
     }
 }
@@ -282,26 +295,29 @@ impl Callback for OnFlush {
 pub(super) struct Record<T>(pub(super) T);
 
 impl<T: Serialize> Encode for Record<T> {
-    fn encode<W: io::Write>(&self, mut w: W) -> io::Result<usize> {
+    fn encode<W: io::Write>(&self, mut writer: W) -> io::Result<usize> {
         let bytes = postcard::to_stdvec(&self.0).map_err(io::Error::other)?;
-        let len = u32::try_from(bytes.len()).ok().filter(|len| *len <= ENTRY_BYTES_MAX);
-        let len =
-            len.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "a log entry above 4 MiB"))?;
-        let head = len.encode(&mut w)? + (!len).encode(&mut w)?;
-        w.write_all(&bytes)?;
-        Ok(head + bytes.len())
+        let len = match u32::try_from(bytes.len()) {
+            Ok(len) if len <= ENTRY_BYTES_MAX => len,
+            _ => return Err(io::Error::new(io::ErrorKind::InvalidInput, "a log entry above 4 MiB")),
+        };
+
+        let header_bytes = len.encode(&mut writer)? + (!len).encode(&mut writer)?;
+        writer.write_all(&bytes)?;
+        Ok(header_bytes + bytes.len())
     }
 }
 
 impl<T: DeserializeOwned> Decode for Record<T> {
-    fn decode<R: io::Read>(mut r: R) -> io::Result<Self> {
-        let len = u32::decode(&mut r)?;
-        let inverted = u32::decode(&mut r)?;
+    fn decode<R: io::Read>(mut reader: R) -> io::Result<Self> {
+        let len = u32::decode(&mut reader)?;
+        let inverted = u32::decode(&mut reader)?;
         if len != !inverted || len > ENTRY_BYTES_MAX {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the length of a record is damaged"));
         }
+
         let mut bytes = vec![0; len as usize];
-        r.read_exact(&mut bytes)?;
+        reader.read_exact(&mut bytes)?;
         decode(&bytes).map(Self)
     }
 }

@@ -1,5 +1,8 @@
 //! Reads a log of version 0.1, which stored positions and votes as fixed-width integers. Payload records are
 //! unchanged.
+//!
+//! `upgrade.rs` uses this module to convert an old data directory, whose identity file calls this format
+//! `lock-node 2`.
 
 use std::fs::File;
 use std::io;
@@ -25,28 +28,31 @@ impl Log {
 
     /// Writes the vote and all entries to a new log, durably.
     pub(crate) fn copy_to(&self, dir: &Path) -> io::Result<()> {
-        let mut new = DiskLog::open(dir, NodeFaults::new(false, &[]))?;
+        let mut new_log = DiskLog::open(dir, NodeFaults::new(false, &[]))?;
         let state = self.0.log_state();
         if let Some(&OldVote { term, committed, node }) = state.vote() {
-            new.save_vote(Vote { leader_id: LeaderId::new(term, node), committed })?;
+            new_log.save_vote(Vote { leader_id: LeaderId::new(term, node), committed })?;
         }
         if let Some(purged) = state.purged() {
-            new.purge(purged.converted())?;
+            new_log.purge(purged.to_position())?;
         }
         for record in self.0.read(0, u64::MAX) {
             let (position, Record(payload)) = record?;
-            new.append(vec![LogEntry { log_id: position.converted(), payload }])?;
+            new_log.append(vec![LogEntry { log_id: position.to_position(), payload }])?;
         }
         if let Some(committed) = state.committed() {
-            new.save_committed(committed.converted())?;
+            new_log.save_committed(committed.to_position())?;
         }
-        let (done, flushed) = mpsc::channel();
-        new.flush(Box::new(move |result| drop(done.send(result))))?;
-        flushed.recv().map_err(io::Error::other)??;
+
+        // Sync the records, and then the directory, which has the new files' names.
+        let (flushed_tx, flushed_rx) = mpsc::channel();
+        new_log.flush(Box::new(move |result| drop(flushed_tx.send(result))))?;
+        flushed_rx.recv().map_err(io::Error::other)??;
         File::open(dir)?.sync_all()
     }
 }
 
+/// `raft-log`'s type configuration for the old format.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct OldTypes;
 
@@ -73,25 +79,25 @@ struct OldPosition {
 }
 
 impl OldPosition {
-    fn converted(&self) -> Position {
+    fn to_position(&self) -> Position {
         Position { leader_id: CommittedLeaderId::new(self.term), index: self.index }
     }
 }
 
 impl Decode for OldPosition {
-    fn decode<R: io::Read>(mut r: R) -> io::Result<Self> {
-        Ok(Self { term: u64::decode(&mut r)?, index: u64::decode(&mut r)? })
+    fn decode<R: io::Read>(mut reader: R) -> io::Result<Self> {
+        Ok(Self { term: u64::decode(&mut reader)?, index: u64::decode(&mut reader)? })
     }
 }
 
 // `Encode` is needed because opening a log can write: after a torn record, `raft-log` starts a new file.
 impl Encode for OldPosition {
-    fn encode<W: io::Write>(&self, mut w: W) -> io::Result<usize> {
-        Ok(self.term.encode(&mut w)? + self.index.encode(&mut w)?)
+    fn encode<W: io::Write>(&self, mut writer: W) -> io::Result<usize> {
+        Ok(self.term.encode(&mut writer)? + self.index.encode(&mut writer)?)
     }
 }
 
-/// The fields are in the order in which votes are compared.
+/// The fields are declared in the order in which votes are compared. On disk, `node` precedes `committed`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd)]
 struct OldVote {
     term: u64,
@@ -100,13 +106,19 @@ struct OldVote {
 }
 
 impl Decode for OldVote {
-    fn decode<R: io::Read>(mut r: R) -> io::Result<Self> {
-        Ok(Self { term: u64::decode(&mut r)?, node: u64::decode(&mut r)?, committed: bool::decode(&mut r)? })
+    fn decode<R: io::Read>(mut reader: R) -> io::Result<Self> {
+        Ok(Self {
+            term: u64::decode(&mut reader)?,
+            node: u64::decode(&mut reader)?,
+            committed: bool::decode(&mut reader)?,
+        })
     }
 }
 
 impl Encode for OldVote {
-    fn encode<W: io::Write>(&self, mut w: W) -> io::Result<usize> {
-        Ok(self.term.encode(&mut w)? + self.node.encode(&mut w)? + self.committed.encode(&mut w)?)
+    fn encode<W: io::Write>(&self, mut writer: W) -> io::Result<usize> {
+        Ok(self.term.encode(&mut writer)?
+            + self.node.encode(&mut writer)?
+            + self.committed.encode(&mut writer)?)
     }
 }

@@ -15,18 +15,22 @@ use super::device::Flushed;
 /// Begins an fsync of all writes so far, and calls its argument afterwards.
 type Fsync = Arc<dyn Fn(Flushed) + Send + Sync>;
 
+/// Batches the log's flushes, so that one fsync runs at a time.
 pub(super) struct GroupCommit {
     fsync: Fsync,
     shared: Arc<Shared>,
+    /// Begins the next fsync when one has finished. `None` only during drop.
     thread: Option<JoinHandle<()>>,
 }
 
+/// The state that the log, our thread and the running fsync share.
 struct Shared {
     /// The flushes for the next fsync; `None` while the disk is idle.
     waiting: Mutex<Option<Vec<Flushed>>>,
-    thread: mpsc::Sender<Message>,
+    thread_tx: mpsc::Sender<Message>,
 }
 
+/// An instruction for our thread.
 enum Message {
     BeginNext,
     Stop,
@@ -34,19 +38,19 @@ enum Message {
 
 impl GroupCommit {
     pub(super) fn start(fsync: Fsync) -> io::Result<Self> {
-        let (thread, messages) = mpsc::channel();
-        let shared = Arc::new(Shared { waiting: Mutex::default(), thread });
+        let (thread_tx, thread_rx) = mpsc::channel();
+        let shared = Arc::new(Shared { waiting: Mutex::default(), thread_tx });
         let work = {
             let shared = shared.clone();
             let fsync = fsync.clone();
             move || {
-                while let Ok(Message::BeginNext) = messages.recv() {
-                    shared.begin(&fsync);
+                while let Ok(Message::BeginNext) = thread_rx.recv() {
+                    shared.begin_fsync(&fsync);
                 }
             }
         };
-        let thread = Some(thread::Builder::new().name("group-flush".to_owned()).spawn(work)?);
-        Ok(Self { fsync, shared, thread })
+        let thread = thread::Builder::new().name("group-flush".to_owned()).spawn(work)?;
+        Ok(Self { fsync, shared, thread: Some(thread) })
     }
 
     /// Calls `done` after an fsync that begins after this call.
@@ -56,25 +60,29 @@ impl GroupCommit {
         waiting.get_or_insert_default().push(done);
         drop(waiting);
         if is_idle {
-            self.shared.begin(&self.fsync);
+            self.shared.begin_fsync(&self.fsync);
         }
     }
 }
 
 impl Drop for GroupCommit {
     fn drop(&mut self) {
-        let _ = self.shared.thread.send(Message::Stop);
-        let _ = self.thread.take().map(JoinHandle::join);
-        self.shared.begin(&self.fsync);
+        let _ = self.shared.thread_tx.send(Message::Stop);
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+        // The thread is gone, so begin the fsync for any flushes that still wait.
+        self.shared.begin_fsync(&self.fsync);
     }
 }
 
 impl Shared {
-    fn begin(self: &Arc<Self>, fsync: &Fsync) {
+    /// Begins one fsync for all waiting flushes, if there are any.
+    fn begin_fsync(self: &Arc<Self>, fsync: &Fsync) {
         let flushes = self.waiting().as_mut().map(take).unwrap_or_default();
         if !flushes.is_empty() {
             let group = Group { shared: self.clone(), flushes, result: None };
-            fsync(Box::new(move |result| group.end(result)));
+            fsync(Box::new(move |result| group.finish(result)));
         }
     }
 
@@ -92,7 +100,8 @@ struct Group {
 }
 
 impl Group {
-    fn end(mut self, result: io::Result<()>) {
+    /// Stores the result and drops the group, which runs the callbacks.
+    fn finish(mut self, result: io::Result<()>) {
         self.result = Some(result);
     }
 }
@@ -106,9 +115,13 @@ impl Drop for Group {
                 None => Err(io::Error::other("the log cannot be written after an earlier error")),
             });
         }
+
         let mut waiting = self.shared.waiting();
-        if waiting.take_if(|flushes| flushes.is_empty()).is_none() {
-            let _ = self.shared.thread.send(Message::BeginNext);
+        if waiting.as_ref().is_some_and(Vec::is_empty) {
+            // No flush arrived during this fsync, so the disk is idle.
+            *waiting = None;
+        } else {
+            let _ = self.shared.thread_tx.send(Message::BeginNext);
         }
     }
 }
@@ -121,26 +134,36 @@ mod tests {
 
     #[test]
     fn flushes_during_an_fsync_share_the_next_one_and_none_is_answered_before_its_own() {
-        let ((begun, fsyncs), (answer, answers)) = (mpsc::channel(), mpsc::channel());
-        let mut group = GroupCommit::start(Arc::new(move |done| begun.send(done).unwrap())).unwrap();
+        // The test plays the disk: it receives each fsync's callback, and calls it to finish that fsync.
+        let (fsync_tx, fsync_rx) = mpsc::channel();
+        // Each completed flush reports its number, and whether it succeeded.
+        let (completed_tx, completed_rx) = mpsc::channel();
+        let mut group = GroupCommit::start(Arc::new(move |done| fsync_tx.send(done).unwrap())).unwrap();
         let mut flush = |number: u32| {
-            let answer = answer.clone();
-            group.flush(Box::new(move |result| answer.send((number, result.is_ok())).unwrap()));
+            let completed_tx = completed_tx.clone();
+            group.flush(Box::new(move |result| completed_tx.send((number, result.is_ok())).unwrap()));
         };
-        let next_fsync = || -> Flushed { fsyncs.recv_timeout(Duration::from_secs(60)).unwrap() };
-        let answered = || Vec::from_iter(answers.try_iter());
+        let next_fsync = || -> Flushed { fsync_rx.recv_timeout(Duration::from_secs(60)).unwrap() };
+        let completed = || Vec::from_iter(completed_rx.try_iter());
 
+        // The disk is idle, so flush 1 gets an fsync of its own.
         (1..=3).for_each(&mut flush);
-        assert_eq!(answered(), []);
-        next_fsync()(Ok(()));
-        assert_eq!(answered(), [(1, true)]);
-        let second = next_fsync();
+        assert_eq!(completed(), []);
+        let finish_first = next_fsync();
+        finish_first(Ok(()));
+        assert_eq!(completed(), [(1, true)]);
+
+        // Flushes 2 and 3 share the second fsync. Flush 4 arrives too late for it.
+        let finish_second = next_fsync();
         flush(4);
-        second(Ok(()));
-        assert_eq!(answered(), [(2, true), (3, true)]);
-        next_fsync()(Err(io::ErrorKind::StorageFull.into()));
+        finish_second(Ok(()));
+        assert_eq!(completed(), [(2, true), (3, true)]);
+
+        // A flush fails if its fsync fails (4), or never reports (5).
+        let finish_third = next_fsync();
+        finish_third(Err(io::ErrorKind::StorageFull.into()));
         flush(5);
         drop(next_fsync());
-        assert_eq!(answered(), [(4, false), (5, false)]);
+        assert_eq!(completed(), [(4, false), (5, false)]);
     }
 }

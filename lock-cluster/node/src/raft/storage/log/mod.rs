@@ -23,7 +23,7 @@ use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use futures::Stream;
+use futures::{Stream, TryStreamExt as _};
 use openraft::OptionalSend;
 use openraft::async_runtime::{Oneshot, OneshotSender};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -65,39 +65,46 @@ impl<R: ServiceRt> LogStore<R> {
 
     /// Returns the state, including writes that are not durable yet. Fails once the log is closed.
     pub(crate) fn state(&self) -> io::Result<DeviceState> {
-        self.with(|device| Ok(device.state()))
+        self.with_device(|device| Ok(device.state()))
     }
 
     /// How often this log has called fdatasync; 0 once it is closed.
     pub(crate) fn syncs(&self) -> u64 {
-        self.with(|device| Ok(device.syncs())).unwrap_or_default()
+        self.with_device(|device| Ok(device.syncs())).unwrap_or_default()
     }
 
-    fn with<T>(&self, f: impl FnOnce(&mut dyn LogDevice) -> io::Result<T>) -> io::Result<T> {
+    /// Runs `operation` with the device locked. Fails once the log is closed.
+    fn with_device<T>(&self, operation: impl FnOnce(&mut dyn LogDevice) -> io::Result<T>) -> io::Result<T> {
         let mut device = self.device.lock().unwrap_or_else(PoisonError::into_inner);
         match device.as_mut() {
-            Some(device) => f(device.as_mut()),
+            Some(device) => operation(device.as_mut()),
             None => Err(io::Error::new(io::ErrorKind::BrokenPipe, "the log is closed")),
         }
     }
 
     /// Queues a write and waits until it is durable.
-    async fn durably(&self, write: impl FnOnce(&mut dyn LogDevice) -> io::Result<()>) -> io::Result<()> {
-        let (told, flushed) = R::Oneshot::channel();
-        self.with(|device| {
+    async fn write_durably(
+        &self,
+        write: impl FnOnce(&mut dyn LogDevice) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (flushed_tx, flushed_rx) = R::Oneshot::channel();
+        self.with_device(|device| {
             write(device)?;
             device.flush(Box::new(move |result| {
                 // The caller may have stopped waiting.
-                let _ = told.send(result);
+                let _ = flushed_tx.send(result);
             }))
         })?;
-        flushed.await.unwrap_or_else(|_| {
+
+        flushed_rx.await.unwrap_or_else(|_| {
             Err(io::Error::new(io::ErrorKind::BrokenPipe, "the log was closed before the write was durable"))
         })
     }
 
+    /// Reads the entries in `range`, up to a total of `bytes_max`. The first is returned even if it is
+    /// larger.
     pub(in crate::raft) fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
-        self.with(|device| device.read(range, bytes_max))
+        self.with_device(|device| device.read(range, bytes_max))
     }
 }
 
@@ -122,18 +129,20 @@ impl<R: ServiceRt> RaftLogReader<Cfg<R>> for LogStore<R> {
     {
         let Range { start, end } = half_open(&range);
         let log = self.clone();
-        let chunks = futures::stream::try_unfold(start, move |next| {
-            let chunk_end = end.min(next.saturating_add(APPLY_ENTRIES_MAX));
-            let chunk = log.entries(next..chunk_end, READ_BYTES_MAX);
+
+        // Read each chunk only when the previous one has been consumed. An empty chunk ends the stream.
+        let chunks = futures::stream::try_unfold(start, move |next_index| {
+            let chunk_end = end.min(next_index.saturating_add(APPLY_ENTRIES_MAX));
+            let chunk = log.entries(next_index..chunk_end, READ_BYTES_MAX);
             async move {
                 let chunk = chunk?;
                 let Some(last) = chunk.last() else { return Ok(None) };
-                let next = last.log_id.index + 1;
+                let next_index = last.log_id.index + 1;
                 let entries = futures::stream::iter(chunk.into_iter().map(Ok));
-                Ok::<_, io::Error>(Some((entries, next)))
+                Ok::<_, io::Error>(Some((entries, next_index)))
             }
         });
-        Box::pin(futures::TryStreamExt::try_flatten(chunks))
+        Box::pin(chunks.try_flatten())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -154,11 +163,11 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.durably(|device| device.save_vote(*vote)).await
+        self.write_durably(|device| device.save_vote(*vote)).await
     }
 
     async fn save_committed(&mut self, committed: Option<Position>) -> io::Result<()> {
-        self.with(|device| {
+        self.with_device(|device| {
             // Save a commit index only if the log has that entry, and never move it backwards.
             let state = device.state();
             let is_in_log = state.last >= committed;
@@ -180,26 +189,27 @@ impl<R: ServiceRt> RaftLogStorage<Cfg<R>> for LogStore<R> {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().collect();
-        self.with(|device| {
+        self.with_device(|device| {
             device.append(entries)?;
             device.flush(Box::new(move |result| callback.io_completed(result)))
         })
     }
 
     async fn truncate_after(&mut self, last: Option<Position>) -> io::Result<()> {
-        let from = last.map_or(0, |last| last.index + 1);
-        self.durably(|device| device.truncate(from)).await
+        let first_removed = last.map_or(0, |last| last.index + 1);
+        self.write_durably(|device| device.truncate(first_removed)).await
     }
 
     async fn purge(&mut self, upto: Position) -> io::Result<()> {
         // The flush deletes whole files. It is not awaited, because the next snapshot repeats a lost purge.
-        self.with(|device| {
+        self.with_device(|device| {
             device.purge(upto)?;
             device.flush(Box::new(|_| {}))
         })
     }
 }
 
+/// Converts any bounds to `start..end`. Reversed bounds give an empty range.
 fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(index) => *index,

@@ -15,7 +15,7 @@ use tokio::io::{duplex, split};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
-use super::channel::{Channel, Key};
+use super::channel::{Channel, Key, Side};
 use super::{PeerNetwork, Peers, handshake};
 use crate::NodeFaults;
 use crate::raft::Identity;
@@ -26,8 +26,9 @@ use crate::replica::BatchContent;
 pub(super) async fn pair(bytes: usize) -> (Channel, Channel) {
     let (near, far) = duplex(bytes);
     let key = Key::new(None);
-    let (near, far) =
-        tokio::join!(Channel::over(near, split, &key, true), Channel::over(far, split, &key, false));
+    let initiate = Channel::establish(near, split, &key, Side::Initiator);
+    let accept = Channel::establish(far, split, &key, Side::Acceptor);
+    let (near, far) = tokio::join!(initiate, accept);
     (near.unwrap(), far.unwrap())
 }
 
@@ -58,12 +59,14 @@ pub(super) fn identity(dir: &Path, id: u64) -> Arc<Identity> {
     Arc::new(Identity::load_or_create(dir, id).unwrap())
 }
 
+/// Returns the network of member 1, whose data directory is `dir`.
 pub(super) fn network(dir: &Path) -> PeerNetwork {
     let peers = Arc::new(Peers::new(None));
     let faults = NodeFaults::new(false, &[]);
     PeerNetwork::new(Key::new(None), identity(dir, 1), peers, faults, BTreeMap::new())
 }
 
+/// Accepts one connection as the member `me`, and waits for `delay` before it responds to the handshake.
 pub(super) async fn accept(
     listener: &TcpListener,
     me: &Identity,

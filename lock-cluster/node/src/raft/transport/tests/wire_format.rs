@@ -31,22 +31,29 @@ use crate::replica::BatchContent;
 const DISK: DiskId = DiskId(Uuid::from_bytes([0xdd; 16]));
 const CLUSTER: ClusterId = ClusterId(Uuid::from_bytes([0xcc; 16]));
 
-/// Asserts that the message encodes to `hex`, and survives a round trip.
+/// Asserts that the message encodes to `hex`, and survives a round trip. In `hex`, spaces separate the
+/// fields, and `MEMBERS`, `DISK` and `CLUSTER` stand for the encodings of those fixtures.
 #[track_caller]
 fn assert_bytes<T: Serialize + DeserializeOwned>(message: T, hex: &str) {
     let expected = hex
         .replace("MEMBERS", "01 0102 01 02 0170 0163 01DISK 01CLUSTER")
         .replace("DISK", &format!("10{}", "dd".repeat(16)))
         .replace("CLUSTER", &format!("10{}", "cc".repeat(16)));
+
     let bytes = postcard::to_stdvec(&message).unwrap();
-    assert_eq!(String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))), expected.replace(' ', ""));
-    assert_eq!(postcard::to_stdvec(&postcard::from_bytes::<T>(&bytes).unwrap()).unwrap(), bytes);
+    let actual: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(actual, expected.replace(' ', ""));
+
+    let decoded: T = postcard::from_bytes(&bytes).unwrap();
+    assert_eq!(postcard::to_stdvec(&decoded).unwrap(), bytes);
 }
 
+/// A position in term 4. `at(7)` encodes to `0407`, and `Some(at(7))` to `010407`.
 fn at(index: u64) -> Position {
     Position { leader_id: CommittedLeaderId::new(4), index }
 }
 
+/// The vote of member 2 as the leader of term 5. It encodes to `05010201`.
 fn leader() -> Vote {
     Vote::new_committed(5, 2)
 }
@@ -66,11 +73,13 @@ fn members() -> openraft::Membership<u64, PeerNode> {
 fn the_handshake_encoding_is_stable() {
     assert_eq!(PATTERN, "Noise_NNpsk0_25519_ChaChaPoly_SHA256");
     assert_eq!(PROTOCOL, &b"lock-node peers 9"[..]);
+
     let from = PeerId { member: 2, disk: DISK, cluster: Some(CLUSTER) };
     for (purpose, code) in [(Purpose::Append, "00"), (Purpose::Rpc, "01"), (Purpose::Snapshot, "02")] {
         let handshake = HandshakeRequest { from, to: 3, purpose, membership: Some(at(7)) };
         assert_bytes(handshake, &format!("02 DISK 01CLUSTER 03 {code} 010407"));
     }
+
     let response = |rejection| HandshakeResponse { disk: DISK, rejection };
     assert_bytes(response(None), "DISK 00");
     assert_bytes(response(Some(Rejection::OtherMember)), "DISK 0100");
@@ -85,11 +94,14 @@ fn the_handshake_extension_is_optional_and_its_encoding_is_stable() {
     let extension = || Some(HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen });
     let response = || HandshakeResponse { disk: DISK, rejection: None };
     assert_bytes((response(), extension()), "DISK 00 01 0170 0163 01DISK 05 010407");
-    let read =
-        |bytes: &[u8]| decode_with_extension::<HandshakeResponse, HandshakeExtension>(bytes).unwrap().1;
+
+    let decode_extension = |bytes: &[u8]| {
+        let (_, extension) = decode_with_extension::<HandshakeResponse, HandshakeExtension>(bytes).unwrap();
+        extension
+    };
     let extended = postcard::to_stdvec(&(response(), extension())).unwrap();
-    assert_eq!(read(&extended), extension());
-    assert_eq!(read(&postcard::to_stdvec(&response()).unwrap()), None);
+    assert_eq!(decode_extension(&extended), extension());
+    assert_eq!(decode_extension(&postcard::to_stdvec(&response()).unwrap()), None);
     assert_eq!(
         lock_api::frame::decode::<HandshakeResponse>(&extended).unwrap().disk,
         DISK,
@@ -135,6 +147,7 @@ fn the_append_entries_encoding_is_stable() {
         },
         "05010201 010406 03 0407 00 0408 01 03020900 0409 02 MEMBERS 010403",
     );
+
     assert_bytes::<StreamAppendResult<C>>(Ok(Some(at(7))), "00 010407");
     assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::Conflict(at(7))), "01 00 0407");
     assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::HigherVote(leader())), "01 01 05010201");
@@ -154,20 +167,24 @@ fn the_conflict_hint_is_an_optional_suffix_that_earlier_releases_ignore() {
     let conflict = |hint| Err(AppendError::Conflict { log_id: at(7), hint });
     let hinted = conflict(Some(ConflictHint::new(vec![at(3)])));
     let bytes = postcard::to_stdvec(&AppendResponse::new(hinted.clone())).unwrap();
+
+    // The first four bytes are the conflict, and the other four the hint.
     assert_eq!(bytes, [1, 0, 4, 7, 1, 1, 4, 3]);
     assert_eq!(AppendResponse::decode(&bytes).unwrap(), hinted);
     assert_eq!(AppendResponse::decode(&bytes[..4]).unwrap(), conflict(None));
+
     let earlier: StreamAppendResult<C> = lock_api::frame::decode(&bytes).unwrap();
     assert_eq!(earlier, Err(StreamAppendError::Conflict(at(7))));
 }
 
 #[test]
 fn a_leadership_transfer_counts_only_for_a_voter_in_the_previous_term() {
-    for (is_transfer, own_term, counts) in
-        [(true, 4, true), (false, 4, false), (true, 3, false), (true, 5, false)]
-    {
+    // The candidate is in term 5.
+    // (whether it claims a transfer, the voter's term, whether the voter treats it as one)
+    let cases = [(true, 4, true), (false, 4, false), (true, 3, false), (true, 5, false)];
+    for (is_transfer, own_term, counts_as_transfer) in cases {
         let received =
             WireVoteRequest::new(vote_request(is_transfer)).into_request(Vote::new_committed(own_term, 1));
-        assert_eq!(received, vote_request(counts));
+        assert_eq!(received, vote_request(counts_as_transfer));
     }
 }

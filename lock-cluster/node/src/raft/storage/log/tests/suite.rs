@@ -21,13 +21,17 @@ use crate::raft::types::{Batch, C, CommittedLeaderId, LogEntry, Position, Vote};
 use crate::replica::{BatchContent, ClusterClock, Replica};
 use crate::runtime::Tokio;
 
+const KIB: usize = 1 << 10;
+const MIB: usize = 1 << 20;
+
 fn open(dir: &Path) -> LogStore<Tokio> {
     LogStore::new(Box::new(DiskLog::open(dir, NodeFaults::new(false, &[])).unwrap()))
 }
 
-struct InTempDir;
+/// Gives each test of openraft's suite an empty store in a temporary directory.
+struct TempStoreBuilder;
 
-impl StoreBuilder<C, LogStore<Tokio>, StateMachine<Tokio>, TempDir> for InTempDir {
+impl StoreBuilder<C, LogStore<Tokio>, StateMachine<Tokio>, TempDir> for TempStoreBuilder {
     async fn build(&self) -> Result<(TempDir, LogStore<Tokio>, StateMachine<Tokio>), StorageError<C>> {
         let dir = tempfile::tempdir().unwrap();
         let snapshots = Arc::new(SnapshotDir::open(&dir.path().join("snapshots")).unwrap());
@@ -42,13 +46,14 @@ impl StoreBuilder<C, LogStore<Tokio>, StateMachine<Tokio>, TempDir> for InTempDi
 /// need.
 #[tokio::test(start_paused = true)]
 async fn the_store_passes_the_openraft_storage_suite() {
-    Suite::test_all(InTempDir).await.unwrap();
+    Suite::test_all(TempStoreBuilder).await.unwrap();
 }
 
 pub(super) fn at(term: u64, index: u64) -> Position {
     Position { leader_id: CommittedLeaderId::new(term), index }
 }
 
+/// Returns an entry with about `bytes` bytes of commands.
 pub(super) fn entry(term: u64, index: u64, bytes: usize) -> LogEntry {
     let commands = vec![lock_core::Command::Expire; bytes];
     let batch = Batch::encode(&BatchContent { at: lock_core::ClusterTime::ZERO, commands });
@@ -68,10 +73,8 @@ async fn everything_flushed_is_there_after_a_restart() {
     let mut log = open(dir.path());
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(3, 2)));
     let state = log.get_log_state().await.unwrap();
-    assert_eq!(
-        (state.last_purged_log_id.map(|id| id.index), state.last_log_id.map(|id| id.index)),
-        (Some(5), Some(15))
-    );
+    assert_eq!(state.last_purged_log_id.map(|id| id.index), Some(5));
+    assert_eq!(state.last_log_id.map(|id| id.index), Some(15));
     let entries = log.try_get_log_entries(..).await.unwrap();
     assert_eq!(entries, (6..=15).map(|index| entry(3, index, 1)).collect::<Vec<_>>());
 }
@@ -80,23 +83,26 @@ async fn everything_flushed_is_there_after_a_restart() {
 async fn purging_frees_disk_space() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
-    let on_disk = || -> u64 {
+    let disk_usage = || -> u64 {
         let files = std::fs::read_dir(dir.path()).unwrap();
         files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
     };
-    let mut most = 0;
-    let large = entry(1, 1, 1 << 20);
+
+    // Append 100 entries of 1 MiB. After every tenth, purge all but the last five.
+    let mut peak_bytes = 0;
+    let large = entry(1, 1, MIB);
     for index in 1..=100 {
         let mut next = large.clone();
         next.log_id.index = index;
         log.blocking_append([next]).await.unwrap();
-        most = most.max(on_disk());
+        peak_bytes = peak_bytes.max(disk_usage());
         if index % 10 == 0 {
             let upto = at(1, index - 5);
             log.purge(upto).await.unwrap();
         }
     }
-    assert!(most < 48 << 20, "of 100 MiB, {most} bytes were on the disk at once");
+
+    assert!(peak_bytes < 48 * MIB as u64, "of 100 MiB, {peak_bytes} bytes were on the disk at once");
     assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 5);
 }
 
@@ -106,13 +112,15 @@ async fn a_record_cut_short_at_the_end_is_dropped_and_the_rest_kept() {
     let mut log = open(dir.path());
     log.blocking_append((1..=9).map(|index| entry(1, index, 8))).await.unwrap();
     log.close();
-    let mut chunks: Vec<_> = std::fs::read_dir(dir.path())
+
+    // Simulate a torn write: cut three bytes off entry 9.
+    let mut files: Vec<_> = std::fs::read_dir(dir.path())
         .unwrap()
         .map(|file| file.unwrap().path())
         .filter(|path| path.extension().is_some())
         .collect();
-    chunks.sort();
-    let newest = std::fs::OpenOptions::new().write(true).open(chunks.last().unwrap()).unwrap();
+    files.sort();
+    let newest = std::fs::OpenOptions::new().write(true).open(files.last().unwrap()).unwrap();
     newest.set_len(newest.metadata().unwrap().len() - 3).unwrap();
 
     let mut log = open(dir.path());
@@ -134,8 +142,10 @@ async fn a_directory_has_one_user_at_a_time() {
 async fn one_request_to_a_follower_is_bounded_by_size_and_never_empty() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
-    let large = 700 << 10;
-    log.blocking_append([entry(1, 1, large), entry(1, 2, large), entry(1, 3, 2 << 20)]).await.unwrap();
+    // The limit is 1 MiB: one of these entries fits, but two do not.
+    let large = 700 * KIB;
+    log.blocking_append([entry(1, 1, large), entry(1, 2, large), entry(1, 3, 2 * MIB)]).await.unwrap();
+
     assert_eq!(log.limited_get_log_entries(1, 4).await.unwrap().len(), 1);
     assert_eq!(
         log.limited_get_log_entries(3, 4).await.unwrap().len(),
@@ -149,6 +159,7 @@ async fn writes_to_a_closed_log_fail() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     log.close();
+
     assert!(log.save_vote(&Vote::new(1, 1)).await.is_err());
     assert!(log.append([entry(1, 1, 1)], IOFlushed::noop()).await.is_err());
 }
@@ -162,17 +173,19 @@ async fn a_vote_and_a_truncation_wait_for_their_flush() {
     let faults = NodeFaults::new(true, &[]);
     let mut log = LogStore::<Tokio>::new(Box::new(DiskLog::open(dir.path(), faults.clone()).unwrap()));
     log.blocking_append([entry(1, 1, 1), entry(1, 2, 1)]).await.unwrap();
-    let slow = Rule { effect: Effect::Delay(DELAY), percent: 100.try_into().unwrap(), seed: 0, scope: None };
-    faults.switches().arm("raft.append", slow).unwrap();
+    let slow_disk =
+        Rule { effect: Effect::Delay(DELAY), percent: 100.try_into().unwrap(), seed: 0, scope: None };
+    faults.switches().arm("raft.append", slow_disk).unwrap();
 
-    let began = Instant::now();
+    let started_at = Instant::now();
     let syncs = log.syncs();
     log.save_vote(&Vote::new(2, 1)).await.unwrap();
-    assert!(began.elapsed() >= DELAY, "the vote is not on the disk");
+    assert!(started_at.elapsed() >= DELAY, "the vote is not on the disk");
     assert_eq!(log.syncs(), syncs + 1, "the vote is not on the disk");
-    let began = Instant::now();
+
+    let started_at = Instant::now();
     log.truncate_after(Some(at(1, 1))).await.unwrap();
-    assert!(began.elapsed() >= DELAY, "the truncation is not on the disk");
+    assert!(started_at.elapsed() >= DELAY, "the truncation is not on the disk");
     assert_eq!(log.syncs(), syncs + 2, "the truncation is not on the disk");
 }
 
@@ -180,11 +193,12 @@ async fn a_vote_and_a_truncation_wait_for_their_flush() {
 async fn the_sync_counter_counts_appends_but_not_reads() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
-    let before = log.syncs();
+    let syncs_before = log.syncs();
     for index in 1..=3 {
         log.blocking_append([entry(1, index, 1)]).await.unwrap();
     }
-    assert_eq!(log.syncs() - before, 3, "each append was waited for");
+    assert_eq!(log.syncs() - syncs_before, 3, "each append was waited for");
+
     log.try_get_log_entries(..).await.unwrap();
-    assert_eq!(log.syncs() - before, 3);
+    assert_eq!(log.syncs() - syncs_before, 3);
 }
