@@ -1,4 +1,5 @@
-//! The settings of the front door, which are also its flags.
+//! The settings of the front door, the shop's edge service. Clap parses them from flags and environment
+//! variables, and prints the doc comments of the flags as `--help`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

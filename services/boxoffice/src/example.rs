@@ -5,7 +5,7 @@
 //!
 //! - the gala of the API document;
 //! - a last ticket with a fixed id, for the manual and for errors;
-//! - the last ticket of the start message. It has the next unused number, so its seat is free after each
+//! - the last ticket of the startup message. It has the next unused number, so its seat is free after each
 //!   start.
 
 use std::sync::OnceLock;
@@ -21,18 +21,20 @@ use crate::upstream::Upstream;
 
 /// The example event whose id is the same in every shop.
 pub(crate) const FIXED_EVENT: &str = "example-last-ticket";
-const GALA: &str = "example-gala";
+/// The event that the examples of the API document use.
+const GALA_EVENT: &str = "example-gala";
 /// The id prefix of the numbered example events.
 const NUMBERED_PREFIX: &str = "example-last-ticket-";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-static EVENT_OF_THIS_START: OnceLock<String> = OnceLock::new();
+/// The id of the event in the startup message. [`first_purchase`] sets it.
+static STARTUP_EVENT: OnceLock<String> = OnceLock::new();
 
 /// Returns a shell command that buys the last ticket of an event as `ana`. This process reaches its front
 /// door at `own_url`, and the reader of the command at `url`.
 pub async fn first_purchase(own_url: &str, url: &str) -> String {
-    let event = match next_number(own_url).await {
-        Ok(number) => EVENT_OF_THIS_START.get_or_init(|| format!("{NUMBERED_PREFIX}{number}")),
+    let event = match next_event_number(own_url).await {
+        Ok(number) => STARTUP_EVENT.get_or_init(|| format!("{NUMBERED_PREFIX}{number}")),
         Err(_) => FIXED_EVENT,
     };
     // A response has no trailing newline, so without `-w` the prompt would follow on the same line.
@@ -43,14 +45,14 @@ pub async fn first_purchase(own_url: &str, url: &str) -> String {
     )
 }
 
-async fn next_number(door: &str) -> reqwest::Result<u64> {
-    let request =
-        http_client().get(format!("{door}/v1/events?prefix={NUMBERED_PREFIX}")).timeout(LOOKUP_TIMEOUT);
-    let newest: EventList = request.send().await?.json().await?;
-    let numbers = newest
-        .events
-        .iter()
-        .filter_map(|event| event.id.as_str().strip_prefix(NUMBERED_PREFIX)?.parse::<u32>().ok());
+/// Returns the number after the highest one among the newest numbered example events.
+async fn next_event_number(base_url: &str) -> reqwest::Result<u64> {
+    let url = format!("{base_url}/v1/events?prefix={NUMBERED_PREFIX}");
+    let response = http_client().get(url).timeout(LOOKUP_TIMEOUT).send().await?;
+    let newest: EventList = response.json().await?;
+
+    let suffixes = newest.events.iter().filter_map(|event| event.id.as_str().strip_prefix(NUMBERED_PREFIX));
+    let numbers = suffixes.filter_map(|suffix| suffix.parse::<u32>().ok());
     Ok(numbers.max().map_or(1, |highest| u64::from(highest) + 1))
 }
 
@@ -61,29 +63,37 @@ pub(crate) fn purchase(event: &str) -> Value {
 
 /// Returns the body that creates the event of the API document.
 pub(crate) fn gala() -> Value {
-    event(GALA)
+    event_body(GALA_EVENT)
 }
 
-fn event(id: &str) -> Value {
-    let (name, capacity) = if id == GALA { ("Opening gala", 100) } else { ("The last ticket", 1) };
+/// Returns the request body that creates the example event with this id.
+fn event_body(id: &str) -> Value {
+    let (name, capacity) = if id == GALA_EVENT { ("Opening gala", 100) } else { ("The last ticket", 1) };
     json!({"id": id, "name": name, "capacity": capacity, "price": {"amount_minor": 4900, "currency": "EUR"}})
 }
 
 /// Creates the example events that this cart names, unless they exist.
 pub(crate) async fn create_events(inventory: &Upstream, cart: &Cart) -> Result<(), Problem> {
-    for id in [GALA, FIXED_EVENT].into_iter().chain(EVENT_OF_THIS_START.get().map(String::as_str)) {
-        if !cart.lines().iter().any(|line| line.event_id.as_str() == id) {
+    let startup_event = STARTUP_EVENT.get().map(String::as_str);
+    for id in [GALA_EVENT, FIXED_EVENT].into_iter().chain(startup_event) {
+        let is_in_cart = cart.lines().iter().any(|line| line.event_id.as_str() == id);
+        if !is_in_cart {
             continue;
         }
+
         let mut request = Outgoing::new(Method::POST, "/v1/events");
         request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        request.body = event(id).to_string().into();
-        let (head, body) = inventory.send(&request, true).await?.into_parts();
+        request.body = event_body(id).to_string().into();
+        // The event has an id, so a retry cannot create a second one.
+        let is_repeatable = true;
+        let (head, body) = inventory.send(&request, is_repeatable).await?.into_parts();
+
         // A conflict is harmless: a user already created an event with this id. After any other error, the
         // purchase must not continue, or checkout would store "this event does not exist" as its key's
         // response.
         if !head.status.is_success() && head.status != StatusCode::CONFLICT {
-            return Err(Problem::decode(head.status, &head.headers, &extract::read_body(body).await?));
+            let body = extract::read_body(body).await?;
+            return Err(Problem::decode(head.status, &head.headers, &body));
         }
     }
     Ok(())

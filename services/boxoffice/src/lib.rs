@@ -2,7 +2,8 @@
 //!
 //! It serves the page, proxies requests to the services, and audits them. `domain/access_policy.rs` lists who
 //! may call each route. `stage/` has the parts that only talks and workshops need. The front door has no
-//! database: a restart loses only in-memory state, such as the recent rounds.
+//! database: a restart loses only in-memory state, such as the recent rounds. The *presenter* is the person
+//! who controls the shop, and whose token serves as its admin password.
 //!
 //! | path | what it does |
 //! |---|---|
@@ -47,6 +48,7 @@ pub use public_url::PublicUrl;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::Context as _;
+use axum::Router;
 use service_kit::{HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
 
@@ -61,30 +63,45 @@ use crate::state::AppState;
 /// The address is in use, other machines can reach it but there is no presenter's token, or `--page-dir` does
 /// not contain the page.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
-    Box::pin(start_parts(config, shutdown))
+    Box::pin(serve(config, shutdown))
 }
 
-async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
-    let token = config.presenter.presenter_token.clone();
+async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     check_access(&config)?;
-    let page = PageFiles::new(config.page.page_dir.as_deref())?;
+    let page_files = PageFiles::new(config.page.page_dir.as_deref())?;
     let listener = service_kit::bind(config.listen)?;
     let addr = listener.local_addr().context("a listening socket has an address")?;
 
+    // The stage's simulated buyers call this front door like any other client, with the presenter's token.
     let shop = buyers::Shop::new(&format!("http://{}", reachable(addr)))?;
     let shop = shop.authorized(config.presenter.authorization()?);
     let state = AppState::new(&config, shutdown.clone())?;
-    for upstream in state.services.iter().chain([&state.nodes]) {
+    for upstream in state.upstreams() {
         upstream.peer.instances().log_as(&config.instance);
     }
     let stage = Stage::new(state.clone(), shop);
-    let (routes, document) = http::router(state.clone(), stage.clone(), page, token);
-    let known_input = http::KnownInput::of(&document);
-    let curl_examples = http::CurlExamples::of(&document, config.public_url.fixed());
+    let router = build_router(&config, &state, &stage, page_files);
+    let hosts = config.hosts.with_public_url(config.public_url.fixed());
+
+    let prober = tokio::spawn(workers::prober::run(state.clone(), config.probe_every));
+    let overload_logger =
+        tokio::spawn(async move { state.shedder.log_rejections(&config.instance, &state.shutdown).await });
+    let server = service_kit::serve(listener, router, hosts, shutdown).also(prober).also(overload_logger);
+    Ok(stage.start_workers(server))
+}
+
+/// Combines the front door's routes with the health checks, the metrics and the middleware.
+fn build_router(config: &Config, state: &AppState, stage: &Stage, page_files: PageFiles) -> Router {
+    let presenter_token = config.presenter.presenter_token.clone();
+    let public_url = config.public_url.fixed();
+    let (routes, document) = http::router(state.clone(), stage.clone(), page_files, presenter_token);
+    let known_input = http::KnownInput::from_document(&document);
+    let curl_examples = http::CurlExamples::from_document(&document, public_url);
+
     let counts = Counts::new(state.clone());
     let service = HttpService::new("boxoffice", &config.instance);
     let metrics = service.metrics.clone();
-    state.shedder.register(&metrics);
+    state.shedder.register_metrics(&metrics);
     let router = service
         .documented_at("/docs")
         .samples(move || counts.clone().samples())
@@ -94,14 +111,12 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
             if reasons.is_empty() { Ok(()) } else { Err(reasons.join(", ")) }
         })
         .router((routes, document));
-    let router = curl_examples.add_to_errors(known_input.report_ignored(router));
-    let router = http::add_origin_to_document(router, config.public_url.fixed());
-    let router = http::shed_before(router, state.clone(), metrics);
-    let hosts = config.hosts.with_public_url(config.public_url.fixed());
-    let prober = tokio::spawn(workers::prober::run(state.clone(), config.probe_every));
-    let overload = tokio::spawn(async move { state.shedder.report(&config.instance, &state.shutdown).await });
-    let door = service_kit::serve(listener, router, hosts, shutdown).also(prober).also(overload);
-    Ok(stage.start_workers(door))
+
+    // Each step wraps the previous one, so load shedding sees a request first.
+    let router = known_input.report_ignored(router);
+    let router = curl_examples.add_to_errors(router);
+    let router = http::add_origin_to_document(router, public_url);
+    http::add_load_shedding(router, state.clone(), metrics)
 }
 
 /// Rejects settings that would let guests act as the presenter. Those that earlier releases accepted only
@@ -109,13 +124,15 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
 fn check_access(config: &Config) -> anyhow::Result<()> {
     let has_token = config.presenter.presenter_token.is_some();
     let public_url = config.public_url.fixed();
+    let is_local_only = config.listen.ip().is_loopback() && public_url.is_none();
     anyhow::ensure!(
-        has_token || config.listen.ip().is_loopback() && public_url.is_none(),
+        has_token || is_local_only,
         "other machines can reach the front door at {}, so it needs --presenter-token-file",
         public_url.map_or(config.listen.to_string(), str::to_owned)
     );
-    for name in config.hosts.names() {
-        if !has_token {
+
+    if !has_token {
+        for name in config.hosts.names() {
             tracing::warn!(
                 "anyone who reaches the shop as {name} can act as its presenter. To require the presenter's \
                  token, use --public-url instead of --allowed-hosts"

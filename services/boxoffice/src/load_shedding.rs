@@ -36,21 +36,27 @@ use sold_out::{QueueFull, SoldOutQueue};
 /// The limit on in-flight purchases. A service accepts 4,096 concurrent requests, so 512 remain for the page,
 /// the audit and cancellations, however many buyers the checkout instances queue.
 const PURCHASES_MAX: usize = 3584;
-/// A rejection is repeated until its queue has had this many responses: an eighth of the open purchases,
+/// A rejection is repeated until its queue has had this many responses: an eighth of the in-flight purchases,
 /// within this range. With more, a shortened queue would run empty. With fewer, a long queue would soon be
 /// full again, and checkout would have to reject far more requests itself.
-const REPEATED_FOR_RESPONSES: RangeInclusive<usize> = 32..=128;
+const SHED_FOR_RESPONSES: RangeInclusive<usize> = 32..=128;
 /// The repetition also ends after this time, because the buyers in the queue may have left.
-const REPEATED_FOR: Duration = Duration::from_secs(1);
-/// At least this many recent keys are remembered, and at most twice as many.
+const SHED_DURATION_MAX: Duration = Duration::from_secs(1);
+/// At least this many recent idempotency keys are remembered, and at most twice as many.
 const KEYS_REMEMBERED: usize = 100_000;
 
+/// Decides which purchases reach checkout. A purchase passes [`Self::shed`], [`Self::start_purchase`] and
+/// [`Self::admit`], and its response goes to [`Self::record_response`].
 pub(crate) struct LoadShedder {
-    open: Semaphore,
+    /// Enforces [`PURCHASES_MAX`].
+    in_flight: Semaphore,
+    /// The queues that were recently full, by their hash.
     full_queues: Mutex<HashMap<u64, FullQueue>>,
     sold_out: SoldOutQueue,
-    forwarded: Mutex<Keys>,
+    /// Distinguishes retries from new purchases.
+    forwarded_keys: Mutex<RecentKeys>,
     hasher: RandomState,
+    /// Derives `Retry-After` from how long the overload has lasted.
     overload: OverloadClock,
     rejected: Counter,
 }
@@ -59,13 +65,13 @@ pub(crate) struct LoadShedder {
 struct FullQueue {
     headers: HeaderMap,
     body: Bytes,
-    until: Instant,
+    expires_at: Instant,
     responses_left: usize,
 }
 
 impl FullQueue {
     fn is_still_full(&self) -> bool {
-        self.responses_left > 0 && Instant::now() < self.until
+        self.responses_left > 0 && Instant::now() < self.expires_at
     }
 
     fn rejection(&self) -> Response {
@@ -76,7 +82,7 @@ impl FullQueue {
     }
 }
 
-/// A request to buy, as the hashes of its queue and its key.
+/// A request to buy, as the hashes of its admission queue in checkout, and of its buyer and idempotency key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PurchaseHashes {
     queue: u64,
@@ -86,27 +92,30 @@ pub(crate) struct PurchaseHashes {
 impl LoadShedder {
     pub(crate) fn new() -> Self {
         Self {
-            open: Semaphore::new(PURCHASES_MAX),
+            in_flight: Semaphore::new(PURCHASES_MAX),
             full_queues: Mutex::default(),
             sold_out: SoldOutQueue::new(),
-            forwarded: Mutex::default(),
+            forwarded_keys: Mutex::default(),
             hasher: RandomState::new(),
             overload: OverloadClock::default(),
             rejected: Counter::default(),
         }
     }
 
-    /// Counts a purchase as open until the result is dropped.
-    pub(crate) fn open(&self) -> Result<SemaphorePermit<'_>, Problem> {
-        self.open.try_acquire().map_err(|_| self.reject("too many purchases are open"))
+    /// Counts a purchase as in flight until the permit is dropped. Fails beyond [`PURCHASES_MAX`].
+    pub(crate) fn start_purchase(&self) -> Result<SemaphorePermit<'_>, Problem> {
+        self.in_flight.try_acquire().map_err(|_| self.reject("too many purchases are open"))
     }
 
-    fn reject(&self, why: &str) -> Problem {
+    /// Counts a rejection, and returns its error.
+    fn reject(&self, reason: &str) -> Problem {
         self.rejected.inc();
-        let problem = ProblemKind::Overloaded.problem().retry_after(self.overload.reject());
-        problem.detail(format!("{why}, so this request was not executed; send it again with the same key"))
+        let retry_after = self.overload.reject();
+        let problem = ProblemKind::Overloaded.problem().retry_after(retry_after);
+        problem.detail(format!("{reason}, so this request was not executed; send it again with the same key"))
     }
 
+    /// Computes the hashes by which the other methods know a purchase.
     pub(crate) fn identify(
         &self,
         order: &BuyTickets,
@@ -114,8 +123,9 @@ impl LoadShedder {
         headers: &HeaderMap,
     ) -> PurchaseHashes {
         // Requests with the same first event and these headers share an admission queue in checkout.
-        let terms = [LOCK_STRATEGY, CHARGE_STRATEGY, BREAKPOINTS].map(|name| headers.get(name));
-        let queue = self.hasher.hash_one((&order.items.lines()[0].event_id, terms));
+        let queue_headers = [LOCK_STRATEGY, CHARGE_STRATEGY, BREAKPOINTS].map(|name| headers.get(name));
+        let first_event = &order.items.lines()[0].event_id;
+        let queue = self.hasher.hash_one((first_event, queue_headers));
         let key = self.hasher.hash_one((order.buyer.as_str(), key.as_str()));
         PurchaseHashes { queue, key }
     }
@@ -126,9 +136,11 @@ impl LoadShedder {
 
     /// Returns the rejection for a new purchase, if checkout has just said that its queue is full.
     pub(crate) fn shed(&self, purchase: PurchaseHashes) -> Option<Response> {
-        if self.forwarded.lock().contains(purchase.key) {
+        let is_retry = self.forwarded_keys.lock().contains(purchase.key);
+        if is_retry {
             return None;
         }
+
         let full_queues = self.full_queues.lock();
         let queue = full_queues.get(&purchase.queue).filter(|queue| queue.is_still_full())?;
         self.rejected.inc();
@@ -141,71 +153,78 @@ impl LoadShedder {
         &self,
         purchase: PurchaseHashes,
     ) -> Result<Option<SemaphorePermit<'_>>, Problem> {
-        let is_retry = self.forwarded.lock().contains(purchase.key);
-        self.forwarded.lock().insert(purchase.key);
+        let is_retry = self.forwarded_keys.lock().contains(purchase.key);
+        self.forwarded_keys.lock().insert(purchase.key);
         if is_retry {
             return Ok(None);
         }
+
         let permit = self.sold_out.acquire(purchase.queue).await;
         permit.map_err(|QueueFull| self.reject("too many buyers are waiting").with(QUEUE_FULL_FIELD, true))
     }
 
     /// Updates the full queues, sold-out events and remembered keys from a purchase's response.
     pub(crate) fn record_response(&self, purchase: PurchaseHashes, head: &Parts, body: &Bytes) {
-        let has = |status, field| {
+        let is_problem_with_flag = |status, field| {
             head.status == status && Problem::decode(status, &head.headers, body).member(field) == Some(true)
         };
-        if has(StatusCode::SERVICE_UNAVAILABLE, QUEUE_FULL_FIELD) {
-            self.forwarded.lock().remove_one(purchase.key);
-            self.repeat(purchase.queue, &head.headers, body);
+
+        if is_problem_with_flag(StatusCode::SERVICE_UNAVAILABLE, QUEUE_FULL_FIELD) {
+            self.forwarded_keys.lock().remove_one(purchase.key);
+            self.start_shedding(purchase.queue, &head.headers, body);
             return;
         }
-        if has(StatusCode::CONFLICT, CACHED_FIELD) {
-            // Nothing is stored for this key. Millions of such keys would displace those of ticket holders.
-            self.forwarded.lock().remove_one(purchase.key);
+
+        if is_problem_with_flag(StatusCode::CONFLICT, CACHED_FIELD) {
+            // Checkout responded from its cache of sold-out events, and stored nothing for this key. Millions
+            // of such keys would displace those of ticket holders.
+            self.forwarded_keys.lock().remove_one(purchase.key);
             self.sold_out.note_sold_out(purchase.queue);
         }
+
         if let Some(queue) = self.full_queues.lock().get_mut(&purchase.queue) {
             queue.responses_left = queue.responses_left.saturating_sub(1);
         }
     }
 
-    fn repeat(&self, queue: u64, headers: &HeaderMap, body: &Bytes) {
+    /// Stores a full queue's rejection, so that [`Self::shed`] repeats it.
+    fn start_shedding(&self, queue: u64, headers: &HeaderMap, body: &Bytes) {
         // The other headers are specific to the original request.
-        let general = headers.iter().filter(|(name, _)| [CONTENT_TYPE, RETRY_AFTER].contains(name));
-        let open = PURCHASES_MAX - self.open.available_permits();
-        let (fewest, most) = REPEATED_FOR_RESPONSES.into_inner();
-        let full = FullQueue {
-            headers: general.map(|(name, value)| (name.clone(), value.clone())).collect(),
+        let reusable_headers = headers.iter().filter(|(name, _)| [CONTENT_TYPE, RETRY_AFTER].contains(name));
+        let in_flight = PURCHASES_MAX - self.in_flight.available_permits();
+        let (responses_min, responses_max) = SHED_FOR_RESPONSES.into_inner();
+        let full_queue = FullQueue {
+            headers: reusable_headers.map(|(name, value)| (name.clone(), value.clone())).collect(),
             body: body.clone(),
-            until: Instant::now() + REPEATED_FOR,
-            responses_left: (open / 8).clamp(fewest, most),
+            expires_at: Instant::now() + SHED_DURATION_MAX,
+            responses_left: (in_flight / 8).clamp(responses_min, responses_max),
         };
+
         let mut full_queues = self.full_queues.lock();
         full_queues.retain(|_, queue| queue.is_still_full());
-        full_queues.insert(queue, full);
+        full_queues.insert(queue, full_queue);
     }
 
-    pub(crate) fn register(&self, metrics: &Metrics) {
+    pub(crate) fn register_metrics(&self, metrics: &Metrics) {
         let help = "Purchases that were rejected as overloaded";
         metrics.register(|registry| registry.register("buyers_refused", help, self.rejected.clone()));
     }
 
     /// Logs the rejections until the shutdown.
-    pub(crate) async fn report(&self, instance: &str, shutdown: &CancellationToken) {
+    pub(crate) async fn log_rejections(&self, instance: &str, shutdown: &CancellationToken) {
         report_overload(instance, &self.rejected, None, shutdown).await;
     }
 }
 
-/// The hashes of the last keys, each with the number of its requests that checkout has not rejected.
+/// The hashes of the most recent keys, each with the number of its requests that checkout has not rejected.
 /// When `newer` is full, it replaces `older`.
 #[derive(Default)]
-struct Keys {
+struct RecentKeys {
     newer: HashMap<u64, usize>,
     older: HashMap<u64, usize>,
 }
 
-impl Keys {
+impl RecentKeys {
     fn contains(&self, key: u64) -> bool {
         self.newer.contains_key(&key) || self.older.contains_key(&key)
     }
@@ -220,8 +239,11 @@ impl Keys {
     /// Uncounts a rejected request. If all of a key's requests were rejected, its next one counts as new.
     fn remove_one(&mut self, key: u64) {
         // The rejected request may be the one in `older`, while the one in `newer` succeeded.
-        if !self.older.contains_key(&key)
-            && let Some(requests @ 2..) = self.newer.remove(&key)
+        if self.older.contains_key(&key) {
+            return;
+        }
+        if let Some(requests) = self.newer.remove(&key)
+            && requests > 1
         {
             self.newer.insert(key, requests - 1);
         }

@@ -1,30 +1,34 @@
-//! The files of the page: those that are built into this program, or a folder on the disk (`--page-dir`).
+//! The static files of the shop's web page. They are built into this program, but `--page-dir` can replace
+//! them with a folder, to show edits without a rebuild.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 /// A file that every page folder must contain.
-const EXPLORE: &str = "explore/explore.html";
+const EXPLORE_HTML: &str = "explore/explore.html";
 /// The same file in a folder that was copied from version 0.4.
-const OLDER_EXPLORE: &str = "stage.html";
+const LEGACY_EXPLORE_HTML: &str = "stage.html";
 
+/// Where the page's files come from.
 #[derive(Clone)]
 pub(crate) enum PageFiles {
     BuiltIn,
-    /// Read again for each request.
+    /// A canonical path. Its files are read again for each request.
     Folder(PathBuf),
 }
 
 impl PageFiles {
-    /// Rejects a folder without the page. Its files are served publicly, so a wrong path would expose other
-    /// files.
+    /// Uses `folder`, or the built-in files if the path is absent or empty.
+    ///
+    /// A folder without the page is rejected: its files are served publicly, so a wrong path would expose
+    /// other files.
     pub(crate) fn new(folder: Option<&Path>) -> anyhow::Result<Self> {
         let Some(folder) = folder.filter(|folder| !folder.as_os_str().is_empty()) else {
             return Ok(Self::BuiltIn);
         };
         anyhow::ensure!(
-            folder.join(EXPLORE).is_file() || folder.join(OLDER_EXPLORE).is_file(),
-            "--page-dir {} has no {EXPLORE}; in the repository, the page is in page/public",
+            folder.join(EXPLORE_HTML).is_file() || folder.join(LEGACY_EXPLORE_HTML).is_file(),
+            "--page-dir {} has no {EXPLORE_HTML}; in the repository, the page is in page/public",
             folder.display()
         );
         Ok(Self::Folder(folder.canonicalize()?))
@@ -32,14 +36,14 @@ impl PageFiles {
 
     /// Returns each page's URL path and HTML file.
     pub(crate) fn pages(&self) -> [(&'static str, &'static str); 5] {
-        let is_older = matches!(self, Self::Folder(folder) if !folder.join(EXPLORE).is_file());
+        let is_legacy = matches!(self, Self::Folder(folder) if !folder.join(EXPLORE_HTML).is_file());
         [
             ("/", "talk/talk.html"),
             ("/notes", "talk/notes.html"),
-            ("/explore", if is_older { OLDER_EXPLORE } else { EXPLORE }),
+            ("/explore", if is_legacy { LEGACY_EXPLORE_HTML } else { EXPLORE_HTML }),
             // The page changes this address itself. A redirect that names a tab would drop the presenter's
             // `#token=…`.
-            ("/workbench", if is_older { "workbench.html" } else { EXPLORE }),
+            ("/workbench", if is_legacy { "workbench.html" } else { EXPLORE_HTML }),
             ("/buy", "phone/phone.html"),
         ]
     }
@@ -47,16 +51,23 @@ impl PageFiles {
     /// Returns a file such as `talk/talk.html`. Hidden files, and files outside of the folder, count as
     /// missing.
     pub(crate) async fn read(&self, name: &str) -> Option<Cow<'static, [u8]>> {
-        if name.contains(['\\', ':']) || name.split('/').any(|part| part.is_empty() || part.starts_with('.'))
-        {
+        let has_windows_syntax = name.contains(['\\', ':']);
+        // This also covers `..` and absolute paths.
+        let has_forbidden_segment =
+            name.split('/').any(|segment| segment.is_empty() || segment.starts_with('.'));
+        if has_windows_syntax || has_forbidden_segment {
             return None;
         }
+
         match self {
             Self::BuiltIn => ticketing_page::file(name).map(Cow::Borrowed),
             Self::Folder(folder) => {
                 // A symbolic link could lead out of the folder.
-                let path = tokio::fs::canonicalize(folder.join(name)).await.ok();
-                tokio::fs::read(path.filter(|path| path.starts_with(folder))?).await.ok().map(Cow::Owned)
+                let path = tokio::fs::canonicalize(folder.join(name)).await.ok()?;
+                if !path.starts_with(folder) {
+                    return None;
+                }
+                tokio::fs::read(path).await.ok().map(Cow::Owned)
             }
         }
     }

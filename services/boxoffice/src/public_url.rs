@@ -3,9 +3,12 @@
 //! The page shows this address as a QR code. It often differs from the one in the presenter's own browser,
 //! which may be 127.0.0.1 while the phones come through a tunnel.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 
 use reqwest::Url;
+
+/// An address outside the local network, from a range that is reserved for documentation (RFC 5737).
+const EXTERNAL_ADDR: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(192, 0, 2, 1), 9);
 
 /// Where phones reach the front door.
 #[derive(Debug, Clone, Default)]
@@ -24,8 +27,12 @@ impl PublicUrl {
     pub fn current(&self) -> Option<String> {
         match self {
             Self::Unknown => None,
-            Self::Fixed(url) => (!is_loopback(url)).then(|| url.clone()),
-            Self::InNetwork(port) => Some(format!("http://{}", SocketAddr::new(network_address()?, *port))),
+            Self::Fixed(url) if is_loopback(url) => None,
+            Self::Fixed(url) => Some(url.clone()),
+            Self::InNetwork(port) => {
+                let addr = SocketAddr::new(network_address()?, *port);
+                Some(format!("http://{addr}"))
+            }
         }
     }
 
@@ -38,6 +45,7 @@ impl PublicUrl {
 /// Whether the URL's host is `localhost` or a loopback address.
 pub(crate) fn is_loopback(url: &str) -> bool {
     let Ok(url) = Url::parse(url) else { return false };
+    // A URL writes an IPv6 address in brackets.
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
@@ -46,7 +54,7 @@ pub(crate) fn is_loopback(url: &str) -> bool {
 fn network_address() -> Option<IpAddr> {
     // Connecting a UDP socket sends nothing. It chooses the local address for packets to another network.
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;
+    socket.connect(EXTERNAL_ADDR).ok()?;
     Some(socket.local_addr().ok()?.ip())
 }
 
@@ -62,6 +70,8 @@ mod tests {
         for url in ["http://192.168.1.23:8080", "https://shop.example"] {
             assert_eq!(PublicUrl::Fixed(url.to_owned()).current().as_deref(), Some(url));
         }
+
+        // A machine without a network has no such address.
         if let Some(address) = network_address() {
             assert!(!address.is_loopback(), "{address}");
             assert!(!address.is_unspecified(), "{address}");

@@ -1,4 +1,7 @@
 //! Fetches the four services' records of one event or all events, for `domain/audit` to check.
+//!
+//! The services share no snapshot, so the order of the reads matters. A service that cannot be read causes no
+//! error: its records are `None`, and the checks that need them are inconclusive.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -19,34 +22,36 @@ use crate::domain::audit::{Records, ShopAudit, evaluate};
 use crate::upstream::Upstream;
 
 /// The maximum number of ids per lookup.
-const REFERENCES_MAX: usize = 1000;
+const LOOKUP_BATCH_SIZE: usize = 1000;
 /// How long to retry a call.
-const RETRY_FOR: Duration = Duration::from_secs(3);
+const RETRY_BUDGET: Duration = Duration::from_secs(3);
 /// After this time, a whole-shop audit skips the remaining events.
-const SHOP_WITHIN: Duration = Duration::from_secs(300);
+const SHOP_AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Audits the whole shop. Inventory's list is read last, so it has the event of each purchase that the other
 /// lists name.
 pub(crate) async fn audit_shop(services: &[Upstream; 4]) -> ShopReport {
     let mut shop = ShopAudit::default();
-    let deadline = Instant::now() + SHOP_WITHIN;
+    let deadline = Instant::now() + SHOP_AUDIT_TIMEOUT;
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
-    for (name, peer) in
-        [("the ledger", gateway), ("billing", billing), ("checkout", checkout), ("inventory", inventory)]
-    {
-        let Some(list) = readable(call(peer.get("/v1/audit-ids")).await) else {
+
+    let read_order =
+        [("the ledger", gateway), ("billing", billing), ("checkout", checkout), ("inventory", inventory)];
+    for (name, peer) in read_order {
+        let Some(list) = ok_or_log(fetch(peer.get("/v1/audit-ids")).await) else {
             // Stop here, or each event's audit would wait for this service again.
             shop.add_gap(format!("{name} could not be read"));
             return shop.evaluate();
         };
         shop.add_list(name, list);
     }
+
     for event_id in shop.event_ids() {
         if Instant::now() >= deadline {
-            shop.add_gap(format!("not all events could be audited within {SHOP_WITHIN:?}"));
+            shop.add_gap(format!("not all events could be audited within {SHOP_AUDIT_TIMEOUT:?}"));
             break;
         }
-        // The only error is an event that does not exist, which I12 reports.
+        // The only error is an event that does not exist, which the invariant I12 reports.
         if let Ok((report, records)) = audit(services, &event_id).await {
             shop.add_event(report, &records);
         }
@@ -67,8 +72,9 @@ pub(crate) async fn audit(
     if report.verdict != Verdict::Fail {
         return Ok((report, records));
     }
+
     let [checkout, ..] = services;
-    records.read_again(purchases(&checkout.peer, event_id).await);
+    records.merge_second_read(read_purchases(&checkout.peer, event_id).await);
     Ok((evaluate(event_id, &records, now), records))
 }
 
@@ -76,95 +82,126 @@ pub(crate) async fn audit(
 /// finished ones.
 pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result<Records, Problem> {
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
-    let checkout = purchases(checkout, event_id).await;
-    let stored = || checkout.iter().flat_map(|records| &records.purchases);
-    let ids: Vec<PaymentId> = stored().map(|purchase| purchase.id.payment()).collect();
-    let (inventory, mut payments, mut ledger) = tokio::join!(
-        call::<InventoryRecords>(inventory.get(path(event_id))),
-        look_up(&ids, payments_of(billing)),
-        look_up(&ids, ledger_of(gateway)),
+
+    let checkout_records = read_purchases(checkout, event_id).await;
+    let purchases = || checkout_records.iter().flat_map(|records| &records.purchases);
+    let ids: Vec<PaymentId> = purchases().map(|purchase| purchase.id.payment()).collect();
+
+    let (inventory_result, mut payment_batches, mut ledger_batches) = tokio::join!(
+        fetch::<InventoryRecords>(inventory.get(records_path(event_id))),
+        look_up(&ids, payment_lookup(billing)),
+        look_up(&ids, ledger_lookup(gateway)),
     );
-    let inventory = match inventory {
+    let inventory_records = match inventory_result {
         // Match the error's kind, because a proxy's 404 says nothing about the event.
         Err(CallError::Refused { problem, .. })
             if ProblemKind::of(&problem) == Some(ProblemKind::EventNotFound) =>
         {
             // A purchase gets its price when inventory holds its seats, so a price proves that the event
             // existed.
-            if stored().any(|purchase| purchase.amount_minor.is_some()) {
-                return Ok(Records { checkout, is_event_missing: true, ..Records::default() });
+            if purchases().any(|purchase| purchase.amount_minor.is_some()) {
+                return Ok(Records {
+                    checkout: checkout_records,
+                    is_event_missing: true,
+                    ..Records::default()
+                });
             }
             return Err(problem);
         }
-        result => readable(result),
+        result => ok_or_log(result),
     };
 
     // A hold without a purchase may also have a payment, under the same id.
-    let known: HashSet<&str> = ids.iter().map(PaymentId::as_str).collect();
-    let holds = inventory.iter().flat_map(|records| &records.holds).map(|hold| hold.id.as_str());
-    let others: Vec<_> =
-        holds.filter(|id| !known.contains(id)).filter_map(|id| PaymentId::parse(id).ok()).collect();
-    if !others.is_empty() {
-        let more = tokio::join!(look_up(&others, payments_of(billing)), look_up(&others, ledger_of(gateway)));
-        payments = both(payments, more.0);
-        ledger = both(ledger, more.1);
+    let extra_ids = holds_without_purchase(inventory_records.as_ref(), &ids);
+    if !extra_ids.is_empty() {
+        let (extra_payments, extra_ledger) = tokio::join!(
+            look_up(&extra_ids, payment_lookup(billing)),
+            look_up(&extra_ids, ledger_lookup(gateway))
+        );
+        payment_batches = concat_batches(payment_batches, extra_payments);
+        ledger_batches = concat_batches(ledger_batches, extra_ledger);
     }
 
-    let billing = payments.map(|parts: Vec<BillingRecords>| {
-        let (payments, conflicts) = joined(parts.into_iter().map(|part| (part.payments, part.conflicts)));
-        BillingRecords { payments, conflicts }
-    });
-    let gateway = ledger.map(|parts: Vec<Ledger>| {
-        let (totals, conflicts) = joined(parts.into_iter().map(|part| (part.totals, part.conflicts)));
-        Ledger { totals, conflicts }
-    });
-    Ok(Records { inventory, checkout, billing, gateway, is_event_missing: false })
+    Ok(Records {
+        inventory: inventory_records,
+        checkout: checkout_records,
+        billing: payment_batches.map(merge_payments),
+        gateway: ledger_batches.map(merge_ledgers),
+        is_event_missing: false,
+    })
 }
 
-fn payments_of<'p>(billing: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
+/// Returns the ids of the holds (seat reservations) that are not among `purchase_ids`.
+fn holds_without_purchase(
+    inventory: Option<&InventoryRecords>,
+    purchase_ids: &[PaymentId],
+) -> Vec<PaymentId> {
+    let Some(inventory) = inventory else { return Vec::new() };
+    let purchase_ids: HashSet<&str> = purchase_ids.iter().map(PaymentId::as_str).collect();
+    let hold_ids = inventory.holds.iter().map(|hold| hold.id.as_str());
+    hold_ids.filter(|id| !purchase_ids.contains(id)).filter_map(|id| PaymentId::parse(id).ok()).collect()
+}
+
+/// Returns a function that builds billing's call for one batch of ids.
+fn payment_lookup<'p>(billing: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
     |payment_ids| billing.post("/v1/audit-records").json(&PaymentIds { payment_ids })
 }
 
-fn ledger_of<'p>(gateway: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
+/// Returns a function that builds the payment gateway's call for one batch of ids.
+fn ledger_lookup<'p>(gateway: &'p Peer) -> impl Fn(Vec<PaymentId>) -> Call<'p> {
     |references| gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references })
 }
 
 /// Concatenates the results of two lookups, if both succeeded.
-fn both<T>(first: Option<Vec<T>>, second: Option<Vec<T>>) -> Option<Vec<T>> {
+fn concat_batches<T>(first: Option<Vec<T>>, second: Option<Vec<T>>) -> Option<Vec<T>> {
     Some(first?.into_iter().chain(second?).collect())
 }
 
-async fn purchases(checkout: &Peer, event_id: &EventId) -> Option<CheckoutRecords> {
-    readable(call(checkout.get(path(event_id))).await)
+async fn read_purchases(checkout: &Peer, event_id: &EventId) -> Option<CheckoutRecords> {
+    ok_or_log(fetch(checkout.get(records_path(event_id))).await)
 }
 
-fn path(event_id: &EventId) -> String {
+fn records_path(event_id: &EventId) -> String {
     format!("/v1/audit-records/{event_id}")
 }
 
-/// Joins the records of several lookups, and their conflicts.
-fn joined<T>(parts: impl Iterator<Item = (Vec<T>, Vec<String>)>) -> (Vec<T>, Vec<String>) {
-    let (records, conflicts): (Vec<_>, Vec<_>) = parts.unzip();
-    (records.into_iter().flatten().collect(), conflicts.concat())
+fn merge_payments(batches: Vec<BillingRecords>) -> BillingRecords {
+    let mut merged = BillingRecords { payments: Vec::new(), conflicts: Vec::new() };
+    for batch in batches {
+        merged.payments.extend(batch.payments);
+        merged.conflicts.extend(batch.conflicts);
+    }
+    merged
+}
+
+fn merge_ledgers(batches: Vec<Ledger>) -> Ledger {
+    let mut merged = Ledger { totals: Vec::new(), conflicts: Vec::new() };
+    for batch in batches {
+        merged.totals.extend(batch.totals);
+        merged.conflicts.extend(batch.conflicts);
+    }
+    merged
 }
 
 /// Looks up the ids in batches. Makes one call even without ids, to find out whether the service can be read.
 async fn look_up<'p, T: DeserializeOwned>(
     ids: &[PaymentId],
-    lookup: impl Fn(Vec<PaymentId>) -> Call<'p>,
+    build_call: impl Fn(Vec<PaymentId>) -> Call<'p>,
 ) -> Option<Vec<T>> {
-    let mut parts = Vec::new();
-    for at in (0..ids.len().max(1)).step_by(REFERENCES_MAX) {
-        let part = ids[at..].iter().take(REFERENCES_MAX).cloned().collect();
-        parts.push(readable(call(lookup(part)).await)?);
+    let mut batches = Vec::new();
+    for start in (0..ids.len().max(1)).step_by(LOOKUP_BATCH_SIZE) {
+        let batch_ids = ids[start..].iter().take(LOOKUP_BATCH_SIZE).cloned().collect();
+        let result = fetch(build_call(batch_ids)).await;
+        batches.push(ok_or_log(result)?);
     }
-    Some(parts)
+    Some(batches)
 }
 
-async fn call<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
-    call.retry_for(RETRY_FOR).await.map(|answer| answer.body)
+/// Sends a call with retries, and returns the response's body.
+async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
+    call.retry_for(RETRY_BUDGET).await.map(|response| response.body)
 }
 
-fn readable<T>(result: Result<T, CallError>) -> Option<T> {
+fn ok_or_log<T>(result: Result<T, CallError>) -> Option<T> {
     result.inspect_err(|error| tracing::warn!(%error, "the audit cannot read the records of a service")).ok()
 }

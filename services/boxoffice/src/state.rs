@@ -1,4 +1,5 @@
-//! What all parts of the front door share: the services behind it, and their health.
+//! [`AppState`]: what the handlers and workers of the front door (the edge service) share, above all the
+//! services behind it and their health.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -27,15 +28,16 @@ pub(crate) struct AppState(Arc<Inner>);
 pub(crate) struct Inner {
     /// Checkout, inventory, billing and the payment gateway, in this order.
     pub(crate) services: [Upstream; 4],
-    pub(crate) nodes: Upstream,
+    pub(crate) lock_cluster: Upstream,
     /// The presenter's link, if the program has printed one.
-    pub(crate) link: Option<SignInLink>,
+    pub(crate) sign_in_link: Option<SignInLink>,
     pub(crate) public_url: PublicUrl,
-    /// The prober's latest result.
+    /// The health of all instances, as last checked by `workers/prober.rs`.
     pub(crate) topology: watch::Sender<Topology>,
     /// The locks that the page shows. The prober reads them only while there is a subscriber.
     pub(crate) locks: watch::Sender<Vec<Lock>>,
-    pub(crate) audits: Semaphore,
+    /// Enforces [`AUDITS_MAX`].
+    pub(crate) audit_permits: Semaphore,
     pub(crate) shedder: LoadShedder,
     pub(crate) shutdown: CancellationToken,
 }
@@ -51,13 +53,15 @@ impl AppState {
     pub(crate) fn new(config: &Config, shutdown: CancellationToken) -> anyhow::Result<Self> {
         let http = http_client();
         let service = |name, urls: &[String]| Upstream::new(&http, name, urls, None, config.answer_within);
+
         let authorization = config.cluster.lock_token.as_ref().map(bearer::authorization).transpose()?;
-        let nodes = &config.cluster.lock_urls;
+        let lock_urls = &config.cluster.lock_urls;
         anyhow::ensure!(
-            !nodes.iter().any(|url| is_dns_url(url)),
+            !lock_urls.iter().any(|url| is_dns_url(url)),
             "the members of the lock cluster are not found by DNS: give --lock-urls one http:// URL for each"
         );
-        let link = config.link_code.clone().zip(config.presenter.presenter_token.clone());
+
+        let code_and_token = config.link_code.clone().zip(config.presenter.presenter_token.clone());
         Ok(Self(Arc::new(Inner {
             services: [
                 service("checkout", &config.checkout_urls)?,
@@ -65,12 +69,18 @@ impl AppState {
                 service("billing", &config.billing_urls)?,
                 service("gateway", std::slice::from_ref(&config.gateway_url))?,
             ],
-            nodes: Upstream::new(&http, "lock-cluster", nodes, authorization, config.answer_within)?,
-            link: link.map(|(code, token)| SignInLink::new(code, token, Instant::now())),
+            lock_cluster: Upstream::new(
+                &http,
+                "lock-cluster",
+                lock_urls,
+                authorization,
+                config.answer_within,
+            )?,
+            sign_in_link: code_and_token.map(|(code, token)| SignInLink::new(code, token, Instant::now())),
             public_url: config.public_url.clone(),
             topology: watch::Sender::default(),
             locks: watch::Sender::default(),
-            audits: Semaphore::new(AUDITS_MAX),
+            audit_permits: Semaphore::new(AUDITS_MAX),
             shedder: LoadShedder::new(),
             shutdown,
         })))
@@ -86,24 +96,31 @@ impl AppState {
         inventory
     }
 
-    /// Returns the member that was leader at the last check.
-    pub(crate) fn leader(&self) -> Option<Arc<Backend>> {
-        let cluster = &self.topology.borrow().cluster;
-        let leader = cluster.leader?;
-        let at = cluster.nodes.iter().position(|node| node.has_id(leader))?;
-        self.nodes.backends().get(at).cloned()
+    /// Returns all services, followed by the lock cluster.
+    pub(crate) fn upstreams(&self) -> impl Iterator<Item = &Upstream> {
+        self.services.iter().chain([&self.lock_cluster])
     }
 
-    /// Returns the service or lock cluster that owns a fault point, according to its prefix.
+    /// Returns the lock cluster's member that was leader at the last check.
+    pub(crate) fn leader(&self) -> Option<Arc<Backend>> {
+        let cluster = &self.topology.borrow().cluster;
+        let leader_id = cluster.leader?;
+        // The topology lists the members in the same order as the backends.
+        let index = cluster.nodes.iter().position(|node| node.has_id(leader_id))?;
+        self.lock_cluster.backends().get(index).cloned()
+    }
+
+    /// Returns the service or lock cluster that owns a fault point, according to its prefix. A fault point is
+    /// a fault injection hook, such as `inventory.critical-section`.
     pub(crate) fn upstream_of_fault(&self, point: &str) -> Option<&Upstream> {
         match point.split('.').next()? {
-            "raft" | "lock" => Some(&self.nodes),
+            "raft" | "lock" => Some(&self.lock_cluster),
             service => self.upstream(service),
         }
     }
 
-    /// The service or lock cluster of this name.
+    /// Returns the service or lock cluster of this name.
     pub(crate) fn upstream(&self, name: &str) -> Option<&Upstream> {
-        self.services.iter().chain([&self.nodes]).find(|upstream| upstream.name == name)
+        self.upstreams().find(|upstream| upstream.name == name)
     }
 }

@@ -30,7 +30,7 @@ use service_kit::{NoResponse, Outgoing, Peer, Problem};
 use ticketing_types::checkout::STOPPING_FIELD;
 
 pub(crate) use self::backend::Backend;
-pub(crate) use self::filter::copy;
+pub(crate) use self::filter::to_outgoing;
 use crate::domain::topology::ServiceView;
 
 /// The `Retry-After` time. Detecting that an instance is back, or electing a leader, takes about a second.
@@ -60,6 +60,7 @@ impl Upstream {
         authorization: Option<HeaderValue>,
         timeout: Duration,
     ) -> anyhow::Result<Self> {
+        // The peer checks which service responds at each URL. A member calls itself `lock-node`.
         let service = if name == "lock-cluster" { "lock-node" } else { name };
         let peer = Peer::checked_by_caller(http, name, urls, OWN_CALL_TIMEOUT)?.only_to(service);
         for url in peer.base_urls().iter().filter(|url| !is_dns_url(url)) {
@@ -72,9 +73,9 @@ impl Upstream {
     /// and drops backends as needed.
     pub(crate) fn backends(&self) -> Vec<Arc<Backend>> {
         let mut backends = self.backends.lock();
-        let earlier = std::mem::take(&mut *backends);
+        let previous = std::mem::take(&mut *backends);
         for instance in self.peer.instances().list() {
-            let backend = match earlier.iter().find(|backend| backend.is_for(&instance)) {
+            let backend = match previous.iter().find(|backend| backend.is_for(&instance)) {
                 Some(backend) => backend.clone(),
                 None => Arc::new(Backend::new(instance, self.http.clone(), self.authorization.clone())),
             };
@@ -99,74 +100,65 @@ impl Upstream {
 
     /// Sends a client's request to the service, and returns its response.
     pub(crate) async fn forward(&self, request: Request) -> Result<Response, Problem> {
-        let request = copy(request).await?;
+        let request = to_outgoing(request).await?;
         // After a lost response, only a read-only request may be retried.
-        self.send(&request, request.method.is_safe()).await
+        let repeatable = request.method.is_safe();
+        self.send(&request, repeatable).await
     }
 
     /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing
-    /// was executed, and after a lost response only if the request is `repeatable`.
+    /// was executed, and after a lost response only if the request is `repeatable` (idempotent).
     pub(crate) async fn send(&self, request: &Outgoing, repeatable: bool) -> Result<Response, Problem> {
         // Right after startup, DNS discovery may not have found an instance yet.
         self.peer.instances().wait_for_search().await;
         self.peer.instances().identify_once(&self.http).await;
-        let mut why_not_sent = self.peer.instances().why_none().unwrap_or_default();
-        let mut why_no_response = None;
-        let mut shutdown_rejection = None;
+
+        let mut failures = Failures {
+            not_sent: self.peer.instances().why_none().unwrap_or_default(),
+            no_response: None,
+            shutdown_rejection: None,
+        };
         let mut tried = Vec::new();
         // A request can be queued for a long time, so each attempt chooses among the current instances.
-        while let Some(backend) = self.best_except(&tried) {
+        while let Some(backend) = self.pick_untried(&tried) {
             tried.push(backend.clone());
+            let may_have_written = failures.no_response.is_some() && !request.method.is_safe();
             match backend.send(request, self.timeout).await {
-                Ok(response) if is_shutdown_rejection(&response) => shutdown_rejection = Some(response),
+                Ok(response) if is_shutdown_rejection(&response) => {
+                    failures.shutdown_rejection = Some(response);
+                }
                 // This 503 applies only to the retry. The first attempt may still be executed.
-                Ok(response)
-                    if response.status() == StatusCode::SERVICE_UNAVAILABLE
-                        && why_no_response.is_some()
-                        && !request.method.is_safe() =>
-                {
+                Ok(response) if may_have_written && response.status() == StatusCode::SERVICE_UNAVAILABLE => {
                     break;
                 }
                 Ok(response) => return Ok(response.map(Body::from)),
-                Err(NoResponse::NotSent(why)) => why_not_sent = why,
-                Err(NoResponse::Lost(why)) => {
+                Err(NoResponse::NotSent(reason)) => failures.not_sent = reason,
+                Err(NoResponse::Lost(reason)) => {
                     tracing::warn!(
                         url = %backend.url(),
-                        error = %why,
+                        error = %reason,
                         repeatable,
                         "lost the response of an instance"
                     );
-                    why_no_response = Some(why);
+                    failures.no_response = Some(reason);
                     if !repeatable {
                         break;
                     }
                 }
                 // The client has waited long enough, so no other instance is tried.
                 Err(NoResponse::Timeout) => {
-                    why_no_response = Some(format!("no response within {} s", self.timeout.as_secs()));
+                    failures.no_response = Some(format!("no response within {} s", self.timeout.as_secs()));
                     break;
                 }
             }
         }
-        let name = self.name;
-        // After a lost response, rejections by other instances do not make the outcome known.
-        if let Some(why) = why_no_response {
-            return Err(Problem::outcome_unknown().detail(format!(
-                "{name} received the request and did not respond ({why}). It may have been executed: send it \
-                 again with the same ids"
-            )));
-        }
-        if let Some(response) = shutdown_rejection {
-            return Ok(response.map(Body::from));
-        }
-        let detail = format!("no instance of {name} can be reached, so nothing was done ({why_not_sent})");
-        Err(Problem::busy(format!("{name}-unavailable"), RETRY_AFTER).detail(detail))
+        failures.into_result(self.name)
     }
 
     /// Chooses by health, then by the fewest in-flight requests, then at random.
     ///
     /// An instance that is down is still tried last, because it may have recovered.
-    fn best_except(&self, tried: &[Arc<Backend>]) -> Option<Arc<Backend>> {
+    fn pick_untried(&self, tried: &[Arc<Backend>]) -> Option<Arc<Backend>> {
         self.backends()
             .into_iter()
             .filter(|backend| !tried.iter().any(|other| Arc::ptr_eq(backend, other)))
@@ -174,6 +166,34 @@ impl Upstream {
     }
 }
 
+/// The latest failure of each kind among the attempts to send one request.
+struct Failures {
+    /// Why the request could not be sent.
+    not_sent: String,
+    /// Why a request that was sent got no response.
+    no_response: Option<String>,
+    shutdown_rejection: Option<Response<Bytes>>,
+}
+
+impl Failures {
+    /// Decides what the client gets after the last attempt to reach the service `name`.
+    fn into_result(self, name: &str) -> Result<Response, Problem> {
+        // After a lost response, rejections by other instances do not make the outcome known.
+        if let Some(reason) = self.no_response {
+            return Err(Problem::outcome_unknown().detail(format!(
+                "{name} received the request and did not respond ({reason}). It may have been executed: \
+                 send it again with the same ids"
+            )));
+        }
+        if let Some(response) = self.shutdown_rejection {
+            return Ok(response.map(Body::from));
+        }
+        let detail = format!("no instance of {name} can be reached, so nothing was done ({})", self.not_sent);
+        Err(Problem::busy(format!("{name}-unavailable"), RETRY_AFTER).detail(detail))
+    }
+}
+
+/// Whether an instance rejected the request, without executing it, because it is shutting down.
 fn is_shutdown_rejection(response: &Response<Bytes>) -> bool {
     let status = response.status();
     status == StatusCode::SERVICE_UNAVAILABLE

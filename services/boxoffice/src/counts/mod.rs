@@ -21,7 +21,7 @@ use crate::domain::counts;
 use crate::state::AppState;
 
 /// Ids per lookup. This many fit into one request, even at their maximum length.
-const IDS_AT_ONCE: usize = 500;
+const LOOKUP_BATCH_SIZE: usize = 500;
 
 /// Three counts that do not depend on each other, so that a service that is down hides only its own numbers.
 /// Cheap to clone.
@@ -39,19 +39,20 @@ impl Counts {
         Self { seats: cache(), charges: cache(), pending: cache(), state }
     }
 
-    /// Returns the numbers that can be read, and their ages.
+    /// Returns the metrics of each count that has a result, followed by the ages of those results.
     pub(crate) async fn samples(self) -> Vec<Sample> {
         let (seats, charges, pending) = tokio::join!(
             self.seats.get(count_seats(self.state.clone())),
             self.charges.get(count_double_charges(self.state.clone())),
             self.pending.get(count_pending(self.state.clone())),
         );
+
         let mut samples = Vec::new();
         let mut ages = Vec::new();
         for (name, count) in [("seats", seats), ("charges", charges), ("pending", pending)] {
             if let Some(count) = count {
                 samples.extend(count.samples);
-                ages.push(counts::age(name, count.began.elapsed()));
+                ages.push(counts::age(name, count.started_at.elapsed()));
             }
         }
         [samples, ages].concat()
@@ -59,37 +60,41 @@ impl Counts {
 }
 
 async fn count_seats(state: AppState) -> Result<Vec<Sample>, CallError> {
-    let seats = read(state.inventory().peer.get("/v1/counts/seats")).await?;
+    let seats = fetch(state.inventory().peer.get("/v1/counts/seats")).await?;
     Ok([counts::tickets_sold(&seats), counts::seats_oversold(&seats)].concat())
 }
 
 async fn count_pending(state: AppState) -> Result<Vec<Sample>, CallError> {
-    let pending = read(state.checkout().peer.get("/v1/counts/pending")).await?;
+    let pending = fetch(state.checkout().peer.get("/v1/counts/pending")).await?;
     Ok(counts::pending(pending))
 }
 
 async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError> {
-    let [checkout, _, _, gateway] = state.services.each_ref().map(|service| &service.peer);
+    let [checkout, _inventory, _billing, gateway] = state.services.each_ref().map(|service| &service.peer);
 
     // 1. A buyer pays twice only if checkout duplicated a purchase, or the payment gateway a charge.
-    let mut repeated = BTreeSet::new();
+    let mut duplicated_ids = BTreeSet::new();
     for service in [gateway, checkout] {
-        repeated.extend(read::<Vec<PaymentId>>(service.get("/v1/counts/repeated")).await?);
+        let ids: Vec<PaymentId> = fetch(service.get("/v1/counts/repeated")).await?;
+        duplicated_ids.extend(ids);
     }
 
     // 2. Read only these purchases, and their charges. A correct shop has none.
     let mut purchases = Vec::new();
     let mut charges = Vec::new();
-    for ids in Vec::from_iter(repeated).chunks(IDS_AT_ONCE) {
-        let terms = checkout.post("/v1/counts/terms").json(&PaymentIds { payment_ids: ids.to_vec() });
-        purchases.extend(read::<Vec<ChargeTerms>>(terms).await?);
-        let ledger = gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references: ids.to_vec() });
-        charges.extend(read::<Ledger>(ledger).await?.totals);
+    for ids in Vec::from_iter(duplicated_ids).chunks(LOOKUP_BATCH_SIZE) {
+        let call = checkout.post("/v1/counts/terms").json(&PaymentIds { payment_ids: ids.to_vec() });
+        let terms: Vec<ChargeTerms> = fetch(call).await?;
+        purchases.extend(terms);
+
+        let call = gateway.post("/v1/ledger/lookup").json(&LedgerLookup { references: ids.to_vec() });
+        let ledger: Ledger = fetch(call).await?;
+        charges.extend(ledger.totals);
     }
     Ok(counts::cards_charged_twice(&purchases, &charges))
 }
 
 /// Sends one call of a count, which may take longer than the front door's other calls.
-async fn read<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
+async fn fetch<T: DeserializeOwned>(call: Call<'_>) -> Result<T, CallError> {
     Ok(call.timeout(COUNT_TIMEOUT).send().await?.body)
 }

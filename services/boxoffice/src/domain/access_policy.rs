@@ -1,5 +1,7 @@
 //! The public port's access policy: who may call each route of the front door.
 //!
+//! The *presenter* is the person who controls the shop, and proves that with a secret token.
+//!
 //! Other machines may reach this port, so the table is an allow-list: an unlisted route is for the presenter
 //! only. Holds, payments, the payment gateway and all changes to the lock cluster have no route here; they
 //! are called on their own ports. Health, metrics and `/openapi.json` are open, as in every service. So are
@@ -75,23 +77,25 @@ static ROUTES: &[(Method, &str, Caller)] = &[
 ];
 
 /// Returns who may send this request. `path` is the matched route's pattern.
-pub(crate) fn caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller {
+pub(crate) fn allowed_caller(method: &Method, path: &str, headers: &HeaderMap) -> Caller {
     let method = if method == Method::HEAD { &Method::GET } else { method };
-    let is_open = ROUTES.iter().any(|(m, p, caller)| m == method && *p == path && *caller == Anyone);
-    if is_open && are_harmless(headers) { Anyone } else { Presenter }
+    let is_open = ROUTES.iter().any(|(route_method, route_path, caller)| {
+        route_method == method && *route_path == path && *caller == Anyone
+    });
+    if is_open && has_only_safe_headers(headers) { Anyone } else { Presenter }
 }
 
 /// Whether the headers ask for no fault, no breakpoints, and no setting that can oversell or charge twice.
-fn are_harmless(headers: &HeaderMap) -> bool {
+fn has_only_safe_headers(headers: &HeaderMap) -> bool {
     // A header may be missing, or be sent several times. A value that cannot be read does not count as safe.
-    let each_value = |name: &str, is_safe: fn(&str) -> bool| {
+    let all_values = |name: &str, is_safe: fn(&str) -> bool| {
         headers.get_all(name).iter().all(|value| value.to_str().is_ok_and(is_safe))
     };
-    each_value(FAULT, str::is_empty)
+    all_values(FAULT, str::is_empty)
         && !headers.contains_key(BREAKPOINTS)
-        && each_value(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::never_oversells))
-        && each_value(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::never_charges_twice))
-        && each_value(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
+        && all_values(LOCK_STRATEGY, |text| text.parse().is_ok_and(Strategy::never_oversells))
+        && all_values(CHARGE_STRATEGY, |text| text.parse().is_ok_and(ChargeStrategy::never_charges_twice))
+        && all_values(PAYMENT_KEY, |text| text.parse() == Ok(PaymentKey::Stable))
 }
 
 #[cfg(test)]
@@ -104,9 +108,11 @@ mod tests {
         let caller_with = |name: &'static str, value: &'static str| {
             let headers =
                 HeaderMap::from_iter([(HeaderName::from_static(name), HeaderValue::from_static(value))]);
-            caller(&Method::POST, "/v1/purchases", &headers)
+            allowed_caller(&Method::POST, "/v1/purchases", &headers)
         };
-        for (name, value, who) in [
+
+        // (header, value, who may send it)
+        let cases = [
             (LOCK_STRATEGY, "raft", Anyone),
             (LOCK_STRATEGY, "optimistic", Anyone),
             (LOCK_STRATEGY, "none", Presenter),
@@ -122,16 +128,17 @@ mod tests {
             (FAULT, "", Anyone),
             (FAULT, "inventory.after-hold=exit", Presenter),
             (BREAKPOINTS, "inventory.ana", Presenter),
-        ] {
-            assert_eq!(caller_with(name, value), who, "{name}: {value}");
+        ];
+        for (name, value, expected) in cases {
+            assert_eq!(caller_with(name, value), expected, "{name}: {value}");
         }
     }
 
     #[test]
     fn a_route_that_is_not_in_the_table_is_for_the_presenter() {
-        let none = HeaderMap::new();
-        assert_eq!(caller(&Method::GET, "/v1/events", &none), Anyone);
-        assert_eq!(caller(&Method::POST, "/v1/events", &none), Presenter);
-        assert_eq!(caller(&Method::GET, "/v1/new", &none), Presenter);
+        let no_headers = HeaderMap::new();
+        assert_eq!(allowed_caller(&Method::GET, "/v1/events", &no_headers), Anyone);
+        assert_eq!(allowed_caller(&Method::POST, "/v1/events", &no_headers), Presenter);
+        assert_eq!(allowed_caller(&Method::GET, "/v1/new", &no_headers), Presenter);
     }
 }

@@ -1,4 +1,5 @@
-//! The rules of the front door, without I/O.
+//! The business logic of the front door (the shop's edge service). Nothing here does I/O: the handlers and
+//! workers fetch the data, and pass it in.
 
 pub(crate) mod access_policy;
 pub(crate) mod audit;

@@ -14,22 +14,29 @@ const LIFETIME: Duration = Duration::from_secs(60 * 60);
 
 /// A front door's single-use sign-in link.
 pub(crate) struct SignInLink {
+    /// The one-time code in the URL.
     code: Secret,
+    /// The presenter's token, which is the shop's admin password.
     token: Secret,
-    expires: Instant,
+    expires_at: Instant,
     is_used: AtomicBool,
 }
 
 impl SignInLink {
     pub(crate) fn new(code: Secret, token: Secret, now: Instant) -> Self {
-        Self { code, token, expires: now + LIFETIME, is_used: AtomicBool::new(false) }
+        Self { code, token, expires_at: now + LIFETIME, is_used: AtomicBool::new(false) }
     }
 
     /// Returns the presenter's token to the first request that has the code as its bearer token.
     pub(crate) fn redeem(&self, headers: &HeaderMap, now: Instant) -> Option<&Secret> {
-        let is_valid = now < self.expires && bearer::shows(headers, &self.code);
+        let is_valid = now < self.expires_at && bearer::shows(headers, &self.code);
+        if !is_valid {
+            return None;
+        }
+
         // The swap is atomic, so only one of two concurrent requests finds the link unused.
-        (is_valid && !self.is_used.swap(true, Ordering::Relaxed)).then_some(&self.token)
+        let was_used = self.is_used.swap(true, Ordering::Relaxed);
+        if was_used { None } else { Some(&self.token) }
     }
 }
 
@@ -41,11 +48,13 @@ mod tests {
 
     #[test]
     fn a_link_expires() {
-        let [code, token] = ["code", "token"].map(|text| Secret::new(text).unwrap());
+        let code = Secret::new("code").unwrap();
+        let token = Secret::new("token").unwrap();
         let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer::authorization(&code).unwrap())]);
         let start = Instant::now();
-        let link = || SignInLink::new(code.clone(), token.clone(), start);
-        assert_eq!(link().redeem(&headers, start + LIFETIME / 2), Some(&token));
-        assert_eq!(link().redeem(&headers, start + LIFETIME), None);
+        let unused_link = || SignInLink::new(code.clone(), token.clone(), start);
+
+        assert_eq!(unused_link().redeem(&headers, start + LIFETIME / 2), Some(&token));
+        assert_eq!(unused_link().redeem(&headers, start + LIFETIME), None);
     }
 }

@@ -1,4 +1,7 @@
 //! The instances and their health, as served by `GET /v1/topology`. Also selects the locks for the page.
+//!
+//! The prober (`workers/prober.rs`) fills in these views, and the front door derives its own readiness from
+//! them. A *node* in the code is a member of the lock cluster, which runs Raft.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,7 +12,7 @@ use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
 /// How many locks, and how many waiters of each, the page shows.
-const SHOWN: usize = 12;
+const SHOWN_MAX: usize = 12;
 /// A member counts as partitioned after this long without responding to its leader, which is longer than an
 /// election takes.
 const SILENT_MS_MAX: u64 = 1500;
@@ -54,6 +57,12 @@ pub(crate) struct ServiceView {
     pub(crate) detail: Option<String>,
 }
 
+impl ServiceView {
+    fn has_instance_up(&self) -> bool {
+        self.instances.iter().any(|instance| instance.health == Health::Up)
+    }
+}
+
 /// One member of the lock cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct NodeView {
@@ -95,23 +104,54 @@ pub(crate) struct ClusterView {
 
 impl ClusterView {
     /// Combines the members' reports. They may disagree during an election; the highest term wins.
-    pub(crate) fn of(nodes: Vec<NodeView>) -> Self {
+    pub(crate) fn from_nodes(nodes: Vec<NodeView>) -> Self {
         let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
         let term = statuses().map(|status| status.term).max().unwrap_or(0);
-        let newest = || statuses().filter(|status| status.term == term);
-        let leading = newest().find(|status| status.role == Role::Leader);
-        let leader = leading.map(|status| status.id).or_else(|| newest().find_map(|status| status.leader));
-        let members = leading.or_else(|| newest().next()).map_or(&[][..], |status| &status.members);
-        let voting = || members.iter().filter(|member| member.voter);
-        let voters = if members.is_empty() { nodes.len() } else { voting().count() };
+        let current_statuses = || statuses().filter(|status| status.term == term);
+
+        // Prefer the leader's own report. Without it, rely on the other members of its term.
+        let leader_status = current_statuses().find(|status| status.role == Role::Leader);
+        let leader = match leader_status {
+            Some(status) => Some(status.id),
+            None => current_statuses().find_map(|status| status.leader),
+        };
+        let members = match leader_status.or_else(|| current_statuses().next()) {
+            Some(status) => status.members.as_slice(),
+            None => &[],
+        };
+        let voter_ids = || members.iter().filter(|member| member.voter).map(|member| member.id);
+        let voters = if members.is_empty() { nodes.len() } else { voter_ids().count() };
+
         // A partitioned leader keeps its role, so the role does not prove a quorum.
-        let is_connected = |id: &u64| leading.is_some_and(|status| is_in_contact(status, *id));
-        let connected_ids: Vec<_> = voting().map(|member| member.id).filter(is_connected).collect();
-        let connected = match leading {
-            Some(_) => connected_ids.len(),
-            None => voters.saturating_sub(nodes.len() - statuses().count()),
+        let is_connected = |id: &u64| leader_status.is_some_and(|status| is_in_contact(status, *id));
+        let connected_ids: Vec<_> = voter_ids().filter(is_connected).collect();
+        let connected = if leader_status.is_some() {
+            connected_ids.len()
+        } else {
+            let unresponsive = nodes.len() - statuses().count();
+            voters.saturating_sub(unresponsive)
         };
         Self { leader, term, connected, connected_ids, voters, nodes }
+    }
+
+    /// Returns the reasons why the lock cluster is unusable: mixed-up URLs, or no leader.
+    fn unready_reasons(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+
+        let statuses = self.nodes.iter().filter_map(|node| node.status.as_ref());
+        let cluster_ids: BTreeSet<_> = statuses.filter_map(|status| status.cluster_id).collect();
+        if cluster_ids.len() > 1 {
+            reasons.push("the lock URLs name members of different clusters".to_owned());
+        }
+
+        if self.leader.is_none() {
+            let detail = self.nodes.iter().find_map(|node| node.instance.detail.as_deref());
+            reasons.push(match detail {
+                Some(detail) => format!("the lock cluster has no leader ({detail})"),
+                None => "the lock cluster has no leader".to_owned(),
+            });
+        }
+        reasons
     }
 }
 
@@ -135,47 +175,66 @@ impl Topology {
         if self.services.is_empty() {
             return vec!["the instances have not been checked yet".to_owned()];
         }
-        let is_up = |service: &ServiceView| service.instances.iter().any(|i| i.health == Health::Up);
-        let down = self.services.iter().filter(|service| !is_up(service));
-        let describe = |service: &ServiceView| match &service.detail {
-            Some(why) => format!("no instance of {} was found ({why})", service.name),
-            None => format!("no instance of {} is ready", service.name),
-        };
-        let mut reasons: Vec<_> = down.map(describe).collect();
-        // An instance that is up but cannot sell still gets its share of the purchases, and fails them.
-        let hindered = self.services.iter().filter_map(|service| {
-            let mut up = service.instances.iter().filter(|instance| instance.health == Health::Up);
-            up.find_map(|it| {
-                Some(format!("{} at {} cannot sell: {}", service.name, it.url, it.detail.as_ref()?))
-            })
-        });
-        reasons.extend(hindered);
-        // Also report URLs of the wrong service. The other instances sell, but the intended redundancy is
-        // missing.
-        let instances =
-            self.services.iter().flat_map(|it| it.instances.iter().map(|of| (it.name.as_str(), of)));
-        let members = self.cluster.nodes.iter().map(|node| ("a member of the lock cluster", &node.instance));
-        let wrong = instances.chain(members).filter(|(_, instance)| instance.is_other_service);
-        reasons.extend(
-            wrong.filter_map(|(name, it)| {
-                Some(format!("{name} is not at {}: {}", it.url, it.detail.as_ref()?))
-            }),
-        );
-        let statuses = self.cluster.nodes.iter().filter_map(|node| node.status.as_ref());
-        if statuses.filter_map(|status| status.cluster_id).collect::<BTreeSet<_>>().len() > 1 {
-            reasons.push("the lock URLs name members of different clusters".to_owned());
-        }
-        if self.cluster.leader.is_none() {
-            let why = self.cluster.nodes.iter().find_map(|node| node.instance.detail.as_deref());
-            let why = why.map_or_else(String::new, |why| format!(" ({why})"));
-            reasons.push(format!("the lock cluster has no leader{why}"));
-        }
-        // Every new leader briefly looks like this, so it only explains an outage that is already evident.
-        let has_outage = self.cluster.leader.is_none() || !self.services.iter().all(is_up);
-        let ClusterView { connected, voters, .. } = self.cluster;
-        if has_outage && voters > 0 && 2 * connected <= voters {
+
+        let mut reasons = self.service_reasons();
+        reasons.extend(self.wrong_url_reasons());
+        reasons.extend(self.cluster.unready_reasons());
+
+        // Every new leader briefly seems to lack a quorum. So a missing quorum is reported only as the cause
+        // of an outage that is already evident.
+        let ClusterView { leader, connected, voters, .. } = self.cluster;
+        let has_outage = leader.is_none() || !self.services.iter().all(ServiceView::has_instance_up);
+        let lacks_quorum = voters > 0 && 2 * connected <= voters;
+        if has_outage && lacks_quorum {
             let cause = format!("the lock cluster has no quorum ({connected} of {voters} members connected)");
             reasons.insert(0, cause);
+        }
+        reasons
+    }
+
+    /// Describes each service that has no ready instance, then each that has an instance that cannot sell.
+    fn service_reasons(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        for service in self.services.iter().filter(|service| !service.has_instance_up()) {
+            reasons.push(match &service.detail {
+                Some(detail) => format!("no instance of {} was found ({detail})", service.name),
+                None => format!("no instance of {} is ready", service.name),
+            });
+        }
+
+        // An instance that is up but cannot sell still gets its share of the purchases, and fails them.
+        for service in &self.services {
+            for instance in &service.instances {
+                if instance.health == Health::Up
+                    && let Some(detail) = &instance.detail
+                {
+                    reasons.push(format!("{} at {} cannot sell: {detail}", service.name, instance.url));
+                    break;
+                }
+            }
+        }
+        reasons
+    }
+
+    /// Describes each URL that leads to the wrong service. The other instances sell, but the intended
+    /// redundancy is missing.
+    fn wrong_url_reasons(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        let mut check = |expected: &str, instance: &InstanceView| {
+            if instance.is_other_service
+                && let Some(detail) = &instance.detail
+            {
+                reasons.push(format!("{expected} is not at {}: {detail}", instance.url));
+            }
+        };
+
+        for service in &self.services {
+            for instance in &service.instances {
+                check(&service.name, instance);
+            }
+        }
+        for node in &self.cluster.nodes {
+            check("a member of the lock cluster", &node.instance);
         }
         reasons
     }
@@ -184,9 +243,9 @@ impl Topology {
 /// Selects the locks with the longest queues.
 pub(crate) fn most_contended(mut locks: Vec<Lock>) -> Vec<Lock> {
     locks.sort_by_key(|lock| Reverse(lock.waiters_total));
-    locks.truncate(SHOWN);
+    locks.truncate(SHOWN_MAX);
     for lock in &mut locks {
-        lock.waiters.truncate(SHOWN);
+        lock.waiters.truncate(SHOWN_MAX);
         // A payment's lock name contains the purchase id, which is enough to cancel the purchase.
         lock.name = shorten_uuids(&lock.name);
     }
@@ -199,6 +258,17 @@ mod tests {
 
     use super::*;
 
+    fn instance(health: Health) -> InstanceView {
+        InstanceView { url: "u".into(), instance: None, health, detail: None, is_other_service: false }
+    }
+
+    /// Returns a service with one instance for each of `healths`.
+    fn service(name: &str, healths: &[Health]) -> ServiceView {
+        let instances = healths.iter().copied().map(instance).collect();
+        ServiceView { name: name.into(), instances, detail: None }
+    }
+
+    /// Returns a healthy member that reports this role, term and leader.
     fn node(id: u64, role: &str, term: u64, leader: Option<u64>) -> NodeView {
         let url = format!("http://127.0.0.1:850{id}");
         let status = serde_json::json!({
@@ -207,73 +277,53 @@ mod tests {
             "requests_waiting": 0, "commands_queued": 0,
         });
         let status = serde_json::from_value(status).expect("a status");
-        NodeView {
-            instance: InstanceView {
-                url,
-                instance: None,
-                health: Health::Up,
-                detail: None,
-                is_other_service: false,
-            },
-            status,
-            hosted_by: None,
-        }
+        NodeView { instance: InstanceView { url, ..instance(Health::Up) }, status, hosted_by: None }
     }
 
     #[test]
     fn the_highest_term_determines_the_leader() {
         let deposed = node(1, "leader", 3, Some(1));
-        let cluster =
-            ClusterView::of(vec![deposed, node(2, "leader", 4, Some(2)), node(3, "follower", 4, Some(2))]);
-        assert_eq!((cluster.leader, cluster.term), (Some(2), 4));
-        let electing = ClusterView::of(vec![node(1, "follower", 4, Some(2)), node(3, "candidate", 5, None)]);
-        assert_eq!((electing.leader, electing.term), (None, 5));
+        let cluster = ClusterView::from_nodes(vec![
+            deposed,
+            node(2, "leader", 4, Some(2)),
+            node(3, "follower", 4, Some(2)),
+        ]);
+        assert_eq!(cluster.leader, Some(2));
+        assert_eq!(cluster.term, 4);
+
+        let electing =
+            ClusterView::from_nodes(vec![node(1, "follower", 4, Some(2)), node(3, "candidate", 5, None)]);
+        assert_eq!(electing.leader, None);
+        assert_eq!(electing.term, 5);
     }
 
     #[test]
     fn a_service_with_one_instance_left_still_sells() {
-        let instance = |health| InstanceView {
-            url: "u".into(),
-            instance: None,
-            health,
-            detail: None,
-            is_other_service: false,
-        };
-        let service = |healths: &[Health]| ServiceView {
-            name: "inventory".into(),
-            instances: healths.iter().copied().map(instance).collect(),
-            detail: None,
-        };
         let mut topology = Topology {
-            services: vec![service(&[Health::Down, Health::Up])],
+            services: vec![service("inventory", &[Health::Down, Health::Up])],
             cluster: ClusterView { leader: Some(1), ..ClusterView::default() },
         };
         assert!(topology.unready_reasons().is_empty());
-        topology.services = vec![service(&[Health::Down, Health::Unready])];
+
+        topology.services = vec![service("inventory", &[Health::Down, Health::Unready])];
         topology.cluster.leader = None;
-        assert_eq!(topology.unready_reasons().len(), 2);
+        assert_eq!(topology.unready_reasons().len(), 2, "no ready instance, and no leader");
     }
 
     #[test]
     fn members_of_two_clusters_cannot_sell() {
-        for (ids, reasons) in [([Some(1), Some(1)], 0), ([Some(1), None], 0), ([Some(1), Some(2)], 1)] {
+        // (the cluster ids that two members report, expected number of reasons)
+        let cases = [([Some(1), Some(1)], 0), ([Some(1), None], 0), ([Some(1), Some(2)], 1)];
+        for (cluster_ids, expected) in cases {
             let mut nodes = vec![node(1, "leader", 1, Some(1)), node(2, "follower", 1, Some(1))];
-            for (node, id) in nodes.iter_mut().zip(ids) {
-                node.status.as_mut().expect("a status").cluster_id =
-                    id.map(|id| format!("{id:032}").parse().expect("an id"));
+            for (node, cluster_id) in nodes.iter_mut().zip(cluster_ids) {
+                let status = node.status.as_mut().expect("a status");
+                status.cluster_id = cluster_id.map(|id| format!("{id:032}").parse().expect("an id"));
             }
-            let up = InstanceView {
-                url: "u".into(),
-                instance: None,
-                health: Health::Up,
-                detail: None,
-                is_other_service: false,
-            };
-            let services = vec![ServiceView { name: "billing".into(), instances: vec![up], detail: None }];
-            assert_eq!(
-                Topology { services, cluster: ClusterView::of(nodes) }.unready_reasons().len(),
-                reasons
-            );
+            let services = vec![service("billing", &[Health::Up])];
+            let topology = Topology { services, cluster: ClusterView::from_nodes(nodes) };
+
+            assert_eq!(topology.unready_reasons().len(), expected, "{cluster_ids:?}");
         }
     }
 
@@ -286,9 +336,10 @@ mod tests {
             waiters_total: waiting,
         };
         let locks = vec![lock("payment/0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968", 0), lock("event/e", 40)];
+
         let shown = most_contended(locks);
         let shown: Vec<_> =
-            shown.iter().map(|l| (l.name.as_str(), l.waiters_total, l.waiters.len())).collect();
-        assert_eq!(shown, [("event/e", 40, SHOWN), ("payment/…4a5968", 0, 0)]);
+            shown.iter().map(|lock| (lock.name.as_str(), lock.waiters_total, lock.waiters.len())).collect();
+        assert_eq!(shown, [("event/e", 40, SHOWN_MAX), ("payment/…4a5968", 0, 0)]);
     }
 }

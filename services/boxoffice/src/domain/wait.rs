@@ -1,11 +1,11 @@
-//! [`Wait`]: how long a client wants its request to stay open.
+//! [`Wait`]: how long a client wants its request to stay open, as in the audit's `?wait=5s`.
 
 use std::time::Duration;
 
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-/// The maximum wait. A hold abandoned by its purchase expires within this time.
+/// The maximum wait. A hold (seat reservation) abandoned by its purchase expires within this time.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// A duration of up to two minutes: `500ms`, `1.5s`, `1m30s`.
@@ -19,10 +19,12 @@ pub(crate) struct Wait(pub(crate) Duration);
 
 impl TryFrom<String> for Wait {
     type Error = String;
+
     fn try_from(text: String) -> Result<Self, String> {
-        match service_kit::input::duration(&text)? {
-            wait if wait <= WAIT_MAX => Ok(Self(wait)),
-            _ => Err(format!("the limit is {}s", WAIT_MAX.as_secs())),
+        let wait = service_kit::input::duration(&text)?;
+        if wait > WAIT_MAX {
+            return Err(format!("the limit is {}s", WAIT_MAX.as_secs()));
         }
+        Ok(Self(wait))
     }
 }

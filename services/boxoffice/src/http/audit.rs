@@ -1,4 +1,6 @@
-//! The audit routes. `records.rs` reads the services' records, and `domain/audit` checks them.
+//! The routes of the audit, which checks invariants such as "no more seats are sold than exist".
+//!
+//! `records.rs` reads the services' records, and `domain/audit` checks them.
 
 use std::time::Duration;
 
@@ -20,9 +22,9 @@ use crate::state::AppState;
 
 /// How long an audit waits for a permit while too many others are running.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The initial backoff between attempts under `?wait=`. It doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The initial backoff between attempts under `?wait=`. It doubles up to [`BACKOFF_MAX`].
+const BACKOFF_MIN: Duration = Duration::from_millis(50);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -59,7 +61,7 @@ pub(super) async fn show(
     ApiPath(event_id): ApiPath<EventId>,
     ApiQuery(AuditQuery { wait }): ApiQuery<AuditQuery>,
 ) -> Result<Json<AuditReport>, Problem> {
-    repeat(&state, wait, || audit(&state, &event_id), is_complete).await.map(Json)
+    poll_until_final(&state, wait, || audit_event(&state, &event_id), is_complete).await.map(Json)
 }
 
 /// Audit the whole shop.
@@ -84,10 +86,10 @@ pub(super) async fn show_shop(
     State(state): State<AppState>,
     ApiQuery(AuditQuery { wait }): ApiQuery<AuditQuery>,
 ) -> Result<Json<ShopReport>, Problem> {
-    let is_known = |report: &ShopReport| {
+    let has_no_unknown_verdict = |report: &ShopReport| {
         report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown)
     };
-    repeat(&state, wait, || audit_shop(&state), is_known).await.map(Json)
+    poll_until_final(&state, wait, || audit_shop(&state), has_no_unknown_verdict).await.map(Json)
 }
 
 /// List the card statements of an event's buyers.
@@ -107,35 +109,38 @@ pub(super) async fn statements(
     ApiPath(event_id): ApiPath<EventId>,
 ) -> Result<Json<Statements>, Problem> {
     let _permit = acquire_permit(&state).await?;
-    Statements::of(&records::read(&state.services, &event_id).await?).map(Json).ok_or_else(|| {
-        ProblemKind::InstancesUnavailable
+    let records = records::read(&state.services, &event_id).await?;
+    match Statements::from_records(&records) {
+        Some(statements) => Ok(Json(statements)),
+        None => Err(ProblemKind::InstancesUnavailable
             .problem()
             .retry_after(Duration::from_secs(1))
-            .detail("the records of a service could not be read")
-    })
+            .detail("the records of a service could not be read")),
+    }
 }
 
 /// Repeats an audit until its report is final, `wait` has elapsed, or the front door shuts down.
-async fn repeat<R, F: Future<Output = Result<R, Problem>>>(
+async fn poll_until_final<R, F: Future<Output = Result<R, Problem>>>(
     state: &AppState,
     wait: Option<Wait>,
     audit: impl Fn() -> F,
     is_final: impl Fn(&R) -> bool,
 ) -> Result<R, Problem> {
-    let deadline = Instant::now() + wait.unwrap_or_default().0;
-    let mut pause = PAUSE_MIN;
+    let Wait(wait) = wait.unwrap_or_default();
+    let deadline = Instant::now() + wait;
+    let mut backoff = BACKOFF_MIN;
     loop {
         let report = audit().await?;
         if is_final(&report) || Instant::now() >= deadline || state.shutdown.is_cancelled() {
             return Ok(report);
         }
-        sleep_until(deadline.min(Instant::now() + pause)).await;
-        pause = PAUSE_MAX.min(2 * pause);
+        sleep_until(deadline.min(Instant::now() + backoff)).await;
+        backoff = BACKOFF_MAX.min(2 * backoff);
     }
 }
 
-/// Audits once. The permit is released on return, so a waiting client does not block other audits.
-async fn audit(state: &AppState, event_id: &EventId) -> Result<AuditReport, Problem> {
+/// Audits an event once. The permit is released on return, so a polling client does not block other audits.
+async fn audit_event(state: &AppState, event_id: &EventId) -> Result<AuditReport, Problem> {
     let _permit = acquire_permit(state).await?;
     let (mut report, _) = records::audit(&state.services, event_id).await?;
     for invariant in report.invariants.values_mut() {
@@ -145,6 +150,7 @@ async fn audit(state: &AppState, event_id: &EventId) -> Result<AuditReport, Prob
     Ok(report)
 }
 
+/// Like [`audit_event`], for the whole shop.
 async fn audit_shop(state: &AppState) -> Result<ShopReport, Problem> {
     let _permit = acquire_permit(state).await?;
     let mut report = records::audit_shop(&state.services).await;
@@ -155,12 +161,13 @@ async fn audit_shop(state: &AppState) -> Result<ShopReport, Problem> {
     Ok(report)
 }
 
+/// Waits until the limit on concurrent audits allows another one.
 async fn acquire_permit(state: &AppState) -> Result<SemaphorePermit<'_>, Problem> {
-    let permit = tokio::time::timeout(PERMIT_TIMEOUT, state.audits.acquire()).await;
-    permit.ok().and_then(Result::ok).ok_or_else(|| {
-        ProblemKind::TooManyAudits
+    match tokio::time::timeout(PERMIT_TIMEOUT, state.audit_permits.acquire()).await {
+        Ok(Ok(permit)) => Ok(permit),
+        _ => Err(ProblemKind::TooManyAudits
             .problem()
             .retry_after(Duration::from_secs(5))
-            .detail("too many audits are running; retry later")
-    })
+            .detail("too many audits are running; retry later")),
+    }
 }

@@ -1,7 +1,7 @@
 //! Sets breakpoints for a presenter's purchase, by forwarding them to all instances of one service.
 //!
-//! A scene does the same for the page. This route lets `loadtest compare` pause a lock holder without taking
-//! the page over.
+//! A breakpoint pauses a request inside a critical section. The web page's step-by-step demo sets its own.
+//! This route lets `loadtest compare` pause a lock holder without taking the page over.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use ticketing_types::stepping::Step;
 use crate::state::AppState;
 use crate::upstream;
 
-/// The timeout per instance. It is much shorter than the breakpoints' lease.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout per instance. It is much shorter than the 15 seconds after which breakpoints expire.
+const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Set a purchase's breakpoints.
 ///
@@ -51,20 +51,26 @@ pub(super) async fn set(
     ApiPath(name): ApiPath<String>,
     request: Request,
 ) -> Result<Json<Option<Step>>, Problem> {
-    let service = name.split_once('.').and_then(|(service, _)| state.upstream(service)).ok_or_else(|| {
-        Problem::not_found("a breakpoint name must begin with a service and a dot, as in inventory.ana")
-    })?;
-    let request = upstream::copy(request).await?;
+    let service = name.split_once('.').and_then(|(service, _)| state.upstream(service));
+    let Some(service) = service else {
+        return Err(Problem::not_found(
+            "a breakpoint name must begin with a service and a dot, as in inventory.ana",
+        ));
+    };
+
+    let request = upstream::to_outgoing(request).await?;
     let instances = service.backends();
-    let calls = instances.iter().map(|instance| instance.send(&request, TIMEOUT));
+    let calls = instances.iter().map(|instance| instance.send(&request, INSTANCE_TIMEOUT));
     let mut steps = Vec::new();
     // Unreachable instances are skipped, because they get no purchase either.
     for response in join_all(calls).await.into_iter().flatten() {
         if !response.status().is_success() {
             return Err(Problem::decode(response.status(), response.headers(), response.body()));
         }
-        steps.push(serde_json::from_slice::<Option<Step>>(response.body()).ok().flatten());
+        let step: Option<Step> = serde_json::from_slice(response.body()).unwrap_or(None);
+        steps.push(step);
     }
+
     if steps.is_empty() {
         let detail = format!("no instance of {} responded; retry the request", service.name);
         return Err(ProblemKind::InstancesUnavailable
@@ -72,5 +78,6 @@ pub(super) async fn set(
             .retry_after(Duration::from_secs(1))
             .detail(detail));
     }
+    // Only the instance at which the purchase waits reports a step.
     Ok(Json(steps.into_iter().flatten().next()))
 }

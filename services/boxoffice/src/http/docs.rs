@@ -1,5 +1,5 @@
-//! The documentation of the API and of its errors. The files are part of this program, so it works without a
-//! network.
+//! Serves the API documentation: Swagger UI, the services' OpenAPI documents, and an explanation of each
+//! error. Swagger UI is built into this program, so it works without internet access.
 
 use axum::Router;
 use axum::extract::State;
@@ -9,28 +9,30 @@ use axum::routing::get;
 use service_kit::{ApiPath, Outgoing, Problem};
 use utoipa_swagger_ui::{Config, SwaggerUi, Url};
 
-use super::page::SCRIPT;
+use super::page::JAVASCRIPT_MEDIA_TYPE;
 use crate::domain::problems::explain;
 use crate::state::AppState;
 
 /// Swagger UI: `/docs/` to try the front door, and `/docs/services/` to read about the services behind it.
 pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    let services = Config::new([
+    let services_config = Config::new([
         Url::new("checkout", "/openapi/checkout.json"),
         Url::new("inventory", "/openapi/inventory.json"),
         Url::new("billing", "/openapi/billing.json"),
         Url::new("lock cluster", "/openapi/lock-cluster.json"),
         Url::new("payment gateway", "/openapi/gateway.json"),
     ])
-    // No "Execute": a browser cannot call the ports of these services.
+    // Hide the "Execute" button, because a browser cannot call the ports of these services.
     .supported_submit_methods(Vec::<String>::new())
-    // The default is a server on the internet.
+    // The default validator is a server on the internet.
     .validator_url("none");
-    let start = async || ([(header::CONTENT_TYPE, SCRIPT)], ticketing_page::DOCS_SCRIPT);
+
+    let initializer_script =
+        async || ([(header::CONTENT_TYPE, JAVASCRIPT_MEDIA_TYPE)], ticketing_page::DOCS_SCRIPT);
     Router::new()
         .merge(SwaggerUi::new("/docs"))
-        .route("/docs/swagger-initializer.js", get(start))
-        .merge(SwaggerUi::new("/docs/services").config(services))
+        .route("/docs/swagger-initializer.js", get(initializer_script))
+        .merge(SwaggerUi::new("/docs/services").config(services_config))
 }
 
 /// Explain an error type.
@@ -61,7 +63,10 @@ pub(super) async fn openapi_of(
     ApiPath(document): ApiPath<String>,
 ) -> Result<Response, Problem> {
     let upstream = document.strip_suffix(".json").and_then(|name| state.upstream(name));
-    let upstream =
-        upstream.ok_or_else(|| Problem::not_found(format!("there is no OpenAPI document {document}")))?;
-    upstream.send(&Outgoing::get("/openapi.json"), true).await
+    let Some(upstream) = upstream else {
+        return Err(Problem::not_found(format!("there is no OpenAPI document {document}")));
+    };
+
+    let is_repeatable = true;
+    upstream.send(&Outgoing::get("/openapi.json"), is_repeatable).await
 }

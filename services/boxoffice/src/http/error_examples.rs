@@ -47,24 +47,32 @@ pub(super) struct Problem {
 
 /// Returns the body of an error response, with an example of each kind that its description names.
 pub(super) fn content(description: &str) -> Content {
-    let examples = description.split('`').skip(1).step_by(2).filter_map(example);
+    // Every second piece is between backticks.
+    let quoted_words = description.split('`').skip(1).step_by(2);
+    let examples = quoted_words.filter_map(example);
+
     // The keys are sorted, and Swagger UI preselects the first. The numbers keep the description's order.
-    let examples = examples.zip(1..).map(|(example, n)| (format!("{n:02}-{}", example.summary), example));
-    ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem"))).examples_from_iter(examples).build()
+    let numbered =
+        examples.zip(1..).map(|(example, number)| (format!("{number:02}-{}", example.summary), example));
+    ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem"))).examples_from_iter(numbered).build()
 }
 
+/// Builds the example of the error with this slug, such as `sold-out`. Returns `None` for a word that names
+/// no error.
 fn example(slug: &str) -> Option<Example> {
-    let Explanation { status, meaning, advice } = Explanation::of(slug)?;
+    let Explanation { status, meaning, advice } = Explanation::find(slug)?;
     let problem = match ProblemKind::from_slug(slug) {
-        Some(kind) => with_fields(kind),
+        Some(kind) => sample_problem(kind),
         None => service_kit::Problem::new(status.parse().ok()?, slug.to_owned()),
     };
+
     let first_sentence = meaning.split_inclusive(". ").next()?.trim_end().replace('`', "");
     let body = problem.detail(first_sentence).to_json();
     Some(ExampleBuilder::new().summary(slug).description(advice).value(Some(body)).build())
 }
 
-fn with_fields(kind: ProblemKind) -> service_kit::Problem {
+/// Returns an error of this kind, with sample values in its additional fields.
+fn sample_problem(kind: ProblemKind) -> service_kit::Problem {
     let problem = kind.problem();
     match kind {
         ProblemKind::InvalidRequest => {

@@ -1,4 +1,6 @@
 //! The public event routes: documents them for OpenAPI, and proxies their requests to inventory.
+//!
+//! An event is something that the shop sells tickets for, such as a concert.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -61,14 +63,17 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
     )
 )]
 pub(super) async fn create(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
-    let request = upstream::copy(request).await?;
+    let request = upstream::to_outgoing(request).await?;
     // Not idempotent: without an id, a retry would create a second event.
-    let response = state.inventory().send(&request, false).await?;
-    Ok(match extract::parse::<Parsed<CreateEvent>>(&request.body) {
-        Ok(Parsed(_, ignored)) => ignored.attach_to(response),
+    let is_repeatable = false;
+    let response = state.inventory().send(&request, is_repeatable).await?;
+
+    // The body is parsed here only to report its unknown fields in the header `Ignored-Input`.
+    match extract::parse::<Parsed<CreateEvent>>(&request.body) {
+        Ok(Parsed { ignored, .. }) => Ok(ignored.attach_to(response)),
         // Inventory's response already explains the error.
-        Err(_) => response,
-    })
+        Err(_) => Ok(response),
+    }
 }
 
 /// Get an event and its stock.

@@ -1,4 +1,8 @@
 //! Fault injection for all services: a fault point is armed on every instance that has it.
+//!
+//! A *fault point* is a named hook in a service's code. *Arming* it sets a rule, such as a delay, for the
+//! requests that reach it. A fault may have an [`Owner`]: the browser tab that armed it. It is then disarmed
+//! when that tab closes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,10 +21,10 @@ use utoipa::ToSchema;
 
 use crate::stage::{ForPage, Owner, Stage};
 use crate::state::AppState;
-use crate::upstream::{self, Upstream};
+use crate::upstream::{self, Backend, Upstream};
 
 /// The timeout per instance.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const INSTANCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A fault point, aggregated over all instances that have it.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -42,6 +46,20 @@ pub(super) struct PointView {
     armed: u64,
 }
 
+impl PointView {
+    /// Adds one instance's view of this point to the totals. The first rule is kept.
+    fn merge(&mut self, other: Self) {
+        self.point = other.point;
+        self.hits += other.hits;
+        self.fired += other.fired;
+        self.instances += 1;
+        if let Some(rule) = other.rule {
+            self.armed += 1;
+            self.rule.get_or_insert(rule);
+        }
+    }
+}
+
 /// The fault points of all services.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub(super) struct FaultsView {
@@ -60,41 +78,33 @@ pub(super) struct FaultsView {
     responses((status = 200, body = FaultsView, description = "The points of all instances"))
 )]
 pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
-    let instances: Vec<_> =
-        state.services.iter().chain([&state.nodes]).flat_map(Upstream::backends).collect();
-    let calls = instances.iter().map(async |instance| {
-        let response = instance.send(&Outgoing::get("/v1/faults"), TIMEOUT).await.ok();
-        (
-            instance.url(),
-            response.and_then(|response| serde_json::from_slice::<FaultsView>(response.body()).ok()),
-        )
-    });
-    let mut all = FaultsView::default();
+    let instances: Vec<_> = state.upstreams().flat_map(Upstream::backends).collect();
+    let views = join_all(instances.iter().map(|instance| read_faults(instance))).await;
+
+    let mut combined = FaultsView::default();
     let mut points: BTreeMap<String, PointView> = BTreeMap::new();
-    for (url, view) in join_all(calls).await {
+    for (instance, view) in instances.iter().zip(views) {
         let Some(view) = view else {
-            all.unreachable.push(url.to_owned());
+            combined.unreachable.push(instance.url().to_owned());
             continue;
         };
-        all.enabled |= view.enabled;
+        combined.enabled |= view.enabled;
         for mut point in view.points {
             if let Some(scope) = point.rule.as_mut().and_then(|rule| rule.get_mut("scope")) {
                 // This list is public, and the scope may be a purchase's id, which is enough to cancel it.
                 *scope = shorten_uuids(scope.as_str().unwrap_or_default()).into();
             }
-            let sum = points.entry(point.point.clone()).or_default();
-            sum.point = point.point;
-            sum.hits += point.hits;
-            sum.fired += point.fired;
-            sum.instances += 1;
-            if point.rule.is_some() {
-                sum.armed += 1;
-            }
-            sum.rule = sum.rule.take().or(point.rule);
+            points.entry(point.point.clone()).or_default().merge(point);
         }
     }
-    all.points = points.into_values().collect();
-    Json(all)
+    combined.points = points.into_values().collect();
+    Json(combined)
+}
+
+/// Reads one instance's fault points. Returns `None` without a valid response.
+async fn read_faults(instance: &Backend) -> Option<FaultsView> {
+    let response = instance.send(&Outgoing::get("/v1/faults"), INSTANCE_TIMEOUT).await.ok()?;
+    serde_json::from_slice(response.body()).ok()
 }
 
 /// Inject a fault.
@@ -164,51 +174,62 @@ async fn send_to_all(
     request: Request,
 ) -> Result<Response, Problem> {
     let Some(upstream) = state.upstream_of_fault(&point) else {
-        let known: Vec<_> =
-            state.services.iter().map(|service| service.name).chain(["raft", "lock"]).collect();
-        return Err(ProblemKind::UnknownFaultPoint
-            .problem()
-            .detail(format!(
-                "unknown fault point {point:?}; expected <service>.<place>, as listed by GET /v1/faults"
-            ))
-            .with("known", known));
+        return Err(unknown_point(&state, &point));
     };
-    let request = upstream::copy(request).await?;
+    let request = upstream::to_outgoing(request).await?;
+
     let mut owners = stage.fault_owners().await;
     // Record the owner first. If the page closes now, this handler is dropped, and some instances may already
     // have the rule.
-    let is_for_page = owner.is_some();
-    let earlier_owner = owner.and_then(|owner| owners.insert(point.clone(), owner));
+    let has_owner = owner.is_some();
+    let previous_owner = owner.and_then(|owner| owners.insert(point.clone(), owner));
+
     let instances = upstream.backends();
-    let calls =
-        instances.iter().map(async |instance| (instance.url(), instance.send(&request, TIMEOUT).await));
-    let mut done = None;
+    let calls = instances
+        .iter()
+        .map(async |instance| (instance.url(), instance.send(&request, INSTANCE_TIMEOUT).await));
+    let mut success = None;
     let mut unreachable = Vec::new();
     for (url, response) in join_all(calls).await {
         match response {
-            Ok(response) if response.status().is_success() => done = Some(response),
-            Ok(refusal) => {
-                if is_for_page {
-                    owners.remove(&point);
-                    owners.extend(earlier_owner.map(|owner| (point, owner)));
+            Ok(response) if response.status().is_success() => success = Some(response),
+            Ok(rejection) => {
+                if has_owner {
+                    // Undo the change of owner.
+                    match previous_owner {
+                        Some(owner) => owners.insert(point, owner),
+                        None => owners.remove(&point),
+                    };
                 }
-                return Ok(refusal.map(Body::from));
+                return Ok(rejection.map(Body::from));
             }
             Err(_) => unreachable.push(url),
         }
     }
-    if done.is_some() && !is_for_page {
+
+    // A request without an owner has replaced or removed the rule, so the previous owner no longer has it.
+    if success.is_some() && !has_owner {
         owners.remove(&point);
     }
-    match done {
-        Some(response) if unreachable.is_empty() => Ok(response.map(Body::from)),
-        _ => Err(ProblemKind::InstancesUnavailable
-            .problem()
-            .retry_after(Duration::from_secs(1))
-            .detail(format!(
-                "{} did not respond; retry the request",
-                if instances.is_empty() { upstream.name.to_owned() } else { unreachable.join(", ") }
-            ))
-            .with("unreachable", unreachable)),
+    if let Some(response) = success
+        && unreachable.is_empty()
+    {
+        return Ok(response.map(Body::from));
     }
+
+    let names = if instances.is_empty() { upstream.name.to_owned() } else { unreachable.join(", ") };
+    Err(ProblemKind::InstancesUnavailable
+        .problem()
+        .retry_after(Duration::from_secs(1))
+        .detail(format!("{names} did not respond; retry the request"))
+        .with("unreachable", unreachable))
+}
+
+/// Returns the error for a fault point whose prefix is unknown.
+fn unknown_point(state: &AppState, point: &str) -> Problem {
+    let prefixes: Vec<_> =
+        state.services.iter().map(|service| service.name).chain(["raft", "lock"]).collect();
+    let detail =
+        format!("unknown fault point {point:?}; expected <service>.<place>, as listed by GET /v1/faults");
+    ProblemKind::UnknownFaultPoint.problem().detail(detail).with("known", prefixes)
 }

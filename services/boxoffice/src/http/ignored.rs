@@ -25,50 +25,57 @@ use utoipa::openapi::{OpenApi, RefOr};
 
 /// Prefixes of the headers that a client expects to affect its request. Matching by prefix also catches typos
 /// after it, as in `Lock-Stratgy`. Browsers and proxies add many other headers, which no client relies on.
-const RELIED_ON: [&str; 8] = ["idempoten", "lock", "strateg", "charge", "payment", "fault", "if-", "prefer"];
+const SIGNIFICANT_PREFIXES: [&str; 8] =
+    ["idempoten", "lock", "strateg", "charge", "payment", "fault", "if-", "prefer"];
 /// Limits on the number of names and the bytes per name. Proxies reject a response with 4 KiB of headers.
 const NAMES_MAX: usize = 10;
 const NAME_LEN_MAX: usize = 64;
 /// Marks a truncated name or list.
-const MORE: &str = "...";
+const ELLIPSIS: &str = "...";
 /// The characters to escape. A name is client input, and may contain a comma, a newline or a terminal escape.
-const ENCODED: &AsciiSet =
+const ESCAPED_CHARS: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'?').remove(b'/').remove(b'_').remove(b'-').remove(b'.').remove(b'~');
 
 /// The ignored parts of one request: `?name` for a query parameter, `/name` for a field, `name` for a
 /// header, and `body` for the whole body.
 #[derive(Clone, Default)]
-pub(super) struct Ignored(Vec<String>);
+pub(super) struct Ignored {
+    names: Vec<String>,
+}
 
 impl Ignored {
     /// Passes the names that a handler has found to [`KnownInput::report_ignored`].
     pub(super) fn attach_to(self, mut response: Response) -> Response {
-        if !self.0.is_empty() {
+        if !self.names.is_empty() {
             response.extensions_mut().insert(self);
         }
         response
     }
 
     fn add(&mut self, name: String) {
-        // One more than the limit shows that it was exceeded.
-        if self.0.len() <= NAMES_MAX && !self.0.contains(&name) {
-            self.0.push(name);
+        // Keep one name more than the limit, so that `write_header` can tell that the list is truncated.
+        if self.names.len() <= NAMES_MAX && !self.names.contains(&name) {
+            self.names.push(name);
         }
     }
 
     /// Writes the header, merging these names with those reported by the handler and the upstream service.
     fn write_header(mut self, mut response: Response) -> Response {
-        if let Some(Ok(of_service)) = response.headers().get(IGNORED_INPUT).map(HeaderValue::to_str) {
-            self.add(of_service.to_owned());
+        if let Some(header) = response.headers().get(IGNORED_INPUT)
+            && let Ok(from_service) = header.to_str()
+        {
+            self.add(from_service.to_owned());
         }
-        let Self(fields) = response.extensions_mut().remove().unwrap_or_default();
-        self.0.extend(fields);
-        if self.0.is_empty() {
+        if let Some(from_handler) = response.extensions_mut().remove::<Self>() {
+            self.names.extend(from_handler.names);
+        }
+        if self.names.is_empty() {
             return response;
         }
-        let mut names: Vec<_> = self.0.iter().take(NAMES_MAX).map(|name| encode(name)).collect();
-        if self.0.len() > NAMES_MAX {
-            names.push(MORE.to_owned());
+
+        let mut names: Vec<_> = self.names.iter().take(NAMES_MAX).map(|name| encode(name)).collect();
+        if self.names.len() > NAMES_MAX {
+            names.push(ELLIPSIS.to_owned());
         }
         let value = HeaderValue::try_from(names.join(", ")).expect("encoded names are visible ASCII");
         response.headers_mut().insert(IGNORED_INPUT, value);
@@ -77,30 +84,37 @@ impl Ignored {
 }
 
 /// A JSON body, and those of its fields that `T` does not have.
-pub(super) struct Parsed<T>(pub(super) T, pub(super) Ignored);
+pub(super) struct Parsed<T> {
+    pub(super) body: T,
+    pub(super) ignored: Ignored,
+}
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Parsed<T> {
-    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut ignored = Ignored::default();
-        let body = serde_ignored::deserialize(json, |field| ignored.add(pointer(&field)))?;
-        Ok(Self(body, ignored))
+        let body = serde_ignored::deserialize(deserializer, |field| ignored.add(json_pointer(&field)))?;
+        Ok(Self { body, ignored })
     }
 }
 
 /// The inputs that each API route reads, by path. Pages are excluded, because their scripts read the query.
-pub(crate) struct KnownInput(HashMap<String, Vec<Route>>);
+pub(crate) struct KnownInput {
+    routes_by_path: HashMap<String, Vec<Route>>,
+}
 
+/// The inputs that one method of a path reads.
 struct Route {
     method: Method,
-    parameters: Vec<String>,
+    query_parameters: Vec<String>,
     headers: Vec<String>,
     reads_body: bool,
 }
 
 impl KnownInput {
-    pub(crate) fn of(document: &OpenApi) -> Self {
-        let mut paths: HashMap<_, Vec<_>> = HashMap::new();
+    pub(crate) fn from_document(document: &OpenApi) -> Self {
+        let mut routes_by_path: HashMap<_, Vec<_>> = HashMap::new();
         for (path, item) in &document.paths.paths {
+            let routes = routes_by_path.entry(path.clone()).or_default();
             for (method, operation) in [
                 (Method::GET, &item.get),
                 (Method::HEAD, &item.get),
@@ -108,18 +122,19 @@ impl KnownInput {
                 (Method::POST, &item.post),
                 (Method::DELETE, &item.delete),
             ] {
-                let route = operation.as_ref().map(|operation| Route::of(method, operation));
-                paths.entry(path.clone()).or_default().extend(route);
+                if let Some(operation) = operation {
+                    routes.push(Route::new(method, operation));
+                }
             }
         }
-        Self(paths)
+        Self { routes_by_path }
     }
 
     /// Adds the header to the responses of these routes.
     pub(crate) fn report_ignored(self, routes: Router) -> Router {
         let known = Arc::new(self);
         routes.layer(around(move |request| {
-            let ignored = known.route(request).map(|route| route.ignores(request)).unwrap_or_default();
+            let ignored = known.route(request).map(|route| route.find_ignored(request)).unwrap_or_default();
             move |response| ignored.write_header(response)
         }))
     }
@@ -127,72 +142,83 @@ impl KnownInput {
     fn route(&self, request: &Request) -> Option<&Route> {
         let path = request.extensions().get::<MatchedPath>()?.as_str();
         // The document writes the wildcard `{*name}` as `{name}`.
-        let routes = self.0.get(path).or_else(|| self.0.get(&path.replace("{*", "{")))?;
+        let routes =
+            self.routes_by_path.get(path).or_else(|| self.routes_by_path.get(&path.replace("{*", "{")))?;
         routes.iter().find(|route| route.method == request.method())
     }
 }
 
 impl Route {
-    fn of(method: Method, operation: &Operation) -> Self {
-        let names_in = |place: ParameterIn| {
+    fn new(method: Method, operation: &Operation) -> Self {
+        let names_in = |location: ParameterIn| {
             let names = operation.parameters.iter().flatten().filter_map(|parameter| match parameter {
-                RefOr::T(parameter) if parameter.parameter_in == place => Some(parameter.name.clone()),
+                RefOr::T(parameter) if parameter.parameter_in == location => Some(parameter.name.clone()),
                 _ => None,
             });
             names.collect()
         };
         Self {
             method,
-            parameters: names_in(ParameterIn::Query),
+            query_parameters: names_in(ParameterIn::Query),
             headers: names_in(ParameterIn::Header),
             reads_body: operation.request_body.is_some(),
         }
     }
 
-    fn ignores(&self, request: &Request) -> Ignored {
+    /// Returns the parts of the request that this route does not read.
+    fn find_ignored(&self, request: &Request) -> Ignored {
         let mut ignored = Ignored::default();
+
         let Query(query) = Query::<Vec<(String, String)>>::try_from_uri(request.uri()).unwrap_or_default();
         for (name, _) in query {
-            if !self.parameters.contains(&name) {
+            if !self.query_parameters.contains(&name) {
                 ignored.add(format!("?{name}"));
             }
         }
+
         for (name, value) in request.headers() {
             // Postman sends every documented header, even an empty one.
-            if !value.is_empty()
-                && is_relied_on(name)
-                && !self.headers.iter().any(|read| name == read.as_str())
-            {
+            if value.is_empty() || !is_significant(name) {
+                continue;
+            }
+            let is_known = self.headers.iter().any(|known| name == known.as_str());
+            if !is_known {
                 ignored.add(name.to_string());
             }
         }
-        if !self.reads_body && !request.body().is_end_stream() {
+
+        let has_body = !request.body().is_end_stream();
+        if has_body && !self.reads_body {
             ignored.add("body".to_owned());
         }
         ignored
     }
 }
 
-fn is_relied_on(header: &HeaderName) -> bool {
+/// Whether a client would expect this header to have an effect.
+fn is_significant(header: &HeaderName) -> bool {
     let name = header.as_str().trim_start_matches("x-");
-    RELIED_ON.iter().any(|start| name.starts_with(start))
+    SIGNIFICANT_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns the JSON pointer of a field (RFC 6901), as in the error `invalid-request`.
-fn pointer(path: &Path) -> String {
+fn json_pointer(path: &Path) -> String {
     match path {
         Path::Root => String::new(),
-        Path::Seq { parent, index } => format!("{}/{index}", pointer(parent)),
+        Path::Seq { parent, index } => format!("{}/{index}", json_pointer(parent)),
         Path::Map { parent, key } => {
-            format!("{}/{}", pointer(parent), key.replace('~', "~0").replace('/', "~1"))
+            let escaped_key = key.replace('~', "~0").replace('/', "~1");
+            format!("{}/{escaped_key}", json_pointer(parent))
         }
         Path::Some { parent } | Path::NewtypeStruct { parent } | Path::NewtypeVariant { parent } => {
-            pointer(parent)
+            json_pointer(parent)
         }
     }
 }
 
+/// Truncates and percent-encodes a name for the header.
 fn encode(name: &str) -> String {
     let (shown, rest) = name.split_at(name.floor_char_boundary(NAME_LEN_MAX));
-    format!("{}{}", utf8_percent_encode(shown, ENCODED), if rest.is_empty() { "" } else { MORE })
+    let suffix = if rest.is_empty() { "" } else { ELLIPSIS };
+    format!("{}{suffix}", utf8_percent_encode(shown, ESCAPED_CHARS))
 }

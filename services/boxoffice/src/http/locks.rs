@@ -1,8 +1,10 @@
-//! Shows the lock cluster and its locks. Everything that changes them is on the members' own ports.
+//! Read-only routes for the lock cluster and its locks. Those that change them are on the members' own ports.
 //!
 //! These routes are public. Billing's lock names contain purchase ids, which are enough to cancel a purchase.
 //! So a list shows only the end of such an id, and cannot be filtered by a prefix of it.
 
+use std::cmp::Reverse;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
@@ -17,12 +19,12 @@ use ticketing_types::id::shorten_uuids;
 use utoipa::ToSchema;
 
 use crate::state::AppState;
-use crate::upstream;
+use crate::upstream::{self, Backend};
 
 /// The prefix of billing's lock names. A purchase id follows.
-const PAYMENT: &str = "payment/";
+const PAYMENT_LOCK_PREFIX: &str = "payment/";
 /// The timeout per member.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A member's view of the cluster, and its host.
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -45,7 +47,7 @@ struct MemberRoundTrip {
 
 /// The part of a list's query that the front door checks. The member checks the rest.
 #[derive(Deserialize)]
-pub(super) struct Search {
+pub(super) struct ListQuery {
     #[serde(default)]
     prefix: String,
 }
@@ -61,7 +63,7 @@ pub(super) async fn cluster(
     State(state): State<AppState>,
     request: Request,
 ) -> Result<Json<NodeStatus>, Problem> {
-    read(&state, request).await.map(Json)
+    query_cluster(&state, request).await.map(Json)
 }
 
 /// List the locks that have a holder or waiters.
@@ -88,16 +90,17 @@ pub(super) async fn cluster(
 )]
 pub(super) async fn list(
     State(state): State<AppState>,
-    ApiQuery(Search { prefix }): ApiQuery<Search>,
+    ApiQuery(ListQuery { prefix }): ApiQuery<ListQuery>,
     request: Request,
 ) -> Result<Json<LockList>, Problem> {
     // Prefix searches would reveal an id one character at a time.
-    if prefix.strip_prefix(PAYMENT).is_some_and(|id| !id.is_empty()) {
-        let reason = format!("payment ids are secret; use the prefix {PAYMENT} or an exact name");
+    if prefix.strip_prefix(PAYMENT_LOCK_PREFIX).is_some_and(|id| !id.is_empty()) {
+        let reason = format!("payment ids are secret; use the prefix {PAYMENT_LOCK_PREFIX} or an exact name");
         return Err(Problem::invalid("/prefix", reason));
     }
-    let mut list: LockList = read(&state, request).await?;
-    for lock in list.locks.iter_mut().filter(|lock| lock.name.starts_with(PAYMENT)) {
+
+    let mut list: LockList = query_cluster(&state, request).await?;
+    for lock in list.locks.iter_mut().filter(|lock| lock.name.starts_with(PAYMENT_LOCK_PREFIX)) {
         lock.name = shorten_uuids(&lock.name);
     }
     Ok(Json(list))
@@ -117,37 +120,47 @@ pub(super) async fn list(
     )
 )]
 pub(super) async fn show(State(state): State<AppState>, request: Request) -> Result<Json<Lock>, Problem> {
-    read(&state, request).await.map(Json)
+    query_cluster(&state, request).await.map(Json)
 }
 
-/// Tries the members in order of health, preferring the last known leader. Only the fields of `T` reach the
-/// client.
-async fn read<T: DeserializeOwned>(state: &AppState, request: Request) -> Result<T, Problem> {
-    let mut request = upstream::copy(request).await?;
+/// Tries the members in turn until one serves the request. Only the fields of `T` reach the client.
+async fn query_cluster<T: DeserializeOwned>(state: &AppState, request: Request) -> Result<T, Problem> {
+    let mut request = upstream::to_outgoing(request).await?;
     // A `HEAD` response would have no body to parse.
     request.method = Method::GET;
-    let leader = state.leader();
-    let mut nodes = state.nodes.backends();
-    nodes.sort_by_cached_key(|node| {
-        (node.status(), leader.as_ref().is_none_or(|leader| leader.url() != node.url()))
-    });
-    let mut causes = Vec::new();
-    for node in nodes {
-        let cause = match node.send(&request, TIMEOUT).await {
+
+    let mut failures = Vec::new();
+    for member in members_by_preference(state) {
+        match member.send(&request, MEMBER_TIMEOUT).await {
             Ok(response) if response.status().is_success() => match serde_json::from_slice(response.body()) {
-                Ok(answer) => return Ok(answer),
-                Err(_) => "not a lock cluster response".to_owned(),
+                Ok(body) => return Ok(body),
+                Err(_) => failures.push("not a lock cluster response".to_owned()),
             },
-            Ok(response) => match Problem::decode(response.status(), response.headers(), response.body()) {
-                problem if problem.status == StatusCode::BAD_REQUEST => return Err(problem),
-                problem => problem.slug.to_string(),
-            },
-            Err(error) => error.to_string(),
-        };
-        causes.push(cause);
+            Ok(response) => {
+                let problem = Problem::decode(response.status(), response.headers(), response.body());
+                // The other members would reject an invalid request too.
+                if problem.status == StatusCode::BAD_REQUEST {
+                    return Err(problem);
+                }
+                failures.push(problem.slug.to_string());
+            }
+            Err(error) => failures.push(error.to_string()),
+        }
     }
+
     Err(ProblemKind::LockClusterUnavailable
         .problem()
         .retry_after(Duration::from_secs(1))
-        .detail(format!("no lock cluster member could serve the request ({})", causes.join("; "))))
+        .detail(format!("no lock cluster member could serve the request ({})", failures.join("; "))))
+}
+
+/// Sorts the members by health. Among equally healthy ones, the last known leader comes first.
+fn members_by_preference(state: &AppState) -> Vec<Arc<Backend>> {
+    let leader = state.leader();
+    let mut members = state.lock_cluster.backends();
+    members.sort_by_cached_key(|member| {
+        let is_leader = leader.as_ref().is_some_and(|leader| leader.url() == member.url());
+        (member.status(), Reverse(is_leader))
+    });
+    members
 }

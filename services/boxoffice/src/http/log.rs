@@ -1,4 +1,5 @@
-//! `GET /v1/cluster/log`: the last entries of each member, side by side.
+//! `GET /v1/cluster/log`: the last Raft log entries of each member (node) of the lock cluster, so that the
+//! web page can show them side by side.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 use crate::state::AppState;
 
 /// The timeout per member. Connections to a killed container hang instead of being refused.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -46,17 +47,26 @@ pub(super) async fn show(
     if from.is_some_and(i64::is_negative) {
         return Err(Problem::invalid("/from", "an index must be 0 or more"));
     }
+
     let query = from.map(|index| format!("?from={index}")).unwrap_or_default();
     let request = Outgoing::get(format!("/v1/cluster/log{query}"));
-    let responses = join_all(state.nodes.backends().iter().map(|node| node.send(&request, TIMEOUT))).await;
-    let mut nodes: Vec<LogTail> = responses
-        .iter()
-        .flatten()
-        .filter_map(|response| serde_json::from_slice(response.body()).ok())
-        .collect();
-    for action in nodes.iter_mut().flat_map(|node| &mut node.entries).flat_map(|entry| &mut entry.action) {
-        // A payment's lock name contains the purchase id, which is enough to cancel the purchase.
-        action.name = action.name.as_deref().map(shorten_uuids);
+    let members = state.lock_cluster.backends();
+    let responses = join_all(members.iter().map(|member| member.send(&request, MEMBER_TIMEOUT))).await;
+
+    let mut nodes = Vec::new();
+    for response in responses.into_iter().flatten() {
+        if let Ok(mut tail) = serde_json::from_slice(response.body()) {
+            redact_lock_names(&mut tail);
+            nodes.push(tail);
+        }
     }
     Ok(Json(Logs { nodes }))
+}
+
+/// Shortens the ids in lock names. This route is public, and a payment's lock name contains the purchase id,
+/// which is enough to cancel the purchase.
+fn redact_lock_names(tail: &mut LogTail) {
+    for action in tail.entries.iter_mut().flat_map(|entry| &mut entry.action) {
+        action.name = action.name.as_deref().map(shorten_uuids);
+    }
 }

@@ -1,4 +1,4 @@
-//! The front door's routes: its own, and those that it proxies to the services.
+//! The routes of the front door (the edge service): its own, and those that it proxies to the services.
 
 mod audit;
 mod breakpoints;
@@ -30,7 +30,7 @@ use utoipa_axum::routes;
 
 pub(crate) use self::curl_examples::CurlExamples;
 pub(crate) use self::ignored::KnownInput;
-pub(crate) use self::load_shedding::shed_before;
+pub(crate) use self::load_shedding::add_load_shedding;
 pub(crate) use self::origin::add_origin_to_document;
 use crate::domain::topology::Topology;
 use crate::page_files::PageFiles;
@@ -38,33 +38,33 @@ use crate::stage::{self, Stage};
 use crate::state::AppState;
 
 /// How long `?fresh=true` waits for the next health check.
-const NEXT_CHECK_WITHIN: Duration = Duration::from_secs(5);
+const NEXT_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state of the routes. A handler takes only the parts that it needs.
 #[derive(Clone)]
-struct Shared {
+struct RouterState {
     app: AppState,
     stage: Stage,
 }
 
-impl FromRef<Shared> for AppState {
-    fn from_ref(shared: &Shared) -> Self {
-        shared.app.clone()
+impl FromRef<RouterState> for AppState {
+    fn from_ref(state: &RouterState) -> Self {
+        state.app.clone()
     }
 }
 
-impl FromRef<Shared> for Stage {
-    fn from_ref(shared: &Shared) -> Self {
-        shared.stage.clone()
+impl FromRef<RouterState> for Stage {
+    fn from_ref(state: &RouterState) -> Self {
+        state.stage.clone()
     }
 }
 
-/// Returns all routes and their OpenAPI document. `token` is the presenter's.
+/// Returns all routes and their OpenAPI document.
 pub(crate) fn router(
     app: AppState,
     stage: Stage,
-    files: PageFiles,
-    token: Option<Secret>,
+    page_files: PageFiles,
+    presenter_token: Option<Secret>,
 ) -> (Router, utoipa::openapi::OpenApi) {
     let (router, document) = OpenApiRouter::with_openapi(openapi::Outline::openapi())
         .routes(routes!(events::list, events::create))
@@ -90,12 +90,15 @@ pub(crate) fn router(
         .routes(routes!(docs::problem))
         .merge(stage::routes().with_state(stage.clone()))
         .split_for_parts();
-    let document = openapi::complete(document, token.is_some());
-    let page = page::routes(files, app.public_url.clone());
-    let router = router.with_state(Shared { app, stage }).merge(docs::pages()).merge(page);
-    let guarded = router.layer(from_fn_with_state(token, presenter::authorize));
-    let open = page::typo_redirects().merge(events::other_methods()).merge(purchases::other_methods());
-    (guarded.merge(open), document)
+    let document = openapi::complete(document, presenter_token.is_some());
+
+    let page = page::routes(page_files, app.public_url.clone());
+    let router = router.with_state(RouterState { app, stage }).merge(docs::pages()).merge(page);
+    let guarded_routes = router.layer(from_fn_with_state(presenter_token, presenter::authorize));
+
+    // These routes only redirect or explain a mistake, so they are merged after the authorization layer.
+    let open_routes = page::typo_redirects().merge(events::other_methods()).merge(purchases::other_methods());
+    (guarded_routes.merge(open_routes), document)
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -116,9 +119,11 @@ struct TopologyQuery {
 )]
 async fn topology(State(state): State<AppState>, ApiQuery(query): ApiQuery<TopologyQuery>) -> Json<Topology> {
     if query.fresh == Some(true) {
-        _ = tokio::time::timeout(NEXT_CHECK_WITHIN, state.topology.subscribe().changed()).await;
+        _ = tokio::time::timeout(NEXT_CHECK_TIMEOUT, state.topology.subscribe().changed()).await;
     }
+
     let cluster = state.topology.borrow().cluster.clone();
     // Use the services' live health, which is newer than the last check: failed requests also update it.
-    Json(Topology { services: state.services.iter().map(|service| service.view()).collect(), cluster })
+    let services = state.services.iter().map(|service| service.view()).collect();
+    Json(Topology { services, cluster })
 }

@@ -11,11 +11,11 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, Secur
 use utoipa::openapi::{Content, OpenApi, RefOr, Response, ResponseBuilder, Schema};
 
 use super::error_examples::{self, Problem};
-use crate::domain::access_policy::{Caller, caller};
+use crate::domain::access_policy::{Caller, allowed_caller};
 use crate::domain::wait::Wait;
 
 /// The name of the presenter's security scheme.
-const PRESENTER: &str = "presenter";
+const PRESENTER_SCHEME: &str = "presenter";
 
 /// The document without its routes.
 #[derive(utoipa::OpenApi)]
@@ -56,13 +56,15 @@ const PRESENTER: &str = "presenter";
 )]
 pub(super) struct Outline;
 
-/// Adds the shared parts to the document generated from the handlers.
+/// Adds the shared parts to the document generated from the handlers. `has_token` says whether a presenter's
+/// token, the shop's admin password, is configured.
 pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     let components = document.components.get_or_insert_default();
     components.add_security_scheme("link", bearer.clone());
-    components.add_security_scheme(PRESENTER, bearer);
+    components.add_security_scheme(PRESENTER_SCHEME, bearer);
     components.schemas.values_mut().for_each(widen_seed);
+
     for (path, mut item) in std::mem::take(&mut document.paths.paths) {
         for (method, operation) in [
             (Method::GET, &mut item.get),
@@ -71,11 +73,8 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
             (Method::DELETE, &mut item.delete),
         ] {
             let Some(operation) = operation else { continue };
-            if caller(&method, &path, &HeaderMap::new()) == Caller::Presenter {
-                let token = SecurityRequirement::new(PRESENTER, Vec::<String>::new());
-                // An empty requirement makes the token optional.
-                let nothing = (!has_token).then(SecurityRequirement::default);
-                operation.security = Some(nothing.into_iter().chain([token]).collect());
+            if allowed_caller(&method, &path, &HeaderMap::new()) == Caller::Presenter {
+                operation.security = Some(presenter_security(has_token));
             }
             add_errors(operation);
         }
@@ -83,9 +82,21 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
         // accept.
         document.paths.paths.insert(path.replace("{*", "{"), item);
     }
-    add_health(&mut document);
+
+    add_health_routes(&mut document);
     sort_by_tag(&mut document);
     document
+}
+
+/// Returns the security requirements of a route that only the presenter may call.
+fn presenter_security(has_token: bool) -> Vec<SecurityRequirement> {
+    let token = SecurityRequirement::new(PRESENTER_SCHEME, Vec::<String>::new());
+    if has_token {
+        vec![token]
+    } else {
+        // An empty requirement makes the token optional.
+        vec![SecurityRequirement::default(), token]
+    }
 }
 
 /// Sorts the paths so that their examples work from top to bottom. Swagger UI sorts by tag itself, but
@@ -95,11 +106,12 @@ fn sort_by_tag(document: &mut OpenApi) {
     document.paths.paths.sort_by_cached_key(|path, item| {
         let operation = [&item.get, &item.put, &item.post, &item.delete].into_iter().flatten().next();
         let tag = operation.and_then(|operation| operation.tags.as_ref()?.first());
-        (tags.iter().position(|known| Some(&known.name) == tag), path.clone())
+        let tag_position = tags.iter().position(|known| Some(&known.name) == tag);
+        (tag_position, path.clone())
     });
 }
 
-/// utoipa describes a `u64` as `int64`, but a seed may use all 64 bits.
+/// Corrects the range of a `seed` field. utoipa describes a `u64` as `int64`, but a seed may use all 64 bits.
 fn widen_seed(schema: &mut RefOr<Schema>) {
     if let RefOr::T(Schema::Object(object)) = schema
         && let Some(RefOr::T(Schema::Object(seed))) = object.properties.get_mut("seed")
@@ -112,10 +124,13 @@ fn widen_seed(schema: &mut RefOr<Schema>) {
 /// Adds the errors that the operation shares with others, and the body of all its errors.
 fn add_errors(operation: &mut Operation) {
     let has_body = operation.request_body.is_some();
+    let has_input = has_body || operation.parameters.is_some();
+    let is_secured = operation.security.is_some();
+
     let responses = &mut operation.responses.responses;
     for (is_possible, status, description) in [
-        (has_body || operation.parameters.is_some(), "400", "`invalid-request`"),
-        (operation.security.is_some(), "401", "`unauthorized`: the presenter's token is missing or wrong"),
+        (has_input, "400", "`invalid-request`"),
+        (is_secured, "401", "`unauthorized`: the presenter's token is missing or wrong"),
         (has_body, "413", "`body-too-large`"),
         (has_body, "415", "`unsupported-media-type`"),
         (true, "503", "`overloaded`, or a service is unavailable: retry after `Retry-After`"),
@@ -124,10 +139,10 @@ fn add_errors(operation: &mut Operation) {
             responses.entry(status.to_owned()).or_insert_with(|| Response::new(description).into());
         }
     }
+
     for (status, response) in responses {
-        if status.starts_with(['4', '5'])
-            && let RefOr::T(response) = response
-        {
+        let is_error = status.starts_with(['4', '5']);
+        if is_error && let RefOr::T(response) = response {
             let body = error_examples::content(&response.description);
             response.content.insert(problem::MEDIA_TYPE.to_owned(), RefOr::T(body));
         }
@@ -135,16 +150,16 @@ fn add_errors(operation: &mut Operation) {
 }
 
 /// Describes the routes that [`service_kit::HttpService`] adds.
-fn add_health(document: &mut OpenApi) {
+fn add_health_routes(document: &mut OpenApi) {
     for (name, summary, media_type) in [
         ("healthz", "Check liveness: the front door is running.", "application/json"),
         ("readyz", "Check readiness: the shop can sell tickets.", "application/json"),
         ("metrics", "Get the front door's Prometheus metrics.", "text/plain"),
     ] {
-        let answer = ResponseBuilder::new().description("OK").content(media_type, Content::default());
+        let response = ResponseBuilder::new().description("OK").content(media_type, Content::default());
         let operation =
             OperationBuilder::new().tag("service").operation_id(Some(name)).summary(Some(summary));
-        let mut operation = operation.response("200", answer).build();
+        let mut operation = operation.response("200", response).build();
         if name == "readyz" {
             operation.responses.responses.insert("503".to_owned(), Response::new("`not-ready`").into());
         }

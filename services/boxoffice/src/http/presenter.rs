@@ -14,10 +14,14 @@ use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
 use service_kit::{Secret, bearer};
 
-use crate::domain::access_policy::{Caller, caller};
+use crate::domain::access_policy::{Caller, allowed_caller};
 use crate::state::AppState;
 
-const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec boxoffice cat \
+/// Headers that proxies add to a request.
+const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-forwarded-host"];
+
+/// The end of each 401 message.
+const TOKEN_LOCATION_HINT: &str = "Under Docker Compose, `docker compose exec boxoffice cat \
     /secrets/presenter` prints the token. On Kubernetes, `helm status` shows how to get it. Otherwise it \
     is set by PRESENTER_TOKEN or --presenter-token-file; without these, the shop's startup message says \
     where it is";
@@ -25,25 +29,28 @@ const WHERE_THE_TOKEN_IS: &str = "Under Docker Compose, `docker compose exec box
 /// Responds 401 if a request needs the presenter's token and lacks it. A front door without a token allows
 /// every request.
 pub(super) async fn authorize(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
-    if token.is_none() {
-        warn_of_proxy(request.headers());
-    }
+    let Some(token) = token else {
+        warn_if_proxied(request.headers());
+        return next.run(request).await;
+    };
+
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     // A request without a route continues, and gets 404.
-    let is_open = path.is_none_or(|path| caller(request.method(), path, request.headers()) == Caller::Anyone);
-    if is_open || token.is_none_or(|token| bearer::shows(request.headers(), &token)) {
+    let is_open =
+        path.is_none_or(|path| allowed_caller(request.method(), path, request.headers()) == Caller::Anyone);
+    if is_open || bearer::shows(request.headers(), &token) {
         return next.run(request).await;
     }
     bearer::unauthorized(&format!(
-        "this needs the presenter's token (Authorization: Bearer …). {WHERE_THE_TOKEN_IS}"
+        "this needs the presenter's token (Authorization: Bearer …). {TOKEN_LOCATION_HINT}"
     ))
 }
 
 /// Warns once if a request came through a proxy. Some tunnels replace the host name with `localhost`, so no
-/// error tells the presenter that the shop needs a setting.
-fn warn_of_proxy(headers: &HeaderMap) {
+/// error tells the presenter that the shop needs `--public-url`.
+fn warn_if_proxied(headers: &HeaderMap) {
     static WARNING: Once = Once::new();
-    if ["forwarded", "x-forwarded-for", "x-forwarded-host"].iter().any(|name| headers.contains_key(*name)) {
+    if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
         WARNING.call_once(|| {
             tracing::warn!(
                 "a request came through a tunnel or proxy, and everyone who reaches that can act as the \
@@ -81,12 +88,14 @@ struct SignedIn {
     )
 )]
 pub(super) async fn sign_in(State(state): State<AppState>, headers: HeaderMap) -> Response {
-    let Some(token) = state.link.as_ref().and_then(|link| link.redeem(&headers, Instant::now())) else {
+    let Some(token) = state.sign_in_link.as_ref().and_then(|link| link.redeem(&headers, Instant::now()))
+    else {
         return bearer::unauthorized(&format!(
             "this link is used, older than an hour, or from an earlier start; use the presenter's token. \
-             {WHERE_THE_TOKEN_IS}"
+             {TOKEN_LOCATION_HINT}"
         ));
     };
-    ([(header::CACHE_CONTROL, "no-store")], Json(SignedIn { token: token.expose().to_owned() }))
-        .into_response()
+
+    let body = SignedIn { token: token.expose().to_owned() };
+    ([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response()
 }

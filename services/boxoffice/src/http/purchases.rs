@@ -21,7 +21,7 @@ use crate::state::AppState;
 use crate::{example, upstream};
 
 /// The size limit for a purchase response.
-const SALE_LEN_MAX: usize = 1024 * 1024;
+const RESPONSE_LEN_MAX: usize = 1024 * 1024;
 
 /// Buy tickets.
 ///
@@ -44,22 +44,24 @@ pub(super) async fn buy(
     State(stage): State<Stage>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let _open = state.shedder.open()?;
-    let mut request = upstream::copy(request).await?;
-    let key = key_of(&request.headers);
+    let _in_flight = state.shedder.start_purchase()?;
+    let mut request = upstream::to_outgoing(request).await?;
+    let key = idempotency_key(&request.headers);
 
     // 1. Prepare the request. Reject an event that the presenter is selling step by step, create an example
     //    event if the cart names one, and add the strategies of a room (the sale for phones). An invalid
     //    request is forwarded unchanged, so that checkout explains the error. Unknown fields are not errors:
     //    `ignored` collects them for the response header `Ignored-Input`.
     let mut ignored = Ignored::default();
-    let mut forwarded = None;
-    if let Ok(Parsed::<BuyTickets>(order, unknown_fields)) = extract::parse(&request.body) {
+    let mut purchase_hashes = None;
+    if let Ok(Parsed { body: order, ignored: unknown_fields }) =
+        extract::parse::<Parsed<BuyTickets>>(&request.body)
+    {
         stage.admit(&order.items)?;
         if extract::is_json(&request.headers)
             && let Some(key) = &key
         {
-            forwarded = Some(state.shedder.identify(&order, key, &request.headers));
+            purchase_hashes = Some(state.shedder.identify(&order, key, &request.headers));
             example::create_events(state.inventory(), &order.items).await?;
         }
         add_room_strategies(&mut request.headers, &order.items);
@@ -69,15 +71,15 @@ pub(super) async fn buy(
     // 2. Forward the request to checkout. If its event is sold out, it first waits for a permit. It may be
     //    retried only if it has an idempotency key, by which checkout deduplicates it.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
-    let admitted = match forwarded {
-        Some(purchase) => state.shedder.admit(purchase).await,
+    let admission = match purchase_hashes {
+        Some(hashes) => state.shedder.admit(hashes).await,
         None => Ok(None),
     };
-    let response = match admitted {
+    let response = match admission {
         Ok(_permit) => state.checkout().send(&request, is_repeatable).await?,
         Err(overloaded) => overloaded.into_response(),
     };
-    let (head, body) = read(ignored.attach_to(response)).await?;
+    let (head, body) = buffer_response(ignored.attach_to(response)).await?;
 
     // 3. Show a new sale on the pages. A replayed response is not a new sale.
     let is_new_sale = head.status == StatusCode::CREATED && !head.headers.contains_key(IDEMPOTENT_REPLAYED);
@@ -86,14 +88,14 @@ pub(super) async fn buy(
     }
 
     // 4. Record whether the event's queue is full or the event is sold out, for load shedding.
-    if let Some(purchase) = forwarded {
-        state.shedder.record_response(purchase, &head, &body);
+    if let Some(hashes) = purchase_hashes {
+        state.shedder.record_response(hashes, &head, &body);
     }
     Ok(Response::from_parts(head, body.into()))
 }
 
-/// Handles the other methods of `/v1/purchases`, for guests too. A newcomer expects `GET` to list the
-/// purchases.
+/// Handles the other methods of `/v1/purchases`, without requiring a token. A newcomer expects `GET` to list
+/// the purchases.
 pub(super) fn other_methods() -> Router {
     Router::new().route("/v1/purchases", MethodRouter::new().fallback(method_not_allowed))
 }
@@ -160,28 +162,33 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
     )
 )]
 pub(super) async fn cancel(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
+    let request = upstream::to_outgoing(request).await?;
     // Cancelling is idempotent.
     let is_repeatable = true;
-    state.checkout().send(&upstream::copy(request).await?, is_repeatable).await
+    state.checkout().send(&request, is_repeatable).await
 }
 
-pub(super) fn key_of(headers: &HeaderMap) -> Option<IdempotencyKey> {
-    IdempotencyKey::parse(headers.get(IDEMPOTENCY_KEY)?.to_str().ok()?).ok()
+/// Returns the request's idempotency key, unless it is missing or invalid.
+pub(super) fn idempotency_key(headers: &HeaderMap) -> Option<IdempotencyKey> {
+    let text = headers.get(IDEMPOTENCY_KEY)?.to_str().ok()?;
+    IdempotencyKey::parse(text).ok()
 }
 
-/// Adds the strategies that the id of a room names, unless the buyer has chosen a strategy for the seats.
+/// Adds the strategy headers for a room, unless the buyer has chosen a lock strategy. A room is an event for
+/// the audience's phones, whose id names its strategies.
 fn add_room_strategies(headers: &mut HeaderMap, cart: &Cart) {
     if !headers.contains_key(LOCK_STRATEGY)
-        && let Some((seats, money)) = room_strategies(cart)
+        && let Some((lock_strategy, charge_strategy)) = room_strategies(cart)
     {
-        headers.insert(LOCK_STRATEGY, HeaderValue::from_static(seats.name()));
-        headers.entry(CHARGE_STRATEGY).or_insert(HeaderValue::from_static(money.name()));
+        headers.insert(LOCK_STRATEGY, HeaderValue::from_static(lock_strategy.name()));
+        headers.entry(CHARGE_STRATEGY).or_insert(HeaderValue::from_static(charge_strategy.name()));
     }
 }
 
-async fn read(response: Response) -> Result<(Parts, Bytes), Problem> {
+/// Reads a response's whole body, so that it can be both inspected and passed on.
+async fn buffer_response(response: Response) -> Result<(Parts, Bytes), Problem> {
     let (head, body) = response.into_parts();
-    let body = to_bytes(body, SALE_LEN_MAX).await.map_err(|error| {
+    let body = to_bytes(body, RESPONSE_LEN_MAX).await.map_err(|error| {
         Problem::outcome_unknown()
             .detail(format!("checkout's response was lost ({error}); retry with the same key"))
     })?;

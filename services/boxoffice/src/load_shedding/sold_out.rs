@@ -1,8 +1,8 @@
 //! [`SoldOutQueue`]: forwards only a few requests for sold-out events at once.
 //!
-//! Checkout answers these requests without a permit, but each costs CPU time. Hundreds of them would fill its
-//! scheduler's run queue, and a real purchase would wait behind them at each of its steps. So they wait here,
-//! where waiting costs nothing.
+//! Checkout exempts these requests from its admission control, but each costs CPU time. Hundreds of them
+//! would fill its scheduler's run queue, and a real purchase would wait behind them at each of its steps. So
+//! they wait here in the front door, where waiting costs nothing.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -19,15 +19,19 @@ pub(super) const WAITING_MAX: usize = 1024;
 /// After this wait, a request is forwarded without a permit. The permit holders may be stuck behind a lock.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long an event counts as sold out after checkout last said so. Its database may have been replaced.
-pub(super) const SOLD_OUT_FOR: Duration = Duration::from_secs(10);
+pub(super) const SOLD_OUT_TTL: Duration = Duration::from_secs(10);
 
+/// One queue for the requests of all sold-out events.
 pub(super) struct SoldOutQueue {
-    /// The admission queues whose event is sold out, and when each entry expires.
+    /// The hashes of checkout's admission queues whose event is sold out, and when each entry expires.
     sold_out: Mutex<HashMap<u64, Instant>>,
+    /// Enforces [`FORWARDED_MAX`].
     permits: Semaphore,
-    waiting: Semaphore,
+    /// Enforces [`WAITING_MAX`].
+    waiting_slots: Semaphore,
 }
 
+/// The error when [`WAITING_MAX`] requests are already waiting.
 #[derive(Debug)]
 pub(super) struct QueueFull;
 
@@ -36,27 +40,34 @@ impl SoldOutQueue {
         Self {
             sold_out: Mutex::default(),
             permits: Semaphore::new(FORWARDED_MAX),
-            waiting: Semaphore::new(WAITING_MAX),
+            waiting_slots: Semaphore::new(WAITING_MAX),
         }
     }
 
-    pub(super) fn note_sold_out(&self, queue: u64) {
+    /// Marks the event of an admission queue as sold out for [`SOLD_OUT_TTL`].
+    pub(super) fn note_sold_out(&self, queue_hash: u64) {
         let now = Instant::now();
         let mut sold_out = self.sold_out.lock();
-        let is_new = sold_out.insert(queue, now + SOLD_OUT_FOR).is_none();
+        let is_new = sold_out.insert(queue_hash, now + SOLD_OUT_TTL).is_none();
+        // Evict expired entries only when the map grows.
         if is_new {
-            sold_out.retain(|_, until| now < *until);
+            sold_out.retain(|_, expires_at| now < *expires_at);
         }
     }
 
-    /// Waits for a permit in FIFO order, if the event is sold out. `None` means that none is needed.
-    pub(super) async fn acquire(&self, queue: u64) -> Result<Option<SemaphorePermit<'_>>, QueueFull> {
-        let is_sold_out = self.sold_out.lock().get(&queue).is_some_and(|until| Instant::now() < *until);
+    /// Waits for a permit in FIFO order, if the event is sold out. `None` means that the request may be
+    /// forwarded without one: the event is not sold out, or [`WAIT_MAX`] has passed.
+    pub(super) async fn acquire(&self, queue_hash: u64) -> Result<Option<SemaphorePermit<'_>>, QueueFull> {
+        let is_sold_out =
+            self.sold_out.lock().get(&queue_hash).is_some_and(|expires_at| Instant::now() < *expires_at);
         if !is_sold_out {
             return Ok(None);
         }
-        let _waiting = self.waiting.try_acquire().map_err(|_| QueueFull)?;
-        let permit = timeout(WAIT_MAX, self.permits.acquire()).await.ok();
-        Ok(permit.map(|permit| permit.expect("the semaphore is never closed")))
+
+        let _slot = self.waiting_slots.try_acquire().map_err(|_| QueueFull)?;
+        match timeout(WAIT_MAX, self.permits.acquire()).await {
+            Ok(permit) => Ok(Some(permit.expect("the semaphore is never closed"))),
+            Err(_elapsed) => Ok(None),
+        }
     }
 }

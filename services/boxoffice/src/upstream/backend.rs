@@ -1,4 +1,5 @@
-//! [`Backend`]: an instance, and the front door's count of in-flight requests to it.
+//! [`Backend`]: one target of the front door's load balancer. It adds a count of in-flight requests to an
+//! [`Instance`], so that the least busy one can be chosen.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -16,6 +17,7 @@ use crate::domain::topology::{Health, InstanceView};
 pub(crate) struct Backend {
     instance: Arc<Instance>,
     http: reqwest::Client,
+    /// The `Authorization` header for every request. Only the lock cluster's members get one.
     authorization: Option<HeaderValue>,
     in_flight: AtomicUsize,
 }
@@ -47,17 +49,13 @@ impl Backend {
         request: &Outgoing,
         timeout: Duration,
     ) -> Result<axum::http::Response<Bytes>, NoResponse> {
-        // A drop guard decrements the count even if the request is cancelled.
-        struct InFlight<'a>(&'a AtomicUsize);
-        impl Drop for InFlight<'_> {
-            fn drop(&mut self) {
-                self.0.fetch_sub(1, Relaxed);
-            }
-        }
-        self.in_flight.fetch_add(1, Relaxed);
-        let _in_flight = InFlight(&self.in_flight);
+        let _in_flight = InFlightGuard::new(&self.in_flight);
+
         let mut request = request.clone();
-        request.headers.extend(self.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
+        if let Some(authorization) = &self.authorization {
+            request.headers.insert(header::AUTHORIZATION, authorization.clone());
+        }
+
         let mut response = self.instance.send(&self.http, &request, timeout).await?;
         *response.headers_mut() = headers_for_client(response.headers());
         Ok(response)
@@ -67,22 +65,41 @@ impl Backend {
         self.instance.status()
     }
 
-    /// The instance as the topology shows it.
+    /// Returns the instance's entry in `GET /v1/topology`.
     pub(crate) fn view(&self) -> InstanceView {
         let health = match self.status() {
             Status::Serving => Health::Up,
             Status::Stopping | Status::Unready | Status::Starting | Status::Silent => Health::Unready,
             Status::Unreachable => Health::Down,
         };
-        let instance = self.instance.name().map(str::to_owned);
-        let detail = self.instance.reason();
-        let is_other_service = self.instance.why_wrong().is_some();
-        InstanceView { url: self.url().to_owned(), instance, health, detail, is_other_service }
+        InstanceView {
+            url: self.url().to_owned(),
+            instance: self.instance.name().map(str::to_owned),
+            health,
+            detail: self.instance.reason(),
+            is_other_service: self.instance.why_wrong().is_some(),
+        }
     }
 
     /// Like [`Self::view`], but also says why an instance of `service` cannot sell although it is up.
     pub(crate) fn view_as(&self, service: &str) -> InstanceView {
         let view = self.view();
         InstanceView { detail: view.detail.or_else(|| self.instance.hindrance(service)), ..view }
+    }
+}
+
+/// Counts a request as in flight until it is dropped, so that a cancelled request is also subtracted.
+struct InFlightGuard<'a>(&'a AtomicUsize);
+
+impl<'a> InFlightGuard<'a> {
+    fn new(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, Relaxed);
+        Self(count)
+    }
+}
+
+impl Drop for InFlightGuard<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
     }
 }

@@ -27,27 +27,35 @@ const RESPONSE_HEADERS: [&str; 6] =
     ["content-type", "location", "retry-after", "served-by", IDEMPOTENT_REPLAYED, IGNORED_INPUT];
 
 /// Copies a client's request: reads its body, and keeps the headers that are for the service.
-pub(crate) async fn copy(request: Request) -> Result<Outgoing, Problem> {
+pub(crate) async fn to_outgoing(request: Request) -> Result<Outgoing, Problem> {
     let (parts, body) = request.into_parts();
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
+
     // Prevent path traversal: a URL with `..` or `\` would reach a different route than the one authorized.
-    let url = Url::parse(&format!("http://instance{target}"));
-    if url.is_ok_and(|url| url.path() != parts.uri.path()) {
+    // Parsing normalizes such a path, so a difference reveals it. The host is only a placeholder.
+    let normalized = Url::parse(&format!("http://instance{target}"));
+    if normalized.is_ok_and(|url| url.path() != parts.uri.path()) {
         return Err(Problem::not_found(format!("no route matches {}", parts.uri.path())));
     }
-    let headers = only(&parts.headers, &REQUEST_HEADERS);
-    Ok(Outgoing { method: parts.method, target, headers, body: read_body(body).await? })
+
+    let headers = keep_headers(&parts.headers, &REQUEST_HEADERS);
+    let body = read_body(body).await?;
+    Ok(Outgoing { method: parts.method, target, headers, body })
 }
 
 /// Returns those headers of a service's response that are for the client.
 pub(super) fn headers_for_client(headers: &HeaderMap) -> HeaderMap {
-    only(headers, &RESPONSE_HEADERS)
+    keep_headers(headers, &RESPONSE_HEADERS)
 }
 
-fn only(headers: &HeaderMap, names: &[&'static str]) -> HeaderMap {
-    let values =
-        |name| headers.get_all(name).iter().map(move |value| (HeaderName::from_static(name), value.clone()));
-    names.iter().copied().flat_map(values).collect()
+fn keep_headers(headers: &HeaderMap, allowed: &[&'static str]) -> HeaderMap {
+    let mut kept = HeaderMap::new();
+    for &name in allowed {
+        for value in headers.get_all(name) {
+            kept.append(HeaderName::from_static(name), value.clone());
+        }
+    }
+    kept
 }
 
 #[cfg(test)]
@@ -56,30 +64,36 @@ mod tests {
 
     use super::*;
 
+    /// Returns a request with three headers that must be dropped, and two that must be kept.
     fn request(path: &str) -> Request {
-        let request =
-            Request::builder().uri(path).header("connection", "keep-alive, x-mine").header("x-mine", "1");
-        let request = request.header("authorization", "Bearer presenter").header("lock-strategy", "raft");
-        let request = request.header("traceparent", service_kit::traces::new_traceparent());
-        request.body(Body::from("hello")).expect("a request")
+        Request::builder()
+            .uri(path)
+            .header("connection", "keep-alive, x-mine")
+            .header("x-mine", "1")
+            .header("authorization", "Bearer presenter")
+            .header("lock-strategy", "raft")
+            .header("traceparent", service_kit::traces::new_traceparent())
+            .body(Body::from("hello"))
+            .expect("a request")
     }
 
     #[tokio::test]
     async fn a_copy_has_only_the_headers_that_the_services_read() {
-        let copy = copy(request("/v1/events?limit=1")).await.expect("small");
-        assert_eq!(
-            copy.headers.keys().map(HeaderName::as_str).collect::<Vec<_>>(),
-            ["lock-strategy", "traceparent"]
-        );
-        assert_eq!((copy.target.as_str(), &copy.body[..]), ("/v1/events?limit=1", &b"hello"[..]));
+        let copy = to_outgoing(request("/v1/events?limit=1")).await.expect("small");
+
+        let header_names: Vec<_> = copy.headers.keys().map(HeaderName::as_str).collect();
+        assert_eq!(header_names, ["lock-strategy", "traceparent"]);
+        assert_eq!(copy.target, "/v1/events?limit=1");
+        assert_eq!(copy.body, "hello");
     }
 
     #[tokio::test]
     async fn path_traversal_is_rejected() {
-        for path in
-            ["/v1/events/..", "/v1/events/%2e%2e", "/v1/purchases/..\\x/cancel", "/v1/purchases/./cancel"]
-        {
-            assert_eq!(copy(request(path)).await.expect_err(path).slug, "not-found", "{path}");
+        let paths =
+            ["/v1/events/..", "/v1/events/%2e%2e", "/v1/purchases/..\\x/cancel", "/v1/purchases/./cancel"];
+        for path in paths {
+            let problem = to_outgoing(request(path)).await.expect_err(path);
+            assert_eq!(problem.slug, "not-found", "{path}");
         }
     }
 
@@ -87,6 +101,7 @@ mod tests {
     async fn a_body_over_64_kib_is_refused() {
         let body = Body::from(vec![b' '; 64 * 1024 + 1]);
         let request = Request::builder().uri("/").body(body).expect("a request");
-        assert_eq!(copy(request).await.expect_err("too large").slug, "body-too-large");
+        let problem = to_outgoing(request).await.expect_err("too large");
+        assert_eq!(problem.slug, "body-too-large");
     }
 }

@@ -1,4 +1,4 @@
-//! Checks I11: all services have consistent records of each purchase.
+//! Checks the audit's invariant I11: all services have consistent records of each purchase.
 //!
 //! A finished purchase's hold in inventory, payment in billing and ledger entries no longer change, so each
 //! must match the purchase. A finding names the purchase and the two records that disagree.
@@ -12,23 +12,27 @@ use ticketing_types::ProblemKind;
 use ticketing_types::audit::Invariant;
 use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
 use ticketing_types::checkout::{PurchaseDetails, PurchaseRecord, PurchaseStatus};
-use ticketing_types::gateway::{EntryKind, EntryRecord};
+use ticketing_types::gateway::{EntryKind, EntryRecord, LedgerTotals};
 use ticketing_types::inventory::{HoldDetails, HoldRecord, HoldStatus};
 use ticketing_types::plural;
 
-use super::findings::{Findings, name};
+use super::findings::{Findings, variant_name};
 use super::records::RecordIndex;
+use super::records::Service::{Billing, Checkout, Gateway, Inventory};
 
 /// `Err` says which two records disagree.
 type Comparison = Result<(), String>;
 
+/// Returns the verdict on I11 for one event.
 pub(super) fn records_agree(index: &RecordIndex<'_>) -> Invariant {
-    let mut findings = index.check(&["checkout", "inventory", "billing", "gateway"]);
-    let can_compare = findings.is_empty();
+    let mut findings = index.start_check(&[Checkout, Inventory, Billing, Gateway]);
+    let all_services_read = findings.is_empty();
+
     for (service, conflict) in index.records.conflicts() {
         findings.fail(format!("in {service}, {conflict}"));
     }
     if index.records.is_event_missing {
+        // A purchase gets its price when its seats are held, so a price proves that the event existed.
         for purchase in index.purchases().iter().filter(|purchase| purchase.amount_minor.is_some()) {
             findings.fail(format!(
                 "checkout has held seats for {}, but inventory has no such event",
@@ -36,22 +40,25 @@ pub(super) fn records_agree(index: &RecordIndex<'_>) -> Invariant {
             ));
         }
     }
-    if can_compare {
+    if all_services_read {
         find_holds_without_purchase(index, &mut findings);
         compare_purchases(index, &mut findings);
     }
+
     findings.verdict(format!(
         "{}, each consistent with its hold, its payment and the ledger",
         plural(index.purchases().len(), "purchase")
     ))
 }
 
-/// A client of inventory may hold seats without a purchase. But only a purchase sells them, or pays for them.
+/// Finds holds that were sold or paid for without a purchase. Merely holding seats needs no purchase, because
+/// a client may call inventory directly.
 fn find_holds_without_purchase(index: &RecordIndex<'_>, findings: &mut Findings) {
-    let purchases: HashSet<_> = index.purchases().iter().map(|purchase| purchase.id.as_str()).collect();
-    for HoldRecord { id, status, .. } in
-        index.holds().iter().filter(|hold| !purchases.contains(hold.id.as_str()))
-    {
+    let purchase_ids: HashSet<_> = index.purchases().iter().map(|purchase| purchase.id.as_str()).collect();
+    for HoldRecord { id, status, .. } in index.holds() {
+        if purchase_ids.contains(id.as_str()) {
+            continue;
+        }
         if *status == HoldStatus::Confirmed {
             findings.fail(format!("inventory has tickets for {id}, but checkout has no such purchase"));
         } else if !index.payments(id.as_str()).is_empty() {
@@ -64,15 +71,16 @@ fn find_holds_without_purchase(index: &RecordIndex<'_>, findings: &mut Findings)
 
 fn compare_purchases(index: &RecordIndex<'_>, findings: &mut Findings) {
     let mut without_details = 0;
-    for purchase in index.purchases().iter().filter(|purchase| purchase.status != PurchaseStatus::Pending) {
-        match FinishedPurchase::of(index, purchase).map(|case| case.compare(index)) {
-            Some(Ok(())) => {}
-            Some(Err(what)) => {
-                findings.fail(format!("{} is {}, and {what}", purchase.id, name(purchase.status)))
-            }
-            None => without_details += 1,
+    for purchase in index.finished() {
+        let Some(finished) = FinishedPurchase::gather(index, purchase) else {
+            without_details += 1;
+            continue;
+        };
+        if let Err(mismatch) = finished.compare(index) {
+            findings.fail(format!("{} is {}, and {mismatch}", purchase.id, variant_name(purchase.status)));
         }
     }
+
     if without_details > 0 {
         findings.unknown(format!(
             "a service running an older version sent incomplete records of {}",
@@ -89,12 +97,13 @@ struct FinishedPurchase<'a> {
     hold: Option<(&'a HoldRecord, &'a HoldDetails)>,
     /// A race without a lock can leave several rows of one payment.
     payments: Vec<(&'a PaymentRecord, &'a PaymentDetails)>,
+    /// The purchase's entries in the payment gateway's ledger.
     entries: &'a [EntryRecord],
 }
 
 impl<'a> FinishedPurchase<'a> {
-    /// Returns `None` if a service has not sent its details.
-    fn of(index: &RecordIndex<'a>, purchase: &'a PurchaseRecord) -> Option<Self> {
+    /// Looks up the purchase's records. Returns `None` if a service has not sent its details.
+    fn gather(index: &RecordIndex<'a>, purchase: &'a PurchaseRecord) -> Option<Self> {
         let hold = match index.hold(purchase) {
             Some(hold) => Some((hold, hold.details.as_ref()?)),
             None => None,
@@ -109,52 +118,54 @@ impl<'a> FinishedPurchase<'a> {
         Some(Self { purchase, details: purchase.details.as_ref()?, hold, payments, entries })
     }
 
+    /// Runs all comparisons, and stops at the first mismatch.
     fn compare(&self, index: &RecordIndex<'_>) -> Comparison {
         self.compare_hold(index)?;
         self.compare_requests()?;
         self.entries.iter().try_for_each(|entry| self.compare_entry(entry))?;
+
         // If a race left several rows, only one must match the purchase's outcome. The others stay as they
         // were.
         let outcomes = self.payments.iter().map(|(payment, details)| {
             self.compare_outcome(payment)?;
             self.compare_ledger(index, payment, details)
         });
-        outcomes.reduce(Result::or).unwrap_or_else(|| self.needs_no_payment())
+        outcomes.reduce(Result::or).unwrap_or_else(|| self.check_without_payment())
     }
 
     /// Compares checkout with inventory.
     fn compare_hold(&self, index: &RecordIndex<'_>) -> Comparison {
         let Self { purchase, details, .. } = self;
-        let Some((hold, held)) = self.hold else {
+        let Some((hold, hold_details)) = self.hold else {
             return require(
                 purchase.amount_minor.is_none(),
                 "checkout has held its seats, but inventory has no hold",
             );
         };
-        let sides = ["checkout", "inventory"];
-        same("buyer", sides, &purchase.buyer, &held.buyer)?;
-        same("number of seats", sides, purchase.quantity, hold.quantity)?;
-        same("strategy", sides, purchase.strategy, hold.strategy)?;
+
+        let sources = ["checkout", "inventory"];
+        require_equal("buyer", sources, &purchase.buyer, &hold_details.buyer)?;
+        require_equal("number of seats", sources, purchase.quantity, hold.quantity)?;
+        require_equal("strategy", sources, purchase.strategy, hold.strategy)?;
         // A purchase that is cancelled at once may end before checkout has saved the price.
         if let (Some(amount_minor), Some(currency)) = (purchase.amount_minor, details.currency) {
-            same("price", sides, amount_minor, held.amount.amount_minor())?;
-            same("currency", sides, currency, held.amount.currency())?;
+            require_equal("price", sources, amount_minor, hold_details.amount.amount_minor())?;
+            require_equal("currency", sources, currency, hold_details.amount.currency())?;
         }
         require(
-            details.ticket_ids == held.ticket_ids,
+            details.ticket_ids == hold_details.ticket_ids,
             "checkout and inventory have different tickets for it",
         )?;
-        match (purchase.status, held.is_cancelled) {
-            (PurchaseStatus::Cancelled, false) => Err("inventory has its tickets as valid".to_owned()),
-            (PurchaseStatus::Completed | PurchaseStatus::Rejected, true) => {
-                Err("inventory has its tickets as cancelled".to_owned())
-            }
-            // I6 covers holds that are past their expiry.
-            _ => require(
-                hold.status != HoldStatus::Placed || hold.expires_at <= index.now,
-                "inventory still holds its seats",
-            ),
+
+        if purchase.status == PurchaseStatus::Cancelled {
+            require(hold_details.is_cancelled, "inventory has its tickets as valid")?;
+        } else {
+            require(!hold_details.is_cancelled, "inventory has its tickets as cancelled")?;
         }
+
+        // I6 covers holds that are past their expiry.
+        let is_active = hold.status == HoldStatus::Placed && index.now < hold.expires_at;
+        require(!is_active, "inventory still holds its seats")
     }
 
     /// Compares checkout's payment request with what billing stored.
@@ -164,58 +175,66 @@ impl<'a> FinishedPurchase<'a> {
         if rows > 1 && strategy.never_charges_twice() {
             return Err(format!("billing has {rows} payments for it, although {strategy} allows one"));
         }
+
         for request in self.payments.iter().filter_map(|(_, details)| details.request.as_ref()) {
-            let (_, held) =
+            let (_, hold_details) =
                 self.hold.ok_or("billing was asked to charge for it, but inventory has no hold")?;
-            same("buyer", ["checkout", "billing"], &self.purchase.buyer, &request.buyer)?;
-            same("card", ["checkout", "billing"], self.details.card, request.card)?;
-            same("price", ["inventory", "billing"], held.amount, request.amount)?;
+            require_equal("buyer", ["checkout", "billing"], &self.purchase.buyer, &request.buyer)?;
+            require_equal("card", ["checkout", "billing"], self.details.card, request.card)?;
+            require_equal("price", ["inventory", "billing"], hold_details.amount, request.amount)?;
         }
         Ok(())
     }
 
     /// Compares one entry of the ledger with the purchase and its hold.
     fn compare_entry(&self, entry: &EntryRecord) -> Comparison {
-        let names_authorization = entry.authorization_id.as_ref().map(|id| self.has_authorization(id));
-        require(
-            names_authorization.unwrap_or(entry.kind != EntryKind::Capture),
-            "a ledger entry refers to an authorization that does not exist",
-        )?;
+        let has_valid_reference = match &entry.authorization_id {
+            Some(id) => self.has_authorization(id),
+            // Only a capture must name its authorization.
+            None => entry.kind != EntryKind::Capture,
+        };
+        require(has_valid_reference, "a ledger entry refers to an authorization that does not exist")?;
+
         match entry.card {
-            Some(card) => same("card", ["checkout", "the ledger"], self.details.card, card)?,
+            Some(card) => require_equal("card", ["checkout", "the ledger"], self.details.card, card)?,
             None => require(
                 matches!(entry.kind, EntryKind::Void | EntryKind::Refund),
                 "checkout has its card, but a ledger entry has none",
             )?,
         }
+
         if entry.kind == EntryKind::Void && entry.amount.amount_minor() == 0 {
             return Ok(());
         }
-        let (_, held) = self.hold.ok_or("the ledger has money for it, but inventory has no hold")?;
+        let (_, hold_details) = self.hold.ok_or("the ledger has money for it, but inventory has no hold")?;
         match entry.kind {
             // A refund may be partial. `compare_ledger` checks its amount.
-            EntryKind::Refund => {
-                same("currency", ["inventory", "the ledger"], held.amount.currency(), entry.amount.currency())
-            }
-            _ => same("price", ["inventory", "the ledger"], held.amount, entry.amount),
+            EntryKind::Refund => require_equal(
+                "currency",
+                ["inventory", "the ledger"],
+                hold_details.amount.currency(),
+                entry.amount.currency(),
+            ),
+            _ => require_equal("price", ["inventory", "the ledger"], hold_details.amount, entry.amount),
         }
     }
 
     /// Compares the purchase's outcome with its payment's status.
     fn compare_outcome(&self, payment: &PaymentRecord) -> Comparison {
         use PaymentStatus::{Captured, Declined, Voided};
-        let fits = match (self.purchase.status, self.purchase.reason.as_deref()) {
-            (PurchaseStatus::Rejected, _)
-                if self.purchase.problem_kind() == Some(ProblemKind::PaymentDeclined) =>
-            {
-                payment.status == Declined
-            }
-            (PurchaseStatus::Rejected, _) => matches!(payment.status, Voided | Declined),
-            // The shop cancelled the tickets because their payment failed.
-            (PurchaseStatus::Cancelled, Some(_)) => payment.status == Voided,
+        let was_declined = self.purchase.problem_kind() == Some(ProblemKind::PaymentDeclined);
+        let is_consistent = match self.purchase.status {
+            PurchaseStatus::Rejected if was_declined => payment.status == Declined,
+            PurchaseStatus::Rejected => matches!(payment.status, Voided | Declined),
+            // A reason means that the shop cancelled the tickets because their payment failed.
+            PurchaseStatus::Cancelled if self.purchase.reason.is_some() => payment.status == Voided,
             _ => payment.status == Captured,
         };
-        if fits { Ok(()) } else { Err(format!("billing has its payment as {}", name(payment.status))) }
+        if is_consistent {
+            Ok(())
+        } else {
+            Err(format!("billing has its payment as {}", variant_name(payment.status)))
+        }
     }
 
     /// Compares billing with the ledger.
@@ -227,62 +246,80 @@ impl<'a> FinishedPurchase<'a> {
     ) -> Comparison {
         let totals =
             index.ledger(self.purchase).ok_or("billing has a payment, but the ledger has no entry")?;
-        let sides = ["billing", "the ledger"];
-        same("captured amount", sides, payment.captured_minor, totals.captured_minor)?;
-        same("refunded amount", sides, payment.refunded_minor, totals.refunded_minor)?;
+        let sources = ["billing", "the ledger"];
+        require_equal("captured amount", sources, payment.captured_minor, totals.captured_minor)?;
+        require_equal("refunded amount", sources, payment.refunded_minor, totals.refunded_minor)?;
 
-        let has = |kind| self.entries.iter().any(|entry| entry.kind == kind);
-        let fits_status = match payment.status {
+        let has_entry = |kind| self.entries.iter().any(|entry| entry.kind == kind);
+        let entries_match_status = match payment.status {
             PaymentStatus::Captured => {
-                has(EntryKind::Capture) && !has(EntryKind::Decline) && !has(EntryKind::Void)
+                has_entry(EntryKind::Capture) && !has_entry(EntryKind::Decline) && !has_entry(EntryKind::Void)
             }
-            PaymentStatus::Declined => has(EntryKind::Decline) && !has(EntryKind::Authorize),
-            _ => has(EntryKind::Void) || totals.voided_authorizations > 0,
+            PaymentStatus::Declined => has_entry(EntryKind::Decline) && !has_entry(EntryKind::Authorize),
+            _ => has_entry(EntryKind::Void) || totals.voided_authorizations > 0,
         };
-        if !fits_status {
-            let kinds: Vec<_> = self.entries.iter().map(|entry| name(entry.kind)).collect();
+        if !entries_match_status {
+            let kinds: Vec<_> = self.entries.iter().map(|entry| variant_name(entry.kind)).collect();
             return Err(format!(
                 "its payment is {} in billing, but the ledger has: {}",
-                name(payment.status),
+                variant_name(payment.status),
                 kinds.join(", ")
             ));
         }
 
+        self.compare_authorization(payment, details, totals)?;
+        self.compare_refunds(details)
+    }
+
+    /// Checks that the ledger has at most one authorization, and that billing knows of it.
+    fn compare_authorization(
+        &self,
+        payment: &PaymentRecord,
+        details: &PaymentDetails,
+        totals: &LedgerTotals,
+    ) -> Comparison {
         if totals.authorizations > 1 {
             return Err(format!(
                 "billing knows one authorization, but the ledger has {}",
                 totals.authorizations
             ));
         }
-        // A void may overtake the authorization's response, so only a captured payment must know its id.
-        let knows_authorization = details.authorization_id.as_ref().map(|id| self.has_authorization(id));
-        require(
-            knows_authorization.unwrap_or(payment.status != PaymentStatus::Captured),
-            "billing and the ledger have different authorizations for it",
-        )?;
-        // Without a lock, the void and the request can be in different rows.
-        require(
-            self.payments.iter().any(|(_, row)| row.request.is_some()) || totals.authorizations == 0,
-            "the ledger has an authorization that billing was never asked for",
-        )?;
 
-        let refunds = self.entries.iter().filter(|entry| entry.kind == EntryKind::Refund);
-        let is_known = |entry: &EntryRecord| {
+        let ids_match = match &details.authorization_id {
+            Some(id) => self.has_authorization(id),
+            // A void may overtake the authorization's response, so only a captured payment must know its id.
+            None => payment.status != PaymentStatus::Captured,
+        };
+        require(ids_match, "billing and the ledger have different authorizations for it")?;
+
+        // Without a lock, the void and the request can be in different rows.
+        let was_requested = self.payments.iter().any(|(_, row)| row.request.is_some());
+        require(
+            was_requested || totals.authorizations == 0,
+            "the ledger has an authorization that billing was never asked for",
+        )
+    }
+
+    /// Checks that billing and the ledger list the same refunds.
+    fn compare_refunds(&self, details: &PaymentDetails) -> Comparison {
+        let ledger_refunds = || self.entries.iter().filter(|entry| entry.kind == EntryKind::Refund);
+        let is_in_billing = |entry: &EntryRecord| {
             details
                 .refunds
                 .iter()
-                .any(|refund| (refund.entry_id.as_ref(), refund.amount) == (Some(&entry.id), entry.amount))
+                .any(|refund| refund.entry_id.as_ref() == Some(&entry.id) && refund.amount == entry.amount)
         };
         require(
-            refunds.clone().count() == details.refunds.len() && refunds.clone().all(is_known),
+            ledger_refunds().count() == details.refunds.len() && ledger_refunds().all(is_in_billing),
             "billing and the ledger have different refunds for it",
         )
     }
 
-    fn needs_no_payment(&self) -> Comparison {
-        let was_asked = self.purchase.status != PurchaseStatus::Rejected
+    /// Checks a purchase for which billing has no payment.
+    fn check_without_payment(&self) -> Comparison {
+        let needs_payment = self.purchase.status != PurchaseStatus::Rejected
             || self.purchase.problem_kind() == Some(ProblemKind::PaymentDeclined);
-        require(!was_asked, "checkout has a payment response, but billing has no payment")?;
+        require(!needs_payment, "checkout has a payment response, but billing has no payment")?;
         require(self.entries.is_empty(), "the ledger has entries for it, but billing has no payment")
     }
 
@@ -291,10 +328,15 @@ impl<'a> FinishedPurchase<'a> {
     }
 }
 
-fn require(holds: bool, otherwise: &str) -> Comparison {
-    if holds { Ok(()) } else { Err(otherwise.to_owned()) }
+fn require(condition: bool, mismatch: &str) -> Comparison {
+    if condition { Ok(()) } else { Err(mismatch.to_owned()) }
 }
 
-fn same<T: PartialEq + Display>(what: &str, [here, there]: [&str; 2], one: T, other: T) -> Comparison {
-    if one == other { Ok(()) } else { Err(format!("its {what} is {one} in {here}, but {other} in {there}")) }
+/// Compares two copies of a field. `sources` names where `left` and `right` are stored.
+fn require_equal<T: PartialEq + Display>(field: &str, sources: [&str; 2], left: T, right: T) -> Comparison {
+    if left == right {
+        return Ok(());
+    }
+    let [left_source, right_source] = sources;
+    Err(format!("its {field} is {left} in {left_source}, but {right} in {right_source}"))
 }

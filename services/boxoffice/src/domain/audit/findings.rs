@@ -1,4 +1,5 @@
-//! Collects what a check finds, and turns it into a verdict with a sentence.
+//! [`Findings`]: collects what the audit finds while it checks one invariant, and turns that into a verdict
+//! (`pass`, `fail` or `unknown`) with an explanation.
 
 use std::fmt::Debug;
 
@@ -11,6 +12,7 @@ const QUOTED_MAX: usize = 3;
 #[derive(Default)]
 pub(super) struct Findings {
     violations: Vec<String>,
+    /// The reasons why the check is inconclusive.
     unknowns: Vec<String>,
 }
 
@@ -20,40 +22,47 @@ impl Findings {
     }
 
     /// Records a violation, which makes the verdict `fail`.
-    pub(super) fn fail(&mut self, what: String) {
-        self.violations.push(what);
+    pub(super) fn fail(&mut self, message: String) {
+        self.violations.push(message);
     }
 
     /// Records why the check is inconclusive. The verdict is then `unknown`, unless there is a violation.
-    pub(super) fn unknown(&mut self, what: String) {
-        self.unknowns.push(what);
+    pub(super) fn unknown(&mut self, message: String) {
+        self.unknowns.push(message);
     }
 
-    /// Records that two services' counts differ. That is a violation only if the sale is at rest.
-    pub(super) fn differ(&mut self, at_rest: bool, what: String) {
+    /// Records that two services' counts differ. That is a violation only if the sale is at rest, because
+    /// the services are not read at the same instant.
+    pub(super) fn mismatch(&mut self, at_rest: bool, message: String) {
         if at_rest {
-            self.fail(what)
+            self.fail(message)
         } else {
-            self.unknown(format!("{what}, but the sale is still in progress"))
+            self.unknown(format!("{message}, but the sale is still in progress"))
         }
     }
 
     /// Returns the verdict. `pass_detail` is its explanation if nothing was found.
     pub(super) fn verdict(self, pass_detail: String) -> Invariant {
-        let (verdict, found) = match (self.violations.is_empty(), self.unknowns.is_empty()) {
-            (true, true) => return Invariant { verdict: Verdict::Pass, detail: pass_detail },
-            (false, _) => (Verdict::Fail, self.violations),
-            (true, false) => (Verdict::Unknown, self.unknowns),
-        };
-        let mut detail = found.iter().take(QUOTED_MAX).map(String::as_str).collect::<Vec<_>>().join("; ");
-        if found.len() > QUOTED_MAX {
-            detail.push_str(&format!("; and {} more", found.len() - QUOTED_MAX));
+        if !self.violations.is_empty() {
+            Invariant { verdict: Verdict::Fail, detail: summarize(&self.violations) }
+        } else if !self.unknowns.is_empty() {
+            Invariant { verdict: Verdict::Unknown, detail: summarize(&self.unknowns) }
+        } else {
+            Invariant { verdict: Verdict::Pass, detail: pass_detail }
         }
-        Invariant { verdict, detail }
     }
 }
 
+/// Joins the first [`QUOTED_MAX`] messages, and says how many were left out.
+fn summarize(messages: &[String]) -> String {
+    if messages.len() <= QUOTED_MAX {
+        return messages.join("; ");
+    }
+    let (quoted, omitted) = messages.split_at(QUOTED_MAX);
+    format!("{}; and {} more", quoted.join("; "), omitted.len())
+}
+
 /// Returns an enum variant's name in lowercase.
-pub(super) fn name(variant: impl Debug) -> String {
+pub(super) fn variant_name(variant: impl Debug) -> String {
     format!("{variant:?}").to_lowercase()
 }

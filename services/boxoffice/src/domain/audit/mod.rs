@@ -19,14 +19,14 @@
 //! | I11 | the records of all services agree about each purchase | all four |
 //! | I12 | each sale, hold, payment and ledger entry belongs to an event; `shop.rs` checks it for the whole shop | all four |
 //!
-//! I9 (contention never causes a 5xx other than 503) leaves no records, so a round's buyers check it.
+//! I9 (contention never causes a 5xx other than 503) leaves no records, so the load test's buyers check it.
 //!
 //! If a service cannot be read, or a purchase is still pending, the invariants that depend on it are
 //! *unknown*, unless the other records already show a violation. An audit is complete when the sale is at
-//! rest.
+//! rest: no purchase is pending, and no seat is on hold.
 //!
 //! The services are read one after the other, so a purchase can begin or be cancelled in between. A `fail`
-//! therefore counts only after [`Records::read_again`].
+//! therefore counts only after [`Records::merge_second_read`].
 
 mod consistency;
 mod findings;
@@ -49,12 +49,17 @@ pub(crate) use statements::{Statement, Statements};
 
 /// Audits one event's records.
 pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>) -> AuditReport {
-    let index = RecordIndex::of(records, now);
-    let stock = records.inventory.as_ref().map(|inventory| &inventory.event);
-    let invariants: BTreeMap<_, _> =
-        invariants::all(&index).into_iter().map(|(name, invariant)| (name.to_owned(), invariant)).collect();
+    let index = RecordIndex::new(records, now);
+    let invariants: BTreeMap<_, _> = invariants::check_all(&index)
+        .into_iter()
+        .map(|(name, invariant)| (name.to_owned(), invariant))
+        .collect();
     let verdict = Verdict::all(invariants.values().map(|invariant| invariant.verdict));
-    let (sold, capacity) = stock.map_or((0, 0), |stock| (stock.sold, stock.capacity));
+
+    // If inventory could not be read, its numbers are reported as 0.
+    let stock = index.event();
+    let sold = stock.map_or(0, |stock| stock.sold);
+    let capacity = stock.map_or(0, |stock| stock.capacity);
     AuditReport {
         event_id: event_id.clone(),
         capacity,
@@ -64,14 +69,12 @@ pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>
         returned: stock.map_or(0, |stock| stock.returned),
         oversold: (sold - capacity).max(0),
         undersold: index.undersold(),
-        purchases: counts(index.purchases()),
-        charged: count(&index, |p| index.captures(p) > 0),
+        purchases: count_by_outcome(index.purchases()),
+        charged: count_purchases(&index, |purchase| index.captures(purchase) > 0),
         double_charged: index.double_charged(),
         charged_by_retries: index.charged_by_retries(),
-        charged_without_ticket: count(&index, |p| {
-            p.status != PurchaseStatus::Pending && index.net_minor(p) > 0 && index.tickets(p) == Some(0)
-        }),
-        ticket_without_charge: count(&index, |p| index.has_unpaid_tickets(p)),
+        charged_without_ticket: count_purchases(&index, |purchase| index.is_charged_without_ticket(purchase)),
+        ticket_without_charge: count_purchases(&index, |purchase| index.has_unpaid_tickets(purchase)),
         stale_tokens_rejected: records.inventory.as_ref().map_or(0, |records| records.stale_tokens_rejected),
         invariants,
         verdict,
@@ -84,11 +87,11 @@ pub(crate) fn is_complete(report: &AuditReport) -> bool {
         && report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown)
 }
 
-fn count(index: &RecordIndex<'_>, is: impl Fn(&PurchaseRecord) -> bool) -> i64 {
-    index.purchases().iter().filter(|purchase| is(purchase)).count() as i64
+fn count_purchases(index: &RecordIndex<'_>, predicate: impl Fn(&PurchaseRecord) -> bool) -> i64 {
+    index.purchases().iter().filter(|purchase| predicate(purchase)).count() as i64
 }
 
-fn counts(purchases: &[PurchaseRecord]) -> PurchaseCounts {
+fn count_by_outcome(purchases: &[PurchaseRecord]) -> PurchaseCounts {
     let mut counts = PurchaseCounts::default();
     for purchase in purchases {
         let counter = match (purchase.status, purchase.problem_kind()) {

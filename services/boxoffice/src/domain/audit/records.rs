@@ -1,4 +1,7 @@
 //! The four services' records, and the queries that the invariant checks run on them.
+//!
+//! A purchase leaves up to four records: its own in checkout, a *hold* (its reserved seats) in inventory, a
+//! payment in billing, and entries in the payment gateway's ledger. [`RecordIndex`] joins them by their id.
 
 use std::collections::HashMap;
 
@@ -6,7 +9,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use ticketing_types::billing::{BillingRecords, PaymentRecord};
 use ticketing_types::checkout::{CheckoutRecords, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{Ledger, LedgerTotals};
-use ticketing_types::inventory::{HoldRecord, HoldStatus, InventoryRecords};
+use ticketing_types::inventory::{EventView, HoldRecord, HoldStatus, InventoryRecords};
 use ticketing_types::{PaymentKey, ProblemKind, plural};
 
 use super::findings::Findings;
@@ -15,6 +18,15 @@ use super::findings::Findings;
 pub(super) const GRACE: TimeDelta = TimeDelta::seconds(30);
 /// How long a purchase may go without progress, including lock waits.
 const STALL_MAX: TimeDelta = TimeDelta::seconds(60);
+
+/// A service whose records the audit reads.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Service {
+    Inventory,
+    Checkout,
+    Billing,
+    Gateway,
+}
 
 /// What the services returned. `None` means that a service could not be read.
 #[derive(Debug, Clone, Default)]
@@ -34,53 +46,63 @@ impl Records {
     /// A purchase that began or changed between the two reads was in progress while the other services were
     /// read, so it counts as pending. Every other finished purchase was stable throughout, and its records
     /// must be consistent.
-    pub(crate) fn read_again(&mut self, later: Option<CheckoutRecords>) {
-        self.checkout = self.checkout.take().zip(later).map(|(earlier, mut later)| {
-            let earlier: HashMap<_, _> =
-                earlier.purchases.iter().map(|purchase| (&purchase.id, purchase)).collect();
-            for purchase in &mut later.purchases {
-                if earlier.get(&purchase.id).is_none_or(|earlier| *earlier != purchase) {
-                    purchase.status = PurchaseStatus::Pending;
-                }
+    pub(crate) fn merge_second_read(&mut self, second_read: Option<CheckoutRecords>) {
+        let (Some(first_read), Some(mut second_read)) = (&self.checkout, second_read) else {
+            self.checkout = None;
+            return;
+        };
+
+        let earlier_by_id: HashMap<_, _> =
+            first_read.purchases.iter().map(|purchase| (&purchase.id, purchase)).collect();
+        for purchase in &mut second_read.purchases {
+            let is_unchanged = earlier_by_id.get(&purchase.id).is_some_and(|earlier| *earlier == purchase);
+            if !is_unchanged {
+                purchase.status = PurchaseStatus::Pending;
             }
-            later
-        });
+        }
+        self.checkout = Some(second_read);
     }
 
-    /// Returns the inconsistencies that each service found in its own tables.
+    /// Returns the inconsistencies that each service found in its own tables, with the service's name.
     pub(super) fn conflicts(&self) -> impl Iterator<Item = (&'static str, &String)> {
-        let all = [
+        let by_service = [
             ("checkout", self.checkout.as_ref().map(|records| &records.conflicts)),
             ("inventory", self.inventory.as_ref().map(|records| &records.conflicts)),
             ("billing", self.billing.as_ref().map(|records| &records.conflicts)),
             ("the ledger", self.gateway.as_ref().map(|records| &records.conflicts)),
         ];
-        all.into_iter()
-            .flat_map(|(service, found)| found.into_iter().flatten().map(move |what| (service, what)))
+        by_service.into_iter().flat_map(|(service, conflicts)| {
+            conflicts.into_iter().flatten().map(move |conflict| (service, conflict))
+        })
     }
 }
 
 /// The records, indexed by the id that a purchase, its hold and its payment share.
 pub(super) struct RecordIndex<'a> {
     pub(super) records: &'a Records,
+    /// The time against which deadlines are checked.
     pub(super) now: DateTime<Utc>,
     holds: HashMap<&'a str, &'a HoldRecord>,
     ledger: HashMap<&'a str, &'a LedgerTotals>,
+    /// A race without a lock can leave several rows of one payment.
     payments: HashMap<&'a str, Vec<&'a PaymentRecord>>,
     /// The purchases, sorted by buyer and idempotency key.
     by_key: Vec<&'a PurchaseRecord>,
 }
 
 impl<'a> RecordIndex<'a> {
-    pub(super) fn of(records: &'a Records, now: DateTime<Utc>) -> Self {
+    pub(super) fn new(records: &'a Records, now: DateTime<Utc>) -> Self {
         let holds = records.inventory.iter().flat_map(|records| &records.holds);
         let totals = records.gateway.iter().flat_map(|ledger| &ledger.totals);
+
         let mut payments: HashMap<&str, Vec<&PaymentRecord>> = HashMap::new();
         for payment in records.billing.iter().flat_map(|records| &records.payments) {
             payments.entry(payment.id.as_str()).or_default().push(payment);
         }
+
         let mut by_key: Vec<_> = records.checkout.iter().flat_map(|records| &records.purchases).collect();
-        by_key.sort_by_key(|purchase| key_of(purchase));
+        by_key.sort_by_key(|purchase| buyer_and_key(purchase));
+
         Self {
             by_key,
             records,
@@ -91,18 +113,19 @@ impl<'a> RecordIndex<'a> {
         }
     }
 
-    /// Starts a check that needs the records of these services.
-    pub(super) fn check(&self, needed: &[&str]) -> Findings {
-        let Records { inventory, checkout, billing, gateway, .. } = self.records;
-        let all = [
-            ("inventory", inventory.is_some()),
-            ("checkout", checkout.is_some()),
-            ("billing", billing.is_some()),
-            ("gateway", gateway.is_some()),
+    /// Starts a check that needs the records of these services. It is inconclusive if one could not be read.
+    pub(super) fn start_check(&self, required: &[Service]) -> Findings {
+        let services = [
+            (Service::Inventory, "inventory", self.records.inventory.is_some()),
+            (Service::Checkout, "checkout", self.records.checkout.is_some()),
+            (Service::Billing, "billing", self.records.billing.is_some()),
+            (Service::Gateway, "gateway", self.records.gateway.is_some()),
         ];
         let mut findings = Findings::default();
-        for (name, _) in all.into_iter().filter(|(name, readable)| !readable && needed.contains(name)) {
-            findings.unknown(format!("{name} could not be read"));
+        for (service, name, was_read) in services {
+            if required.contains(&service) && !was_read {
+                findings.unknown(format!("{name} could not be read"));
+            }
         }
         findings
     }
@@ -113,6 +136,11 @@ impl<'a> RecordIndex<'a> {
             0 => {}
             count => findings.unknown(format!("{} pending", plural(count, "purchase"))),
         }
+    }
+
+    /// Returns the event and its stock; `None` if inventory could not be read.
+    pub(super) fn event(&self) -> Option<&'a EventView> {
+        self.records.inventory.as_ref().map(|records| &records.event)
     }
 
     pub(super) fn purchases(&self) -> &'a [PurchaseRecord] {
@@ -140,7 +168,7 @@ impl<'a> RecordIndex<'a> {
     }
 
     /// Returns the number of tickets of a purchase; `None` if inventory could not be read.
-    pub(super) fn tickets(&self, purchase: &PurchaseRecord) -> Option<i64> {
+    fn tickets(&self, purchase: &PurchaseRecord) -> Option<i64> {
         self.records.inventory.as_ref()?;
         Some(self.hold(purchase).map_or(0, |hold| hold.tickets))
     }
@@ -167,9 +195,17 @@ impl<'a> RecordIndex<'a> {
         totals.map_or(0, |totals| totals.captured_minor - totals.refunded_minor)
     }
 
+    /// Whether the shop kept money for a finished purchase that has no tickets.
+    pub(super) fn is_charged_without_ticket(&self, purchase: &PurchaseRecord) -> bool {
+        purchase.status != PurchaseStatus::Pending
+            && self.net_minor(purchase) > 0
+            && self.tickets(purchase) == Some(0)
+    }
+
     /// Whether a purchase has valid tickets, and its money is neither taken nor about to be.
     pub(super) fn has_unpaid_tickets(&self, purchase: &PurchaseRecord) -> bool {
-        let is_due = match purchase.status {
+        let should_be_paid = match purchase.status {
+            // The capture may still follow, unless every authorization was voided.
             PurchaseStatus::Pending => {
                 let totals = self.ledger(purchase);
                 totals.is_some_and(|totals| totals.voided_authorizations >= totals.authorizations.max(1))
@@ -178,75 +214,85 @@ impl<'a> RecordIndex<'a> {
             PurchaseStatus::Cancelled => purchase.reason.is_none(),
             PurchaseStatus::Completed | PurchaseStatus::Rejected => true,
         };
-        is_due
-            && purchase.amount_minor.is_none_or(|amount| amount > 0)
-            && self.tickets(purchase).is_some_and(|tickets| tickets > 0)
-            && self.records.gateway.is_some()
-            && self.captures(purchase) == 0
+        let is_free = purchase.amount_minor.is_some_and(|amount| amount <= 0);
+        let has_tickets = self.tickets(purchase).is_some_and(|tickets| tickets > 0);
+        let is_known_unpaid = self.records.gateway.is_some() && self.captures(purchase) == 0;
+        should_be_paid && !is_free && has_tickets && is_known_unpaid
     }
 
     /// Groups the purchases by buyer and idempotency key.
     pub(super) fn by_key(&self) -> impl Iterator<Item = &[&'a PurchaseRecord]> {
-        self.by_key.chunk_by(|one, other| key_of(one) == key_of(other))
+        self.by_key.chunk_by(|one, other| buyer_and_key(one) == buyer_and_key(other))
     }
 
     /// Counts the charges beyond the first, per buyer and key.
     pub(super) fn double_charged(&self) -> i64 {
-        self.by_key().map(|group| excess_charges(group.iter().map(|p| self.charges(p)))).sum()
+        self.by_key().map(|group| excess_charges(group.iter().map(|purchase| self.charges(purchase)))).sum()
     }
 
     /// Counts the charges that billing repeated with a fresh key. In a race, each request saves its own
     /// payment before it charges. So only a retry causes more charges than saved payments.
     pub(super) fn charged_by_retries(&self) -> i64 {
-        let with_fresh_keys = self.purchases().iter().filter(|it| it.payment_key == PaymentKey::Fresh);
-        let repeated = with_fresh_keys.map(|purchase| match self.payments(purchase.id.as_str()).len() {
+        let mut repeated = 0;
+        for purchase in self.purchases().iter().filter(|purchase| purchase.payment_key == PaymentKey::Fresh) {
+            let saved_payments = self.payments(purchase.id.as_str()).len() as i64;
             // Without billing's record, nothing explains a charge.
-            0 => 0,
-            saved => (self.charges(purchase) - saved as i64).max(0),
-        });
-        repeated.sum()
+            if saved_payments > 0 {
+                repeated += (self.charges(purchase) - saved_payments).max(0);
+            }
+        }
+        repeated
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &'a PurchaseRecord> {
         self.purchases().iter().filter(|purchase| purchase.status == PurchaseStatus::Pending)
     }
 
+    pub(super) fn finished(&self) -> impl Iterator<Item = &'a PurchaseRecord> {
+        self.purchases().iter().filter(|purchase| purchase.status != PurchaseStatus::Pending)
+    }
+
     /// Returns when a pending purchase must have ended or progressed.
     pub(super) fn deadline(&self, purchase: &PurchaseRecord) -> DateTime<Utc> {
-        let budget = purchase.updated_at + STALL_MAX;
-        self.hold(purchase).map_or(budget, |hold| hold.expires_at.max(budget)) + GRACE
+        let mut deadline = purchase.updated_at + STALL_MAX;
+        if let Some(hold) = self.hold(purchase) {
+            deadline = deadline.max(hold.expires_at);
+        }
+        deadline + GRACE
     }
 
     /// Whether no purchase is pending and no seat is on hold. Before that, numbers of different services may
     /// differ, because they were read one after the other.
     pub(super) fn at_rest(&self) -> bool {
-        let none_held = self.records.inventory.as_ref().is_some_and(|records| records.event.held == 0);
+        let none_held = self.event().is_some_and(|event| event.held == 0);
         self.records.checkout.is_some() && none_held && self.pending().next().is_none()
     }
 
     /// Returns the quantity of each purchase that was rejected as sold out. Omits carts with several events,
     /// because another event may have caused the rejection.
     pub(super) fn sold_out_quantities(&self) -> impl Iterator<Item = i64> {
-        let refused = |purchase: &&PurchaseRecord| {
+        let is_sold_out = |purchase: &&PurchaseRecord| {
             purchase.problem_kind() == Some(ProblemKind::SoldOut)
                 && purchase.quantity == purchase.quantity_all
         };
-        self.purchases().iter().filter(refused).map(|purchase| purchase.quantity)
+        self.purchases().iter().filter(is_sold_out).map(|purchase| purchase.quantity)
     }
 
     /// Counts the free seats that buyers were wrongly denied. A seat that was ever held or sold does not
     /// count, because rejections during that time were correct. Nor does an order for two seats when only one
     /// is left.
     pub(super) fn undersold(&self) -> i64 {
-        let Some(inventory) = self.records.inventory.as_ref().filter(|_| self.at_rest()) else {
+        let Some(event) = self.event() else { return 0 };
+        if !self.at_rest() {
             return 0;
-        };
-        let returned = |hold: &&HoldRecord| matches!(hold.status, HoldStatus::Released | HoldStatus::Expired);
-        let returned: i64 = self.holds().iter().filter(returned).map(|hold| hold.quantity).sum();
-        let always_free =
-            inventory.event.capacity - inventory.event.sold - inventory.event.returned - returned;
-        let refused: i64 = self.sold_out_quantities().filter(|&quantity| quantity <= always_free).sum();
-        refused.min(always_free).max(0)
+        }
+
+        let was_freed =
+            |hold: &&HoldRecord| matches!(hold.status, HoldStatus::Released | HoldStatus::Expired);
+        let freed: i64 = self.holds().iter().filter(was_freed).map(|hold| hold.quantity).sum();
+        let always_free = event.capacity - event.sold - event.returned - freed;
+        let denied: i64 = self.sold_out_quantities().filter(|&quantity| quantity <= always_free).sum();
+        denied.min(always_free).max(0)
     }
 }
 
@@ -261,6 +307,6 @@ pub(crate) fn excess_charges(charges: impl Iterator<Item = i64>) -> i64 {
     (charges.sum::<i64>() - 1).max(0)
 }
 
-fn key_of(purchase: &PurchaseRecord) -> (&str, &str) {
+fn buyer_and_key(purchase: &PurchaseRecord) -> (&str, &str) {
     (purchase.buyer.as_str(), &purchase.idempotency_key)
 }

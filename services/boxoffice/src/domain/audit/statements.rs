@@ -1,4 +1,6 @@
 //! Card statements: the charges that the audit counts, buyer by buyer.
+//!
+//! They come from the payment gateway's ledger, so a double charge appears as it would to the buyer.
 
 use std::collections::BTreeMap;
 
@@ -36,15 +38,16 @@ pub(crate) struct Statement {
 
 impl Statements {
     /// Returns `None` if records are missing: an empty statement would say that nothing was charged.
-    pub(crate) fn of(records: &Records) -> Option<Self> {
+    pub(crate) fn from_records(records: &Records) -> Option<Self> {
         let Records { inventory: Some(inventory), checkout: Some(_), gateway: Some(_), .. } = records else {
             return None;
         };
         // Nothing here depends on the time.
-        let index = RecordIndex::of(records, DateTime::UNIX_EPOCH);
-        let mut by_buyer: BTreeMap<&Buyer, Vec<Money>> = BTreeMap::new();
-        let mut refunded_minor: BTreeMap<&Buyer, i64> = BTreeMap::new();
+        let index = RecordIndex::new(records, DateTime::UNIX_EPOCH);
         let price = inventory.event.price;
+
+        let mut charges_by_buyer: BTreeMap<&Buyer, Vec<Money>> = BTreeMap::new();
+        let mut refunded_by_buyer: BTreeMap<&Buyer, i64> = BTreeMap::new();
         for purchase in index.purchases() {
             // Checkout saves the amount only with the sale, after the card was charged.
             let amount = match purchase.amount_minor {
@@ -52,18 +55,22 @@ impl Statements {
                 None => u32::try_from(purchase.quantity).ok().and_then(|quantity| price.times(quantity)),
             };
             for _ in 0..index.charges(purchase) {
-                by_buyer.entry(&purchase.buyer).or_default().extend(amount);
+                charges_by_buyer.entry(&purchase.buyer).or_default().extend(amount);
             }
-            if let Some(totals) = index.ledger(purchase).filter(|totals| totals.refunded_minor > 0) {
-                let sum = refunded_minor.entry(&purchase.buyer).or_default();
+            if let Some(totals) = index.ledger(purchase)
+                && totals.refunded_minor > 0
+            {
+                let sum = refunded_by_buyer.entry(&purchase.buyer).or_default();
                 *sum = sum.saturating_add(totals.refunded_minor);
             }
         }
-        let statement = |(buyer, charges): (&Buyer, _)| Statement {
-            buyer: buyer.clone(),
-            charges,
-            refunded: refunded_minor.get(buyer).and_then(|&sum| Money::new(sum, price.currency()).ok()),
-        };
-        Some(Self { statements: by_buyer.into_iter().take(BUYERS_MAX).map(statement).collect() })
+
+        let mut statements = Vec::new();
+        for (buyer, charges) in charges_by_buyer.into_iter().take(BUYERS_MAX) {
+            let refunded =
+                refunded_by_buyer.get(buyer).and_then(|&sum| Money::new(sum, price.currency()).ok());
+            statements.push(Statement { buyer: buyer.clone(), charges, refunded });
+        }
+        Some(Self { statements })
     }
 }

@@ -1,4 +1,4 @@
-//! The records of a correct sale, for tests to break.
+//! Builds the four services' records of a correct sale, which the audit's tests then corrupt.
 
 use ticketing_types::billing::{
     AuthorizePayment, BillingRecords, Card, PaymentDetails, PaymentRecord, PaymentStatus, RefundRecord,
@@ -12,8 +12,10 @@ use ticketing_types::{Buyer, ChargeStrategy, Currency, Money, PaymentKey, Purcha
 
 use super::super::*;
 
+/// The price of one seat, in cents.
 pub(super) const PRICE: i64 = 5000;
 
+/// The fixed time at which all records are written and audited.
 pub(super) fn now() -> DateTime<Utc> {
     DateTime::from_timestamp(1_800_000_000, 0).expect("a time")
 }
@@ -23,25 +25,45 @@ pub(super) fn event_id() -> EventId {
 }
 
 /// The outcome of one purchase in a correct sale.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Outcome {
     Completed,
     Declined,
     SoldOut,
     Cancelled,
+    /// The seat reservation expired after the card was authorized.
     Expired,
+}
+
+impl Outcome {
+    /// Whether the purchase got tickets. A cancelled one keeps them, because the event does not resell seats.
+    fn has_tickets(self) -> bool {
+        matches!(self, Self::Completed | Self::Cancelled)
+    }
+}
+
+/// What the services' records of one purchase have in common.
+struct Order {
+    id: PurchaseId,
+    buyer: Buyer,
+    idempotency_key: String,
+    quantity: i64,
+    amount: Money,
+    card: Card,
+    ticket_ids: Vec<String>,
+    outcome: Outcome,
 }
 
 /// Returns the records of a correct sale, given each purchase's quantity and outcome.
 pub(super) fn correct_sale(capacity: i64, purchases: &[(i64, Outcome)]) -> Records {
-    let mut records = empty(capacity);
-    for &(quantity, end) in purchases {
-        add(&mut records, quantity, end);
+    let mut records = unsold_event(capacity);
+    for &(quantity, outcome) in purchases {
+        add_purchase(&mut records, quantity, outcome);
     }
     records
 }
 
-pub(super) fn empty(capacity: i64) -> Records {
+fn unsold_event(capacity: i64) -> Records {
     let event = EventView {
         id: event_id(),
         name: "Gala".into(),
@@ -72,100 +94,125 @@ pub(super) fn empty(capacity: i64) -> Records {
     }
 }
 
-pub(super) fn add(records: &mut Records, quantity: i64, end: Outcome) {
-    let (inventory, checkout, billing, gateway) = all_mut(records);
-    let n = checkout.purchases.len();
-    let id = PurchaseId::parse(format!("p-{n}")).expect("an id");
-    let amount = quantity * PRICE;
+/// Adds a purchase to the records of each service that it reaches. The ids are `p-0`, `p-1`, and so on.
+pub(super) fn add_purchase(records: &mut Records, quantity: i64, outcome: Outcome) {
+    let number = checkout(records).purchases.len();
+    let event = &inventory(records).event;
     // With too few free seats, the purchase is sold out, whichever outcome was requested.
-    let end = if inventory.event.available < quantity { Outcome::SoldOut } else { end };
-    let (status, reason) = match end {
+    let outcome = if event.available < quantity { Outcome::SoldOut } else { outcome };
+    let tickets = if outcome.has_tickets() { quantity } else { 0 };
+    let order = Order {
+        id: PurchaseId::parse(format!("p-{number}")).expect("an id"),
+        buyer: Buyer::parse(format!("buyer-{number}")).expect("a buyer"),
+        idempotency_key: format!("key-{number}"),
+        quantity,
+        amount: Money::new(quantity * PRICE, event.price.currency()).expect("not negative"),
+        card: if outcome == Outcome::Declined { Card::CardDeclined } else { Card::CardOk },
+        ticket_ids: (0..tickets).map(|seat| format!("t-{number}-{seat}")).collect(),
+        outcome,
+    };
+
+    checkout(records).purchases.push(purchase_record(&order));
+    if outcome == Outcome::SoldOut {
+        return;
+    }
+
+    add_hold(inventory(records), &order);
+    let (payment, totals) = payment_records(&order);
+    billing(records).payments.push(payment);
+    ledger(records).totals.push(totals);
+}
+
+/// Returns a purchase's record in checkout.
+fn purchase_record(order: &Order) -> PurchaseRecord {
+    let (status, reason) = match order.outcome {
         Outcome::Completed => (PurchaseStatus::Completed, None),
         Outcome::Cancelled => (PurchaseStatus::Cancelled, None),
         Outcome::Declined => (PurchaseStatus::Rejected, Some("payment-declined")),
         Outcome::SoldOut => (PurchaseStatus::Rejected, Some("sold-out")),
         Outcome::Expired => (PurchaseStatus::Rejected, Some("hold-expired")),
     };
-    let sold = matches!(end, Outcome::Completed | Outcome::Cancelled);
-    let buyer = Buyer::parse(format!("buyer-{n}")).expect("a buyer");
-    let price = Money::new(amount, inventory.event.price.currency()).expect("not negative");
-    let card = if matches!(end, Outcome::Declined) { Card::CardDeclined } else { Card::CardOk };
-    let ticket_ids: Vec<_> = (0..quantity).filter(|_| sold).map(|seat| format!("t-{n}-{seat}")).collect();
-    checkout.purchases.push(PurchaseRecord {
-        id: id.clone(),
-        buyer: buyer.clone(),
-        idempotency_key: format!("key-{n}"),
+    // A purchase gets its price when its seats are held.
+    let has_price = order.outcome != Outcome::SoldOut;
+    PurchaseRecord {
+        id: order.id.clone(),
+        buyer: order.buyer.clone(),
+        idempotency_key: order.idempotency_key.clone(),
         status,
         reason: reason.map(str::to_owned),
-        amount_minor: (!matches!(end, Outcome::SoldOut)).then_some(amount),
-        quantity,
-        quantity_all: quantity,
+        amount_minor: has_price.then_some(order.amount.amount_minor()),
+        quantity: order.quantity,
+        quantity_all: order.quantity,
         strategy: Strategy::Raft,
         payment_key: PaymentKey::Stable,
         created_at: now(),
         updated_at: now(),
         details: Some(PurchaseDetails {
-            card,
-            currency: (!matches!(end, Outcome::SoldOut)).then_some(price.currency()),
+            card: order.card,
+            currency: has_price.then_some(order.amount.currency()),
             charge_strategy: ChargeStrategy::Raft,
-            ticket_ids: ticket_ids.clone(),
-            key_owner: Some(id.to_string()),
+            ticket_ids: order.ticket_ids.clone(),
+            key_owner: Some(order.id.to_string()),
         }),
-    });
-    if matches!(end, Outcome::SoldOut) {
-        return;
     }
-    let hold_status = match end {
+}
+
+/// Adds a purchase's hold (its seat reservation), and takes its tickets from the stock.
+fn add_hold(inventory: &mut InventoryRecords, order: &Order) {
+    let status = match order.outcome {
         Outcome::Completed | Outcome::Cancelled => HoldStatus::Confirmed,
         Outcome::Expired => HoldStatus::Expired,
         Outcome::Declined | Outcome::SoldOut => HoldStatus::Released,
     };
-    let token = inventory.holds.len() as i64 + 1;
+    let tickets = order.ticket_ids.len() as i64;
+    let fencing_token = inventory.holds.len() as i64 + 1;
+
     inventory.holds.push(HoldRecord {
-        id: id.hold(),
-        status: hold_status,
-        quantity,
-        tickets: if sold { quantity } else { 0 },
+        id: order.id.hold(),
+        status,
+        quantity: order.quantity,
+        tickets,
         expires_at: now(),
         strategy: Strategy::Raft,
-        fencing_token: Some(token),
+        fencing_token: Some(fencing_token),
         details: Some(HoldDetails {
-            buyer: buyer.clone(),
-            amount: price,
-            is_cancelled: matches!(end, Outcome::Cancelled),
-            ticket_ids,
+            buyer: order.buyer.clone(),
+            amount: order.amount,
+            is_cancelled: order.outcome == Outcome::Cancelled,
+            ticket_ids: order.ticket_ids.clone(),
         }),
     });
-    inventory.accepted_tokens.push(token);
-    if sold {
-        inventory.event.available -= quantity;
-        inventory.event.sold += quantity;
-    }
-    let (payment, totals) = paid(&id, AuthorizePayment { buyer, amount: price, card }, end);
-    billing.payments.push(payment);
-    gateway.totals.push(totals);
+    inventory.accepted_tokens.push(fencing_token);
+    inventory.event.available -= tickets;
+    inventory.event.sold += tickets;
 }
 
 /// Returns a purchase's records in billing and in the ledger.
-fn paid(id: &PurchaseId, request: AuthorizePayment, end: Outcome) -> (PaymentRecord, LedgerTotals) {
+fn payment_records(order: &Order) -> (PaymentRecord, LedgerTotals) {
     use EntryKind::{Authorize, Capture, Decline, Refund, Void};
-    let (status, kinds): (_, &[EntryKind]) = match end {
+
+    let Order { id, outcome, .. } = order;
+    let request = AuthorizePayment { buyer: order.buyer.clone(), amount: order.amount, card: order.card };
+    let (status, kinds): (_, &[EntryKind]) = match outcome {
         Outcome::Completed => (PaymentStatus::Captured, &[Authorize, Capture]),
         Outcome::Cancelled => (PaymentStatus::Captured, &[Authorize, Capture, Refund]),
         Outcome::Declined => (PaymentStatus::Declined, &[Decline]),
         Outcome::Expired | Outcome::SoldOut => (PaymentStatus::Voided, &[Authorize, Void]),
     };
-    let count = |kind| i64::from(kinds.contains(&kind));
+
+    let count = |kind| if kinds.contains(&kind) { 1 } else { 0 };
     let entry_id = |kind| kinds.contains(&kind).then(|| format!("{id}-{kind:?}"));
     let entry = |&kind: &EntryKind| EntryRecord {
         id: entry_id(kind).expect("one of the kinds"),
         kind,
         amount: request.amount,
         card: (!matches!(kind, Void | Refund)).then_some(request.card),
-        authorization_id: entry_id(Authorize).filter(|_| kind == Capture),
+        authorization_id: if kind == Capture { entry_id(Authorize) } else { None },
     };
+
     let amount_minor = request.amount.amount_minor();
-    let (captured_minor, refunded_minor) = (count(Capture) * amount_minor, count(Refund) * amount_minor);
+    let captured_minor = count(Capture) * amount_minor;
+    let refunded_minor = count(Refund) * amount_minor;
     let totals = LedgerTotals {
         reference: id.payment(),
         authorizations: count(Authorize),
@@ -175,27 +222,30 @@ fn paid(id: &PurchaseId, request: AuthorizePayment, end: Outcome) -> (PaymentRec
         refunded_minor,
         entries: kinds.iter().map(entry).collect(),
     };
+
     let refund = entry_id(Refund).map(|id| RefundRecord { entry_id: Some(id), amount: request.amount });
     let details = PaymentDetails {
         request: Some(request),
         authorization_id: entry_id(Authorize),
         refunds: refund.into_iter().collect(),
     };
-    (
-        PaymentRecord { id: id.payment(), status, captured_minor, refunded_minor, details: Some(details) },
-        totals,
-    )
+    let payment =
+        PaymentRecord { id: id.payment(), status, captured_minor, refunded_minor, details: Some(details) };
+    (payment, totals)
 }
 
-pub(super) type AllRecords<'a> =
-    (&'a mut InventoryRecords, &'a mut CheckoutRecords, &'a mut BillingRecords, &'a mut Ledger);
+pub(super) fn inventory(records: &mut Records) -> &mut InventoryRecords {
+    records.inventory.as_mut().expect("records")
+}
 
-pub(super) fn all_mut(records: &mut Records) -> AllRecords<'_> {
-    let Records { inventory, checkout, billing, gateway, .. } = records;
-    (
-        inventory.as_mut().expect("records"),
-        checkout.as_mut().expect("records"),
-        billing.as_mut().expect("records"),
-        gateway.as_mut().expect("records"),
-    )
+pub(super) fn checkout(records: &mut Records) -> &mut CheckoutRecords {
+    records.checkout.as_mut().expect("records")
+}
+
+pub(super) fn billing(records: &mut Records) -> &mut BillingRecords {
+    records.billing.as_mut().expect("records")
+}
+
+pub(super) fn ledger(records: &mut Records) -> &mut Ledger {
+    records.gateway.as_mut().expect("records")
 }

@@ -105,7 +105,7 @@ impl Purchases {
             if let Ok(Ok(records)) =
                 tokio::time::timeout(TIMEOUT, records::read(&state.services, &scene.event_id)).await
             {
-                scene.statements = Statements::of(&records).map(|all| all.statements);
+                scene.statements = Statements::from_records(&records).map(|all| all.statements);
                 scene.record_audit(&evaluate(&scene.event_id, &records, Utc::now()));
             }
         }
