@@ -18,7 +18,7 @@ use crate::support::{ApiClient, Crowd, RetryPolicy, free_ports, order, program};
 const CAPACITY: u32 = if thorough::enabled!() { 60 } else { 30 };
 const BUYERS: u32 = if thorough::enabled!() { 200 } else { 60 };
 /// Kill everything after this many sales.
-const SALES: u64 = if thorough::enabled!() { 15 } else { 5 };
+const SALES_BEFORE_KILL: u64 = if thorough::enabled!() { 15 } else { 5 };
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
 /// How long the shop holds the seats of a purchase.
@@ -42,37 +42,39 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
         .map(|index| Order { card: card(index), ..order(Strategy::Raft, "crash", index, &[(&event, 1)]) })
         .collect();
 
+    // Kill the shop in the middle of the burst.
     let mut crowd = Crowd::start(&api.shop, orders.clone(), RetryPolicy::Never);
-    crowd.wait_for_sales(SALES).await;
+    crowd.wait_for_sales(SALES_BEFORE_KILL).await;
     program.kill().await;
-    let seen = crowd.records().await;
-    eprintln!("killed: {:?}", outcomes(&seen));
-    assert!(seen.iter().any(|record| record.answer.is_silent()), "it was killed in the middle");
+    let first_attempts = crowd.records().await;
+    eprintln!("killed: {:?}", outcomes(&first_attempts));
+    assert!(first_attempts.iter().any(|record| record.answer.is_silent()), "it was killed in the middle");
 
-    let restarted = Instant::now();
+    let restarted_at = Instant::now();
     let mut program = program::start(dir.path(), &ports).await;
-    eprintln!("ready again after {:?}", restarted.elapsed());
+    eprintln!("ready again after {:?}", restarted_at.elapsed());
     // From here on, only the audit sends requests.
     let audit = api.settled_audit_within(&event, RECOVERY_TIMEOUT).await;
-    eprintln!("in order after {:?}: {:?}", restarted.elapsed(), audit.purchases);
+    eprintln!("in order after {:?}: {:?}", restarted_at.elapsed(), audit.purchases);
     assert_audit_passes(&audit);
-    assert_sales_are_durable(&api, &seen, SALES).await;
+    assert_sales_are_durable(&api, &first_attempts, SALES_BEFORE_KILL).await;
 
     // Buyers who got no response retry with the same key, and get no second ticket.
-    let unanswered = seen.iter().filter(|record| record.answer.is_silent());
-    let again = unanswered.map(|record| orders[record.index as usize].clone()).collect();
-    let retried = Crowd::start(&api.shop, again, RetryPolicy::UntilFinal).records().await;
+    let unanswered = first_attempts.iter().filter(|record| record.answer.is_silent());
+    let unanswered_orders = unanswered.map(|record| orders[record.index as usize].clone()).collect();
+    let retried = Crowd::start(&api.shop, unanswered_orders, RetryPolicy::UntilFinal).records().await;
     assert_allowed(&retried);
+
     // Seats of declined cards are available again; none is lost.
-    let late = (0..CAPACITY).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
-    let late = Crowd::start(&api.shop, late.collect(), RetryPolicy::UntilFinal);
-    assert_allowed(&late.records().await);
+    let late_orders = (0..CAPACITY).map(|index| order(Strategy::Raft, "late", index, &[(&event, 1)]));
+    let late_buyers = Crowd::start(&api.shop, late_orders.collect(), RetryPolicy::UntilFinal);
+    assert_allowed(&late_buyers.records().await);
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
     assert_eq!(audit.sold, i64::from(CAPACITY));
     let charges = api.charges_by_key(&event).await;
     assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
-    assert_sales_are_durable(&api, &[seen, retried].concat(), SALES).await;
+    assert_sales_are_durable(&api, &[first_attempts, retried].concat(), SALES_BEFORE_KILL).await;
 
     assert!(program.terminate(DEADLINE).await.success());
 }
@@ -92,36 +94,41 @@ async fn a_full_disk_loses_no_sale_and_failed_purchases_can_be_retried() {
         (0..BUYERS_TO_FILL).map(|index| order(Strategy::Atomic, "full", index, &[(&event, 1)])).collect();
 
     // A burst can fill the disk before it has sold anything, so the first buyers come before it.
-    let (mut seen, began) = (Vec::new(), Instant::now());
+    let mut first_attempts = Vec::new();
+    let started_at = Instant::now();
     for orders in [&orders[..FIRST_SALES], &orders[FIRST_SALES..]] {
-        seen.extend(Crowd::start(&api.shop, orders.to_vec(), RetryPolicy::Never).records().await);
+        first_attempts.extend(Crowd::start(&api.shop, orders.to_vec(), RetryPolicy::Never).records().await);
     }
-    eprintln!("on a full disk: {:?}", outcomes(&seen));
-    assert!(seen.iter().any(|record| !record.answer.is_completed()), "the disk was not full");
+    eprintln!("on a full disk: {:?}", outcomes(&first_attempts));
+    assert!(first_attempts.iter().any(|record| !record.answer.is_completed()), "the disk was not full");
     program.kill().await;
 
+    // Restart without the size limit, and let every buyer retry.
     let mut program = program::start(dir.path(), &ports).await;
     assert_audit_passes(&api.settled_audit_within(&event, FULL_DISK_RECOVERY_TIMEOUT).await);
-    assert_sales_are_durable(&api, &seen, FIRST_SALES as u64).await;
-    let mut again = Crowd::start(&api.shop, orders, RetryPolicy::UntilFinal).records().await;
+    assert_sales_are_durable(&api, &first_attempts, FIRST_SALES as u64).await;
+    let mut retried = Crowd::start(&api.shop, orders, RetryPolicy::UntilFinal).records().await;
+
     // On a slow machine, the disk is full for longer than a hold lasts. Such a purchase is rejected, and its
     // buyer begins a new one.
-    let expired = again.iter().filter(|record| record.answer.slug.as_deref() == Some("hold-expired"));
-    let anew: Vec<_> =
+    let expired = retried.iter().filter(|record| record.answer.slug.as_deref() == Some("hold-expired"));
+    let new_orders: Vec<_> =
         expired.map(|record| order(Strategy::Atomic, "anew", record.index, &[(&event, 1)])).collect();
-    let rejected = anew.len();
-    assert!(rejected == 0 || began.elapsed() > HOLD_TTL, "{rejected} holds have expired early");
-    again.extend(Crowd::start(&api.shop, anew, RetryPolicy::UntilFinal).records().await);
-    assert_allowed(&again);
+    let rejected = new_orders.len();
+    assert!(rejected == 0 || started_at.elapsed() > HOLD_TTL, "{rejected} holds have expired early");
+    retried.extend(Crowd::start(&api.shop, new_orders, RetryPolicy::UntilFinal).records().await);
+    assert_allowed(&retried);
+
+    // Each buyer has one ticket and one charge. The rejected purchases were not charged.
     let audit = api.settled_audit_within(&event, FULL_DISK_RECOVERY_TIMEOUT).await;
     assert_audit_passes(&audit);
-    assert_eq!(audit.sold, i64::from(BUYERS_TO_FILL), "everyone has one ticket: {:?}", outcomes(&again));
+    assert_eq!(audit.sold, i64::from(BUYERS_TO_FILL), "everyone has one ticket: {:?}", outcomes(&retried));
     let charges = api.charges_by_key(&event).await;
-    let keys_with = |captures| charges.values().filter(|&&count| count == captures).count();
-    assert_eq!(keys_with(1), BUYERS_TO_FILL as usize);
-    assert_eq!(keys_with(0), rejected);
+    let keys_with_captures = |captures| charges.values().filter(|&&count| count == captures).count();
+    assert_eq!(keys_with_captures(1), BUYERS_TO_FILL as usize);
+    assert_eq!(keys_with_captures(0), rejected);
     assert_eq!(charges.len(), BUYERS_TO_FILL as usize + rejected);
-    assert_sales_are_durable(&api, &[seen, again].concat(), BUYERS_TO_FILL.into()).await;
+    assert_sales_are_durable(&api, &[first_attempts, retried].concat(), BUYERS_TO_FILL.into()).await;
     assert!(program.terminate(DEADLINE).await.success());
 }
 
@@ -129,14 +136,16 @@ async fn a_full_disk_loses_no_sale_and_failed_purchases_can_be_retried() {
 /// Configurable delays may use 20 seconds; the rest is for billing's payment lease and the work itself.
 #[test]
 fn the_default_recovery_delays_fit_within_the_guaranteed_time() {
-    let (shop, checkout, billing): (ShopConfig, checkout::Config, billing::Config) =
-        (defaults(), defaults(), defaults());
-    let waits = shop.session_ttl
+    let shop: ShopConfig = defaults();
+    let checkout: checkout::Config = defaults();
+    let billing: billing::Config = defaults();
+
+    let total_delay = shop.session_ttl
         + shop.recovery_stale
         + checkout.recovery_every
         + shop.settle_after
         + billing.settle_every;
-    assert!(waits <= Duration::from_secs(20), "{waits:?}");
+    assert!(total_delay <= Duration::from_secs(20), "{total_delay:?}");
 }
 
 /// Cycles through test cards, so that the crash interrupts payments in every state.
@@ -150,9 +159,10 @@ fn card(index: u32) -> Card {
     }
 }
 
+/// Checks that `records` has at least `sales_min` sales, and that the shop still has each of them.
 async fn assert_sales_are_durable(api: &ApiClient, records: &[Record], sales_min: u64) {
-    let kept = api.shop.check_kept(records).await;
-    assert!(kept.seen >= sales_min, "{kept:?}");
-    assert!(kept.lost.is_empty(), "{kept:?}");
-    assert_eq!(kept.unreadable, 0, "{kept:?}");
+    let report = api.shop.check_kept(records).await;
+    assert!(report.seen >= sales_min, "{report:?}");
+    assert!(report.lost.is_empty(), "{report:?}");
+    assert_eq!(report.unreadable, 0, "{report:?}");
 }

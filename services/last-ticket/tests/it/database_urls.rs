@@ -9,10 +9,15 @@ use testkit::{DEADLINE, Program};
 use crate::support::program;
 use crate::support::{ApiClient, free_ports};
 
-const DATABASES: [&str; 4] = ["billing.db", "checkout.db", "gateway.db", "inventory.db"];
+const DATABASE_FILES: [&str; 4] = ["billing.db", "checkout.db", "gateway.db", "inventory.db"];
 
-/// Starts a shop in `dir`, uses it, and stops it.
-async fn run_in(dir: &Path, data_dir: &OsStr, variables: &[(&str, &str)], work: impl AsyncFnOnce(ApiClient)) {
+/// Starts a shop with `dir` as its working directory, runs `work` against it, and stops it.
+async fn with_shop(
+    dir: &Path,
+    data_dir: &OsStr,
+    variables: &[(&str, &str)],
+    work: impl AsyncFnOnce(ApiClient),
+) {
     let ports = free_ports();
     let mut command = program::command(Path::new(data_dir), &ports);
     command.current_dir(dir).envs(variables.iter().copied());
@@ -22,24 +27,28 @@ async fn run_in(dir: &Path, data_dir: &OsStr, variables: &[(&str, &str)], work: 
     assert!(shop.terminate(DEADLINE).await.success());
 }
 
-fn names_in(dir: &Path) -> Vec<OsString> {
+fn file_names(dir: &Path) -> Vec<OsString> {
     dir.read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect()
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_data_folder_can_have_any_name() {
+    // These names have characters that are special in an SQLite URL. The second is not even UTF-8.
     let names: [&[u8]; 2] = [b"file:a %41 #b", b" what?mode=ro#%41\n\xff\xfe "];
     for name in names.map(OsStr::from_bytes) {
         if cfg!(target_os = "macos") && name.to_str().is_none() {
             testkit::skip_on_this_system("a file system that accepts a name that is not UTF-8");
             continue;
         }
+
         let dir = tempfile::tempdir().unwrap();
-        run_in(dir.path(), name, &[], async |api| drop(api.event("gala", 1).await)).await;
-        assert_eq!(names_in(dir.path()), [name]);
-        assert!(DATABASES.iter().all(|file| dir.path().join(name).join(file).exists()), "{name:?}");
-        run_in(dir.path(), name, &[], async |api| drop(api.get("/v1/events/gala").await.is(200))).await;
+        with_shop(dir.path(), name, &[], async |api| drop(api.event("gala", 1).await)).await;
+        assert_eq!(file_names(dir.path()), [name]);
+        assert!(DATABASE_FILES.iter().all(|file| dir.path().join(name).join(file).exists()), "{name:?}");
+
+        // A second start finds the same data.
+        with_shop(dir.path(), name, &[], async |api| drop(api.get("/v1/events/gala").await.is(200))).await;
     }
 }
 
@@ -55,9 +64,10 @@ async fn an_empty_variable_counts_as_not_set() {
         "LOCK_CLIENT_TOKEN_FILE",
         "PRESENTER_TOKEN_FILE",
     ];
-    run_in(dir.path(), OsStr::new("shop"), &names.map(|name| (name, "")), async |_| ()).await;
-    assert!(DATABASES.iter().all(|file| dir.path().join("shop").join(file).exists()));
+    with_shop(dir.path(), OsStr::new("shop"), &names.map(|name| (name, "")), async |_| ()).await;
+    assert!(DATABASE_FILES.iter().all(|file| dir.path().join("shop").join(file).exists()));
 
+    // A single service also falls back to its default database.
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["gateway", "--listen", "127.0.0.1:0"]).env("DATABASE_URL", "").current_dir(&dir);
     Program::spawn("gateway", command).unwrap().ready(DEADLINE).await;
@@ -69,7 +79,8 @@ async fn an_empty_variable_counts_as_not_set() {
 async fn non_empty_psql_variables_complete_a_database_url() {
     let Some(db) = testkit::postgres().await else { return };
     let server: sqlx_postgres::PgConnectOptions = db.url().parse().unwrap();
-    let (dir, port) = (tempfile::tempdir().unwrap(), server.get_port().to_string());
+    let dir = tempfile::tempdir().unwrap();
+    let port = server.get_port().to_string();
     let url = format!("postgres://?dbname={}", server.get_database().unwrap());
     let variables = [
         ("DATABASE_URL", url.as_str()),
@@ -80,7 +91,10 @@ async fn non_empty_psql_variables_complete_a_database_url() {
         ("PGSSLMODE", ""),
         ("PGOPTIONS", ""),
     ];
-    run_in(dir.path(), OsStr::new("shop"), &variables, async |api| drop(api.event("gala", 1).await)).await;
+
+    with_shop(dir.path(), OsStr::new("shop"), &variables, async |api| drop(api.event("gala", 1).await)).await;
+
+    // The event was stored on the server that the variables name.
     let inventory = sqlx_postgres::PgPool::connect(&db.url_for("inventory")).await.unwrap();
     sqlx::query("select 1 from event where event_id = 'gala'").fetch_one(&inventory).await.unwrap();
 }

@@ -9,7 +9,7 @@ use crate::support::{AllInOne, Crowd, RetryPolicy, order};
 const BUYERS: u32 = 50;
 const REPETITIONS: u32 = if thorough::enabled!() { 200 } else { 4 };
 /// Repetitions that run at the same time: different events wait for different locks.
-const AT_ONCE: usize = 4;
+const CONCURRENT_REPETITIONS: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_ticket_is_sold_once_in_each_repetition() {
@@ -21,7 +21,9 @@ async fn the_last_ticket_is_sold_once_in_each_repetition() {
 /// Repeatedly sells a one-seat event to the same group of buyers.
 pub(crate) async fn sells_the_last_ticket_once(shop: &AllInOne, buyers: u32, repetitions: u32) {
     let repetitions = futures::stream::iter(0..repetitions);
-    repetitions.for_each_concurrent(AT_ONCE, |repetition| run_repetition(shop, buyers, repetition)).await;
+    repetitions
+        .for_each_concurrent(CONCURRENT_REPETITIONS, |repetition| run_repetition(shop, buyers, repetition))
+        .await;
 }
 
 async fn run_repetition(shop: &AllInOne, buyers: u32, repetition: u32) {
@@ -32,15 +34,20 @@ async fn run_repetition(shop: &AllInOne, buyers: u32, repetition: u32) {
         idempotency_key: format!("{}-{repetition}", order.idempotency_key),
         ..order
     });
-    let watch = testkit::StallWatch::start();
+
+    let stall_watch = testkit::StallWatch::start();
     let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::UntilFinal).records().await;
     assert_allowed(&records);
-    assert_retries_are_excused(&records, &[], &watch);
+
+    // The test provokes no errors, so only a stall of the test machine justifies a retry.
+    assert_retries_are_excused(&records, &[], &stall_watch);
     let sold = records.iter().filter(|record| record.answer.is_completed()).count();
     assert_eq!(sold, 1, "repetition {repetition}: {:?}", outcomes(&records));
 
     let charges = shop.api.charges_by_key(&event).await;
     assert_eq!(charges.values().sum::<i64>(), 1, "repetition {repetition}: {charges:?}");
     let stock = shop.api.shop.event(&event).await.unwrap();
-    assert_eq!((stock.available, stock.held, stock.sold), (0, 0, 1), "repetition {repetition}");
+    assert_eq!(stock.available, 0, "repetition {repetition}");
+    assert_eq!(stock.held, 0, "repetition {repetition}");
+    assert_eq!(stock.sold, 1, "repetition {repetition}");
 }

@@ -1,4 +1,4 @@
-//! Startup, restart, graceful shutdown and startup failures.
+//! The all-in-one `last-ticket` process: startup, restart, graceful shutdown and startup failures.
 
 use reqwest::Method;
 use serde_json::json;
@@ -8,6 +8,7 @@ use ticketing_types::EventId;
 use crate::support::client::{assert_audit_passes, send_retrying};
 use crate::support::{ApiClient, free_ports, program};
 
+/// Returns the body of a purchase of two seats.
 fn cart(event: &EventId, card: &str) -> serde_json::Value {
     json!({ "buyer": "alice", "items": [{ "event_id": event, "quantity": 2 }], "card": card })
 }
@@ -24,13 +25,16 @@ async fn a_restart_keeps_the_data_and_replays_earlier_purchases() {
     assert!(program.terminate(DEADLINE).await.success(), "SIGTERM exits cleanly");
 
     let mut program = program::start(dir.path(), &ports).await;
-    let again = send_retrying(api.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
-    assert_eq!(again.header("idempotent-replayed"), Some("true"));
-    assert_eq!(again.body, first.body);
+    let replay = send_retrying(api.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
+    assert_eq!(replay.header("idempotent-replayed"), Some("true"));
+    assert_eq!(replay.body, first.body);
     send_retrying(api.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
+
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit); // also checks that fencing tokens did not restart from 1 (I8)
-    assert_eq!((audit.sold, audit.available, audit.charged), (4, 6, 2));
+    assert_eq!(audit.sold, 4, "two purchases of two seats");
+    assert_eq!(audit.available, 6);
+    assert_eq!(audit.charged, 2);
     assert!(program.interrupt(DEADLINE).await.success(), "Ctrl-C exits cleanly");
 }
 
@@ -41,11 +45,13 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     let ports = free_ports();
     let api = ApiClient::at(&ports);
     let mut program = program::start(dir.path(), &ports).await;
-    // Higher than any token of the next cluster.
-    let floor = json!({ "ttl_ms": 5000, "token_floor": 1_000_000 });
-    let session = format!("/v1/sessions/{}", uuid::Uuid::new_v4());
-    let opened = api.retry_at_lock_leader(Method::PUT, &session, |request| request.json(&floor)).await;
-    assert!(opened.is_success(), "{opened:?}");
+
+    // Make the first sale store a fencing token far above those that a new lock cluster starts with.
+    let session_body = json!({ "ttl_ms": 5000, "token_floor": 1_000_000 });
+    let session_path = format!("/v1/sessions/{}", uuid::Uuid::new_v4());
+    let reply =
+        api.retry_at_lock_leader(Method::PUT, &session_path, |request| request.json(&session_body)).await;
+    assert!(reply.is_success(), "{reply:?}");
     let event = api.event("kept", 10).await;
     send_retrying(api.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
     assert!(program.terminate(DEADLINE).await.success());
@@ -57,7 +63,8 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
     send_retrying(api.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
-    assert_eq!((audit.sold, audit.charged), (4, 2));
+    assert_eq!(audit.sold, 4, "two purchases of two seats");
+    assert_eq!(audit.charged, 2);
     assert_eq!(audit.stale_tokens_rejected, 0, "the first token was high enough");
     assert!(program.terminate(DEADLINE).await.success());
 }
@@ -71,22 +78,25 @@ async fn shutdown_waits_for_neither_streams_nor_slow_cards_and_loses_no_purchase
     let event = api.event("interrupted", 10).await;
 
     // Simulate an open page, whose event stream never ends.
-    let mut watcher = api.request(Method::GET, "/v1/stream").send().await.unwrap();
-    assert!(watcher.status().is_success());
-    watcher.chunk().await.unwrap();
+    let mut stream = api.request(Method::GET, "/v1/stream").send().await.unwrap();
+    assert!(stream.status().is_success());
+    stream.chunk().await.unwrap();
+
     // Keep a purchase in flight during shutdown.
     let buyer = tokio::spawn(send_retrying(api.purchase("slow", &cart(&event, "card_slow"))));
     api.wait_for_a_charge(&event).await;
     assert!(program.terminate(DEADLINE).await.success());
+
     // If shutdown had waited for the stream, it would have timed out and truncated it.
-    watcher.bytes().await.expect("the stream has a proper end");
+    stream.bytes().await.expect("the stream has a proper end");
     let reply = buyer.await.expect("a purchase under way is answered");
     assert!(matches!(reply.status, 201 | 202), "{} {}", reply.status, reply.body);
 
     let mut program = program::start(dir.path(), &ports).await;
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
-    assert_eq!((audit.sold, audit.charged), (2, 1), "finished without the client's help");
+    assert_eq!(audit.sold, 2, "finished without the client's help");
+    assert_eq!(audit.charged, 1, "finished without the client's help");
     assert!(program.terminate(DEADLINE).await.success());
 }
 
@@ -95,13 +105,14 @@ async fn the_startup_error_names_a_port_that_is_in_use() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     for port in [ports.front_door, ports.billing[1], ports.lock_clients[2], ports.lock_peers[0]] {
-        let _taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
-        let run = program::command(dir.path(), &ports).kill_on_drop(true).output();
-        let run = tokio::time::timeout(DEADLINE, run).await.expect("it gives up").unwrap();
-        let printed = String::from_utf8_lossy(&run.stderr);
-        assert!(!run.status.success(), "port {port}: {printed}");
-        assert!(printed.contains(&format!("127.0.0.1:{port}")), "port {port}: {printed}");
-        assert!(!String::from_utf8_lossy(&run.stdout).contains("ready"), "port {port}");
+        let _listener = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
+        let output = program::command(dir.path(), &ports).kill_on_drop(true).output();
+        let output = tokio::time::timeout(DEADLINE, output).await.expect("it gives up").unwrap();
+
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success(), "port {port}: {stderr}");
+        assert!(stderr.contains(&format!("127.0.0.1:{port}")), "port {port}: {stderr}");
+        assert!(!String::from_utf8_lossy(&output.stdout).contains("ready"), "port {port}");
     }
 }
 
@@ -115,11 +126,11 @@ async fn the_shop_accepts_only_allowed_host_names() {
     let mut program = testkit::Program::spawn("last-ticket", command).unwrap();
     program.ready(DEADLINE).await;
     let api = ApiClient::at(&ports);
+
     for port in [ports.front_door, ports.billing[1], ports.lock_clients[0]] {
         for (host, status) in [("shop.example", 200), ("other.example", 421)] {
-            send_retrying(api.request_on(port, Method::GET, "/healthz").header("host", host))
-                .await
-                .is(status);
+            let request = api.request_on(port, Method::GET, "/healthz").header("host", host);
+            send_retrying(request).await.is(status);
         }
     }
 }

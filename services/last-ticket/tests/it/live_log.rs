@@ -1,4 +1,5 @@
-//! The members' Raft logs and quorum status, as the front door serves them to the page.
+//! The Raft logs and quorum status of the lock cluster's members ("nodes" in the API), as the front door
+//! serves them to the web page.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -7,6 +8,8 @@ use testkit::{DEADLINE, eventually};
 use crate::support::AllInOne;
 use crate::support::client::send_retrying;
 
+const MEMBERS: usize = 3;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     let shop = AllInOne::on_sqlite().await;
@@ -14,13 +17,15 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
     let items = json!([{ "event_id": api.event("gala", 1).await, "quantity": 1 }]);
     let order = json!({ "buyer": "ana", "items": items, "card": "card_ok" });
     let purchase = send_retrying(api.purchase("key", &order)).await.is(201).body;
-    let row = send_retrying(api.request_on(api.ports().inventory[0], Method::GET, "/v1/events/gala/row"))
-        .await
-        .body;
+
+    // The event's row has the fencing token of the lock under which the seat was sold.
+    let row_request = api.request_on(api.ports().inventory[0], Method::GET, "/v1/events/gala/row");
+    let row = send_retrying(row_request).await.body;
 
     let logs = eventually(DEADLINE, "the payment's lock on three nodes", async || {
         let logs = api.get("/v1/cluster/log").await.is(200).body["nodes"].as_array()?.clone();
-        (logs.iter().filter(|log| log.to_string().contains("payment/…")).count() == 3).then_some(logs)
+        let with_payment_lock = logs.iter().filter(|log| log.to_string().contains("payment/…"));
+        (with_payment_lock.count() == MEMBERS).then_some(logs)
     })
     .await;
     for log in logs {
@@ -30,10 +35,11 @@ async fn every_node_shows_the_locks_of_a_purchase_without_its_id() {
         };
         assert!(log["entries"].as_array().unwrap().iter().any(has_token), "{log}");
     }
+
     // Poll, because the front door omits a member that responds slowly.
     eventually(DEADLINE, "three nodes to answer beyond the end of their logs", async || {
-        let beyond = api.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
-        (beyond["nodes"].as_array()?.len() == 3).then_some(())
+        let body = api.get(&format!("/v1/cluster/log?from={}", i64::MAX)).await.is(200).body;
+        (body["nodes"].as_array()?.len() == MEMBERS).then_some(())
     })
     .await;
     api.get("/v1/cluster/log?from=-1").await.problem(400, "invalid-request");
@@ -46,14 +52,18 @@ async fn a_leader_without_its_followers_has_no_majority() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
     let leader = api.lock_leader().await;
-    for (follower, connected) in (1..=3).filter(|id| *id != leader).zip([2, 1]) {
+
+    // Partition one follower after the other, which leaves two connected members and then one.
+    let followers = (1..=3).filter(|id| *id != leader);
+    for (follower, expected_connected) in followers.zip([2, 1]) {
         api.shop.cut_off(follower, None).await.unwrap();
         eventually(DEADLINE, "one node less", async || {
             let cluster = api.get("/v1/topology?fresh=true").await.body["cluster"].take();
-            (cluster["connected"] == connected && cluster["voters"] == 3).then_some(())
+            (cluster["connected"] == expected_connected && cluster["voters"] == MEMBERS).then_some(())
         })
         .await;
     }
+
     assert_eq!(api.get("/v1/topology").await.body["cluster"]["connected_ids"], json!([leader]));
     shop.stop().await;
 }

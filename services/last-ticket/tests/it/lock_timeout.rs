@@ -6,7 +6,8 @@ use crate::support::client::{LOCK_WAIT, LONG_SESSION_TTL, cart, local_url, send,
 use crate::support::console::ShopConsole;
 use crate::support::{ApiClient, free_ports, program};
 
-/// 64 are admitted at once. The others are admitted after 30 seconds, and wait 30 more for the lock.
+/// Checkout's admission control admits 64 buyers at once. The others queue for 30 seconds, and then wait 30
+/// more for the lock.
 const BUYERS: u32 = 100;
 
 #[thorough::only]
@@ -19,20 +20,24 @@ async fn a_lock_wait_timeout_stays_retryable_after_a_long_wait_in_the_queue() {
     let shop = ShopConsole::start(command.env("RECOVERY_STALE_MS", "60000")).await;
     let api = &ApiClient::at(&ports);
     api.event("gala", BUYERS).await;
+
+    // The test itself holds the event's lock.
     let mut config = lock_client::ClientConfig::new(ports.lock_clients.map(local_url));
     config.ttl = LONG_SESSION_TTL;
     let holder = lock_client::LockClient::connect(config).await.unwrap();
     let grant = holder.acquire(&["event/gala".to_owned()], LOCK_WAIT).await.unwrap();
 
-    let buying = |fan: u32| api.purchase("k", &cart(&format!("fan-{fan}"), "card_ok", &["gala"]));
-    let fans: JoinSet<_> = (0..BUYERS).map(|fan| send(buying(fan))).collect();
-    for reply in fans.join_all().await {
+    // Every buyer times out with a retryable status.
+    let purchase = |buyer: u32| api.purchase("k", &cart(&format!("fan-{buyer}"), "card_ok", &["gala"]));
+    let buyers: JoinSet<_> = (0..BUYERS).map(|buyer| send(purchase(buyer))).collect();
+    for reply in buyers.join_all().await {
         assert_eq!(reply.status, 503, "{}", reply.text);
     }
 
+    // Once the lock is free, retries with the same keys succeed.
     grant.release().await.unwrap();
-    for fan in 0..BUYERS {
-        send_retrying(buying(fan)).await.is(201);
+    for buyer in 0..BUYERS {
+        send_retrying(purchase(buyer)).await.is(201);
     }
     holder.close().await;
     shop.kill().await;

@@ -19,12 +19,12 @@ fn token() -> Secret {
     Secret::new(TOKEN).unwrap()
 }
 
-fn port(part: &Running) -> u16 {
-    part.addr.port()
+fn port(service: &Running) -> u16 {
+    service.addr.port()
 }
 
 /// Builds a request to hold one seat at the inventory instance on `port`.
-fn hold(api: &ApiClient, port: u16, event: &str, strategy: &str) -> RequestBuilder {
+fn hold_request(api: &ApiClient, port: u16, event: &str, strategy: &str) -> RequestBuilder {
     let path = format!("/v1/holds/{}", Uuid::new_v4());
     api.request_on(port, Method::PUT, &path)
         .header("lock-strategy", strategy)
@@ -38,28 +38,35 @@ async fn the_shop_uses_the_lock_client_token_and_does_not_expose_it() {
     let event = api.event("gala", 3).await;
     let order =
         json!({ "buyer": "ann", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 2 }] });
-    let bought = send_retrying(api.purchase("k-1", &order).header("lock-strategy", "raft")).await;
-    bought.is(201);
+    send_retrying(api.purchase("k-1", &order).header("lock-strategy", "raft")).await.is(201);
     assert_audit_passes(&api.settled_audit_within(&event, BEFORE_HOLDS_EXPIRE).await);
 
     // A member rejects requests without the token.
-    let session = format!("/v1/sessions/{}", Uuid::new_v4());
-    for (method, path, body) in
-        [(Method::PUT, session.as_str(), Some(json!({ "ttl_ms": 5000 }))), (Method::GET, "/v1/locks", None)]
-    {
-        let ask = async |token: Option<&str>| {
-            let complete = |request| {
-                let request = body.iter().fold(request, RequestBuilder::json);
-                token.into_iter().fold(request, RequestBuilder::bearer_auth)
+    let session_path = format!("/v1/sessions/{}", Uuid::new_v4());
+    let requests = [
+        (Method::PUT, session_path.as_str(), Some(json!({ "ttl_ms": 5000 }))),
+        (Method::GET, "/v1/locks", None),
+    ];
+    for (method, path, body) in requests {
+        let send_with_token = async |token: Option<&str>| {
+            let customize = |mut request: RequestBuilder| {
+                if let Some(body) = &body {
+                    request = request.json(body);
+                }
+                if let Some(token) = token {
+                    request = request.bearer_auth(token);
+                }
+                request
             };
-            api.retry_at_lock_leader(method.clone(), path, complete).await
+            api.retry_at_lock_leader(method.clone(), path, customize).await
         };
-        ask(None).await.problem(401, "unauthorized");
-        ask(Some("a-guess")).await.problem(401, "unauthorized");
-        let allowed = ask(Some(TOKEN)).await;
-        assert!(allowed.is_success(), "{allowed:?}");
+        send_with_token(None).await.problem(401, "unauthorized");
+        send_with_token(Some("a-guess")).await.problem(401, "unauthorized");
+        let reply = send_with_token(Some(TOKEN)).await;
+        assert!(reply.is_success(), "{reply:?}");
     }
 
+    // The front door can read the cluster's state, but does not reveal the token.
     let topology = testkit::eventually(DEADLINE, "a topology with the leader", async || {
         let topology = api.get("/v1/topology").await.is(200).body;
         topology["cluster"]["leader"].is_u64().then_some(topology)
@@ -76,7 +83,9 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
     api.event("gala", 3).await;
     let lock_urls: Vec<_> =
         api.ports().lock_clients.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+
     for lock_token in [None, Secret::new("a-guess")] {
+        // Start a third inventory instance on the shop's database, with a missing or wrong token.
         let shutdown = CancellationToken::new();
         let database = format!("sqlite://{}", shop.data_dir().join("inventory.db").display());
         let cluster = LockArgs { lock_urls: lock_urls.clone(), lock_token };
@@ -86,24 +95,28 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
             ..defaults()
         };
         let unauthorized = inventory::start(unauthorized, shutdown.clone()).await.unwrap();
-        let refused = send_retrying(hold(api, port(&unauthorized), "gala", "raft")).await;
-        let refused = refused.problem(503, "lock-unavailable");
-        assert_eq!(refused.header("retry-after"), Some("60"), "it does not pass by itself");
-        assert!(refused.body["detail"].as_str().unwrap().contains("client token"), "{}", refused.body);
-        send_retrying(hold(api, port(&unauthorized), "gala", "atomic")).await.is(201);
 
+        // The `raft` strategy needs the lock cluster, while `atomic` needs only the database.
+        let reply = send_retrying(hold_request(api, port(&unauthorized), "gala", "raft")).await;
+        let reply = reply.problem(503, "lock-unavailable");
+        assert_eq!(reply.header("retry-after"), Some("60"), "it does not pass by itself");
+        assert!(reply.body["detail"].as_str().unwrap().contains("client token"), "{}", reply.body);
+        send_retrying(hold_request(api, port(&unauthorized), "gala", "atomic")).await.is(201);
+
+        // A front door with the same settings is not ready, and names the variable to set.
         let front_door = boxoffice::Config { listen: ([127, 0, 0, 1], 0).into(), cluster, ..defaults() };
         let front_door = boxoffice::start(front_door, shutdown.clone()).await.unwrap();
         let status = testkit::eventually(DEADLINE, "a front door that is refused to say so", async || {
-            let ready = send_retrying(api.request_on(port(&front_door), Method::GET, "/readyz")).await;
-            let why = ready.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
-            why.contains("LOCK_CLIENT_TOKEN").then_some(ready.status)
+            let readiness = send_retrying(api.request_on(port(&front_door), Method::GET, "/readyz")).await;
+            let detail = readiness.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
+            detail.contains("LOCK_CLIENT_TOKEN").then_some(readiness.status)
         })
         .await;
         assert_eq!(status, 503);
+
         shutdown.cancel();
-        for part in [unauthorized, front_door] {
-            part.join().await.unwrap();
+        for service in [unauthorized, front_door] {
+            service.join().await.unwrap();
         }
     }
     shop.stop().await;

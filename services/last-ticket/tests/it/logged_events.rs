@@ -10,13 +10,15 @@ use crate::support::client::{cart, send_retrying};
 use crate::support::console::ShopConsole;
 use crate::support::{ApiClient, free_ports, program};
 
-struct Log {
+/// A running shop, and the JSON log lines that have been read from it so far.
+struct ShopLog {
     shop: ShopConsole,
     lines: Vec<Value>,
     dir: TempDir,
 }
 
-impl Log {
+impl ShopLog {
+    /// Starts a shop with this `RUST_LOG` value. An empty one selects the default filter.
     async fn start(rust_log: &str) -> (Self, ApiClient) {
         let dir = tempfile::tempdir().unwrap();
         let ports = free_ports();
@@ -33,13 +35,15 @@ impl Log {
     /// Returns the lines so far that have these fields, and whose instance's name has this prefix.
     fn matching(&self, instance: &str, fields: &Value) -> Vec<&Value> {
         let is_match = |line: &&Value| {
-            line["service.instance"].as_str().is_some_and(|name| name.starts_with(instance))
-                && fields.as_object().unwrap().iter().all(|(name, value)| line[name] == *value)
+            let is_from_instance =
+                line["service.instance"].as_str().is_some_and(|name| name.starts_with(instance));
+            is_from_instance && fields.as_object().unwrap().iter().all(|(name, value)| line[name] == *value)
         };
         self.lines.iter().filter(is_match).collect()
     }
 
-    async fn expect(&mut self, instance: &str, fields: Value) -> Value {
+    /// Returns the first line that [`Self::matching`] finds, reading more of the log until there is one.
+    async fn wait_for(&mut self, instance: &str, fields: Value) -> Value {
         eprintln!("waiting for {instance}: {fields}");
         while self.matching(instance, &fields).is_empty() {
             self.read_line().await;
@@ -51,8 +55,10 @@ impl Log {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_the_id() {
     // At `info` level, request spans contain the purchase id, which must not leak into these lines.
-    let (mut log, api) = Log::start("info,last_ticket::purchases=debug").await;
+    let (mut log, api) = ShopLog::start("info,last_ticket::purchases=debug").await;
     api.event("gala", 1).await;
+
+    // Cause a declined card, a sale, its replay, a "sold out" and a cancellation.
     let buy = |buyer, card| send_retrying(api.purchase("secret-key", &cart(buyer, card, &["gala"])));
     buy("eve", "card_declined").await.is(402);
     let id = buy("ana", "card_lost_reply").await.is(201).body["id"].clone();
@@ -60,13 +66,15 @@ async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_th
     buy("ben", "card_ok").await.is(409);
     api.cancel(&id).await;
 
-    let held = log.expect("inventory-", json!({ "message": "seats held", "buyer": "ana" })).await;
+    let held = log.wait_for("inventory-", json!({ "message": "seats held", "buyer": "ana" })).await;
     assert_eq!(held["event"], "gala");
     assert_eq!(held["read"], 1);
     assert_eq!(held["strategy"], "raft");
     assert!(held["token"].as_u64() > Some(0), "{held}");
     assert!(held["trace.id"].is_string(), "{held}");
-    let others = [
+
+    // The prefix of the instance that logs each line, and the line's fields.
+    let expected_lines = [
         ("checkout-", json!({ "message": "purchase cancelled", "buyer": "ana" })),
         ("billing-", json!({ "message": "payment declined", "buyer": "eve" })),
         ("checkout-", json!({ "message": "purchase rejected", "reason": "payment-declined" })),
@@ -76,10 +84,11 @@ async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_th
         ("checkout-", json!({ "message": "purchase replayed", "buyer": "ana", "status": 201 })),
         ("checkout-", json!({ "message": "purchase rejected", "buyer": "ben", "reason": "sold-out" })),
     ];
-    for (instance, fields) in others {
-        log.expect(instance, fields).await;
+    for (instance, fields) in expected_lines {
+        log.wait_for(instance, fields).await;
     }
     assert_eq!(log.matching("", &json!({ "message": "purchase completed" })).len(), 1);
+
     let text = json!(log.matching("", &json!({ "target": "last_ticket::purchases" }))).to_string();
     for secret in ["secret-key", "card_", id.as_str().unwrap()] {
         assert!(!text.contains(secret), "{secret} in {text}");
@@ -90,86 +99,100 @@ async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_th
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_hold_of_a_crowd_is_logged_or_counted() {
     const BUYERS: u64 = 100;
-    let (mut log, api) = Log::start("").await;
+    let (mut log, api) = ShopLog::start("").await;
     api.event("gala", BUYERS as u32).await;
     join_all((0..BUYERS).map(async |buyer| {
         let purchase = api.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok", &["gala"]));
         send_retrying(purchase.header("lock-strategy", "atomic")).await.is(201);
     }))
     .await;
-    let holds = |log: &Log| -> Vec<u64> {
+
+    // A line stands for one hold, unless it reports a number of omitted ones.
+    let holds_per_line = |log: &ShopLog| -> Vec<u64> {
         let lines = log.matching("inventory-", &json!({ "target": "last_ticket::purchases" }));
         lines.iter().map(|line| line["omitted"].as_u64().unwrap_or(1)).collect()
     };
-    while holds(&log).iter().sum::<u64>() < BUYERS {
+    while holds_per_line(&log).iter().sum::<u64>() < BUYERS {
         log.read_line().await;
     }
-    assert_eq!(holds(&log).iter().sum::<u64>(), BUYERS);
-    assert!(holds(&log).len() < BUYERS as usize, "no line was omitted");
+    assert_eq!(holds_per_line(&log).iter().sum::<u64>(), BUYERS);
+    assert!(holds_per_line(&log).len() < BUYERS as usize, "no line was omitted");
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_rejected() {
-    let (mut log, api) = Log::start("").await;
+    let (mut log, api) = ShopLog::start("").await;
     let shop = buyers::Shop::new(&format!("http://127.0.0.1:{}", api.ports().front_door)).unwrap();
+
+    // Pause a lock holder until its session expires, and then let it write.
     let plan = buyers::Plan::new(buyers::RunId::fresh(), ticketing_types::Strategy::Raft);
     let plans = [buyers::Plan { capacity: 1, storm: None, ..plan }];
     buyers::paused::run(&shop, &plans, &buyers::Progress::default()).await.unwrap();
 
     let buyer = plans[0].burst_order(0).buyer;
-    let stale = log.expect("inventory-", json!({ "message": "stale write rejected", "buyer": buyer })).await;
+    let stale =
+        log.wait_for("inventory-", json!({ "message": "stale write rejected", "buyer": buyer })).await;
     let holder = stale["service.instance"].as_str().unwrap();
-    log.expect(holder, json!({ "message": "lock session lost, with any locks it held" })).await;
-    log.expect(holder, json!({ "message": "using a new lock session" })).await;
+    log.wait_for(holder, json!({ "message": "lock session lost, with any locks it held" })).await;
+    log.wait_for(holder, json!({ "message": "using a new lock session" })).await;
     let expired = json!({ "message": "session expired, releasing its locks", "holder": holder, "locks": 1 });
-    log.expect("lock-node-", expired.clone()).await;
+    log.wait_for("lock-node-", expired.clone()).await;
     assert_eq!(log.matching("", &expired).len(), 1, "only the leader logs it");
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_health_change_names_the_caller_and_its_upstream() {
-    let (mut log, _door) = Log::start("info").await;
+    let (mut log, _api) = ShopLog::start("info").await;
     std::fs::remove_file(log.dir.path().join("billing.db")).unwrap();
+
     let change = json!({ "message": "upstream health changed", "upstream": "billing", "to": "Unready" });
     for caller in ["checkout-1", "checkout-2", "boxoffice-1"] {
-        log.expect(caller, change.clone()).await;
+        log.wait_for(caller, change.clone()).await;
     }
 }
 
+/// Partitions two of the three members, and reconnects them. Lines about a recovery must have
+/// `recovery_level`.
 async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_level: &str) {
-    let (mut log, api) = Log::start(rust_log).await;
+    let (mut log, api) = ShopLog::start(rust_log).await;
     let warning = |message: &str| json!({ "message": message, "level": "WARN" });
     let recovery = |message: &str| json!({ "message": message, "level": recovery_level });
-    let old = api.lock_leader().await;
-    let second = old % 3 + 1;
-    let observer = &format!("lock-node-{}", second % 3 + 1);
+    let old_leader = api.lock_leader().await;
+    let next_member = |id: u64| id % 3 + 1;
+    let second_victim = next_member(old_leader);
+    let observer = &format!("lock-node-{}", next_member(second_victim));
 
-    api.arm(&format!("raft.peer/{old}"), "error=503").await;
-    let elected = log.expect("lock-node-", recovery("elected leader")).await;
+    // Partitioning the leader causes a failover.
+    api.arm(&format!("raft.peer/{old_leader}"), "error=503").await;
+    let elected = log.wait_for("lock-node-", recovery("elected leader")).await;
     assert_eq!(elected["service.instance"], format!("lock-node-{}", elected["leader"]));
     assert!(elected["term"].as_u64() > Some(1), "{elected}");
-    log.expect("lock-node-", recovery("following a new leader")).await;
-    log.expect(observer, warning(&format!("member {old} is unreachable"))).await;
+    log.wait_for("lock-node-", recovery("following a new leader")).await;
+    log.wait_for(observer, warning(&format!("member {old_leader} is unreachable"))).await;
 
-    api.arm(&format!("raft.peer/{second}"), "error=503").await;
-    log.expect(observer, warning("this member cannot reach a quorum")).await;
-    log.expect("lock-node-", warning("lost the leader: no heartbeats")).await;
-    log.expect("billing-2", warning("lock session lost, with any locks it held")).await;
+    // Without a second member, the quorum is lost.
+    api.arm(&format!("raft.peer/{second_victim}"), "error=503").await;
+    log.wait_for(observer, warning("this member cannot reach a quorum")).await;
+    log.wait_for("lock-node-", warning("lost the leader: no heartbeats")).await;
+    log.wait_for("billing-2", warning("lock session lost, with any locks it held")).await;
     eventually(DEADLINE, "/readyz names the cause", async || {
         let ready = testkit::send(api.request(Method::GET, "/readyz")).await;
         ready.body["detail"].as_str()?.starts_with("not ready: the lock cluster has no quorum").then_some(())
     })
     .await;
 
-    for member in [old, second] {
+    // Reconnect both members.
+    for member in [old_leader, second_victim] {
         send_retrying(api.request(Method::DELETE, &format!("/v1/faults/raft.peer/{member}"))).await;
     }
-    log.expect(observer, recovery(&format!("member {old} is reachable again"))).await;
-    log.expect(observer, recovery("a quorum is reachable again")).await;
-    log.expect("billing-2", recovery("using a new lock session")).await;
-    let changes = log.matching(observer, &json!({ "peer.id": old }));
+    log.wait_for(observer, recovery(&format!("member {old_leader} is reachable again"))).await;
+    log.wait_for(observer, recovery("a quorum is reachable again")).await;
+    log.wait_for("billing-2", recovery("using a new lock session")).await;
+
+    // Each change is logged once, so consecutive lines about a peer differ.
+    let changes = log.matching(observer, &json!({ "peer.id": old_leader }));
     assert!(changes.windows(2).all(|pair| pair[0]["message"] != pair[1]["message"]), "{changes:?}");
 }
 

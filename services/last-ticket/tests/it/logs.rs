@@ -8,28 +8,34 @@ use crate::support::{ApiClient, free_ports, program};
 
 const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
-/// Returns the next log line that contains `words`.
-async fn line_with(shop: &mut ShopConsole, words: &str) -> Value {
-    serde_json::from_str(shop.read_log_until(words).await.lines().last().unwrap()).unwrap()
+/// Returns the next log line that contains `text`.
+async fn next_line_containing(shop: &mut ShopConsole, text: &str) -> Value {
+    let log = shop.read_log_until(text).await;
+    let line = log.lines().last().unwrap();
+    serde_json::from_str(line).unwrap()
 }
 
 /// Causes a warning in inventory: for a buyer with a trace, for one without, and for one with an invalid
 /// header.
 async fn assert_warnings_name_their_requests(shop: &mut ShopConsole, api: &ApiClient) {
     api.event("logged", 10).await;
-    let own = format!("00-{TRACE_ID}-00f067aa0ba902b7-01");
-    for (buyer, traceparent) in [("ana", Some(own.as_str())), ("ben", None), ("eve", Some("00-eve-1-01"))] {
+    let valid_header = format!("00-{TRACE_ID}-00f067aa0ba902b7-01");
+    let cases = [("ana", Some(valid_header.as_str())), ("ben", None), ("eve", Some("00-eve-1-01"))];
+
+    for (buyer, traceparent) in cases {
         let mut purchase = api.purchase("k", &cart(buyer, "card_ok", &["logged"]));
         if let Some(traceparent) = traceparent {
             purchase = purchase.header("traceparent", traceparent);
         }
         send_retrying(purchase.header("fault", "inventory.critical-section=delay=10ms")).await.is(201);
 
-        let line = line_with(shop, "fault injected").await;
+        let line = next_line_containing(shop, "fault injected").await;
         let field = |name: &str| line["span"][name].as_str().unwrap_or_default();
         assert_eq!(field("http.route"), "/v1/holds/{id}", "{line}");
         assert!(field("service.instance").starts_with("inventory-"), "{line}");
-        assert_eq!(field("trace.id").len(), 32, "{line}");
+
+        // Every request has a trace id, but only a valid header determines it.
+        assert_eq!(field("trace.id").len(), TRACE_ID.len(), "{line}");
         assert_eq!(field("trace.id") == TRACE_ID, buyer == "ana", "{line}");
     }
 }
@@ -40,8 +46,9 @@ async fn a_misspelled_level_is_reported_and_each_warning_names_its_request() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     let mut shop = ShopConsole::start(program::command(dir.path(), &ports).env("RUST_LOG", "warning")).await;
-    assert_eq!(shop.after("variables in use"), "RUST_LOG");
-    let line = line_with(&mut shop, "RUST_LOG").await;
+
+    assert_eq!(shop.text_after("variables in use"), "RUST_LOG");
+    let line = next_line_containing(&mut shop, "RUST_LOG").await;
     assert!(line["message"].as_str().unwrap().contains("The levels are"), "{line}");
     assert_warnings_name_their_requests(&mut shop, &ApiClient::at(&ports)).await;
 }
@@ -52,12 +59,15 @@ async fn with_tracing_warnings_still_name_their_request_and_export_failures_are_
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     let mut command = program::command(dir.path(), &ports);
+
+    // Nothing listens on this port, so each export fails.
     command.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
-    let mut shop =
-        ShopConsole::start(command.env("OTEL_BSP_SCHEDULE_DELAY", "100").env_remove("RUST_LOG")).await;
+    command.env("OTEL_BSP_SCHEDULE_DELAY", "100").env_remove("RUST_LOG");
+    let mut shop = ShopConsole::start(&mut command).await;
     let api = ApiClient::at(&ports);
+
     api.event("exported", 1).await;
-    let line = line_with(&mut shop, "cannot export traces").await;
+    let line = next_line_containing(&mut shop, "cannot export traces").await;
     assert!(line["error"].as_str().unwrap().contains("Connection refused"), "{line}");
     assert_warnings_name_their_requests(&mut shop, &api).await;
 }

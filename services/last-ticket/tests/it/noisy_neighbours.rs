@@ -150,7 +150,7 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
 }
 
 async fn fence_rows(url: &str) -> Vec<String> {
-    let rows = Connection::open(url).await.texts("select name from fence").await;
+    let rows = Connection::open(url).await.query_text("select name from fence").await;
     rows.into_iter().flatten().flatten().collect()
 }
 
@@ -192,7 +192,7 @@ testkit::for_each_engine! {
         for (service, migrations) in [("checkout", checkout::MIGRATIONS), ("billing", billing::MIGRATIONS)] {
             service_db::Db::connect(&db.url_for(service), migrations).await.unwrap().close().await;
             let rows = "insert into fence values ('unused', 7, null), ('used', 8, 'owner') returning name";
-            Connection::open(&db.url_for(service)).await.texts(rows).await;
+            Connection::open(&db.url_for(service)).await.query_text(rows).await;
         }
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));
         let shop = AllInOne::in_database(db).await;

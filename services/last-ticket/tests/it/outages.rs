@@ -49,7 +49,7 @@ async fn kill_and_restart(server: &mut LockServer) {
 async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed() {
     let servers = ["redis", "etcd", "consul"].map(LockServer::start);
     let [Some(mut redis), Some(mut etcd), Some(mut consul)] = servers_of(servers).await else { return };
-    let shop = AllInOne::with(|config| {
+    let shop = AllInOne::with_config(|config| {
         config.rivals.redis_url = Some(redis.url());
         config.rivals.etcd_urls = vec![etcd.url()];
         config.rivals.consul_url = Some(consul.url());

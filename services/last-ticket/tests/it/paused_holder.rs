@@ -9,11 +9,11 @@ use ticketing_types::audit::AuditReport;
 use ticketing_types::{EventId, Strategy};
 
 use crate::support::client::{assert_audit_passes, local_url, send_retrying};
-use crate::support::deployment::{Deployment, Name, Topology};
+use crate::support::deployment::{Deployment, ProcessName, Topology};
 use crate::support::{ApiClient, Reply};
 
 /// The instance to pause. It hosts no lock cluster member, and only the second checkout instance calls it.
-const PAUSED: Name = ("inventory", 2);
+const PAUSED: ProcessName = ("inventory", 2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_is_rejected_with_fencing_and_oversells_without_it() {

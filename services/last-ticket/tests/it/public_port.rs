@@ -235,7 +235,7 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
 async fn phones_reach_the_front_door_only() {
     let presenter = PresenterArgs { presenter_token: Secret::new(TOKEN) };
-    let shop = AllInOne::with(|config| (config.phones, config.presenter) = (true, presenter)).await;
+    let shop = AllInOne::with_config(|config| (config.phones, config.presenter) = (true, presenter)).await;
     let ports = shop.api.ports().clone();
     // 127.0.0.2 stands in for an external address: it does not reach listeners bound to 127.0.0.1.
     let can_connect = |port| std::net::TcpStream::connect(("127.0.0.2", port)).is_ok();

@@ -160,7 +160,7 @@ async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
-    let shop = AllInOne::with(|config| config.session_ttl = LONG_SESSION_TTL).await;
+    let shop = AllInOne::with_config(|config| config.session_ttl = LONG_SESSION_TTL).await;
     let api = &shop.api;
     for needs_postgres in ["transaction", "serializable"] {
         start_retrying(api, "sell-twice", needs_postgres, "stable").await.problem(409, "action-refused");
@@ -203,7 +203,7 @@ async fn a_waiter_cannot_be_stepped_and_a_new_scene_releases_the_old_one() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_without_faults_has_no_scenes() {
-    let shop = AllInOne::with(|config| config.no_faults = true).await;
+    let shop = AllInOne::with_config(|config| config.no_faults = true).await;
     start_retrying(&shop.api, "sell-twice", "none", "stable").await.problem(403, "faults-disabled");
     assert_eq!(shop.api.get("/v1/events").await.body, json!({ "events": [] }));
     shop.stop().await;

@@ -20,13 +20,13 @@ async fn with_a_public_url_guests_can_vote_and_buy_but_not_use_presenter_routes(
     let mut command = program::command(dir.path(), &ports);
     let shop =
         ShopConsole::start_quiet(command.args(["--public-url", "https://Talk.example/#opening"])).await;
-    assert_eq!(shop.after("for phones"), format!("{URL}/buy"));
-    let code = shop.after("#code=").split(' ').next().unwrap();
+    assert_eq!(shop.text_after("for phones"), format!("{URL}/buy"));
+    let code = shop.text_after("#code=").split(' ').next().unwrap();
     let signed_in =
         send_retrying(api.request(Method::POST, "/v1/sign-in").bearer_auth(code)).await.is(200).body;
     let token = signed_in["token"].as_str().unwrap();
     assert!(!shop.message.contains(token));
-    assert_eq!(std::fs::read_to_string(shop.after("in the file")).unwrap(), token);
+    assert_eq!(std::fs::read_to_string(shop.text_after("in the file")).unwrap(), token);
     let poll = json!({ "id": "p", "question": "?", "options": ["a", "b"] });
     send_retrying(api.request(Method::PUT, "/v1/poll").bearer_auth(token).json(&poll)).await.is(200);
 

@@ -17,50 +17,29 @@ const AUDITS: usize = if thorough::enabled!() { 200 } else { 30 };
 /// An audit reads all of its event's purchases, but only in-flight ones matter here. Switching events
 /// regularly keeps the audits fast.
 const AUDITS_PER_EVENT: usize = 10;
+/// Enough seats that no event sells out.
+const CAPACITY: u32 = 10_000;
 
 testkit::for_each_engine! {
     #[thorough::only]
     async fn a_correct_shop_never_fails_the_audit_during_a_sale(db: TestDb) {
         let shop = AllInOne::in_database(db).await;
         let api = &shop.api;
-        let gala = shop.api.event("gala", 10_000).await;
-        let on_sale = RefCell::new(gala.clone());
-        // Each audit starts a request, so that all of them overlap with the sale however fast the machine is.
-        let (audit_begins, audits_left) = (Notify::new(), Cell::new(AUDITS));
-        // The audits count only after one ticket was kept and another was cancelled.
-        let (has_kept, has_cancelled) = (Cell::new(false), Cell::new(false));
-        let buyer = async |name: &str, cards: &[&str]| {
-            for (number, card) in cards.iter().cycle().enumerate().take_while(|_| audits_left.get() > 0) {
-                audit_begins.notified().await;
-                let event = on_sale.borrow().clone();
-                let Some(id) = buy(api, &event, &format!("{name}-{number}"), card).await else { continue };
-                if number % 2 == 0 && audits_left.get() > 0 {
-                    audit_begins.notified().await;
-                    send_retrying(api.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
-                    has_cancelled.set(true);
-                } else {
-                    has_kept.set(true);
-                }
-            }
+        let gala = api.event("gala", CAPACITY).await;
+        let sale = Sale {
+            api,
+            event: RefCell::new(gala.clone()),
+            audit_started: Notify::new(),
+            audits_left: Cell::new(AUDITS),
+            has_kept: Cell::new(false),
+            has_cancelled: Cell::new(false),
         };
-        let audits = async {
-            while audits_left.get() > 0 {
-                audits_left.set(audits_left.get() - usize::from(has_kept.get() && has_cancelled.get()));
-                audit_begins.notify_waiters();
-                // The first event is audited as a part of the whole shop.
-                let event = on_sale.borrow().clone();
-                let path = if event == gala { "/v1/audit".to_owned() } else { format!("/v1/audit/{event}") };
-                let audit = api.get(&path).await.is(200).body;
-                assert!(audit["verdict"] == "pass" || audit["verdict"] == "unknown", "{audit:#}");
-                let done = AUDITS - audits_left.get();
-                if (1..AUDITS).contains(&done) && done.is_multiple_of(AUDITS_PER_EVENT) {
-                    on_sale.replace(api.event(&format!("gala-{done}"), 10_000).await);
-                }
-            }
-        };
-        let buyers =
-            join_all([buyer("ann", &["card_ok"]), buyer("bob", &["card_declined", "card_ok", "card_flaky"])]);
-        tokio::join!(buyers, audits);
+
+        let buyers = join_all([
+            sale.run_buyer("ann", &["card_ok"]),
+            sale.run_buyer("bob", &["card_declined", "card_ok", "card_flaky"]),
+        ]);
+        tokio::join!(buyers, sale.run_audits(&gala));
 
         let audit = api.settled_audit(&gala).await;
         assert_audit_passes(&audit);
@@ -74,9 +53,74 @@ testkit::for_each_engine! {
     }
 }
 
-/// Returns the id of the purchase if it is completed.
+/// The state that the buyers share with the audit loop.
+struct Sale<'a> {
+    api: &'a ApiClient,
+    /// The event that is currently on sale.
+    event: RefCell<EventId>,
+    /// Buyers wait for this before each request, so that audits overlap with the sale however fast the
+    /// machine is.
+    audit_started: Notify,
+    /// Counts down only after one ticket was kept and another was cancelled.
+    audits_left: Cell<usize>,
+    has_kept: Cell<bool>,
+    has_cancelled: Cell<bool>,
+}
+
+impl Sale<'_> {
+    fn is_running(&self) -> bool {
+        self.audits_left.get() > 0
+    }
+
+    /// Buys with each card in turn, and cancels every second purchase.
+    async fn run_buyer(&self, name: &str, cards: &[&str]) {
+        for (number, card) in cards.iter().cycle().enumerate() {
+            if !self.is_running() {
+                break;
+            }
+            self.audit_started.notified().await;
+            let event = self.event.borrow().clone();
+            let Some(id) = buy(self.api, &event, &format!("{name}-{number}"), card).await else { continue };
+
+            if number % 2 == 0 && self.is_running() {
+                self.audit_started.notified().await;
+                send_retrying(self.api.request(Method::POST, &format!("/v1/purchases/{id}/cancel"))).await;
+                self.has_cancelled.set(true);
+            } else {
+                self.has_kept.set(true);
+            }
+        }
+    }
+
+    /// Runs the audits, none of which may fail. `first_event` is audited as a part of the whole shop.
+    async fn run_audits(&self, first_event: &EventId) {
+        while self.is_running() {
+            if self.has_kept.get() && self.has_cancelled.get() {
+                self.audits_left.update(|left| left - 1);
+            }
+            self.audit_started.notify_waiters();
+
+            let event = self.event.borrow().clone();
+            let path =
+                if event == *first_event { "/v1/audit".to_owned() } else { format!("/v1/audit/{event}") };
+            let audit = self.api.get(&path).await.is(200).body;
+            assert!(audit["verdict"] == "pass" || audit["verdict"] == "unknown", "{audit:#}");
+
+            let audits_done = AUDITS - self.audits_left.get();
+            if (1..AUDITS).contains(&audits_done) && audits_done.is_multiple_of(AUDITS_PER_EVENT) {
+                let next_event = self.api.event(&format!("gala-{audits_done}"), CAPACITY).await;
+                self.event.replace(next_event);
+            }
+        }
+    }
+}
+
+/// Buys one ticket, and returns the purchase's id if it is completed.
 async fn buy(api: &ApiClient, event: &EventId, buyer: &str, card: &str) -> Option<String> {
     let order = json!({"buyer": buyer, "items": [{"event_id": event, "quantity": 1}], "card": card});
-    let answer = send_retrying(api.purchase("key", &order)).await;
-    answer.body["id"].as_str().filter(|_| answer.status == 201).map(str::to_owned)
+    let reply = send_retrying(api.purchase("key", &order)).await;
+    if reply.status != 201 {
+        return None;
+    }
+    reply.body["id"].as_str().map(str::to_owned)
 }

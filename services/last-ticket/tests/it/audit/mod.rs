@@ -1,5 +1,8 @@
 //! Mutation tests for the audit: it fails when stored records are corrupted, and never for a correct shop.
 //!
+//! The audit cross-checks the services' databases, and reports each violation as a *finding*. An *edit* is
+//! one deliberate corruption of those databases.
+//!
 //! | file | contents |
 //! |---|---|
 //! | [`shop`] | a shop with one purchase of each kind, whose workers do not repair an edit |
@@ -24,24 +27,30 @@ use ticketing_types::audit::Verdict;
 
 use self::edits::Edit;
 use self::runner::{Outcome, try_all};
-use self::shop::{QuietShop, Scope};
+use self::shop::{QuietShop, Scope, short_id};
+
+/// How many edits per service the quick run tries on PostgreSQL.
+const QUICK_POSTGRES_EDITS: usize = 15;
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
     async fn each_edit_of_a_database_fails_the_audit_or_is_harmless(db: TestDb) {
-        let (shop, harmless) = (QuietShop::after_sale(&db).await, harmless_edits());
-        let rule_of = |name: &str| harmless.iter().find(|rule| name.starts_with(*rule));
-        let (mut databases, mut edits) = (shop.databases().await, Vec::new());
+        let shop = QuietShop::after_sale(&db).await;
+        let harmless = harmless_edits();
+        let find_rule = |name: &str| harmless.iter().find(|rule| name.starts_with(*rule));
+        let mut databases = shop.databases().await;
+        let mut edits = Vec::new();
         for (service, database) in &databases {
             edits.extend(select_edits(edits::all(service, &database.tables), &harmless, &db));
         }
+
         let Outcome { found, rejected, passed, unclear } =
-            try_all(&shop, &mut databases, &edits, |name| rule_of(name).is_some()).await;
+            try_all(&shop, &mut databases, &edits, |name| find_rule(name).is_some()).await;
         println!("{found} edits fail, {} are harmless, the database refuses {rejected}", passed.len());
 
-        let missed: BTreeSet<_> = passed.iter().filter(|name| rule_of(name).is_none()).collect();
-        let used: BTreeSet<_> = passed.iter().filter_map(|name| rule_of(name)).collect();
+        let missed: BTreeSet<_> = passed.iter().filter(|name| find_rule(name).is_none()).collect();
+        let used: BTreeSet<_> = passed.iter().filter_map(|name| find_rule(name)).collect();
         // Only the thorough run tries every edit, so only it can tell that a rule is unused.
         let unused: Vec<_> =
             harmless.iter().filter(|rule| thorough::enabled!() && !used.contains(rule)).collect();
@@ -51,13 +60,16 @@ testkit::for_each_engine! {
              it does not name the purchase: {unclear:#?}\n\
              not needed as harmless: {unused:#?}"
         );
-        assert!(found > if thorough::enabled!() { 1000 } else { 10 }, "only {found} edits were found");
+        let threshold = if thorough::enabled!() { 1000 } else { 10 };
+        assert!(found > threshold, "only {found} edits were found");
         shop.stop().await;
     }
 
     async fn a_finding_names_the_purchase_and_the_two_records_that_disagree(db: TestDb) {
         let shop = QuietShop::after_sale(&db).await;
-        for (buyer, service, sql, finding) in [
+
+        // The buyer, the service to edit, SQL in which `ID` is the purchase's id, and the expected finding.
+        let cases = [
             (
                 "completed",
                 "billing",
@@ -94,16 +106,21 @@ testkit::for_each_engine! {
                 "update entry set kind = 'authorize' where reference = ID",
                 "is rejected, but the ledger has an open authorization for it",
             ),
-        ] {
-            let (id, mut database) = (&shop.purchases[buyer], shop.database(service).await);
+        ];
+        for (buyer, service, sql, finding) in cases {
+            let id = &shop.purchases[buyer];
+            let mut database = shop.database(service).await;
             assert!(database.edit(&sql.replace("ID", &format!("'{id}'"))).await, "{sql}");
+
             let (verdict, findings) = shop.verdict(Scope::Events).await;
             assert_eq!(verdict, Verdict::Fail, "{sql}");
-            assert!(findings.contains(&format!("…{} {finding}", &id[30..])), "{sql}: {findings}");
+            assert!(findings.contains(&format!("…{} {finding}", short_id(id))), "{sql}: {findings}");
             database.restore().await;
         }
+
+        // A finding about the limit names the buyer, who is called "completed".
         assert!(shop.database("inventory").await.edit("update event set max_per_buyer = 1").await);
-        let findings = shop.verdict(Scope::Events).await.1;
+        let (_, findings) = shop.verdict(Scope::Events).await;
         assert!(findings.contains("completed has 2 seats, but the limit per buyer is 1"), "{findings}");
         shop.stop().await;
     }
@@ -115,16 +132,19 @@ fn select_edits(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit>
     if thorough::enabled!() {
         return edits;
     }
-    let (mut edits, mut kinds) = (testkit::sample(edits, usize::MAX), BTreeSet::new());
-    edits.retain(|edit| {
-        !harmless.iter().any(|rule| edit.name.starts_with(rule)) && kinds.insert(edit.name.clone())
-    });
+
+    // An unlimited sample only shuffles the edits.
+    let mut edits = testkit::sample(edits, usize::MAX);
+    edits.retain(|edit| !harmless.iter().any(|rule| edit.name.starts_with(rule)));
+    let mut seen_names = BTreeSet::new();
+    edits.retain(|edit| seen_names.insert(edit.name.clone()));
     if db.url().starts_with("postgres") {
-        edits.truncate(15);
+        edits.truncate(QUICK_POSTGRES_EDITS);
     }
     edits
 }
 
+/// Reads the rules in `harmless.txt`. Each is a name prefix of edits that may pass the audit.
 fn harmless_edits() -> Vec<String> {
     let list =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/audit/harmless.txt")).unwrap();

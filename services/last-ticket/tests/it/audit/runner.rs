@@ -1,4 +1,4 @@
-//! Applies edits, runs the audit, and reverts them.
+//! Applies edits (deliberate corruptions of the databases), runs the audit, and reverts them.
 //!
 //! An audit costs much more than an edit, so edits of different purchases are batched into one audit. An edit
 //! counts as found only if a finding names its purchase. The rest are retried in a smaller batch, and finally
@@ -17,6 +17,7 @@ const FINDINGS_MAX: usize = 3;
 /// The results of trying a set of edits.
 #[derive(Default)]
 pub(super) struct Outcome {
+    /// The number of edits that the audit detected.
     pub(super) found: usize,
     /// Edits that the database rejected. A constraint protects the data as well as the audit does.
     pub(super) rejected: usize,
@@ -33,66 +34,77 @@ pub(super) async fn try_all(
     edits: &[Edit],
     may_pass: impl Fn(&str) -> bool,
 ) -> Outcome {
-    let (mut groups, mut outcome) = (groups(shop, edits, may_pass), Outcome::default());
-    while let Some(group) = groups.pop() {
+    let mut batches = make_batches(shop, edits, may_pass);
+    let mut outcome = Outcome::default();
+    while let Some(batch) = batches.pop() {
         let mut applied = Vec::new();
-        for edit in group {
+        for edit in batch {
             if apply(databases, edit).await {
                 applied.push(edit);
             } else if applied.is_empty() {
                 outcome.rejected += 1;
             } else {
                 // Another edit may have taken the same key.
-                groups.push(vec![edit]);
+                batches.push(vec![edit]);
             }
         }
+
         let Some(first) = applied.first() else { continue };
         let (verdict, findings) = shop.verdict(first.scope).await;
         undo(databases, &applied).await;
 
         let is_found = |edit: &Edit| {
-            verdict == Verdict::Fail && shop.owner_of(&edit.row).is_none_or(|id| findings.contains(id))
+            verdict == Verdict::Fail && shop.purchase_id_in(&edit.row).is_none_or(|id| findings.contains(id))
         };
-        let left: Vec<&Edit> = applied.iter().copied().filter(|edit| !is_found(edit)).collect();
-        outcome.found += applied.len() - left.len();
+        let undetected: Vec<&Edit> = applied.iter().copied().filter(|edit| !is_found(edit)).collect();
+        outcome.found += applied.len() - undetected.len();
+
         if verdict == Verdict::Pass {
             outcome.passed.extend(applied.iter().map(|edit| edit.name.clone()));
-        } else if left.len() < applied.len() {
-            groups.push(left);
-        } else if left.len() > 1 {
-            groups.extend(left.into_iter().map(|edit| vec![edit]));
+        } else if undetected.len() < applied.len() {
+            // The findings are limited, so those of other edits may have displaced the rest.
+            batches.push(undetected);
+        } else if undetected.len() > 1 {
+            batches.extend(undetected.into_iter().map(|edit| vec![edit]));
         } else {
             outcome.unclear.insert(format!("{}: {verdict:?}: {findings}", first.name));
         }
     }
-    assert_eq!(shop.verdict(Scope::Shop).await, (Verdict::Pass, String::new()), "an edit was not undone");
+
+    let (verdict, findings) = shop.verdict(Scope::Shop).await;
+    assert_eq!(verdict, Verdict::Pass, "an edit was not undone: {findings}");
+    assert_eq!(findings, "", "an edit was not undone");
     outcome
 }
 
-/// Puts the first edit of each purchase into one group, the second into the next, and so on.
-fn groups<'e>(
+/// Puts the first edit of each purchase into one batch, the second into the next, and so on.
+///
+/// An edit gets its own batch unless it concerns exactly one purchase.
+fn make_batches<'e>(
     shop: &QuietShop<'_>,
     edits: &'e [Edit],
     may_pass: impl Fn(&str) -> bool,
 ) -> Vec<Vec<&'e Edit>> {
-    let (mut groups, mut counts) = (Vec::new(), BTreeMap::<_, usize>::new());
-    let mut shared = BTreeMap::<_, Vec<_>>::new();
+    let mut batches = Vec::new();
+    let mut edits_per_purchase = BTreeMap::<_, usize>::new();
+    let mut shared_batches = BTreeMap::<_, Vec<_>>::new();
     for edit in edits {
-        let Some(owner) = shop.owner_of(&edit.row).filter(|_| !edit.uses_foreign_id) else {
-            groups.push(vec![edit]);
+        let Some(purchase_id) = shop.purchase_id_in(&edit.row).filter(|_| !edit.uses_foreign_id) else {
+            batches.push(vec![edit]);
             continue;
         };
         // Harmless edits with one name usually all pass, or all fail.
         let kind = (edit.scope, may_pass(&edit.name).then_some(&edit.name));
-        let count = counts.entry((kind, owner)).or_default();
+        let count = edits_per_purchase.entry((kind, purchase_id)).or_default();
         *count += 1;
-        shared.entry((kind, *count)).or_default().push(edit);
+        shared_batches.entry((kind, *count)).or_default().push(edit);
     }
-    for group in shared.into_values() {
-        let size = if may_pass(&group[0].name) { group.len() } else { FINDINGS_MAX };
-        groups.extend(group.chunks(size).map(<[_]>::to_vec));
+
+    for batch in shared_batches.into_values() {
+        let size = if may_pass(&batch[0].name) { batch.len() } else { FINDINGS_MAX };
+        batches.extend(batch.chunks(size).map(<[_]>::to_vec));
     }
-    groups
+    batches
 }
 
 /// Returns `false` if the database rejects the edit.
@@ -106,10 +118,13 @@ async fn apply(databases: &mut Databases, edit: &Edit) -> bool {
     true
 }
 
+/// Reverts the edits. A database is restored completely if any of its edits has no undo statement.
 async fn undo(databases: &mut Databases, edits: &[&Edit]) {
     for (service, database) in databases {
-        let here = edits.iter().filter(|edit| edit.statements.iter().any(|(at, _)| at == service));
-        match here.map(|edit| edit.undo.as_deref()).collect::<Option<Vec<_>>>() {
+        let service_edits =
+            edits.iter().filter(|edit| edit.statements.iter().any(|(target, _)| target == service));
+        let undo_statements: Option<Vec<_>> = service_edits.map(|edit| edit.undo.as_deref()).collect();
+        match undo_statements {
             Some(statements) if statements.is_empty() => {}
             Some(statements) => assert!(database.edit(&statements.join(";")).await, "{statements:?}"),
             None => database.restore().await,

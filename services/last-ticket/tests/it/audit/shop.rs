@@ -1,4 +1,5 @@
-//! A shop with one purchase of each kind. Its workers run only once an hour, so they do not repair edits.
+//! The shop whose databases the audit's tests corrupt. It has one purchase of each kind, for the events
+//! `gala` and `ball`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -20,6 +21,8 @@ use crate::support::client::{assert_audit_passes, cart, local_url, send_retrying
 use crate::support::{ApiClient, free_ports};
 
 const HOUR: Duration = Duration::from_secs(3600);
+/// Findings abbreviate a purchase's 36-character UUID to the part from this offset on.
+const SHORT_ID_START: usize = 30;
 pub(super) const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
 
 /// The database of each service.
@@ -39,6 +42,7 @@ struct Report {
     invariants: BTreeMap<String, Invariant>,
 }
 
+/// A shop whose background workers run only once an hour, so that they do not repair a test's edits.
 pub(super) struct QuietShop<'a> {
     /// Purchase ids by buyer. Each buyer is named after the purchase's outcome.
     pub(super) purchases: BTreeMap<&'static str, String>,
@@ -46,10 +50,11 @@ pub(super) struct QuietShop<'a> {
     api: ApiClient,
     services: Vec<Running>,
     shutdown: CancellationToken,
-    nodes: LockCluster,
+    lock_cluster: LockCluster,
 }
 
 impl<'a> QuietShop<'a> {
+    /// Starts the shop, makes the purchases, and checks that both events pass the audit.
     pub(super) async fn after_sale(db: &'a TestDb) -> Self {
         let mut shop = Self::start(db).await;
         let gala = shop.api.event_with("gala", json!({"max_per_buyer": 2})).await;
@@ -67,7 +72,9 @@ impl<'a> QuietShop<'a> {
 
         let audit = shop.api.settled_audit(&gala).await;
         assert_audit_passes(&audit);
-        assert_eq!((audit.purchases.completed, audit.purchases.declined, audit.purchases.other), (2, 1, 3));
+        assert_eq!(audit.purchases.completed, 2);
+        assert_eq!(audit.purchases.declined, 1);
+        assert_eq!(audit.purchases.other, 3, "refunded, revoked and voided");
         assert_audit_passes(&shop.api.settled_audit(&ball).await);
         shop
     }
@@ -94,11 +101,10 @@ impl<'a> QuietShop<'a> {
         for path in paths {
             let audit: Report = serde_json::from_value(self.api.get(path).await.is(200).body).unwrap();
             if audit.verdict != Verdict::Pass {
-                let found = audit.invariants.values().filter(|invariant| invariant.verdict == audit.verdict);
-                return (
-                    audit.verdict,
-                    found.map(|invariant| invariant.detail.as_str()).collect::<Vec<_>>().join("; "),
-                );
+                let invariants =
+                    audit.invariants.values().filter(|invariant| invariant.verdict == audit.verdict);
+                let findings: Vec<_> = invariants.map(|invariant| invariant.detail.as_str()).collect();
+                return (audit.verdict, findings.join("; "));
             }
         }
         (Verdict::Pass, String::new())
@@ -106,8 +112,9 @@ impl<'a> QuietShop<'a> {
 
     /// Returns the short id by which findings refer to the row's purchase, if it has one. Omits the last
     /// character, which an edit may have changed.
-    pub(super) fn owner_of(&self, row: &str) -> Option<&str> {
-        self.purchases.values().find(|id| row.contains(*id)).map(|id| &id[30..35])
+    pub(super) fn purchase_id_in(&self, row: &str) -> Option<&str> {
+        let id = self.purchases.values().find(|id| row.contains(*id))?;
+        Some(&id[SHORT_ID_START..id.len() - 1])
     }
 
     pub(super) async fn stop(self) {
@@ -115,13 +122,15 @@ impl<'a> QuietShop<'a> {
         for service in self.services {
             service.join().await.unwrap();
         }
-        self.nodes.shutdown().await;
+        self.lock_cluster.shutdown().await;
     }
 
+    /// Starts one instance of each service in this process, with a lock cluster of one member.
     async fn start(db: &'a TestDb) -> Self {
-        let (ports, shutdown) = (free_ports(), CancellationToken::new());
-        let nodes = LockCluster::start(1).await;
-        let cluster = LockArgs { lock_urls: nodes.urls(), lock_token: None };
+        let ports = free_ports();
+        let shutdown = CancellationToken::new();
+        let lock_cluster = LockCluster::start(1).await;
+        let cluster = LockArgs { lock_urls: lock_cluster.urls(), lock_token: None };
         let locks = ChargeArgs { cluster: cluster.clone(), ..defaults() };
         let address = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
         let service = |name: &str, port| ServiceArgs {
@@ -129,6 +138,7 @@ impl<'a> QuietShop<'a> {
             enable_faults: true,
             ..ServiceArgs::new(name.to_owned(), db.url_for(name))
         };
+
         let gateway = card_gateway::Config { service: service("gateway", ports.gateway), ..defaults() };
         let inventory = inventory::Config {
             service: service("inventory", ports.inventory[0]),
@@ -162,6 +172,7 @@ impl<'a> QuietShop<'a> {
             cluster,
             ..defaults()
         };
+
         let services = vec![
             card_gateway::start(gateway, shutdown.clone()).await.unwrap(),
             inventory::start(inventory, shutdown.clone()).await.unwrap(),
@@ -172,10 +183,10 @@ impl<'a> QuietShop<'a> {
         for port in [ports.inventory[0], ports.billing[0], ports.checkout[0], ports.front_door] {
             wait_ready(DEADLINE, &local_url(port)).await;
         }
-        Self { purchases: BTreeMap::new(), db, api: ApiClient::at(&ports), services, shutdown, nodes }
+        Self { purchases: BTreeMap::new(), db, api: ApiClient::at(&ports), services, shutdown, lock_cluster }
     }
 
-    /// Buys, and waits until no driver works on the purchase.
+    /// Buys, and waits until no checkout task holds a claim (a lease) on the purchase.
     pub(super) async fn buy(
         &mut self,
         buyer: &'static str,
@@ -185,38 +196,49 @@ impl<'a> QuietShop<'a> {
     ) {
         let items: Vec<_> =
             items.iter().map(|(event, seats)| json!({"event_id": event, "quantity": seats})).collect();
-        let request = self.api.purchase(buyer, &json!({"buyer": buyer, "items": items, "card": card}));
-        let answer =
-            send_retrying(fault.into_iter().fold(request, |request, fault| request.header("fault", fault)))
-                .await;
-        let id = answer.body["id"].as_str().or(answer.body["purchase_id"].as_str());
-        self.purchases.insert(buyer, id.unwrap_or_else(|| panic!("{buyer}: {}", answer.body)).to_owned());
+        let mut request = self.api.purchase(buyer, &json!({"buyer": buyer, "items": items, "card": card}));
+        if let Some(fault) = fault {
+            request = request.header("fault", fault);
+        }
+        let reply = send_retrying(request).await;
+
+        // An error response has the id in `purchase_id`.
+        let id = reply.body["id"].as_str().or(reply.body["purchase_id"].as_str());
+        self.purchases.insert(buyer, id.unwrap_or_else(|| panic!("{buyer}: {}", reply.body)).to_owned());
         self.wait_for(buyer, "claimed_by is null").await;
     }
 
     async fn cancel_after_its_authorization(&mut self, buyer: &'static str) {
-        let stop =
-            Breakpoint::at(&[local_url(self.api.ports().checkout[0])], "checkout.after-authorize").await;
-        let request = tokio::spawn(send_retrying(
-            stop.holds(self.api.purchase(buyer, &cart(buyer, "card_ok", &["gala"]))),
-        ));
-        stop.reached_by(1).await;
+        let checkout_url = local_url(self.api.ports().checkout[0]);
+        let breakpoint = Breakpoint::at(&[checkout_url], "checkout.after-authorize").await;
+        let request = self.api.purchase(buyer, &cart(buyer, "card_ok", &["gala"]));
+        let buyer_task = tokio::spawn(send_retrying(breakpoint.holds(request)));
+        breakpoint.reached_by(1).await;
+
         let purchase = self.api.purchase_of(buyer).await.unwrap();
         self.purchases.insert(buyer, purchase["id"].as_str().unwrap().to_owned());
         self.cancel(buyer, "rejected").await;
-        stop.release().await;
-        request.await.unwrap();
+
+        breakpoint.release().await;
+        buyer_task.await.unwrap();
     }
 
+    /// Cancels the buyer's purchase, and waits until it has this status.
     pub(super) async fn cancel(&self, buyer: &str, status: &str) {
         let path = format!("/v1/purchases/{}/cancel", self.purchases[buyer]);
         send_retrying(self.api.request(Method::POST, &path)).await;
         self.wait_for(buyer, &format!("status = '{status}'")).await;
     }
 
+    /// Waits until the row of the buyer's purchase meets an SQL condition.
     async fn wait_for(&self, buyer: &str, condition: &str) {
         let sql = format!("select purchase_id from purchase where buyer = '{buyer}' and {condition}");
         let mut connection = super::tables::Connection::open(&self.db.url_for("checkout")).await;
-        eventually(DEADLINE, &sql, async || connection.texts(&sql).await.pop()).await;
+        eventually(DEADLINE, &sql, async || connection.query_text(&sql).await.pop()).await;
     }
+}
+
+/// Returns the abbreviation by which findings refer to a purchase.
+pub(super) fn short_id(id: &str) -> &str {
+    &id[SHORT_ID_START..]
 }

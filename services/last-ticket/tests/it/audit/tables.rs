@@ -5,6 +5,13 @@ use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use sqlx_postgres::PgConnection;
 use sqlx_sqlite::SqliteConnection;
 
+/// The length of PostgreSQL's error codes (SQLSTATE), whose first two characters are the class.
+const SQLSTATE_LEN: usize = 5;
+const CLASS_DATA_EXCEPTION: &str = "22";
+const CLASS_CONSTRAINT_VIOLATION: &str = "23";
+/// SQLite's primary result code for a violated constraint. It is the low byte of an extended code.
+const SQLITE_CONSTRAINT: u32 = 19;
+
 /// A table, with all values as text.
 pub(super) struct Table {
     pub(super) name: String,
@@ -14,7 +21,7 @@ pub(super) struct Table {
 
 impl Table {
     /// Returns a condition for each column of the row's primary key.
-    pub(super) fn keys_of(&self, row: &[Option<String>]) -> Vec<String> {
+    pub(super) fn key_conditions(&self, row: &[Option<String>]) -> Vec<String> {
         let keys = self.columns.iter().zip(row).filter(|(column, _)| column.is_key);
         keys.map(|(column, value)| format!("{} = {}", column.name, literal(value))).collect()
     }
@@ -28,6 +35,18 @@ pub(super) struct Column {
     pub(super) sql_type: String,
 }
 
+impl Column {
+    /// Parses a result row of [`Connection::schema_query`].
+    fn from_schema_row(row: &[Option<String>]) -> Self {
+        let [_table, name, sql_type, key_marker] = row else { panic!("not a schema row: {row:?}") };
+        Self {
+            name: name.clone().unwrap(),
+            is_key: key_marker.is_some(),
+            sql_type: sql_type.as_ref().unwrap().to_lowercase(),
+        }
+    }
+}
+
 /// A service's database, with a snapshot of each table to restore from.
 pub(super) struct Database {
     pub(super) tables: Vec<Table>,
@@ -37,24 +56,21 @@ pub(super) struct Database {
 impl Database {
     pub(super) async fn open(url: &str) -> Self {
         let mut connection = Connection::open(url).await;
-        let columns = connection.texts(connection.list_of_columns()).await;
+        let schema = connection.query_text(connection.schema_query()).await;
+
+        // The schema has one row per column, which starts with the table's name.
         let mut tables = Vec::new();
-        for columns in columns.chunk_by(|one, other| one[0] == other[0]) {
-            let name = columns[0][0].clone().unwrap();
-            let column = |row: &Vec<Option<String>>| Column {
-                name: row[1].clone().unwrap(),
-                sql_type: row[2].as_ref().unwrap().to_lowercase(),
-                is_key: row[3].is_some(),
-            };
-            let columns: Vec<_> = columns.iter().map(column).collect();
-            let values: Vec<_> =
+        for table_schema in schema.chunk_by(|left, right| left[0] == right[0]) {
+            let name = table_schema[0][0].clone().unwrap();
+            let columns: Vec<_> = table_schema.iter().map(|row| Column::from_schema_row(row)).collect();
+
+            let casts: Vec<_> =
                 columns.iter().map(|column| format!("cast({} as text)", column.name)).collect();
-            let rows =
-                connection.texts(&format!("select {} from {name} order by 1, 2", values.join(", "))).await;
-            connection
-                .run(&format!("create temporary table copy_of_{name} as select * from {name}"))
-                .await
-                .unwrap();
+            let select_rows = format!("select {} from {name} order by 1, 2", casts.join(", "));
+            let rows = connection.query_text(&select_rows).await;
+
+            let take_snapshot = format!("create temporary table copy_of_{name} as select * from {name}");
+            connection.execute(&take_snapshot).await.unwrap();
             tables.push(Table { name, columns, rows });
         }
         Self { tables, connection }
@@ -62,20 +78,19 @@ impl Database {
 
     /// Runs `sql`. Returns `false` if it violates a constraint or a column type.
     pub(super) async fn edit(&mut self, sql: &str) -> bool {
-        match self.connection.run(sql).await {
+        match self.connection.execute(sql).await {
             Ok(rows) => {
                 assert!(rows > 0, "it changes nothing: {sql}");
                 true
             }
             Err(error) => {
                 let code = error.as_database_error().and_then(|error| error.code()).unwrap_or_default();
-                // The classes "data exception" and "constraint violation" of PostgreSQL, and
-                // SQLITE_CONSTRAINT.
-                let is_refusal = match code.len() {
-                    5 => code.starts_with("22") || code.starts_with("23"),
-                    _ => code.parse().is_ok_and(|code: u32| code & 0xff == 19),
+                let is_rejected = if code.len() == SQLSTATE_LEN {
+                    code.starts_with(CLASS_DATA_EXCEPTION) || code.starts_with(CLASS_CONSTRAINT_VIOLATION)
+                } else {
+                    code.parse().is_ok_and(|code: u32| code & 0xff == SQLITE_CONSTRAINT)
                 };
-                assert!(is_refusal, "{sql}: {error}");
+                assert!(is_rejected, "{sql}: {error}");
                 false
             }
         }
@@ -86,13 +101,15 @@ impl Database {
         let names = || self.tables.iter().map(|table| &table.name);
         let delete = names().rev().map(|name| format!("delete from {name};"));
         let insert = names().map(|name| {
+            // Without `where true`, SQLite would parse `on` as the start of a join condition.
             format!("insert into {name} select * from copy_of_{name} where true on conflict do nothing;")
         });
         let sql = format!("begin; {} commit", delete.chain(insert).collect::<String>());
-        self.connection.run(&sql).await.unwrap();
+        self.connection.execute(&sql).await.unwrap();
     }
 }
 
+/// A direct connection to a service's database, on either engine.
 pub(crate) enum Connection {
     Sqlite(SqliteConnection),
     Postgres(PgConnection),
@@ -105,35 +122,37 @@ impl Connection {
         }
         let mut connection = Self::Sqlite(SqliteConnection::connect(url).await.unwrap());
         // Do not enforce foreign keys, just as the `sqlite3` shell does not.
-        connection.run("pragma synchronous = off; pragma foreign_keys = off").await.unwrap();
+        connection.execute("pragma synchronous = off; pragma foreign_keys = off").await.unwrap();
         connection
     }
 
     /// Runs a query whose columns are all text.
-    pub(crate) async fn texts(&mut self, sql: &str) -> Vec<Vec<Option<String>>> {
-        macro_rules! on {
+    pub(crate) async fn query_text(&mut self, sql: &str) -> Vec<Vec<Option<String>>> {
+        // This is a macro because each engine has its own row type.
+        macro_rules! fetch_rows {
             ($connection:expr) => {{
                 let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all($connection).await.unwrap();
-                rows.iter().map(|row| (0..row.len()).map(|at| row.get(at)).collect()).collect()
+                rows.iter().map(|row| (0..row.len()).map(|index| row.get(index)).collect()).collect()
             }};
         }
         match self {
-            Self::Sqlite(connection) => on!(connection),
-            Self::Postgres(connection) => on!(connection),
+            Self::Sqlite(connection) => fetch_rows!(connection),
+            Self::Postgres(connection) => fetch_rows!(connection),
         }
     }
 
-    async fn run(&mut self, sql: &str) -> sqlx::Result<u64> {
+    /// Runs statements, and returns the number of affected rows.
+    async fn execute(&mut self, sql: &str) -> sqlx::Result<u64> {
         let sql = sqlx::raw_sql(AssertSqlSafe(sql));
         match self {
-            Self::Sqlite(connection) => sql.execute(connection).await.map(|done| done.rows_affected()),
-            Self::Postgres(connection) => sql.execute(connection).await.map(|done| done.rows_affected()),
+            Self::Sqlite(connection) => sql.execute(connection).await.map(|result| result.rows_affected()),
+            Self::Postgres(connection) => sql.execute(connection).await.map(|result| result.rows_affected()),
         }
     }
 
     /// Returns a query for the table, name and type of each column, and a fourth value if it is in the
     /// primary key.
-    fn list_of_columns(&self) -> &'static str {
+    fn schema_query(&self) -> &'static str {
         match self {
             Self::Sqlite(_) => {
                 "select t.name, c.name, c.type, case when c.pk > 0 then 'key' end
@@ -151,6 +170,7 @@ impl Connection {
     }
 }
 
+/// Formats a value as an SQL literal.
 pub(super) fn literal(value: &Option<String>) -> String {
     value.as_ref().map_or("null".to_owned(), |text| format!("'{}'", text.replace('\'', "''")))
 }

@@ -14,21 +14,30 @@ use testkit::{LockCluster, TestDb, eventually};
 use ticketing_types::EventId;
 use ticketing_types::billing::Card;
 
-use super::harness::{BUDGET, FailureMode, Harness, Point};
-use super::{COMPLETION_TIMEOUT, CPU_PERMITS, Purchase, says_nothing_was_done};
+use super::harness::{FailureMode, Fault, Harness, Point, RESPONSE_BUDGET};
+use super::{COMPLETION_TIMEOUT, CPU_PERMITS, PRICE, Purchase, says_nothing_was_done};
 use crate::support::client::{ApiClient, Reply, send};
 
-const PRICE: i64 = 4900;
+/// An amount below [`PRICE`], in cents.
+const PARTIAL_REFUND: i64 = 500;
+/// How many of the faults are tried.
+const FAULTS_MAX: usize = if thorough::enabled!() { usize::MAX } else { 15 };
 /// The number of shops that run concurrently. Most cases spend their time waiting for a lease to expire.
 const SHOPS: usize = if thorough::enabled!() { 10 } else { 5 };
 
 #[derive(Debug, Clone, Copy)]
 enum Scenario {
+    /// The buyer pays with this test card.
     Buy(&'static str),
     /// The buyer cancels after support staff refunded this amount directly at the payment gateway.
-    Cancel {
-        refunded: i64,
-    },
+    Cancel { refunded: i64 },
+}
+
+/// One run of a scenario, with at most one fault.
+#[derive(Debug)]
+struct Case {
+    scenario: Scenario,
+    fault: Option<Fault>,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -42,116 +51,130 @@ async fn responses_are_accurate_whichever_write_or_call_fails_on_sqlite() {
 async fn responses_are_accurate_whichever_write_fails_on_postgres() {
     let dbs: Option<Vec<_>> = join_all((0..SHOPS).map(|_| testkit::postgres())).await.into_iter().collect();
     let Some(dbs) = dbs else { return };
-    let is_wanted = |(scenario, fault): &Case| {
-        matches!(
-            scenario,
-            Scenario::Buy("card_ok" | "card_declined" | "card_expiring") | Scenario::Cancel { refunded: 500 }
-        ) && fault.as_ref().is_some_and(|((site, _), _)| site.starts_with("write"))
+    let is_selected = |case: &Case| {
+        let is_selected_scenario = matches!(
+            case.scenario,
+            Scenario::Buy("card_ok" | "card_declined" | "card_expiring")
+                | Scenario::Cancel { refunded: PARTIAL_REFUND }
+        );
+        let fails_a_write = case.fault.as_ref().is_some_and(|fault| fault.point.site.starts_with("write"));
+        is_selected_scenario && fails_a_write
     };
-    fail_each_in_turn(dbs, is_wanted).await;
+    fail_each_in_turn(dbs, is_selected).await;
 }
 
-async fn fail_each_in_turn(dbs: Vec<TestDb>, is_wanted: fn(&Case) -> bool) {
+/// Starts a shop on each database, and spreads the selected cases over those shops.
+async fn fail_each_in_turn(dbs: Vec<TestDb>, is_selected: fn(&Case) -> bool) {
     let _permit = CPU_PERMITS.acquire_many(2).await.unwrap();
     let locks = LockCluster::start(1).await;
     let harnesses = join_all(dbs.into_iter().map(|db| Harness::start(db, locks.urls()))).await;
     let purchases = Card::ALL.iter().map(|card| Scenario::Buy(card.name()));
-    let scenarios = purchases.chain([0, 500, PRICE].map(|refunded| Scenario::Cancel { refunded }));
+    let scenarios = purchases.chain([0, PARTIAL_REFUND, PRICE].map(|refunded| Scenario::Cancel { refunded }));
 
+    // Run each scenario without a fault, to find its writes and calls.
+    let fault_free = scenarios.map(|scenario| Case { scenario, fault: None }).collect();
     let mut cases = Vec::new();
-    for (scenario, points) in
-        run_cases(&harnesses, "plain", scenarios.map(|scenario| (scenario, None)).collect()).await
-    {
+    for (scenario, points) in run_cases(&harnesses, "plain", fault_free).await {
         for point in points {
-            cases.extend(failure_modes(&point).iter().map(|mode| (scenario, Some((point.clone(), *mode)))));
+            for &mode in failure_modes(&point) {
+                let fault = Fault { point: point.clone(), mode };
+                cases.push(Case { scenario, fault: Some(fault) });
+            }
         }
     }
-    let cases = testkit::sample(
-        cases.into_iter().filter(is_wanted),
-        if thorough::enabled!() { usize::MAX } else { 15 },
-    );
+
+    // Fail them one at a time.
+    let cases = testkit::sample(cases.into_iter().filter(is_selected), FAULTS_MAX);
     let count = cases.len();
-    let failed = run_cases(&harnesses, "case", cases).await;
+    let results = run_cases(&harnesses, "case", cases).await;
 
     // On a busy machine, the fault-free run records extra retries, which a later run may not reach.
-    let sites: BTreeSet<_> = failed.iter().flat_map(|(_, points)| points).map(|(site, _)| site).collect();
-    eprintln!(
-        "{} of {count} faults were reached, at {sites:#?}",
-        failed.iter().flat_map(|(_, points)| points).count()
-    );
-    let usual = [
+    let reached: Vec<_> = results.iter().flat_map(|(_, points)| points).collect();
+    let sites: BTreeSet<_> = reached.iter().map(|point| point.site.as_str()).collect();
+    eprintln!("{} of {count} faults were reached, at {sites:#?}", reached.len());
+    let required_sites = [
         "write checkout update_all",
         "write billing update",
         "write inventory confirm",
         "write billing copy_refunds",
     ];
-    let is_complete = usual.iter().all(|usual| sites.iter().any(|site| site == usual));
+    let is_complete = required_sites.iter().all(|site| sites.contains(site));
     assert!(!sites.is_empty(), "{sites:#?}");
     assert!(is_complete || !thorough::enabled!(), "{sites:#?}");
     join_all(harnesses.into_iter().map(Harness::stop)).await;
 }
 
-fn failure_modes((site, _): &Point) -> &'static [FailureMode] {
+/// Returns the ways in which this write or call is made to fail.
+fn failure_modes(point: &Point) -> &'static [FailureMode] {
     use FailureMode::*;
-    match site.split(' ').collect::<Vec<_>>()[..2] {
-        ["write", _] => &[Busy, ResponseLost, ResponseLostThenBusy],
-        [_, "inventory"] => &[Busy, BusyLate, RequestLost, ResponseLost],
-        _ => &[Busy, RequestLost, ResponseLost],
+    if point.site.starts_with("write ") {
+        &[Busy, ResponseLost, ResponseLostThenBusy]
+    } else if point.site.starts_with("call inventory ") {
+        &[Busy, BusyLate, RequestLost, ResponseLost]
+    } else {
+        &[Busy, RequestLost, ResponseLost]
     }
 }
 
-type Case = (Scenario, Option<(Point, FailureMode)>);
-
 /// Runs all cases, and returns the points that each reached. A case with a fault reports only that point.
 async fn run_cases(harnesses: &[Harness], name: &str, cases: Vec<Case>) -> Vec<(Scenario, Vec<Point>)> {
-    let (cases, results) = (Mutex::new(cases.into_iter().enumerate()), Mutex::new(Vec::new()));
-    let next = || cases.lock().unwrap().next();
+    let queue = Mutex::new(cases.into_iter().enumerate());
+    let results = Mutex::new(Vec::new());
+    let next_case = || queue.lock().unwrap().next();
+
     join_all(harnesses.iter().map(async |harness| {
-        while let Some((number, case)) = next() {
+        while let Some((number, case)) = next_case() {
             eprintln!("{name}-{number}: {case:?}");
             let mut points = run_case(harness, &format!("{name}-{number}"), &case).await;
-            points.retain(|point| case.1.as_ref().is_none_or(|(failed, _)| failed == point));
+            if let Some(fault) = &case.fault {
+                points.retain(|point| *point == fault.point);
+            }
             points.sort();
-            results.lock().unwrap().push((number, (case.0, points)));
+            results.lock().unwrap().push((number, (case.scenario, points)));
         }
     }))
     .await;
+
     let mut results = results.into_inner().unwrap();
     results.sort_by_key(|(number, _)| *number);
     results.into_iter().map(|(_, case)| case).collect()
 }
 
-async fn run_case(harness: &Harness, name: &str, (scenario, fault): &Case) -> Vec<Point> {
+/// Runs one case, checks its responses, and returns the recorded writes and calls.
+async fn run_case(harness: &Harness, name: &str, case: &Case) -> Vec<Point> {
+    let Case { scenario, fault } = case;
     let api = &harness.api;
     let card = if let Scenario::Buy(card) = scenario { card } else { "card_ok" };
     let purchase = Purchase::prepare(api, name, card).await;
     let mut buyer = Buyer { api, purchase: &purchase, urls: Vec::new(), has_timed_out: false };
-    if let Scenario::Buy(_) = scenario {
-        harness.begin(fault.clone());
-    }
-    let answer = buyer.buy().await;
-    let mut ended = purchase.end(api).await;
-    if let Scenario::Cancel { refunded } = scenario {
-        refund_at_gateway(api, &ended["id"], *refunded).await;
-        harness.begin(fault.clone());
-        buyer.cancel(&answer.id()).await;
-        ended = purchase.end(api).await;
-    }
-    let recording = harness.end();
-    assert_eq!(recording.false_claims, [""; 0], "{name}");
 
-    let (status, kept) = match scenario {
+    // In a `Cancel` scenario, the purchase is only setup, so the recording starts after it.
+    if let Scenario::Buy(_) = scenario {
+        harness.start_recording(fault.clone());
+    }
+    let reply = buyer.buy().await;
+    let mut finished = purchase.finish(api).await;
+    if let Scenario::Cancel { refunded } = scenario {
+        refund_at_gateway(api, &finished["id"], *refunded).await;
+        harness.start_recording(fault.clone());
+        buyer.cancel(&reply.id()).await;
+        finished = purchase.finish(api).await;
+    }
+    let recording = harness.take_recording();
+    assert!(recording.false_claims.is_empty(), "{name}: {:?}", recording.false_claims);
+
+    let (expected_status, expected_charge) = match scenario {
         Scenario::Buy("card_declined") => ("rejected", 0),
         Scenario::Buy("card_expiring") | Scenario::Cancel { .. } => ("cancelled", 0),
         Scenario::Buy(_) => ("completed", PRICE),
     };
-    assert_eq!(ended["status"], status, "{name}");
-    assert_eq!(buyer.net_charged(&answer.id()).await, kept, "{name}");
-    assert_eq!(ended["id"], answer.id(), "{name}");
-    assert_eq!(answer.body["tickets"][0]["id"], ended["tickets"][0]["id"], "{name}");
-    assert_eq!(buyer.buy().await.text, answer.text, "{name}: a retry gets the same answer");
+    assert_eq!(finished["status"], expected_status, "{name}");
+    assert_eq!(buyer.net_charged(&reply.id()).await, expected_charge, "{name}");
+    assert_eq!(finished["id"], reply.id(), "{name}");
+    assert_eq!(reply.body["tickets"][0]["id"], finished["tickets"][0]["id"], "{name}");
+    assert_eq!(buyer.buy().await.text, reply.text, "{name}: a retry gets the same answer");
     for url in buyer.urls {
-        assert_eq!(api.get(&url).await.body["id"], ended["id"], "{name}: {url} was handed out");
+        assert_eq!(api.get(&url).await.body["id"], finished["id"], "{name}: {url} was handed out");
     }
     recording.points
 }
@@ -178,35 +201,37 @@ struct Buyer<'a> {
 impl Buyer<'_> {
     /// Retries the purchase until the response is final.
     async fn buy(&mut self) -> Reply {
-        let (api, name) = (self.api, &self.purchase.name);
+        let api = self.api;
+        let name = &self.purchase.name;
         loop {
             let reply = self.send(self.purchase.request(api)).await;
             if says_nothing_was_done(&reply) && !self.has_timed_out {
                 let audit = api.shop.audit(&EventId::parse(name).unwrap()).await.unwrap();
-                let found = (api.purchase_of(name).await, audit.available, audit.charged);
-                assert_eq!(found, (None, 1, 0), "{name}: {}", reply.text);
+                assert_eq!(api.purchase_of(name).await, None, "{name}: {}", reply.text);
+                assert_eq!(audit.available, 1, "{name}: {}", reply.text);
+                assert_eq!(audit.charged, 0, "{name}: {}", reply.text);
             } else if reply.status == 202 || reply.slug() == "purchase-in-progress" {
-                let has_answer = async || {
-                    (api.get(&self.urls[self.urls.len() - 1]).await.state() != "pending").then_some(())
-                };
-                eventually(COMPLETION_TIMEOUT, name, has_answer).await;
+                let url = self.urls.last().unwrap();
+                let has_finished = async || (api.get(url).await.state() != "pending").then_some(());
+                eventually(COMPLETION_TIMEOUT, name, has_finished).await;
             } else if reply.status < 500 {
                 return reply;
             }
         }
     }
 
+    /// Retries the cancellation until the shop accepts it, and waits for it to finish.
     async fn cancel(&mut self, id: &str) {
-        let (api, name, path) = (self.api, &self.purchase.name, format!("/v1/purchases/{id}"));
+        let api = self.api;
+        let name = &self.purchase.name;
+        let path = format!("/v1/purchases/{id}");
         loop {
             let reply = self.send(api.request(Method::POST, &format!("{path}/cancel"))).await;
             match reply.status {
                 200 => {
-                    return assert_eq!(
-                        (reply.state(), self.net_charged(id).await),
-                        ("cancelled", 0),
-                        "{name}"
-                    );
+                    assert_eq!(reply.state(), "cancelled", "{name}");
+                    assert_eq!(self.net_charged(id).await, 0, "{name}");
+                    return;
                 }
                 // The shop must finish it without a further request.
                 202 => {
@@ -223,13 +248,17 @@ impl Buyer<'_> {
 
     /// Sends a request, and records any purchase URL in the response.
     async fn send(&mut self, request: RequestBuilder) -> Reply {
-        let (began, mut reply) = (Instant::now(), send(request.try_clone().unwrap()).await);
+        let sent_at = Instant::now();
+        let mut reply = send(request.try_clone().unwrap()).await;
         // This response comes from the test's proxy, not from the shop.
         while reply.slug() == "checkout-relay-busy" {
             reply = send(request.try_clone().unwrap()).await;
         }
-        self.has_timed_out |=
-            reply.status >= 500 && !says_nothing_was_done(&reply) && began.elapsed() >= BUDGET;
+
+        let is_outcome_unknown = reply.status >= 500 && !says_nothing_was_done(&reply);
+        if is_outcome_unknown && sent_at.elapsed() >= RESPONSE_BUDGET {
+            self.has_timed_out = true;
+        }
         self.urls.extend(reply.header("location").map(str::to_owned));
         self.urls.extend(reply.body["purchase_id"].as_str().map(|id| format!("/v1/purchases/{id}")));
         reply

@@ -1,4 +1,7 @@
 //! Tests every combination of fault point, test card and fault, with each service in its own process.
+//!
+//! A fault point is a hook in a service, where a request's `fault` header can delay or fail it. A test card
+//! selects how the simulated payment gateway behaves.
 
 use std::time::Duration;
 
@@ -15,6 +18,9 @@ use crate::support::client::{ApiClient, send_retrying, try_send};
 use crate::support::deployment::{Deployment, Topology};
 
 const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
+/// The services have at least this many fault points. A shorter list would silently shrink the matrix.
+const FAULT_POINTS_MIN: usize = 14;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Shorter timeouts than the defaults. A fault header also applies to every retry, so its request uses up the
 /// whole time budget.
@@ -37,6 +43,7 @@ enum Fault {
 }
 
 impl Fault {
+    /// Returns the effect for the `fault` header. A harmless delay still counts as a fired fault.
     fn effect(self) -> &'static str {
         match self {
             Self::Nothing | Self::Cancel => "delay=1ms",
@@ -51,43 +58,35 @@ testkit::for_each_engine! {
     async fn a_purchase_ends_after_a_lost_reply_an_error_or_a_cancel_at_each_point(db: TestDb) {
         let _permit = CPU_PERMITS.acquire().await.unwrap();
         let deployment = Deployment::start_with(Topology::Balanced, Some(db), SHORT_TIMEOUTS).await;
-        let (api, points) = (&deployment.api, points(&deployment.api).await);
+        let api = &deployment.api;
+        let points = fault_points(api).await;
         let faults = [Fault::Nothing, Fault::LostReply, Fault::Error, Fault::Cancel];
         let cases = points.iter().flat_map(|point| faults.map(|fault| (point, fault)));
         let cases = testkit::sample(cases, if thorough::enabled!() { usize::MAX } else { 12 });
+
         // Run a point's faults sequentially, so that its counter shows whether each one fired.
-        let one_by_one = async |point: &String| {
-            for &(_, fault) in cases.iter().filter(|case| case.0 == point) {
-                let (before, mut round) = (api.fired(point).await, 0);
-                // Repeat if needed: on a busy machine, the recovery worker may finish every purchase, and it
-                // does not see the fault header.
-                eventually(2 * DEADLINE, &format!("a purchase to reach {point}"), async || {
-                    round += 1;
-                    for card in cards().filter(|&card| thorough::enabled!() || card == "card_ok") {
-                        ends_after(api, point, card, fault, round).await;
-                    }
-                    (api.fired(point).await > before).then_some(())
-                })
-                .await;
+        let test_point = async |point: &String| {
+            for &(_, fault) in cases.iter().filter(|(case_point, _)| *case_point == point) {
+                buy_until_fault_fires(api, point, fault).await;
             }
         };
-        join_all(points.iter().map(one_by_one)).await;
+        join_all(points.iter().map(test_point)).await;
     }
 
     #[thorough::only]
     async fn a_purchase_ends_after_a_kill_at_each_point(db: TestDb) {
         let _permit = CPU_PERMITS.acquire().await.unwrap();
         let mut deployment = Deployment::start_with(Topology::Balanced, Some(db), SHORT_TIMEOUTS).await;
-        for point in
-            testkit::sample(points(&deployment.api).await, if thorough::enabled!() { usize::MAX } else { 2 })
-        {
+        let points = fault_points(&deployment.api).await;
+
+        for point in testkit::sample(points, if thorough::enabled!() { usize::MAX } else { 2 }) {
             all_cards_end_after_a_kill(&mut deployment, &point).await;
         }
     }
 }
 
 /// Asks the services for their fault points, so that a new one is tested without a change here.
-async fn points(api: &ApiClient) -> Vec<String> {
+async fn fault_points(api: &ApiClient) -> Vec<String> {
     let mut points = Vec::new();
     for service in SERVICES {
         let faults =
@@ -95,7 +94,7 @@ async fn points(api: &ApiClient) -> Vec<String> {
         let names = faults["points"].as_array().unwrap().iter().map(|view| view["point"].as_str().unwrap());
         points.extend(names.map(str::to_owned));
     }
-    assert!(points.len() >= 14, "{points:?}");
+    assert!(points.len() >= FAULT_POINTS_MIN, "{points:?}");
     points
 }
 
@@ -103,7 +102,23 @@ fn cards() -> impl Iterator<Item = &'static str> {
     Card::ALL.iter().map(|card| card.name())
 }
 
-async fn ends_after(api: &ApiClient, point: &str, card: &'static str, fault: Fault, round: u32) {
+/// Repeats the purchases until one of them triggers the fault. On a busy machine, the recovery worker may
+/// finish every purchase, and it does not see the fault header.
+async fn buy_until_fault_fires(api: &ApiClient, point: &str, fault: Fault) {
+    let fired_before = api.fired(point).await;
+    let mut round = 0;
+    eventually(2 * DEADLINE, &format!("a purchase to reach {point}"), async || {
+        round += 1;
+        for card in cards().filter(|&card| thorough::enabled!() || card == "card_ok") {
+            buy_with_fault(api, point, card, fault, round).await;
+        }
+        (api.fired(point).await > fired_before).then_some(())
+    })
+    .await;
+}
+
+/// Makes one purchase with the fault, and checks its terminal state.
+async fn buy_with_fault(api: &ApiClient, point: &str, card: &'static str, fault: Fault, round: u32) {
     let purchase = Purchase::prepare(api, &format!("{fault:?}{round}-{point}"), card).await;
     let request = purchase.request(api).header("fault", format!("{point}={}", fault.effect()));
     let is_cancelled = match fault {
@@ -119,18 +134,20 @@ async fn ends_after(api: &ApiClient, point: &str, card: &'static str, fault: Fau
 /// Cancels the purchase while it waits at the point. Returns whether there was a purchase to cancel.
 async fn cancel_at(api: &ApiClient, point: &str, purchase: &Purchase, request: RequestBuilder) -> bool {
     let cancel = async || {
-        let Some(found) = api.purchase_of(&purchase.name).await else { return false };
-        let answer = api.cancel(&found["id"]).await;
-        assert!(matches!(answer.status, 200 | 202), "{}: {}", purchase.name, answer.body);
+        let Some(stored) = api.purchase_of(&purchase.name).await else { return false };
+        let reply = api.cancel(&stored["id"]).await;
+        assert!(matches!(reply.status, 200 | 202), "{}: {}", purchase.name, reply.body);
         true
     };
-    let stop = api.breakpoint(point).await;
-    let request = tokio::spawn(try_send(stop.holds(request)));
+
+    let breakpoint = api.breakpoint(point).await;
+    let request = tokio::spawn(try_send(breakpoint.holds(request)));
     // A declined card does not reach the later points.
-    let is_there = async || (stop.is_reached() || request.is_finished()).then_some(());
-    eventually(DEADLINE, &purchase.name, is_there).await;
+    let is_paused_or_done = async || (breakpoint.is_reached() || request.is_finished()).then_some(());
+    eventually(DEADLINE, &purchase.name, is_paused_or_done).await;
+
     let is_cancelled = cancel().await;
-    stop.release().await;
+    breakpoint.release().await;
     request.await.unwrap();
     // At the first point, the purchase did not exist yet.
     is_cancelled || cancel().await
@@ -138,8 +155,10 @@ async fn cancel_at(api: &ApiClient, point: &str, purchase: &Purchase, request: R
 
 /// Holds a purchase with each card at the point, and kills all instances of its service.
 async fn all_cards_end_after_a_kill(deployment: &mut Deployment, point: &str) {
-    let (api, name) = (&deployment.api.clone(), format!("kill-{point}"));
+    let api = &deployment.api.clone();
+    let name = format!("kill-{point}");
     let purchases = join_all(cards().map(|card| Purchase::prepare(api, &name, card))).await;
+
     api.arm(point, "delay=300s").await;
     let mut buyers = JoinSet::new();
     for purchase in &purchases {
@@ -151,12 +170,10 @@ async fn all_cards_end_after_a_kill(deployment: &mut Deployment, point: &str) {
         buyers.spawn(keep_buying(api.clone(), purchase.name.clone(), request));
     }
     eventually(DEADLINE, &format!("all cards to reach {point}, or to end before it"), async || {
-        let (there, ended) = (
-            api.fired(point).await,
-            join_all(purchases.iter().map(|purchase| has_ended(api, purchase))).await,
-        );
-        let missing = ended.iter().filter(|&&has_ended| !has_ended).count() as u64;
-        (there >= missing.max(1)).then_some(())
+        let paused = api.fired(point).await;
+        let ended = join_all(purchases.iter().map(|purchase| has_ended(api, purchase))).await;
+        let unfinished = ended.iter().filter(|&&has_ended| !has_ended).count() as u64;
+        (paused > 0 && paused >= unfinished).then_some(())
     })
     .await;
 
@@ -169,7 +186,9 @@ async fn all_cards_end_after_a_kill(deployment: &mut Deployment, point: &str) {
     for instance in instances {
         deployment.restart((service, instance)).await;
     }
-    join_all(purchases.iter().map(|purchase| assert_ends(api, purchase, false))).await;
+
+    let is_cancelled = false;
+    join_all(purchases.iter().map(|purchase| assert_ends(api, purchase, is_cancelled))).await;
 }
 
 /// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in
@@ -179,7 +198,7 @@ async fn keep_buying(api: ApiClient, buyer: String, request: RequestBuilder) {
         if api.purchase_of(&buyer).await.is_none() {
             try_send(request.try_clone().unwrap()).await;
         }
-        tokio::time::sleep(Duration::from_millis(250)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -188,6 +207,7 @@ async fn has_ended(api: &ApiClient, purchase: &Purchase) -> bool {
     records.purchases.first().is_some_and(|record| record.status != PurchaseStatus::Pending)
 }
 
+/// Checks that the purchase ends in a state that its card and any cancellation allow.
 async fn assert_ends(api: &ApiClient, purchase: &Purchase, is_cancelled: bool) {
     let allowed: &[&str] = match purchase.card {
         "card_declined" => &["rejected"],
@@ -195,6 +215,6 @@ async fn assert_ends(api: &ApiClient, purchase: &Purchase, is_cancelled: bool) {
         "card_expiring" => &["cancelled"],
         _ => &["completed"],
     };
-    let ended = purchase.end(api).await;
+    let ended = purchase.finish(api).await;
     assert!(allowed.contains(&ended["status"].as_str().unwrap()), "{}: {ended}", purchase.name);
 }

@@ -21,13 +21,16 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::client::{ApiClient, local_url, try_send};
-use crate::support::{free_ports, log_if_asked};
+use crate::support::{free_ports, init_logging};
 
 /// How long a request waits for its purchase before responding with 202.
-pub(super) const BUDGET: Duration = Duration::from_millis(1_000);
+pub(super) const RESPONSE_BUDGET: Duration = Duration::from_millis(1_000);
 /// Identifies periodic background writes by function name. They happen without a purchase, so are never
 /// failed.
-const PERIODIC: [&str; 3] = ["renew", "shorten", "expire"];
+const PERIODIC_WRITES: [&str; 3] = ["renew", "shorten", "expire"];
+
+/// A longer path segment is taken to be an id.
+const ROUTE_SEGMENT_LEN_MAX: usize = 30;
 
 /// How a write or a call fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,53 +47,78 @@ pub(super) enum FailureMode {
     ResponseLostThenBusy,
 }
 
-/// Identifies a write or call by its site and the number of earlier visits to that site.
-pub(super) type Point = (String, usize);
+/// Identifies one write or call within a recording.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Point {
+    /// `write SERVICE FUNCTION` or `call SERVICE METHOD PATH`.
+    pub(super) site: String,
+    earlier_visits: usize,
+}
 
-/// The fault to inject, and what happened since the last [`Harness::begin`].
+/// Which write or call fails, and how.
+#[derive(Debug, Clone)]
+pub(super) struct Fault {
+    pub(super) point: Point,
+    pub(super) mode: FailureMode,
+}
+
+/// The fault to inject, and what happened since the last [`Harness::start_recording`].
 #[derive(Default)]
 pub(super) struct Recording {
-    passed: BTreeMap<String, usize>,
-    fault: Option<(Point, FailureMode)>,
+    visits_by_site: BTreeMap<String, usize>,
+    fault: Option<Fault>,
+    /// The writes and calls so far, in order.
     pub(super) points: Vec<Point>,
     /// Billing's "nothing was done" responses that the ledger contradicts or cannot confirm.
     pub(super) false_claims: Vec<String>,
 }
 
 impl Recording {
-    fn pass(&mut self, site: String) -> Option<FailureMode> {
-        let count = self.passed.entry(site.clone()).or_default();
-        let point = (site, std::mem::replace(count, *count + 1));
+    /// Records a visit to `site`, and returns how it must fail, if at all.
+    fn visit(&mut self, site: String) -> Option<FailureMode> {
+        let visits = self.visits_by_site.entry(site.clone()).or_default();
+        let point = Point { site, earlier_visits: *visits };
+        *visits += 1;
         self.points.push(point.clone());
-        match self.fault.as_ref()? {
-            (wanted, mode) if *wanted == point => Some(*mode),
-            ((site, nth), FailureMode::ResponseLostThenBusy) if (site, nth + 1) == (&point.0, point.1) => {
-                Some(FailureMode::Busy)
-            }
-            _ => None,
+
+        let fault = self.fault.as_ref()?;
+        let is_retry =
+            point.site == fault.point.site && point.earlier_visits == fault.point.earlier_visits + 1;
+        if point == fault.point {
+            Some(fault.mode)
+        } else if is_retry && fault.mode == FailureMode::ResponseLostThenBusy {
+            Some(FailureMode::Busy)
+        } else {
+            None
         }
     }
 }
 
+/// The running shop, and the recording that its proxies and write interceptors share.
 pub(super) struct Harness {
     pub(super) api: ApiClient,
     recording: Arc<Mutex<Recording>>,
     services: Vec<Running>,
     shutdown: CancellationToken,
-    _writes: Vec<Arc<Decide>>,
+    /// Keeps the write interceptors alive.
+    _interceptors: Vec<Arc<Decide>>,
     _db: TestDb,
 }
 
 impl Harness {
     pub(super) async fn start(db: TestDb, lock_urls: Vec<String>) -> Self {
-        log_if_asked();
-        let (ports, recording, shutdown) =
-            (free_ports(), Arc::<Mutex<Recording>>::default(), CancellationToken::new());
-        let mut writes = Vec::new();
+        init_logging();
+        let ports = free_ports();
+        let recording = Arc::<Mutex<Recording>>::default();
+        let shutdown = CancellationToken::new();
+
+        let mut interceptors = Vec::new();
         let mut service = |name: &'static str, port: u16| {
             let recording = recording.clone();
-            writes.push(Arc::new(move |writer: &str| fail_write(&recording, name, writer)) as Arc<Decide>);
-            intercept_writes(&db.url_for(name), &writes[writes.len() - 1]);
+            let interceptor: Arc<Decide> =
+                Arc::new(move |writer: &str| record_write(&recording, name, writer));
+            intercept_writes(&db.url_for(name), &interceptor);
+            interceptors.push(interceptor);
             ServiceArgs {
                 listen: SocketAddr::from(([127, 0, 0, 1], port)),
                 ..ServiceArgs::new(name, db.url_for(name))
@@ -100,12 +128,13 @@ impl Harness {
             let proxy = Proxy {
                 name,
                 port,
-                gateway: ports.gateway,
+                gateway_port: ports.gateway,
                 recording: recording.clone(),
                 http: http_client(),
             };
             vec![proxy.start(shutdown.clone()).await]
         };
+
         let cluster = LockArgs { lock_urls, lock_token: None };
         let locks = || ChargeArgs { cluster: cluster.clone(), ..defaults() };
         let gateway = card_gateway::Config { service: service("gateway", ports.gateway), ..defaults() };
@@ -128,7 +157,7 @@ impl Harness {
             locks: locks(),
             inventory_urls: proxy("inventory", ports.inventory[0]).await,
             billing_urls: proxy("billing", ports.billing[0]).await,
-            lock_wait: BUDGET,
+            lock_wait: RESPONSE_BUDGET,
             budget: Duration::ZERO,
             recovery_stale: Duration::from_secs(1),
             recovery_every: Duration::from_millis(200),
@@ -143,6 +172,7 @@ impl Harness {
             cluster: cluster.clone(),
             ..defaults()
         };
+
         let mut services = Vec::new();
         for start in [
             card_gateway::start(gateway, shutdown.clone()),
@@ -154,16 +184,23 @@ impl Harness {
             services.push(start.await.unwrap());
         }
         testkit::wait_ready(DEADLINE, &local_url(ports.front_door)).await;
-        Self { api: ApiClient::at(&ports), recording, services, shutdown, _writes: writes, _db: db }
+        Self {
+            api: ApiClient::at(&ports),
+            recording,
+            services,
+            shutdown,
+            _interceptors: interceptors,
+            _db: db,
+        }
     }
 
     /// Starts recording writes and calls, and arms `fault`.
-    pub(super) fn begin(&self, fault: Option<(Point, FailureMode)>) {
+    pub(super) fn start_recording(&self, fault: Option<Fault>) {
         *self.recording() = Recording { fault, ..Recording::default() };
     }
 
     /// Disarms the fault, and returns the recording.
-    pub(super) fn end(&self) -> Recording {
+    pub(super) fn take_recording(&self) -> Recording {
         std::mem::take(&mut *self.recording())
     }
 
@@ -177,23 +214,30 @@ impl Harness {
     }
 }
 
-fn fail_write(recording: &Mutex<Recording>, service: &str, writer: &str) -> Option<WriteFault> {
+/// Records a write, and returns the fault to inject. `writer` is the path of the writing function.
+fn record_write(recording: &Mutex<Recording>, service: &str, writer: &str) -> Option<WriteFault> {
+    // For example, `store::update::{{closure}}` becomes `update`.
     let function = writer.split("::{").next()?.rsplit("::").next()?;
-    if PERIODIC.iter().any(|name| function.contains(name)) {
+    if PERIODIC_WRITES.iter().any(|name| function.contains(name)) {
         return None;
     }
-    Some(match recording.lock().unwrap().pass(format!("write {service} {function}"))? {
-        FailureMode::ResponseLost | FailureMode::ResponseLostThenBusy => WriteFault::After,
-        _ => WriteFault::Before,
-    })
+
+    let mode = recording.lock().unwrap().visit(format!("write {service} {function}"))?;
+    match mode {
+        FailureMode::ResponseLost | FailureMode::ResponseLostThenBusy => Some(WriteFault::After),
+        FailureMode::Busy | FailureMode::BusyLate | FailureMode::RequestLost => Some(WriteFault::Before),
+    }
 }
 
 /// A fault-injecting HTTP proxy in front of one service.
 #[derive(Clone)]
 struct Proxy {
+    /// The name of the service behind the proxy.
     name: &'static str,
+    /// That service's port.
     port: u16,
-    gateway: u16,
+    /// The port of the payment gateway, whose ledger shows whether money has moved.
+    gateway_port: u16,
     recording: Arc<Mutex<Recording>>,
     http: reqwest::Client,
 }
@@ -203,56 +247,68 @@ impl Proxy {
     async fn start(self, shutdown: CancellationToken) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = local_url(listener.local_addr().unwrap().port());
-        let router = Router::new().fallback(async move |request: Request| self.pass(request).await);
+        let router = Router::new().fallback(async move |request: Request| self.handle(request).await);
         tokio::spawn(shutdown.run_until_cancelled_owned(axum::serve(listener, router).into_future()));
         url
     }
 
-    async fn pass(&self, request: Request) -> Response {
-        let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    /// Records a call that is part of a purchase, and returns how it must fail, if at all.
+    fn record_call(&self, method: &Method, path: &str) -> Option<FailureMode> {
         let is_part_of_purchase = match self.name {
             "checkout" => method == Method::POST && path.starts_with("/v1/purchases"),
             _ => path.starts_with("/v1/"),
         };
-        let without_ids: Vec<_> =
-            path.split('/').map(|part| if part.len() > 30 { "ID" } else { part }).collect();
+        if !is_part_of_purchase {
+            return None;
+        }
+
+        let without_ids: Vec<_> = path
+            .split('/')
+            .map(|part| if part.len() > ROUTE_SEGMENT_LEN_MAX { "ID" } else { part })
+            .collect();
         let site = format!("call {} {method} {}", self.name, without_ids.join("/"));
-        let mode = is_part_of_purchase.then(|| self.recording.lock().unwrap().pass(site)).flatten();
-        let lost = StatusCode::BAD_GATEWAY.into_response();
+        self.recording.lock().unwrap().visit(site)
+    }
+
+    async fn handle(&self, request: Request) -> Response {
+        let mode = self.record_call(request.method(), request.uri().path());
+        let bad_gateway = StatusCode::BAD_GATEWAY.into_response();
         if mode == Some(FailureMode::BusyLate) {
-            tokio::time::sleep(BUDGET * 3 / 2).await;
+            tokio::time::sleep(RESPONSE_BUDGET * 3 / 2).await;
         }
         match mode {
             Some(FailureMode::Busy | FailureMode::BusyLate) => {
                 Problem::busy(format!("{}-relay-busy", self.name), Duration::from_secs(1)).into_response()
             }
-            Some(FailureMode::RequestLost) => lost,
+            Some(FailureMode::RequestLost) => bad_gateway,
             Some(FailureMode::ResponseLost | FailureMode::ResponseLostThenBusy) => {
-                self.forward(request).await.and(None).unwrap_or(lost)
+                self.forward(request).await;
+                bad_gateway
             }
-            None => self.forward(request).await.unwrap_or(lost),
+            None => self.forward(request).await.unwrap_or(bad_gateway),
         }
     }
 
+    /// Forwards a request to the service. Returns `None` if that yields no response.
     async fn forward(&self, request: Request) -> Option<Response> {
         let (mut head, body) = request.into_parts();
         head.headers.remove(header::HOST);
-        let request = self
-            .http
-            .request(head.method, format!("{}{}", local_url(self.port), head.uri))
-            .headers(head.headers);
-        let reply = try_send(request.body(axum::body::to_bytes(body, usize::MAX).await.ok()?)).await?;
+        let url = format!("{}{}", local_url(self.port), head.uri);
+        let body = axum::body::to_bytes(body, usize::MAX).await.ok()?;
+        let request = self.http.request(head.method, url).headers(head.headers).body(body);
+        let reply = try_send(request).await?;
+
         // Exempt lock errors: the request may have waited behind an earlier attempt, which did move money.
-        if self.name == "billing"
-            && super::says_nothing_was_done(&reply)
-            && !reply.slug().starts_with("lock-")
-        {
+        let is_lock_error = reply.slug().starts_with("lock-");
+        if self.name == "billing" && super::says_nothing_was_done(&reply) && !is_lock_error {
             self.check_that_no_money_has_moved(head.uri.path(), &reply.text).await;
         }
         Some((StatusCode::from_u16(reply.status).ok()?, reply.headers, reply.text).into_response())
     }
 
+    /// Records a false claim unless the ledger confirms that billing's request at `path` had no effect.
     async fn check_that_no_money_has_moved(&self, path: &str, body: &str) {
+        // The path after `/v1/` gives the kind of ledger entry: `payments/ID/refunds` causes a `refund`.
         let parts: Vec<_> = path.split('/').collect();
         let (id, kind) = match parts[2..] {
             ["payments", id] => (id, "authorize"),
@@ -260,17 +316,15 @@ impl Proxy {
             // A batch request must never claim that nothing was done.
             _ => return self.recording.lock().unwrap().false_claims.push(format!("{path}: {body}")),
         };
-        let ledger =
-            testkit::send(self.http.get(format!("{}/v1/ledger/{id}", local_url(self.gateway)))).await.body;
-        let is_billings = |entry: &serde_json::Value| {
+
+        let ledger_url = format!("{}/v1/ledger/{id}", local_url(self.gateway_port));
+        let ledger = testkit::send(self.http.get(ledger_url)).await.body;
+        let is_from_request = |entry: &serde_json::Value| {
             entry["kind"] == kind && entry["key"].as_str().unwrap().starts_with(id)
         };
-        if ledger.as_array().unwrap().iter().any(is_billings) {
-            self.recording
-                .lock()
-                .unwrap()
-                .false_claims
-                .push(format!("{path}: {body}, but the ledger has {ledger}"));
+        if ledger.as_array().unwrap().iter().any(is_from_request) {
+            let claim = format!("{path}: {body}, but the ledger has {ledger}");
+            self.recording.lock().unwrap().false_claims.push(claim);
         }
     }
 }

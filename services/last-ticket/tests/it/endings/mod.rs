@@ -1,4 +1,5 @@
-//! Every purchase reaches a terminal state, with a complete stored response.
+//! Every purchase reaches a terminal state, with a complete stored response. This file has the [`Purchase`]
+//! helper, which checks that.
 //!
 //! | file | what it tests |
 //! |---|---|
@@ -25,6 +26,9 @@ use crate::support::client::{ApiClient, Reply, assert_audit_passes, cart, try_se
 /// How long a purchase may take to finish once its fault is over, as ARCHITECTURE.md guarantees.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The ticket price that [`ApiClient::event`] sets, in cents.
+const PRICE: i64 = 4900;
+
 /// Limits CPU-heavy tests: each [`fault_matrix`] test takes one permit, and each [`accurate_responses`] test
 /// takes both. Running them all at once would starve this and other tests' shops until their lock sessions
 /// expire.
@@ -43,6 +47,7 @@ struct Purchase {
 }
 
 impl Purchase {
+    /// Creates the event, but does not buy yet.
     async fn prepare(api: &ApiClient, name: &str, card: &'static str) -> Self {
         let name = format!("{name}-{card}").replace(['.', '_'], "-").to_lowercase();
         api.event(&name, 1).await;
@@ -55,36 +60,38 @@ impl Purchase {
 
     /// Retries until the response is final, and waits for a terminal state. Checks the response and the
     /// audit, and returns the purchase.
-    async fn end(&self, api: &ApiClient) -> Value {
-        let (name, event) = (&self.name, EventId::parse(&self.name).unwrap());
+    async fn finish(&self, api: &ApiClient) -> Value {
+        let name = &self.name;
+        let event = EventId::parse(name).unwrap();
         let is_final = |reply: &Reply| {
             reply.status < 500 && reply.status != 202 && reply.slug() != "purchase-in-progress"
         };
-        let end = async {
-            let answer =
-                eventually(DEADLINE, name, async || try_send(self.request(api)).await.filter(is_final));
-            let answer = answer.await;
+
+        let completion = async {
+            let try_purchase = async || try_send(self.request(api)).await.filter(is_final);
+            let reply = eventually(DEADLINE, name, try_purchase).await;
             // Let the front door wait: it polls less often than the test would, which matters with many
             // concurrent purchases.
             api.get(&format!("/v1/audit/{name}?wait=30s")).await;
-            (answer, api.settled_audit_within(&event, COMPLETION_TIMEOUT).await)
+            (reply, api.settled_audit_within(&event, COMPLETION_TIMEOUT).await)
         };
-        let (answer, audit) = tokio::time::timeout(COMPLETION_TIMEOUT, end)
+        let (reply, audit) = tokio::time::timeout(COMPLETION_TIMEOUT, completion)
             .await
             .unwrap_or_else(|_| panic!("{name} has not ended"));
         assert_audit_passes(&audit);
 
         let purchase = api.purchase_of(name).await.unwrap();
         if purchase["status"] == "rejected" {
-            assert_eq!(answer.body["purchase_id"], purchase["id"], "{name}: {}", answer.body);
-            assert_eq!((audit.available, audit.charged), (1, 0), "{name}");
+            assert_eq!(reply.body["purchase_id"], purchase["id"], "{name}: {}", reply.body);
+            assert_eq!(audit.available, 1, "{name}");
+            assert_eq!(audit.charged, 0, "{name}");
         } else {
-            let price = json!({ "amount_minor": 4900, "currency": "EUR" });
-            assert_eq!(answer.status, 201, "{name}");
-            assert_eq!(answer.body["amount"], price, "{name}");
+            let price = json!({ "amount_minor": PRICE, "currency": "EUR" });
+            assert_eq!(reply.status, 201, "{name}");
+            assert_eq!(reply.body["amount"], price, "{name}");
             assert_eq!(purchase["amount"], price, "{name}");
-            assert_eq!(answer.body["tickets"].as_array().unwrap().len(), 1, "{name}");
-            assert!(answer.body["timings"]["total_ms"].as_f64().unwrap() >= 0.0, "{name}");
+            assert_eq!(reply.body["tickets"].as_array().unwrap().len(), 1, "{name}");
+            assert!(reply.body["timings"]["total_ms"].as_f64().unwrap() >= 0.0, "{name}");
         }
         purchase
     }

@@ -21,22 +21,23 @@ const QUICK_RECOVERY: [(&str, &str); 2] = [("RECOVERY_STALE_MS", "1000"), ("SETT
 
 /// Sends the request, and waits until it is paused at `point`. Retries after a machine stall, which can make
 /// it fail earlier, without getting its lock.
-async fn retry_until_held_at(api: &ApiClient, point: &str, request: reqwest::RequestBuilder) {
-    let before = api.fired(point).await;
+async fn send_until_paused_at(api: &ApiClient, point: &str, request: reqwest::RequestBuilder) {
+    let fired_before = api.fired(point).await;
     let request = request.header("fault", format!("{point}=delay=300s"));
     testkit::repeat_until(&format!("the request reaches {point}"), async || {
-        let sent = tokio::spawn(try_send(request.try_clone().unwrap()));
-        let is_held = async || (api.fired(point).await > before).then_some(());
+        let request_task = tokio::spawn(try_send(request.try_clone().unwrap()));
+        let is_paused = async || (api.fired(point).await > fired_before).then_some(());
         // A successful purchase may still reach the point, because capture follows the response.
-        let has_failed = async { !sent.await.unwrap().is_some_and(|reply| reply.is_success()) };
+        let has_failed = async { !request_task.await.unwrap().is_some_and(|reply| reply.is_success()) };
         tokio::select! {
-            () = eventually(DEADLINE, point, is_held) => Some(()),
-            true = has_failed => is_held().await,
+            () = eventually(DEADLINE, point, is_paused) => Some(()),
+            true = has_failed => is_paused().await,
         }
     })
     .await;
 }
 
+/// Starts the shop as a child process, with extra environment variables.
 async fn start<'a>(
     dir: &Path,
     ports: &Ports,
@@ -55,20 +56,24 @@ async fn a_purchase_whose_lock_service_is_gone_after_a_restart_is_rejected_unles
     let ports = free_ports();
     let api = &ApiClient::at(&ports);
     let mut shop = start(dir.path(), &ports, [("ETCD_URLS", etcd.url().as_str())]).await;
+
+    // Kill the shop while one purchase is about to hold its seats, and another has just done so.
     let mut purchases = Vec::new();
     for point in ["inventory.critical-section", "inventory.after-hold"] {
         let purchase = Purchase::prepare(api, point, "card_ok").await;
-        retry_until_held_at(api, point, purchase.request(api).header("lock-strategy", "etcd")).await;
+        send_until_paused_at(api, point, purchase.request(api).header("lock-strategy", "etcd")).await;
         purchases.push(purchase);
     }
     shop.kill().await;
 
+    // Restart without `ETCD_URLS`.
     let _shop = start(dir.path(), &ports, QUICK_RECOVERY).await;
-    let without_seats = purchases[0].end(api).await;
-    assert_eq!([&without_seats["status"], &without_seats["reason"]], ["rejected", "strategy-unavailable"]);
-    let answer = send_retrying(purchases[0].request(api)).await.problem(422, "purchase-refused");
-    assert!(answer.body["detail"].as_str().unwrap().contains("--etcd-urls"), "{}", answer.body);
-    assert_eq!(purchases[1].end(api).await["status"], "completed");
+    let without_seats = purchases[0].finish(api).await;
+    assert_eq!(without_seats["status"], "rejected");
+    assert_eq!(without_seats["reason"], "strategy-unavailable");
+    let reply = send_retrying(purchases[0].request(api)).await.problem(422, "purchase-refused");
+    assert!(reply.body["detail"].as_str().unwrap().contains("--etcd-urls"), "{}", reply.body);
+    assert_eq!(purchases[1].finish(api).await["status"], "completed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,26 +82,25 @@ async fn a_purchase_whose_lock_service_stays_down_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     let Some(clock) = WallClock::new(&dir.path().join("clock")) else { return };
-    let (api, url, with_clock) = (&ApiClient::at(&ports), etcd.url(), clock.environment());
-    let variables = with_clock
+    let api = &ApiClient::at(&ports);
+    let url = etcd.url();
+    let clock_variables = clock.environment();
+    let variables = clock_variables
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()))
         .chain([("ETCD_URLS", url.as_str())]);
     let mut shop = start(dir.path(), &ports, variables.clone()).await;
+
     let purchase = Purchase::prepare(api, "down", "card_ok").await;
-    retry_until_held_at(
-        api,
-        "inventory.critical-section",
-        purchase.request(api).header("lock-strategy", "etcd"),
-    )
-    .await;
+    let request = purchase.request(api).header("lock-strategy", "etcd");
+    send_until_paused_at(api, "inventory.critical-section", request).await;
     shop.kill().await;
     etcd.kill().await;
 
-    // Advance the clock instead of waiting for the purchase to age.
+    // Advance the clock by a minute instead of waiting for the purchase to age.
     clock.set(60);
     let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
-    assert_eq!(purchase.end(api).await["reason"], "strategy-unavailable");
+    assert_eq!(purchase.finish(api).await["reason"], "strategy-unavailable");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -104,43 +108,45 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     let Some(clock) = WallClock::new(&dir.path().join("clock")) else { return };
-    let (api, with_clock) = (&ApiClient::at(&ports), clock.environment());
-    let variables = with_clock.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let api = &ApiClient::at(&ports);
+    let clock_variables = clock.environment();
+    let variables = clock_variables.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let mut shop = start(dir.path(), &ports, variables.clone()).await;
+
+    // Pause purchases at four different steps.
     let mut purchases = Vec::new();
     for point in
         ["checkout.after-hold", "checkout.after-confirm", "billing.after-authorize", "billing.after-capture"]
     {
         let purchase = Purchase::prepare(api, point, "card_ok").await;
-        retry_until_held_at(api, point, purchase.request(api)).await;
+        send_until_paused_at(api, point, purchase.request(api)).await;
         purchases.push(purchase);
     }
-    // A payment, a refund and a hold that no purchase will finish.
+
+    // Also leave a payment, a refund and a hold that no purchase will finish.
     let billing = |method, path: &str| api.request_on(ports.billing[0], method, path);
     let payment =
         json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
-    retry_until_held_at(
-        api,
-        "billing.after-authorize",
-        billing(Method::PUT, "/v1/payments/open").json(&payment),
-    )
-    .await;
+    let authorize = billing(Method::PUT, "/v1/payments/open").json(&payment);
+    send_until_paused_at(api, "billing.after-authorize", authorize).await;
+
     send_retrying(billing(Method::PUT, "/v1/payments/paid").json(&payment)).await.is(201);
     send_retrying(billing(Method::POST, "/v1/payments/paid/capture")).await.is(200);
     let refund = billing(Method::POST, "/v1/payments/paid/refunds").json(&json!({ "id": "refund" }));
-    retry_until_held_at(api, "gateway.before-charge", refund).await;
+    send_until_paused_at(api, "gateway.before-charge", refund).await;
+
     api.event("held", 1).await;
     let mut hold = cart("ann", "card_ok", &["held"]);
     hold["ttl_ms"] = 4000.into();
-    send_retrying(api.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold))
-        .await
-        .is(201);
+    let place_hold = api.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold);
+    send_retrying(place_hold).await.is(201);
     shop.kill().await;
 
+    // Restart an hour earlier, so that all stored deadlines are too far ahead.
     clock.set(-3600);
     let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
-    for ended in join_all(purchases.iter().map(|purchase| purchase.end(api))).await {
-        assert_eq!(ended["status"], "completed");
+    for finished in join_all(purchases.iter().map(|purchase| purchase.finish(api))).await {
+        assert_eq!(finished["status"], "completed");
     }
     eventually(COMPLETION_TIMEOUT, "the end of the hold, the payment and the refund", async || {
         let is_free = api.get("/v1/events/held").await.body["available"] == 1;
@@ -159,12 +165,15 @@ testkit::for_each_engine! {
         let (_dir, config) = stored_shop(Release("format-3-v0.2.0/stuck"), &db).await;
         let api = ApiClient::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
+
+        // Each stored purchase, its card, and the status that it must reach.
         for (name, card, status) in [
             ("cancelled-card-expiring", "card_expiring", "cancelled"),
             ("cancelled-card-ok", "card_ok", "cancelled"),
             ("etcd-card-ok", "card_ok", "rejected"),
         ] {
-            assert_eq!(Purchase { name: name.to_owned(), card }.end(&api).await["status"], status);
+            let purchase = Purchase { name: name.to_owned(), card };
+            assert_eq!(purchase.finish(&api).await["status"], status);
         }
         shop.stop().await.unwrap();
     }
@@ -173,13 +182,14 @@ testkit::for_each_engine! {
         let (_dir, config) = stored_shop(Release("format-6-v0.5.0/stuck"), &db).await;
         let api = ApiClient::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.unwrap();
+
         let refunded = Purchase { name: "refunded-at-gateway".to_owned(), card: "card_ok" };
-        assert_eq!(refunded.end(&api).await["status"], "cancelled");
+        assert_eq!(refunded.finish(&api).await["status"], "cancelled");
 
         let unanswered = Purchase { name: "no-answer".to_owned(), card: "card_expiring" };
-        let has_answer =
+        let stored_reply =
             async || Some(send_retrying(unanswered.request(&api)).await).filter(Reply::replayed);
-        eventually(COMPLETION_TIMEOUT, "an answer", has_answer).await.problem(409, "purchase-cancelled");
+        eventually(COMPLETION_TIMEOUT, "an answer", stored_reply).await.problem(409, "purchase-cancelled");
         api.assert_shop_passes().await;
         shop.stop().await.unwrap();
     }

@@ -28,21 +28,30 @@ pub(super) const EVENTS: [&str; 3] = ["gala", "opera", CLUB];
 const CLUB: &str = "club";
 const CLUB_SEATS: u64 = 4;
 /// Timeout for a series of requests, each of which may take [`REQUEST_TIMEOUT`].
-const SERVED_WITHIN: Duration = Duration::from_secs(300);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(300);
+/// How often a waiting buyer checks whether the shop is ready.
+const READINESS_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The probability that a cart includes the [`CLUB`].
+const CLUB_PROBABILITY: f64 = 0.25;
+/// The probability that an order is sent twice at once.
+const DOUBLE_CLICK_PROBABILITY: f64 = 0.3;
+/// The probability that a purchase without the [`CLUB`] is cancelled.
+const CANCEL_PROBABILITY: f64 = 0.1;
 
 /// What a buyer knows about one purchase.
 #[derive(Debug)]
 pub(super) struct Receipt {
     pub(super) order: Order,
     /// The final response: tickets or a rejection.
-    pub(super) answer: Answer,
+    pub(super) response: Answer,
     pub(super) is_cancelled: bool,
 }
 
 pub(super) struct Buyers<'a> {
     api: &'a ApiClient,
     /// The number of successful purchases per buyer.
-    served: [Cell<u32>; BUYERS],
+    sales: [Cell<u32>; BUYERS],
     is_stopped: Cell<bool>,
 }
 
@@ -52,23 +61,31 @@ impl<'a> Buyers<'a> {
             let capacity = if event == CLUB { CLUB_SEATS } else { 1_000_000 };
             api.event_with(event, json!({ "capacity": capacity, "resell_cancelled": event == CLUB })).await;
         }
-        Self { api, served: Default::default(), is_stopped: Cell::new(false) }
+        Self { api, sales: Default::default(), is_stopped: Cell::new(false) }
     }
 
+    /// Runs all buyers concurrently until [`Self::stop`], and returns their receipts.
     pub(super) async fn buy_until_stopped(&self, seed: u64) -> Vec<Receipt> {
-        let buy = async |buyer: usize| {
-            let mut rng = StdRng::seed_from_u64(seed ^ buyer as u64);
-            let mut receipts = Vec::new();
-            while !self.is_stopped.get() {
-                let receipt = self.purchase((receipts.len() * BUYERS + buyer) as u32, &mut rng).await;
-                self.served[buyer].update(|count| count + u32::from(receipt.answer.is_completed()));
-                receipts.push(receipt);
-                // Leave CPU time for other tests.
-                tokio::time::sleep(Duration::from_millis(rng.random_range(0..100))).await;
+        let buyers = (0..BUYERS).map(|buyer| self.run_buyer(buyer, seed));
+        join_all(buyers).await.into_iter().flatten().collect()
+    }
+
+    async fn run_buyer(&self, buyer: usize, seed: u64) -> Vec<Receipt> {
+        let mut rng = StdRng::seed_from_u64(seed ^ buyer as u64);
+        let mut receipts = Vec::new();
+        while !self.is_stopped.get() {
+            // Order numbers are unique across all buyers.
+            let number = (receipts.len() * BUYERS + buyer) as u32;
+            let receipt = self.purchase(number, &mut rng).await;
+            if receipt.response.is_completed() {
+                self.sales[buyer].update(|count| count + 1);
             }
-            receipts
-        };
-        join_all((0..BUYERS).map(buy)).await.into_iter().flatten().collect()
+            receipts.push(receipt);
+
+            // Leave CPU time for other tests.
+            tokio::time::sleep(Duration::from_millis(rng.random_range(0..100))).await;
+        }
+        receipts
     }
 
     /// Lets each buyer finish the purchase that is in progress.
@@ -77,18 +94,19 @@ impl<'a> Buyers<'a> {
     }
 
     /// Waits until the sale is running.
-    pub(super) async fn some_get_tickets(&self) {
-        let served = || self.served.iter().map(Cell::get).sum::<u32>();
-        let before = served();
-        eventually(SERVED_WITHIN, "three more sales", async || (served() >= before + 3).then_some(())).await;
+    pub(super) async fn wait_for_sales(&self) {
+        let sales = || self.sales.iter().map(Cell::get).sum::<u32>();
+        let before = sales();
+        eventually(PROGRESS_TIMEOUT, "three more sales", async || (sales() >= before + 3).then_some(()))
+            .await;
     }
 
     /// Waits until each buyer completes two more purchases. The first may already be in flight, but the
     /// second is certainly new.
-    pub(super) async fn each_gets_tickets(&self, when: &str) {
-        let before = self.served.clone();
-        eventually(SERVED_WITHIN, &format!("tickets for each buyer {when}"), async || {
-            self.served.iter().zip(&before).all(|(now, before)| now.get() >= before.get() + 2).then_some(())
+    pub(super) async fn wait_for_each_buyer(&self, when: &str) {
+        let before = self.sales.clone();
+        eventually(PROGRESS_TIMEOUT, &format!("tickets for each buyer {when}"), async || {
+            self.sales.iter().zip(&before).all(|(now, before)| now.get() >= before.get() + 2).then_some(())
         })
         .await;
     }
@@ -96,54 +114,57 @@ impl<'a> Buyers<'a> {
     /// Checks that the club has neither lost nor gained a seat.
     pub(super) async fn sell_out_the_club(&self) {
         let club = EventId::parse(CLUB).unwrap();
-        let all = self.click(&order(Strategy::Raft, "late", 0, &[(&club, CLUB_SEATS)])).await;
-        let one_more = self.click(&order(Strategy::Raft, "late", 1, &[(&club, 1)])).await;
-        assert!(all.is_completed(), "{all:?}\n{one_more:?}");
-        assert!(one_more.is_sold_out(), "{all:?}\n{one_more:?}");
+        let all_seats = self.buy_until_final(&order(Strategy::Raft, "late", 0, &[(&club, CLUB_SEATS)])).await;
+        let one_more = self.buy_until_final(&order(Strategy::Raft, "late", 1, &[(&club, 1)])).await;
+        assert!(all_seats.is_completed(), "{all_seats:?}\n{one_more:?}");
+        assert!(one_more.is_sold_out(), "{all_seats:?}\n{one_more:?}");
     }
 
+    /// Makes one random purchase, and possibly cancels it.
     async fn purchase(&self, number: u32, rng: &mut StdRng) -> Receipt {
-        let has_club = rng.random_bool(0.25);
+        let has_club = rng.random_bool(CLUB_PROBABILITY);
         let order = random_order(number, has_club, rng);
-        let (clicks, cancels) = (if rng.random_bool(0.3) { 2 } else { 1 }, has_club || rng.random_bool(0.1));
+        let clicks = if rng.random_bool(DOUBLE_CLICK_PROBABILITY) { 2 } else { 1 };
+        let wants_to_cancel = has_club || rng.random_bool(CANCEL_PROBABILITY);
 
         // One click may get "sold out" and the other tickets, because a seat can become free between them.
-        let answers = join_all((0..clicks).map(|_| self.click(&order))).await;
-        let answer = answers.iter().find(|answer| answer.is_completed()).unwrap_or(&answers[0]).clone();
-        for other in &answers {
+        let responses = join_all((0..clicks).map(|_| self.buy_until_final(&order))).await;
+        let response =
+            responses.iter().find(|response| response.is_completed()).unwrap_or(&responses[0]).clone();
+        for other in &responses {
             if other.is_sold_out() {
                 assert!(has_club, "{order:?} had free seats: {other:?}");
             } else {
-                assert_eq!(other.tickets, answer.tickets, "two clicks are one purchase: {answers:?}");
+                assert_eq!(other.tickets, response.tickets, "two clicks are one purchase: {responses:?}");
             }
         }
 
-        let is_cancelled = cancels && answer.is_completed();
+        let is_cancelled = wants_to_cancel && response.is_completed();
         if is_cancelled {
-            self.cancel(answer.purchase_id.as_ref().unwrap()).await;
+            self.cancel(response.purchase_id.as_ref().unwrap()).await;
         }
-        Receipt { order, answer, is_cancelled }
+        Receipt { order, response, is_cancelled }
     }
 
     /// Retries an order until its response is final.
-    async fn click(&self, order: &Order) -> Answer {
-        eventually(SERVED_WITHIN, &format!("the end of {}", order.idempotency_key), async || {
-            let answer = self.send(order.apply(self.api.request(Method::POST, Order::PATH))).await?;
-            assert!(answer.is_allowed(), "{} got {answer:?}", order.idempotency_key);
-            answer.is_final().then_some(answer)
+    async fn buy_until_final(&self, order: &Order) -> Answer {
+        eventually(PROGRESS_TIMEOUT, &format!("the end of {}", order.idempotency_key), async || {
+            let response = self.send(order.apply(self.api.request(Method::POST, Order::PATH))).await?;
+            assert!(response.is_allowed(), "{} got {response:?}", order.idempotency_key);
+            response.is_final().then_some(response)
         })
         .await
     }
 
     /// Sends a cancellation until the shop has accepted it.
     async fn cancel(&self, id: &PurchaseId) {
-        eventually(SERVED_WITHIN, &format!("the cancellation of {id}"), async || {
+        eventually(PROGRESS_TIMEOUT, &format!("the cancellation of {id}"), async || {
             let request = self.api.request(Method::POST, &format!("/v1/purchases/{id}/cancel"));
-            let answer = self.send(request).await?;
-            match answer.status {
+            let response = self.send(request).await?;
+            match response.status {
                 Some(200 | 202) => Some(()),
-                Some(503) if answer.is_allowed() => None,
-                _ => panic!("the cancellation of {id} got {answer:?}"),
+                Some(503) if response.is_allowed() => None,
+                _ => panic!("the cancellation of {id} got {response:?}"),
             }
         })
         .await;
@@ -153,25 +174,26 @@ impl<'a> Buyers<'a> {
     /// time.
     ///
     /// On an overloaded machine, an election can take a minute, and requests rightly wait for it. The buyer
-    /// then tries again. A shop that stays unready still fails the test, after [`SERVED_WITHIN`].
+    /// then tries again. A shop that stays unready still fails the test, after [`PROGRESS_TIMEOUT`].
     async fn send(&self, request: RequestBuilder) -> Option<Answer> {
         let mut unready_for = Duration::ZERO;
-        let watch_shop = async {
+        let poll_readiness = async {
             loop {
-                let begun = Instant::now();
-                tokio::time::sleep(Duration::from_secs(2)).await;
+                let started_at = Instant::now();
+                tokio::time::sleep(READINESS_POLL_INTERVAL).await;
                 let reply = try_send(self.api.request(Method::GET, "/readyz")).await;
                 if reply.is_none_or(|reply| reply.status != 200) {
-                    unready_for += begun.elapsed();
+                    unready_for += started_at.elapsed();
                 }
             }
         };
-        let answer = tokio::select! {
+        let response = tokio::select! {
             response = request.timeout(REQUEST_TIMEOUT).send() => Answer::read(response).await,
-            never = watch_shop => never,
+            never = poll_readiness => never,
         };
-        let is_excused = answer.is_silent() && unready_for >= REQUEST_TIMEOUT / 4;
-        (!is_excused).then_some(answer)
+
+        let timed_out_while_unready = response.is_silent() && unready_for >= REQUEST_TIMEOUT / 4;
+        if timed_out_while_unready { None } else { Some(response) }
     }
 }
 

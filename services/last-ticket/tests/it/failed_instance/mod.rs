@@ -33,6 +33,7 @@ use crate::support::deployment::{Deployment, Topology};
 /// How long a buyer waits for one response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The environment variables of all instances.
 const SETTINGS: &[(&str, &str)] = &[
     // No timeout ends a wait before `REQUEST_TIMEOUT`.
     ("CALL_TIMEOUT_MS", "60000"),
@@ -49,8 +50,8 @@ const SETTINGS: &[(&str, &str)] = &[
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn buyers_get_tickets_during_each_outage_on_sqlite() {
-    let plan = if chosen_seeds().is_some() { Outage::full_plan } else { Outage::short_plan };
-    for seed in chosen_seeds().unwrap_or(1..=1) {
+    let plan = if seeds_from_env().is_some() { Outage::full_plan } else { Outage::short_plan };
+    for seed in seeds_from_env().unwrap_or(1..=1) {
         sell_during_outages(seed, plan, testkit::sqlite()).await;
     }
 }
@@ -58,7 +59,7 @@ async fn buyers_get_tickets_during_each_outage_on_sqlite() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn buyers_get_tickets_during_each_outage_on_postgres() {
-    for seed in chosen_seeds().unwrap_or(2..=2) {
+    for seed in seeds_from_env().unwrap_or(2..=2) {
         let Some(db) = testkit::postgres().await else { return };
         sell_during_outages(seed, Outage::full_plan, db).await;
     }
@@ -76,10 +77,11 @@ async fn sell_during_outages(seed: u64, make_plan: fn(&mut StdRng) -> Vec<Outage
     // 1. Each buyer gets tickets while the instance is down.
     let outages = async {
         for outage in plan {
-            buyers.some_get_tickets().await;
-            let (victim, begun) = (outage.begin(&mut deployment).await, Instant::now());
-            buyers.each_gets_tickets(&format!("during {outage:?} of seed {seed}")).await;
-            eprintln!("seed {seed}: {outage:?} hit {victim:?}; all had tickets after {:?}", begun.elapsed());
+            buyers.wait_for_sales().await;
+            let victim = outage.begin(&mut deployment).await;
+            let start = Instant::now();
+            buyers.wait_for_each_buyer(&format!("during {outage:?} of seed {seed}")).await;
+            eprintln!("seed {seed}: {outage:?} hit {victim:?}; all had tickets after {:?}", start.elapsed());
             outage.end(&mut deployment, victim).await;
         }
         buyers.stop();
@@ -87,8 +89,8 @@ async fn sell_during_outages(seed: u64, make_plan: fn(&mut StdRng) -> Vec<Outage
     let (receipts, ()) = tokio::join!(buyers.buy_until_stopped(rng.random()), outages);
 
     // 2. The shop's tickets and charges match the receipts exactly.
-    checks::purchases_match(&api, &receipts).await;
-    checks::tickets_and_charges_match(&api, &receipts).await;
+    checks::assert_purchases_match(&api, &receipts).await;
+    checks::assert_tickets_and_charges_match(&api, &receipts).await;
     buyers.sell_out_the_club().await;
 
     // 3. The records of the services agree with each other.
@@ -97,7 +99,7 @@ async fn sell_during_outages(seed: u64, make_plan: fn(&mut StdRng) -> Vec<Outage
 }
 
 /// Reads the variable `SEEDS`: one seed, or a range that includes its end.
-fn chosen_seeds() -> Option<RangeInclusive<u64>> {
+fn seeds_from_env() -> Option<RangeInclusive<u64>> {
     let text = std::env::var("SEEDS").ok().filter(|text| !text.is_empty())?;
     let (first, last) = text.split_once("..").unwrap_or((&text, &text));
     match (first.parse(), last.parse()) {

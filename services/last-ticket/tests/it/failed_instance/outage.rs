@@ -9,10 +9,13 @@ use sqlx::{ConnectOptions as _, Connection as _};
 use sqlx_sqlite::SqliteConnectOptions;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::deployment::{Deployment, HOSTS, Name};
+use crate::support::deployment::{Deployment, HOSTS, ProcessName};
 
 const SERVICES: [&str; 3] = ["inventory", "billing", "checkout"];
+/// An SQLite file counts as locked if its write lock is unavailable for this long.
+const LOCK_PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// How an instance fails.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Outage {
     /// SIGSTOP. The process keeps its connections, its locks and its open transactions, and later continues
@@ -24,9 +27,10 @@ pub(super) enum Outage {
     Restart(Victim),
 }
 
+/// Which instance fails.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Victim {
-    Instance(Name),
+    Instance(ProcessName),
     /// The instance whose member leads the lock cluster at that moment.
     HostOfLeader,
 }
@@ -34,7 +38,7 @@ pub(super) enum Victim {
 impl Outage {
     /// Freezes an instance that checkout calls, and kills the host of the leader.
     pub(super) fn short_plan(rng: &mut StdRng) -> Vec<Self> {
-        vec![Self::Freeze(Victim::among(&["inventory", "billing"], rng)), Self::Kill(Victim::HostOfLeader)]
+        vec![Self::Freeze(Victim::random(&["inventory", "billing"], rng)), Self::Kill(Victim::HostOfLeader)]
     }
 
     /// Returns the short plan's outages and six more, shuffled.
@@ -42,21 +46,22 @@ impl Outage {
         let mut plan = Self::short_plan(rng);
         plan.extend([
             Self::Freeze(Victim::HostOfLeader),
-            Self::Freeze(Victim::among(&["checkout"], rng)),
-            Self::Restart(Victim::among(&SERVICES, rng)),
+            Self::Freeze(Victim::random(&["checkout"], rng)),
+            Self::Restart(Victim::random(&SERVICES, rng)),
         ]);
-        plan.extend(SERVICES.map(|service| Self::Kill(Victim::among(&[service], rng))));
+        plan.extend(SERVICES.map(|service| Self::Kill(Victim::random(&[service], rng))));
         plan.shuffle(rng);
         plan
     }
 
     /// Starts the outage, and returns the affected instance.
-    pub(super) async fn begin(self, deployment: &mut Deployment) -> Name {
+    pub(super) async fn begin(self, deployment: &mut Deployment) -> ProcessName {
         let (Self::Freeze(victim) | Self::Kill(victim) | Self::Restart(victim)) = self;
         let name = match victim {
             Victim::Instance(name) => name,
-            Victim::HostOfLeader => HOSTS[deployment.api.lock_leader().await as usize - 1],
+            Victim::HostOfLeader => deployment.leader_host().await,
         };
+
         eprintln!("{self:?} begins for {name:?}");
         match self {
             Self::Freeze(_) => freeze(deployment, name).await,
@@ -68,22 +73,25 @@ impl Outage {
 
     /// Restores the instance. Waits until it and its member are healthy, because overlapping outages may stop
     /// the shop.
-    pub(super) async fn end(self, deployment: &mut Deployment, name: Name) {
+    pub(super) async fn end(self, deployment: &mut Deployment, name: ProcessName) {
         match self {
             Self::Freeze(_) => deployment.get(name).resume().await,
             Self::Kill(_) | Self::Restart(_) => deployment.restart(name).await,
         }
+
         deployment.wait_ready(name).await;
         eventually(DEADLINE, "all three members to be connected", async || {
             let topology = deployment.api.get("/v1/topology").await.body;
-            (topology["cluster"]["connected_ids"].as_array()?.len() == HOSTS.len()).then_some(())
+            let connected = topology["cluster"]["connected_ids"].as_array()?;
+            (connected.len() == HOSTS.len()).then_some(())
         })
         .await;
     }
 }
 
 impl Victim {
-    fn among(services: &[&'static str], rng: &mut StdRng) -> Self {
+    /// Picks one of these services, and one of its two instances.
+    fn random(services: &[&'static str], rng: &mut StdRng) -> Self {
         Self::Instance((services.choose(rng).unwrap(), rng.random_range(1..=2)))
     }
 }
@@ -92,11 +100,14 @@ impl Victim {
 ///
 /// A process frozen in mid-write keeps the file lock, which no other process can break (a limit documented in
 /// `docs/operations.md`). So if the file is locked, the process is resumed and frozen again.
-async fn freeze(deployment: &Deployment, name: Name) {
-    let (program, database) = (deployment.get(name), deployment.database(name.0));
+async fn freeze(deployment: &Deployment, name: ProcessName) {
+    let (service, _) = name;
+    let program = deployment.get(name);
+    let database_url = deployment.database(service);
+
     eventually(DEADLINE, "a freeze outside of a write to SQLite", async || {
         program.pause().await;
-        if database.starts_with("sqlite:") && is_locked(&database).await {
+        if database_url.starts_with("sqlite:") && is_locked(&database_url).await {
             eprintln!("{name:?} was frozen while its SQLite file was locked, and continues");
             program.resume().await;
             return None;
@@ -108,7 +119,7 @@ async fn freeze(deployment: &Deployment, name: Name) {
 
 /// Probes the write lock. A slow write by the other instance is a false positive, which only costs a retry.
 async fn is_locked(url: &str) -> bool {
-    let options = url.parse::<SqliteConnectOptions>().unwrap().busy_timeout(Duration::from_millis(300));
+    let options = url.parse::<SqliteConnectOptions>().unwrap().busy_timeout(LOCK_PROBE_TIMEOUT);
     let write = async {
         let mut connection = options.connect().await?;
         sqlx::raw_sql("begin immediate; rollback").execute(&mut connection).await?;

@@ -1,4 +1,4 @@
-//! Each lab answers the guess after its first result, and shows further tables one at a time.
+//! Each lab answers the learner's guess after its first result, and shows further tables one at a time.
 //!
 //! The other tests of the labs check their runs with [`assert_answers_first`]. This file adds the languages
 //! that they leave out.
@@ -11,12 +11,13 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::learner::{Learner, folder};
-use super::{WITHOUT_REDIS, command};
+use super::learner::{Learner, learner_folder};
+use super::{WITHOUT_REDIS, lab_command};
 
+/// The most words that a learner must read before the answer.
 const WORDS_MAX: usize = 300;
 /// Phrases that introduce a lab's answer. The last two appear instead if the race did not occur.
-const ANSWERS: [&str; 7] = [
+const ANSWER_PHRASES: [&str; 7] = [
     "Your guess was",
     "Acertaste",
     "No acertaste",
@@ -26,22 +27,24 @@ const ANSWERS: [&str; 7] = [
     "Esta vez el laboratorio",
 ];
 
+/// Checks that at most [`WORDS_MAX`] words and one table precede the answer.
 #[track_caller]
 pub(super) fn assert_answers_first(printed: &str) {
     let before = before_the_answer(printed).expect(printed);
     let words = before.split_whitespace().count();
     assert!(words <= WORDS_MAX, "{words} words before the answer:\n{before}");
-    assert!(tables_in(before) <= 1, "several tables before the answer:\n{before}");
+    assert!(count_tables(before) <= 1, "several tables before the answer:\n{before}");
 }
 
 fn before_the_answer(printed: &str) -> Option<&str> {
-    ANSWERS.iter().filter_map(|answer| printed.find(answer)).min().map(|at| &printed[..at])
+    let answer_start = ANSWER_PHRASES.iter().filter_map(|phrase| printed.find(phrase)).min()?;
+    Some(&printed[..answer_start])
 }
 
 /// Counts the paragraphs in which several lines have columns, ignoring the workshop's key legend.
-pub(super) fn tables_in(text: &str) -> usize {
+pub(super) fn count_tables(text: &str) -> usize {
     let has_columns = |line: &&str| line.trim().contains("  ") && !line.contains(['[', '·']);
-    text.split("\n\n").filter(|part| part.lines().filter(has_columns).count() > 1).count()
+    text.split("\n\n").filter(|paragraph| paragraph.lines().filter(has_columns).count() > 1).count()
 }
 
 #[thorough::only]
@@ -50,18 +53,16 @@ async fn each_lab_also_answers_first_in_its_other_language() {
     const TESTED_IN_SPANISH: [usize; 6] = [1, 2, 5, 7, 12, 13];
     let spanish = plan::labs().filter(|lab| !TESTED_IN_SPANISH.contains(lab)).map(|lab| (lab, "es"));
     for (number, lang) in spanish.chain([(2, "en")]) {
-        let temporary = tempfile::tempdir().unwrap();
-        let mut lab = Command::from(command(&[&number.to_string(), "--lang", lang]));
-        lab.envs([WITHOUT_REDIS]).env("TMPDIR", temporary.path());
+        let temp_dir = tempfile::tempdir().unwrap();
+        let mut lab = Command::from(lab_command(&[&number.to_string(), "--lang", lang]));
+        lab.envs([WITHOUT_REDIS]).env("TMPDIR", temp_dir.path());
         let mut lab = lab.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        let mut output = BufReader::new(lab.stdout.take().unwrap());
+
+        let mut stdout = BufReader::new(lab.stdout.take().unwrap());
         let mut printed = String::new();
         while before_the_answer(&printed).is_none() {
-            assert_ne!(
-                timeout(DEADLINE, output.read_line(&mut printed)).await.unwrap().unwrap(),
-                0,
-                "{printed}"
-            );
+            let bytes_read = timeout(DEADLINE, stdout.read_line(&mut printed)).await.unwrap().unwrap();
+            assert_ne!(bytes_read, 0, "{printed}");
         }
         lab.kill().await.unwrap();
         assert_answers_first(&printed);
@@ -71,19 +72,22 @@ async fn each_lab_also_answers_first_in_its_other_language() {
 #[thorough::only]
 #[tokio::test]
 async fn a_single_lab_waits_before_each_further_table_even_in_a_tall_terminal() {
-    let Some(folder) = folder() else { return };
-    // These hide an installed server, so the lab prints its recorded tables at once.
+    let Some(folder) = learner_folder() else { return };
+    // These empty files hide an installed PostgreSQL, so the lab prints its recorded tables at once.
     for program in ["initdb", "pg_ctl", "postgres"] {
         std::fs::write(folder.path().join(".bin").join(program), "").unwrap();
     }
-    let mut learner = Learner::runs(&["lab", "13", "--guess", "a"], (80, 200), folder.path(), &[]);
-    let first = learner.sees("").await;
-    assert!(first.contains("Your guess was wrong."), "{first}");
-    assert_eq!(tables_in(&first), 1, "{first}");
+
+    let mut learner = Learner::spawn(&["lab", "13", "--guess", "a"], (80, 200), folder.path(), &[]);
+    let first_screen = learner.wait_for_prompt().await;
+    assert!(first_screen.contains("Your guess was wrong."), "{first_screen}");
+    assert_eq!(count_tables(&first_screen), 1, "{first_screen}");
+
+    // Each Enter shows one more screen, with this text and this number of tables.
     for (text, tables) in [("- serializable", 1), ("count(*)", 1), ("row lock", 0), ("count + unique", 1)] {
-        let screen = learner.enters("", text).await;
-        assert_eq!(tables_in(&screen), tables, "{screen}");
+        let screen = learner.enter("", text).await;
+        assert_eq!(count_tables(&screen), tables, "{screen}");
     }
-    learner.types("\n").await;
-    learner.ends_with(0).await;
+    learner.send_keys("\n").await;
+    learner.wait_for_exit(0).await;
 }

@@ -13,30 +13,33 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{command, shop_with_a_race};
+use super::{EXIT_EFFECT_NOT_SEEN, lab_command, shop_with_a_race};
 
-const LOCK: &str = "raft-unfenced";
-const MUTEX: &str = "process";
+const LOCK_STRATEGY: &str = "raft-unfenced";
+const MUTEX_STRATEGY: &str = "process";
 
 /// Forwards requests to `shop`, and counts those whose lock it replaces.
 fn proxy(shop: String, replaced: Arc<AtomicUsize>) -> Router {
     let client = service_kit::http_client();
     Router::new().fallback(move |method: Method, uri: Uri, mut headers: HeaderMap, body: String| async move {
-        for value in headers.values_mut().filter(|value| **value == LOCK) {
-            *value = HeaderValue::from_static(MUTEX);
+        // A request can select its strategy in a header or in its body.
+        for value in headers.values_mut().filter(|value| **value == LOCK_STRATEGY) {
+            *value = HeaderValue::from_static(MUTEX_STRATEGY);
             replaced.fetch_add(1, Relaxed);
         }
-        replaced.fetch_add(body.matches(LOCK).count(), Relaxed);
+        replaced.fetch_add(body.matches(LOCK_STRATEGY).count(), Relaxed);
+
+        // The client sets these again, for the new body and address.
         headers.remove(CONTENT_LENGTH);
         headers.remove(HOST);
         let request = client.request(method, format!("{shop}{uri}")).headers(headers);
-        let response = request.body(body.replace(LOCK, MUTEX)).send().await.unwrap();
+        let response = request.body(body.replace(LOCK_STRATEGY, MUTEX_STRATEGY)).send().await.unwrap();
         (response.status(), response.headers().clone(), response.bytes().await.unwrap())
     })
 }
 
 /// Runs a lab through the proxy. `requests` is the number of its requests that select the lock.
-async fn assert_reports_the_lock(number: &str, requests: usize) {
+async fn assert_reports_the_lock(lab_number: &str, requests: usize) {
     let (shop, url) = shop_with_a_race().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap().to_string();
@@ -44,18 +47,21 @@ async fn assert_reports_the_lock(number: &str, requests: usize) {
     let server = axum::serve(listener, proxy(url, replaced.clone()));
     let _server = AbortOnDropHandle::new(tokio::spawn(server.into_future()));
 
-    let mut lab = Command::from(command(&[number, "--no-pause", "--target", &target]));
+    let mut lab = Command::from(lab_command(&[lab_number, "--no-pause", "--target", &target]));
     let printed = testkit::repeat_until("a race between the two instances", async || {
-        let run = lab.output().await.unwrap();
-        eprintln!("{run:?}");
+        let output = lab.output().await.unwrap();
+        eprintln!("{output:?}");
         assert_eq!(replaced.swap(0, Relaxed), requests, "the sale with the lock alone runs once");
-        let printed = String::from_utf8(run.stdout).unwrap();
-        printed.contains("The lock did not prevent the race").then(|| {
-            assert_eq!(run.status.code(), Some(1));
-            printed
-        })
+
+        let printed = String::from_utf8(output.stdout).unwrap();
+        if !printed.contains("The lock did not prevent the race") {
+            return None;
+        }
+        assert_eq!(output.status.code(), Some(EXIT_EFFECT_NOT_SEEN));
+        Some(printed)
     })
     .await;
+
     assert!(!printed.contains("The right answer"));
     assert!(printed.contains("Run it again.\n\nBy hand"), "no explanation credits the lock");
     shop.stop().await;

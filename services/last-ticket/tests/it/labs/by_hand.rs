@@ -1,16 +1,17 @@
-//! The "By hand" blocks, in bash, against a shop that requires tokens. Both languages have the same commands.
+//! Each lab has a "By hand" block: shell commands that repeat its experiment. These tests run the blocks in
+//! bash, against a shop that requires tokens. Both languages have the same commands.
 
 use std::path::Path;
 
 use exercises::plan;
 use tokio::process::Command;
 
-use super::{TOKENS, lab, shop_with_tokens};
+use super::{TOKENS, run_lab, shop_with_tokens};
 use crate::support::AllInOne;
 
 /// Expected output by lab number. The two labs that disrupt the lock cluster come last. Blocks of unlisted
 /// labs only have to succeed.
-const BLOCKS: &[(usize, &[&str])] = &[
+const EXPECTED_OUTPUT: &[(usize, &[&str])] = &[
     (1, &["none: sold "]),
     (2, &["instances 1: held 10\n", "instances 2: held "]),
     (
@@ -49,22 +50,32 @@ async fn every_block_succeeds_with_the_tokens_and_fails_without_them() {
         return;
     }
     let (shop, url) = shop_with_tokens().await;
-    // `isolation.rs` runs the block of lab 13.
-    let others = plan::labs().filter(|lab| *lab != 13 && BLOCKS.iter().all(|(number, _)| number != lab));
-    for (number, lines) in others.map(|lab| (lab, &[][..])).chain(BLOCKS.iter().copied()) {
-        // Without tokens, a block must fail rather than print results left by earlier blocks.
-        let refused = block(number, &shop, &url).output().await.unwrap();
-        let errors = String::from_utf8_lossy(&refused.stderr);
-        assert!(errors.contains("401"), "lab {number}: {refused:?}");
-        assert!(errors.contains("Set PRESENTER_TOKEN"), "lab {number}: {refused:?}");
-        assert!(!refused.status.success(), "lab {number}: {refused:?}");
-        assert!(refused.stdout.is_empty(), "lab {number}: {refused:?}");
 
-        let run = block(number, &shop, &url).envs(TOKENS).output().await.unwrap();
-        let printed = String::from_utf8_lossy(&run.stdout);
-        eprintln!("lab {number}:\n{printed}{}", String::from_utf8_lossy(&run.stderr));
-        assert!(run.status.success(), "lab {number}: {run:?}");
-        assert!(lines.iter().all(|line| printed.contains(line)), "lab {number}: {run:?}");
+    // `isolation.rs` runs the block of lab 13.
+    let unlisted_labs =
+        plan::labs().filter(|lab| *lab != 13 && EXPECTED_OUTPUT.iter().all(|(number, _)| number != lab));
+    let mut cases: Vec<(usize, &[&str])> = Vec::new();
+    for number in unlisted_labs {
+        cases.push((number, &[]));
+    }
+    cases.extend(EXPECTED_OUTPUT);
+
+    for (number, expected_lines) in cases {
+        // Without tokens, a block must fail rather than print results left by earlier blocks.
+        let without_tokens = block(number, &shop, &url).output().await.unwrap();
+        let stderr = String::from_utf8_lossy(&without_tokens.stderr);
+        assert!(stderr.contains("401"), "lab {number}: {without_tokens:?}");
+        assert!(stderr.contains("Set PRESENTER_TOKEN"), "lab {number}: {without_tokens:?}");
+        assert!(!without_tokens.status.success(), "lab {number}: {without_tokens:?}");
+        assert!(without_tokens.stdout.is_empty(), "lab {number}: {without_tokens:?}");
+
+        let output = block(number, &shop, &url).envs(TOKENS).output().await.unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        eprintln!("lab {number}:\n{printed}{}", String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.success(), "lab {number}: {output:?}");
+        for line in expected_lines {
+            assert!(printed.contains(line), "lab {number} lacks {line:?}: {output:?}");
+        }
     }
     shop.stop().await;
 }
@@ -77,19 +88,20 @@ async fn a_block_accepts_an_address_copied_from_a_browser() {
     }
     let (shop, url) = shop_with_tokens().await;
     for page in ["/#opening", "/explore?lang=es#log"] {
-        let run = block(1, &shop, &format!("{url}{page}")).envs(TOKENS).output().await.unwrap();
-        assert!(run.status.success(), "{page}: {run:?}");
+        let output = block(1, &shop, &format!("{url}{page}")).envs(TOKENS).output().await.unwrap();
+        assert!(output.status.success(), "{page}: {output:?}");
     }
     shop.stop().await;
 }
 
 /// Returns the commands that a lab prints, with the folder of this shop in place of the usual one.
 pub(super) fn block(number: usize, shop: &AllInOne, url: &str) -> Command {
-    let script = String::from_utf8(lab(&[&number.to_string(), "--commands"]).stdout).unwrap();
+    let script = String::from_utf8(run_lab(&[&number.to_string(), "--commands"]).stdout).unwrap();
     let script = script.replace(".last-ticket", shop.data_dir().to_str().unwrap());
-    let programs = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();
-    let mut bash = testkit::command("bash");
+    let bin_dir = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();
+
+    let mut bash = testkit::lab_command("bash");
     bash.args(["-c", &script]).env("LAB_TARGET", url).current_dir(shop.data_dir());
-    bash.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
+    bash.env("PATH", format!("{}:{}", bin_dir.display(), std::env::var("PATH").unwrap()));
     bash
 }

@@ -1,15 +1,17 @@
-//! The workshop in an editor's small terminal panel, and under Docker Compose. [`Learner::enters`] checks
+//! The workshop in an editor's small terminal panel, and under Docker Compose. [`Learner::enter`] checks
 //! that each screen fits.
+//!
+//! The tests use these keys: `l` lists the steps, `m` shows more, `h` gives a hint, `!` shows the solution,
+//! and `q` quits.
 
 use std::fs::{self, File};
 
 use exercises::plan::{self, Part::Exercise};
 
 use super::answer_first::assert_answers_first;
-use super::learner::{Learner, folder};
+use super::learner::{Learner, PANEL_SIZE, learner_folder};
 use super::workshop::{STEPS, read, save, step, take_lab};
 
-const PANEL: (usize, usize) = (60, 14);
 /// How many steps of the list the panel shows at once.
 const STEPS_IN_PANEL: usize = 11;
 const IN_COMPOSE: (&str, &str) = ("WORKSHOP_IN_COMPOSE", "true");
@@ -18,112 +20,127 @@ const IN_COMPOSE: (&str, &str) = ("WORKSHOP_IN_COMPOSE", "true");
 #[tokio::test]
 async fn each_question_verdict_and_hint_fits_a_panel() {
     for (lang, not_yet, hint) in [("en", "not yet:", "Hint"), ("es", "todavía no:", "Pista")] {
-        let Some(folder) = folder() else { return };
-        let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang", lang]);
-        learner.sees("A. Python").await;
-        assert!(learner.enters("a", "→ ·  1").await.lines().nth(2).unwrap().contains("·  2"));
+        let Some(folder) = learner_folder() else { return };
+        let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &["--lang", lang]);
+        learner.wait_for("A. Python").await;
+
+        // Page through the list of steps.
+        let list = learner.enter("a", "→ ·  1").await;
+        assert!(list.lines().nth(2).unwrap().contains("·  2"));
         for _ in 2..STEPS.div_ceil(STEPS_IN_PANEL) {
-            learner.enters("m", "").await;
+            learner.enter("m", "").await;
         }
-        learner.enters("m", &format!("· {STEPS}")).await;
+        learner.enter("m", &format!("· {STEPS}")).await;
+
+        // Each lab's question fits without a second page.
         for lab in plan::labs() {
-            let question = learner.enters(&format!("lab {lab}"), "B. ").await;
+            let question = learner.enter(&format!("lab {lab}"), "B. ").await;
             assert!(!question.contains("[m]"), "{question}");
-            learner.enters("l", "→").await;
+            learner.enter("l", "→").await;
         }
+
+        // An exercise's verdict stays visible beside each of its three hints.
         for exercise in if thorough::enabled!() { 1..=7 } else { 2..=2 } {
-            learner.enters(&format!("exercise {exercise}"), not_yet).await;
+            learner.enter(&format!("exercise {exercise}"), not_yet).await;
             for step in 1..=3 {
-                assert!(learner.enters("h", &format!("{hint} {step}")).await.contains(not_yet));
+                assert!(learner.enter("h", &format!("{hint} {step}")).await.contains(not_yet));
             }
-            learner.enters("m", &format!("{hint} 3")).await;
-            let solution = learner.enters_for_code("!", "import shop").await;
+            learner.enter("m", &format!("{hint} 3")).await;
+            let solution = learner.enter_for_code("!", "import shop").await;
             // If a comment were wrapped, its second line would be a syntax error in the learner's copy.
             let comment = solution.lines().find(|line| line.starts_with("    #"));
             assert!(comment.is_none_or(|line| line.ends_with('.')), "{solution}");
-            learner.enters("l", "→").await;
+            learner.enter("l", "→").await;
         }
-        learner.enters_for_code(&STEPS.to_string(), "python3 sql-shop.py").await;
-        learner.enters_for_code("m", ".md").await;
+
+        // The last step is the SQL repair.
+        learner.enter_for_code(&STEPS.to_string(), "python3 sql-shop.py").await;
+        learner.enter_for_code("m", ".md").await;
         for step in 1..=3 {
-            learner.enters_for_code("h", &format!("{hint} {step}")).await;
+            learner.enter_for_code("h", &format!("{hint} {step}")).await;
         }
-        learner.enters_for_code("!", "return None").await;
+        learner.enter_for_code("!", "return None").await;
     }
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_long_lab_pauses_before_its_text_scrolls_out_of_view() {
-    let Some(folder) = folder() else { return };
-    let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--lang=es", "--language=py"]);
-    learner.sees("").await;
+    let Some(folder) = learner_folder() else { return };
+    let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &["--lang=es", "--language=py"]);
+    learner.wait_for_prompt().await;
     for lab in [1, 5, 7] {
-        learner.enters(&format!("lab {lab}"), "").await;
+        learner.enter(&format!("lab {lab}"), "").await;
         take_lab(&mut learner, folder.path(), lab, "c").await;
-        learner.enters("l", "").await;
+        learner.enter("l", "").await;
     }
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn lab_4_sells_nothing_until_the_learner_has_had_time_to_open_its_page() {
-    let Some(folder) = folder() else { return };
-    let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--language=py"]);
-    learner.sees("").await;
-    learner.enters("lab 4", "B. ").await;
-    let screen = learner.enters("b", "Press Enter to start the sale.").await;
+    let Some(folder) = learner_folder() else { return };
+    let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &["--language=py"]);
+    learner.wait_for_prompt().await;
+    learner.enter("lab 4", "B. ").await;
+
+    let screen = learner.enter("b", "Press Enter to start the sale.").await;
     assert!(screen.contains("/explore"), "{screen}");
     assert!(!screen.contains("the cut"), "{screen}");
-    learner.types("q\n").await;
-    learner.ends_with(0).await;
+    learner.send_keys("q\n").await;
+    learner.wait_for_exit(0).await;
 }
 
 #[tokio::test]
 async fn a_hint_stays_after_a_save_that_changes_neither_time_nor_size() {
-    let Some(folder) = folder() else { return };
-    let (file, new) = (folder.path().join("01-race.py"), folder.path().join(".new"));
+    let Some(folder) = learner_folder() else { return };
+    let file = folder.path().join("01-race.py");
+    let replacement = folder.path().join(".new");
     fs::write(&file, "print('one')").unwrap();
-    let mut learner = Learner::starts_in(PANEL, folder.path(), &[], &["--language=py"]);
-    learner.sees("").await;
-    learner.enters(&step(Exercise(1)).to_string(), "| one").await;
-    learner.enters("h", "Hint 1 of 3").await;
+    let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &["--language=py"]);
+    learner.wait_for_prompt().await;
+    learner.enter(&step(Exercise(1)).to_string(), "| one").await;
+    learner.enter("h", "Hint 1 of 3").await;
 
-    fs::write(&new, "print('two')").unwrap();
-    File::open(&new).unwrap().set_modified(file.metadata().unwrap().modified().unwrap()).unwrap();
-    fs::rename(new, file).unwrap();
-    assert!(learner.sees("| two").await.contains("Hint 1 of 3"));
-    learner.enters("", "Hint 1 of 3").await;
+    // Replace the file with one of the same size and modification time.
+    fs::write(&replacement, "print('two')").unwrap();
+    File::open(&replacement).unwrap().set_modified(file.metadata().unwrap().modified().unwrap()).unwrap();
+    fs::rename(replacement, file).unwrap();
+    assert!(learner.wait_for("| two").await.contains("Hint 1 of 3"));
+    learner.enter("", "Hint 1 of 3").await;
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn under_compose_the_paths_and_commands_are_those_of_the_host() {
-    let Some(folder) = folder() else { return };
+    let Some(folder) = learner_folder() else { return };
     let folder = folder.path();
     save(folder, "desktop.ini", "");
-    let mut learner = Learner::starts_in(PANEL, folder, &[IN_COMPOSE], &["--language=rust"]);
-    let greeting = learner.sees("Type A or B").await;
+    let mut learner = Learner::start_in(PANEL_SIZE, folder, &[IN_COMPOSE], &["--language=rust"]);
+    let greeting = learner.wait_for("Type A or B").await;
     assert!(greeting.contains("\n  my-workshop\n"), "{greeting}");
     assert!(!greeting.contains("Rust"), "{greeting}");
-    learner.enters("a", "").await;
-    learner.enters(&step(Exercise(1)).to_string(), "Edit my-workshop/01-race.py").await;
+
+    learner.enter("a", "").await;
+    learner.enter(&step(Exercise(1)).to_string(), "Edit my-workshop/01-race.py").await;
     assert!(read(folder, "01-race.py").contains("Check: docker compose run --rm workshop exercise 1 --"));
-    learner.enters("l", "").await;
-    learner.enters_for_code(&STEPS.to_string(), "my-workshop/sql-shop.py").await;
-    learner.enters_for_code("m", "my-workshop/my-service.md").await;
+
+    learner.enter("l", "").await;
+    learner.enter_for_code(&STEPS.to_string(), "my-workshop/sql-shop.py").await;
+    learner.enter_for_code("m", "my-workshop/my-service.md").await;
     assert!(read(folder, "my-service.md").contains("\ndocker compose run --rm workshop loadtest race"));
-    learner.types("q\n").await;
-    assert!(learner.ends_with(0).await.ends_with("  docker compose run --rm workshop\r\n"));
+    learner.send_keys("q\n").await;
+    assert!(learner.wait_for_exit(0).await.ends_with("  docker compose run --rm workshop\r\n"));
 }
 
 #[thorough::only]
 #[test]
 fn under_compose_lab_4_prints_the_logs_instead_of_a_link() {
-    let run = super::command(&["4", "--no-pause"]).envs([IN_COMPOSE, super::WITHOUT_REDIS]).output().unwrap();
-    let printed = String::from_utf8_lossy(&run.stdout);
+    let output =
+        super::lab_command(&["4", "--no-pause"]).envs([IN_COMPOSE, super::WITHOUT_REDIS]).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
     assert_answers_first(&printed);
-    assert_eq!(printed.matches("committed up to").count(), 2, "{run:?}");
+    assert_eq!(printed.matches("committed up to").count(), 2, "{output:?}");
     assert!(!printed.contains("http://"), "{printed}");
     assert!(!printed.contains("null"), "{printed}");
 }

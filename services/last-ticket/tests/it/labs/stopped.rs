@@ -11,73 +11,90 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{command, shop_with_tokens};
+use super::{EXIT_COULD_NOT_RUN, lab_command, shop_address, shop_with_tokens};
 
 /// Shorter than the sleep of [`SLOW_GO`], after which the programs would end by themselves.
-const ENDED_WITHIN: Duration = Duration::from_secs(40);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(40);
 /// A fake `go` that keeps lab 11 waiting. Like the real one, it spawns a child process.
 const SLOW_GO: &str = "#!/bin/sh\nsleep 60 &\necho go is running\nwait\n";
 
-/// Stops lab 11 while it has a shop and other programs. Returns its exit code, and how many temporary files
-/// remain.
-async fn stop_with(signal: &str) -> (Option<i32>, usize) {
-    let (programs, temporary) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let go = programs.path().join("go");
+/// How an interrupted lab ended.
+struct Stopped {
+    /// `None` if the signal killed the process.
+    exit_code: Option<i32>,
+    temp_files_left: usize,
+}
+
+/// Sends `signal` to lab 11 while it runs a shop and other programs, and checks that all of them end.
+async fn stop_with(signal: &str) -> Stopped {
+    let bin_dir = tempfile::tempdir().unwrap();
+    let temp_dir = tempfile::tempdir().unwrap();
+    let go = bin_dir.path().join("go");
     fs::write(&go, SLOW_GO).unwrap();
     fs::set_permissions(&go, Permissions::from_mode(0o755)).unwrap();
-    let mut lab = Command::from(command(&["11", "--no-pause"]))
-        .env("PATH", format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap()))
-        .env("TMPDIR", temporary.path())
+
+    let mut lab = Command::from(lab_command(&["11", "--no-pause"]))
+        .env("PATH", format!("{}:{}", bin_dir.path().display(), std::env::var("PATH").unwrap()))
+        .env("TMPDIR", temp_dir.path())
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    let (mut output, mut printed) = (BufReader::new(lab.stdout.take().unwrap()), String::new());
+    let mut stdout = BufReader::new(lab.stdout.take().unwrap());
+    let mut printed = String::new();
     while !printed.contains("go is running") {
-        assert_ne!(timeout(DEADLINE, output.read_line(&mut printed)).await.unwrap().unwrap(), 0, "{printed}");
+        assert_ne!(timeout(DEADLINE, stdout.read_line(&mut printed)).await.unwrap().unwrap(), 0, "{printed}");
     }
-    let shop = printed.split("http://").nth(1).unwrap().split('/').next().unwrap().to_owned();
+    let shop = shop_address(&printed).to_owned();
     TcpStream::connect(&shop).await.expect("the shop runs");
 
     testkit::signal(lab.id().unwrap(), signal);
-    let status = timeout(ENDED_WITHIN, lab.wait()).await.expect("the lab ends").unwrap();
+    let status = timeout(EXIT_TIMEOUT, lab.wait()).await.expect("the lab ends").unwrap();
     // The child processes inherited the pipe, so EOF means that all have exited.
-    timeout(ENDED_WITHIN, output.read_to_string(&mut printed))
+    timeout(EXIT_TIMEOUT, stdout.read_to_string(&mut printed))
         .await
         .expect("the programs of the lab end")
         .unwrap();
     TcpStream::connect(&shop).await.expect_err("the shop has ended");
     assert!(!printed.contains("The right answer"), "{printed}");
-    (status.code(), fs::read_dir(temporary.path()).unwrap().count())
+    Stopped { exit_code: status.code(), temp_files_left: fs::read_dir(temp_dir.path()).unwrap().count() }
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn sigkill_leaves_no_shop_and_no_program() {
-    assert_eq!(stop_with("KILL").await.0, None);
+    assert_eq!(stop_with("KILL").await.exit_code, None);
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn sigterm_also_leaves_no_files() {
-    assert_eq!(stop_with("TERM").await, (Some(3), 0));
+    let stopped = stop_with("TERM").await;
+    assert_eq!(stopped.exit_code, Some(EXIT_COULD_NOT_RUN));
+    assert_eq!(stopped.temp_files_left, 0);
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn ctrl_c_also_leaves_no_files() {
-    assert_eq!(stop_with("INT").await, (Some(3), 0));
+    let stopped = stop_with("INT").await;
+    assert_eq!(stopped.exit_code, Some(EXIT_COULD_NOT_RUN));
+    assert_eq!(stopped.temp_files_left, 0);
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ctrl_c_reconnects_the_lock_nodes_of_the_target() {
     let (shop, url) = shop_with_tokens().await;
+
+    // Lab 4 partitions a member by arming this fault.
     let is_isolated = async || shop.api.get("/v1/faults").await.body.to_string().contains("error=503");
     assert!(!is_isolated().await);
-    let mut lab = Program::spawn("lab", command(&["4", "--target", &url]).into()).unwrap();
+
+    let mut lab = Program::spawn("lab", lab_command(&["4", "--target", &url]).into()).unwrap();
     eventually(DEADLINE, "an isolated node", async || is_isolated().await.then_some(())).await;
-    assert_eq!(lab.interrupt(ENDED_WITHIN).await.code(), Some(3));
+
+    assert_eq!(lab.interrupt(EXIT_TIMEOUT).await.code(), Some(EXIT_COULD_NOT_RUN));
     assert!(!is_isolated().await);
     shop.stop().await;
 }

@@ -55,7 +55,7 @@ async fn a_strategy_without_its_server_is_rejected_before_any_data_exists() {
 async fn a_strategy_with_its_server_sells() {
     for strategy in [Strategy::Redis, Strategy::Etcd, Strategy::Consul] {
         let Some(server) = LockServer::start(strategy.name()).await else { continue };
-        let shop = AllInOne::with(|config| {
+        let shop = AllInOne::with_config(|config| {
             config.strategy = strategy;
             match strategy {
                 Strategy::Redis => config.rivals.redis_url = Some(server.url()),

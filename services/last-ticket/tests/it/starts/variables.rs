@@ -93,11 +93,11 @@ async fn the_start_message_names_the_variables_and_where_the_data_goes() {
     let shop =
         ShopConsole::start_quiet(command.env("PORT", "3000").env("REDIS_URL", "").env("PUBLIC_URL", "/app"))
             .await;
-    let names: Vec<_> = shop.after("variables in use").split(", ").collect();
+    let names: Vec<_> = shop.text_after("variables in use").split(", ").collect();
     assert!(names.contains(&"DATABASE_URL"), "{names:?}");
     assert!(!names.contains(&"PORT"), "{names:?}");
     assert!(!names.contains(&"REDIS_URL"), "{names:?}");
-    let (file, rest) = shop.after("sqlite://").split_once(" and ").unwrap();
+    let (file, rest) = shop.text_after("sqlite://").split_once(" and ").unwrap();
     assert!(std::path::Path::new(file).exists(), "{}", shop.message);
     assert!(rest.contains("DATABASE_URL"), "{}", shop.message);
 }

@@ -1,4 +1,5 @@
-//! Runs the whole shop inside the test process.
+//! Runs the whole shop (all services and the lock cluster) inside the test process, for tests that need their
+//! own shop but kill no process.
 
 use std::path::{Path, PathBuf};
 
@@ -15,6 +16,7 @@ pub(crate) struct AllInOne {
     shop: Shop,
     pub(crate) api: ApiClient,
     data_dir: PathBuf,
+    /// Keeps the temporary folder until the shop is dropped.
     _dir: tempfile::TempDir,
     db: Option<TestDb>,
 }
@@ -25,7 +27,7 @@ impl AllInOne {
     }
 
     /// Starts a shop on SQLite with adjusted settings.
-    pub(crate) async fn with(adjust: impl FnOnce(&mut ShopConfig)) -> Self {
+    pub(crate) async fn with_config(adjust: impl FnOnce(&mut ShopConfig)) -> Self {
         Self::start(None, adjust).await
     }
 
@@ -40,24 +42,30 @@ impl AllInOne {
 
     /// Starts a shop whose lock cluster requires this token.
     pub(crate) async fn with_lock_token(lock_token: Secret) -> Self {
-        Self::with(|config| config.lock_token = Some(lock_token)).await
+        Self::with_config(|config| config.lock_token = Some(lock_token)).await
     }
 
     /// Starts a shop with adjusted settings, on `db` or else on temporary SQLite files.
     pub(crate) async fn start(db: Option<TestDb>, adjust: impl FnOnce(&mut ShopConfig)) -> Self {
-        super::log_if_asked();
+        super::init_logging();
         service_kit::limits::raise_nofile();
         let dir = tempfile::tempdir().unwrap();
+
         // On SQLite, use `db`'s folder, so that `TestDb::url_for` points at the services' files.
-        let file = db.as_ref().and_then(|db| db.url().strip_prefix("sqlite://"));
-        let data_dir = file.and_then(|file| Path::new(file).parent()).unwrap_or(dir.path()).to_owned();
+        let db_url = db.as_ref().map(TestDb::url);
+        let sqlite_file = db_url.and_then(|url| url.strip_prefix("sqlite://"));
+        let sqlite_dir = sqlite_file.and_then(|file| Path::new(file).parent());
+        let data_dir = sqlite_dir.unwrap_or(dir.path()).to_owned();
+        let postgres_url = if sqlite_file.is_some() { None } else { db_url };
+
         let mut config = ShopConfig {
             data_dir: data_dir.clone(),
             ports: free_ports(),
-            database_url: db.as_ref().filter(|_| file.is_none()).map(|db| db.url().to_owned()),
+            database_url: postgres_url.map(str::to_owned),
             ..service_kit::args::defaults()
         };
         adjust(&mut config);
+
         let api = ApiClient::at(&config.ports);
         let shop = Shop::start(config, CancellationToken::new()).await.expect("the shop starts");
         Self { shop, api, data_dir, _dir: dir, db }

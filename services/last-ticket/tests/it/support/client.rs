@@ -1,5 +1,5 @@
-//! The tests' HTTP client. It sends arbitrary requests to the front door, and reads the services' records
-//! directly, so that tests need not trust the audit.
+//! The tests' HTTP client. It sends arbitrary requests to the front door (the shop's edge service), and reads
+//! the services' records directly, so that tests need not trust the shop's own audit.
 //!
 //! Shorthands such as [`ApiClient::get`] use [`send_retrying`]. To send a request exactly once, use [`send`].
 
@@ -28,6 +28,7 @@ pub(crate) const LONG_SESSION_TTL: Duration = Duration::from_secs(60);
 /// An HTTP client for one shop's front door and internal ports.
 #[derive(Debug, Clone)]
 pub(crate) struct ApiClient {
+    /// The typed client that the load test also uses.
     pub(crate) shop: Shop,
     http: reqwest::Client,
     ports: Ports,
@@ -95,18 +96,21 @@ impl ApiClient {
         self.settled_audit_within(event, Duration::from_secs(60)).await
     }
 
-    pub(crate) async fn settled_audit_within(&self, event: &EventId, within: Duration) -> AuditReport {
-        let mut last = None;
-        let rest = eventually(2 * within, "rest", async || {
+    /// Like [`Self::settled_audit`], with a custom timeout.
+    pub(crate) async fn settled_audit_within(&self, event: &EventId, timeout: Duration) -> AuditReport {
+        let mut last_audit = None;
+        let polling = eventually(2 * timeout, "rest", async || {
             let audit = self.shop.audit(event).await.ok()?;
-            let known = audit.verdict != Verdict::Unknown;
-            let is_settled = known && audit.purchases.pending == 0 && audit.held == 0;
-            last = Some(audit.clone());
+            let has_verdict = audit.verdict != Verdict::Unknown;
+            let is_settled = has_verdict && audit.purchases.pending == 0 && audit.held == 0;
+            last_audit = Some(audit.clone());
             is_settled.then_some(audit)
         });
+
         // Time out before `eventually` does, so that the panic can show the last audit.
-        let rest = tokio::time::timeout(within, rest).await;
-        rest.unwrap_or_else(|_| panic!("{event} still had open purchases after {within:?}: {last:#?}"))
+        let result = tokio::time::timeout(timeout, polling).await;
+        result
+            .unwrap_or_else(|_| panic!("{event} still had open purchases after {timeout:?}: {last_audit:#?}"))
     }
 
     /// Waits until the audit of the whole shop has a verdict, which must be `pass`.
@@ -119,8 +123,11 @@ impl ApiClient {
     pub(crate) async fn assert_untouched(&self, event: &EventId) {
         let audit = self.settled_audit(event).await;
         assert_audit_passes(&audit);
-        let numbers = (audit.available, audit.held, audit.sold, audit.charged);
-        assert_eq!(numbers, (audit.capacity, 0, 0, 0), "{audit:?}");
+        assert_eq!(audit.available, audit.capacity, "{audit:?}");
+        assert_eq!(audit.held, 0, "{audit:?}");
+        assert_eq!(audit.sold, 0, "{audit:?}");
+        assert_eq!(audit.charged, 0, "{audit:?}");
+
         let charges = self.charges_by_key(event).await;
         assert!(charges.values().all(|&captures| captures == 0), "{event}: {charges:?}");
     }
@@ -128,14 +135,15 @@ impl ApiClient {
     /// Returns checkout's records of an event.
     pub(crate) async fn checkout_records(&self, event: &EventId) -> CheckoutRecords {
         let path = format!("/v1/audit-records/{event}");
-        read(send_retrying(self.request_on(self.ports.checkout[0], Method::GET, &path)).await.is(200))
+        let request = self.request_on(self.ports.checkout[0], Method::GET, &path);
+        parse_body(send_retrying(request).await.is(200))
     }
 
     /// Returns the gateway's ledger totals for these payments.
     pub(crate) async fn ledger(&self, references: Vec<PaymentId>) -> Vec<LedgerTotals> {
         let lookup = self.request_on(self.ports.gateway, Method::POST, "/v1/ledger/lookup");
         let lookup = lookup.json(&LedgerLookup { references });
-        let ledger: Ledger = read(send_retrying(lookup).await.is(200));
+        let ledger: Ledger = parse_body(send_retrying(lookup).await.is(200));
         ledger.totals
     }
 
@@ -153,34 +161,38 @@ impl ApiClient {
     pub(crate) async fn charges_by_key(&self, event: &EventId) -> BTreeMap<(String, String), i64> {
         let records = eventually(DEADLINE, "the end of all purchases", async || {
             let records = self.checkout_records(event).await;
-            let ended = records.purchases.iter().all(|purchase| purchase.status != PurchaseStatus::Pending);
-            ended.then_some(records)
+            let all_finished =
+                records.purchases.iter().all(|purchase| purchase.status != PurchaseStatus::Pending);
+            all_finished.then_some(records)
         })
         .await;
-        let totals =
-            self.ledger(records.purchases.iter().map(|purchase| purchase.id.payment()).collect()).await;
+
+        let payment_ids = records.purchases.iter().map(|purchase| purchase.id.payment()).collect();
+        let ledger = self.ledger(payment_ids).await;
+
         let mut charges = BTreeMap::new();
         for purchase in records.purchases {
-            let captures =
-                totals.iter().find(|t| t.reference == purchase.id.payment()).map_or(0, |t| t.captures);
-            *charges.entry((purchase.buyer.to_string(), purchase.idempotency_key)).or_insert(0) += captures;
+            let totals = ledger.iter().find(|totals| totals.reference == purchase.id.payment());
+            let buyer_and_key = (purchase.buyer.to_string(), purchase.idempotency_key);
+            *charges.entry(buyer_and_key).or_insert(0) += totals.map_or(0, |totals| totals.captures);
         }
         charges
     }
 
     /// Returns the newest purchase of a buyer, as the buyer sees it.
     pub(crate) async fn purchase_of(&self, buyer: &str) -> Option<Value> {
-        let list =
-            self.request_on(self.ports.checkout[0], Method::GET, &format!("/v1/purchases?buyer={buyer}"));
-        try_send(list).await?.body["purchases"].get(0).cloned()
+        let path = format!("/v1/purchases?buyer={buyer}");
+        let request = self.request_on(self.ports.checkout[0], Method::GET, &path);
+        try_send(request).await?.body["purchases"].get(0).cloned()
     }
 
+    /// Cancels a purchase. `id` is the JSON string from the purchase's response.
     pub(crate) async fn cancel(&self, id: &Value) -> Reply {
-        send_retrying(self.request(Method::POST, &format!("/v1/purchases/{}/cancel", id.as_str().unwrap())))
-            .await
+        let path = format!("/v1/purchases/{}/cancel", id.as_str().unwrap());
+        send_retrying(self.request(Method::POST, &path)).await
     }
 
-    /// Arms a fault point in all instances.
+    /// Makes all instances inject `effect`, such as `delay=1s`, at a fault point (a fault injection hook).
     pub(crate) async fn arm(&self, point: &str, effect: &str) {
         self.shop.without_retries().arm(point, effect).await.unwrap();
     }
@@ -213,19 +225,22 @@ impl ApiClient {
     }
 
     /// Sends a request to the leader of the lock cluster, and again if a stall has caused an election.
-    /// `complete` adds a body or headers.
+    /// `customize` adds a body or headers.
     pub(crate) async fn retry_at_lock_leader(
         &self,
         method: Method,
         path: &str,
-        complete: impl Fn(RequestBuilder) -> RequestBuilder,
+        customize: impl Fn(RequestBuilder) -> RequestBuilder,
     ) -> Reply {
         repeat_until(&format!("the lock cluster's leader answers {method} {path}"), async || {
-            // Just after a start, the front door may still name an earlier leader.
+            // Try all members, the leader first: just after a start, the front door may still name an earlier
+            // leader.
             let mut ports = self.ports.lock_clients.to_vec();
-            ports.rotate_left(self.lock_leader().await as usize - 1);
+            let leader_index = self.lock_leader().await as usize - 1;
+            ports.rotate_left(leader_index);
+
             for port in ports {
-                let reply = send(complete(self.request_on(port, method.clone(), path))).await;
+                let reply = send(customize(self.request_on(port, method.clone(), path))).await;
                 match reply.slug() {
                     "not-leader" | "no-leader" => {}
                     "outcome-unknown" => return None,
@@ -254,22 +269,21 @@ pub(crate) fn local_url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
 }
 
-fn read<T: DeserializeOwned>(reply: Reply) -> T {
+fn parse_body<T: DeserializeOwned>(reply: Reply) -> T {
     serde_json::from_value(reply.body).expect("a body of the type that both share")
 }
 
 /// Fails unless the audit could read all records, and every invariant holds.
 #[track_caller]
 pub(crate) fn assert_audit_passes(audit: &AuditReport) {
-    let broken: Vec<_> = audit.invariants.iter().filter(|(_, i)| i.verdict != Verdict::Pass).collect();
-    assert!(broken.is_empty(), "{broken:#?}\n{audit:?}");
-    assert_eq!(audit.verdict, Verdict::Pass, "{broken:#?}\n{audit:?}");
-    let wrong = [
-        audit.oversold,
-        audit.undersold,
-        audit.double_charged,
-        audit.charged_without_ticket,
-        audit.ticket_without_charge,
-    ];
-    assert_eq!(wrong, [0; 5], "{audit:?}");
+    let violated: Vec<_> =
+        audit.invariants.iter().filter(|(_, invariant)| invariant.verdict != Verdict::Pass).collect();
+    assert!(violated.is_empty(), "{violated:#?}\n{audit:?}");
+    assert_eq!(audit.verdict, Verdict::Pass, "{violated:#?}\n{audit:?}");
+
+    assert_eq!(audit.oversold, 0, "{audit:?}");
+    assert_eq!(audit.undersold, 0, "{audit:?}");
+    assert_eq!(audit.double_charged, 0, "{audit:?}");
+    assert_eq!(audit.charged_without_ticket, 0, "{audit:?}");
+    assert_eq!(audit.ticket_without_charge, 0, "{audit:?}");
 }

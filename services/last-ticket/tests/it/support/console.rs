@@ -9,11 +9,17 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::time::timeout;
 
+/// The startup message is read up to the line that contains this text.
+const MESSAGE_END: &str = "sold out";
+/// The length of the HTTP status code, which curl is told to print after the body.
+const STATUS_CODE_LEN: usize = 3;
+
 /// A running shop, with its startup message and captured stderr.
 pub(crate) struct ShopConsole {
     pub(crate) message: String,
     child: Child,
     stderr: BufReader<ChildStderr>,
+    /// Keeps the pipe open while the shop runs.
     _stdout: Lines<BufReader<ChildStdout>>,
 }
 
@@ -23,35 +29,39 @@ impl ShopConsole {
         Self::start(command.env("RUST_LOG", "off,boxoffice=warn")).await
     }
 
+    /// Starts a shop, and waits for its startup message.
     pub(crate) async fn start(command: &mut Command) -> Self {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.kill_on_drop(true).spawn().unwrap();
+
         let mut stdout = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut message = String::new();
-        while !message.contains("sold out") {
+        while !message.contains(MESSAGE_END) {
             match timeout(DEADLINE, stdout.next_line()).await.unwrap().unwrap() {
                 Some(line) => message += &(line + "\n"),
                 None => panic!("no start: {:?}", child.wait_with_output().await),
             }
         }
+
         let stderr = BufReader::new(child.stderr.take().unwrap());
         Self { message, child, stderr, _stdout: stdout }
     }
 
-    /// Returns the rest of the startup message's first line that contains `words`.
-    pub(crate) fn after(&self, words: &str) -> &str {
-        let found = self.message.lines().find_map(|line| line.split_once(words));
-        found.unwrap_or_else(|| panic!("no {words} in {}", self.message)).1.trim()
+    /// Returns the rest of the startup message's first line that contains `text`.
+    pub(crate) fn text_after(&self, text: &str) -> &str {
+        let found = self.message.lines().find_map(|line| line.split_once(text));
+        let (_, rest) = found.unwrap_or_else(|| panic!("no {text} in {}", self.message));
+        rest.trim()
     }
 
-    /// Reads the log until it contains `words`, and returns the lines read.
-    pub(crate) async fn read_log_until(&mut self, words: &str) -> String {
-        let mut all = String::new();
-        while !all.contains(words) {
-            let read = timeout(DEADLINE, self.stderr.read_line(&mut all)).await;
-            assert!(matches!(read, Ok(Ok(1..))), "no {words} in {all}");
+    /// Reads the log until it contains `text`, and returns the lines read.
+    pub(crate) async fn read_log_until(&mut self, text: &str) -> String {
+        let mut log = String::new();
+        while !log.contains(text) {
+            let bytes_read = timeout(DEADLINE, self.stderr.read_line(&mut log)).await;
+            assert!(matches!(bytes_read, Ok(Ok(1..))), "no {text} in {log}");
         }
-        all
+        log
     }
 
     pub(crate) async fn kill(mut self) {
@@ -77,8 +87,11 @@ pub(crate) async fn paste_retrying(command: &str, presenter_token: &str) -> (u16
 async fn paste_once(command: &str, presenter_token: &str) -> (u16, Value) {
     let mut bash = testkit::command("bash");
     bash.args(["-c", &format!("{command} --noproxy '*' --max-time 60 --write-out '%{{http_code}}'")]);
-    let run = bash.env("PRESENTER_TOKEN", presenter_token).output().await.unwrap();
-    assert!(run.status.success(), "{command}: {run:?}");
-    let (body, status) = run.stdout.split_at(run.stdout.len() - 3);
-    (str::from_utf8(status).unwrap().parse().unwrap(), serde_json::from_slice(body).unwrap_or_default())
+    let output = bash.env("PRESENTER_TOKEN", presenter_token).output().await.unwrap();
+    assert!(output.status.success(), "{command}: {output:?}");
+
+    let (body, status) = output.stdout.split_at(output.stdout.len() - STATUS_CODE_LEN);
+    let status = str::from_utf8(status).unwrap().parse().unwrap();
+    let body = serde_json::from_slice(body).unwrap_or_default();
+    (status, body)
 }

@@ -1,4 +1,7 @@
-//! Runs concurrent buyers, one task each.
+//! Runs concurrent buyers, one task each, and checks their responses.
+//!
+//! Responses are compared by their label, such as `503 contended`. A machine stall is a pause of the
+//! overloaded test machine, which can cause timeouts even in a correct shop.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,8 +16,10 @@ use tokio::task::JoinSet;
 
 /// Longer than the services' own timeouts, so that they can report the outcome.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(75);
-/// Longest pause between two requests, whatever `Retry-After` says.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The delay before a retry if the response has no `Retry-After`.
+const RETRY_DELAY_DEFAULT: Duration = Duration::from_millis(100);
+/// The longest delay before a retry, whatever `Retry-After` says.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The response label of a purchase rejected during a long election. Nothing was done.
 pub(crate) const LOCK_UNAVAILABLE: &str = "503 lock-unavailable";
@@ -37,6 +42,7 @@ pub(crate) enum RetryPolicy {
 /// A group of running buyers.
 pub(crate) struct Crowd {
     buyers: JoinSet<Vec<Record>>,
+    /// The number of completed purchases so far.
     sold: watch::Receiver<u64>,
 }
 
@@ -44,13 +50,15 @@ impl Crowd {
     /// Starts all buyers at the same moment.
     pub(crate) fn start(shop: &Shop, orders: Vec<Order>, policy: RetryPolicy) -> Self {
         let barrier = Arc::new(Barrier::new(orders.len()));
-        let (count, sold) = watch::channel(0);
+        let (sold_tx, sold) = watch::channel(0);
         let mut buyers = JoinSet::new();
         for order in orders {
-            let (shop, barrier, count) = (shop.clone(), Arc::clone(&barrier), count.clone());
+            let shop = shop.clone();
+            let barrier = Arc::clone(&barrier);
+            let sold_tx = sold_tx.clone();
             buyers.spawn(async move {
                 barrier.wait().await;
-                buy(&shop, &order, policy, &count).await
+                buy(&shop, &order, policy, &sold_tx).await
             });
         }
         Self { buyers, sold }
@@ -58,8 +66,8 @@ impl Crowd {
 
     /// Waits until this many buyers have a ticket.
     pub(crate) async fn wait_for_sales(&mut self, tickets: u64) {
-        let enough = tokio::time::timeout(DEADLINE, self.sold.wait_for(|&sold| sold >= tickets)).await;
-        assert!(matches!(enough, Ok(Ok(_))), "fewer than {tickets} sales within {DEADLINE:?}");
+        let result = tokio::time::timeout(DEADLINE, self.sold.wait_for(|&sold| sold >= tickets)).await;
+        assert!(matches!(result, Ok(Ok(_))), "fewer than {tickets} sales within {DEADLINE:?}");
     }
 
     /// Waits for all buyers, and returns a record of each request.
@@ -68,18 +76,21 @@ impl Crowd {
     }
 }
 
+/// Sends one buyer's order, retrying as `policy` says. Returns a record of each attempt.
 async fn buy(shop: &Shop, order: &Order, policy: RetryPolicy, sold: &watch::Sender<u64>) -> Vec<Record> {
-    let started = Instant::now();
+    let started_at = Instant::now();
     let mut records = Vec::new();
     let mut retries = Retries::start();
+
     for attempt in 0.. {
-        let sent = Instant::now();
-        let answer = shop.buy(order, REQUEST_TIMEOUT).await;
-        if answer.is_completed() {
+        let sent_at = Instant::now();
+        let response = shop.buy(order, REQUEST_TIMEOUT).await;
+        if response.is_completed() {
             sold.send_modify(|sold| *sold += 1);
         }
-        let record = Record::new(order, attempt, sent - started, sent.elapsed(), answer);
-        let must_retry = started.elapsed() < DEADLINE && should_retry(policy, &record, &mut retries).await;
+
+        let record = Record::new(order, attempt, sent_at - started_at, sent_at.elapsed(), response);
+        let must_retry = started_at.elapsed() < DEADLINE && should_retry(policy, &record, &mut retries).await;
         records.push(record);
         if !must_retry {
             break;
@@ -90,23 +101,24 @@ async fn buy(shop: &Shop, order: &Order, policy: RetryPolicy, sold: &watch::Send
 
 /// Returns whether the buyer should retry, after sleeping for the retry delay if so.
 async fn should_retry(policy: RetryPolicy, record: &Record, retries: &mut Retries) -> bool {
-    let answer = &record.answer;
-    let failure = format!("{} got {}", record.idempotency_key, answer.label());
+    let response = &record.answer;
+    let failure = format!("{} got {}", record.idempotency_key, response.label());
     match policy {
-        RetryPolicy::AfterStall if answer.label() == LOCK_UNAVAILABLE => retries.excuses(&failure).await,
-        RetryPolicy::UntilFinal if !answer.is_final() => {
+        RetryPolicy::AfterStall if response.label() == LOCK_UNAVAILABLE => retries.excuses(&failure).await,
+        RetryPolicy::UntilFinal if !response.is_final() => {
             eprintln!("repeated, because {failure}");
-            let pause = answer.retry_after_s.map_or(Duration::from_millis(100), Duration::from_secs);
-            tokio::time::sleep(pause.min(PAUSE_MAX)).await;
+            let delay = response.retry_after_s.map_or(RETRY_DELAY_DEFAULT, Duration::from_secs);
+            tokio::time::sleep(delay.min(RETRY_DELAY_MAX)).await;
             true
         }
         _ => false,
     }
 }
 
-/// The order of buyer `index` of a group, with a card that works.
+/// Returns the order of buyer `index` in a group, with a card that works. Each item is an event and a number
+/// of seats.
 pub(crate) fn order(strategy: Strategy, group: &'static str, index: u32, items: &[(&EventId, u64)]) -> Order {
-    let line = |&(event_id, quantity): &(&EventId, u64)| Line {
+    let to_line = |&(event_id, quantity): &(&EventId, u64)| Line {
         event_id: event_id.clone(),
         quantity: Quantity::try_from(quantity).unwrap(),
     };
@@ -115,7 +127,7 @@ pub(crate) fn order(strategy: Strategy, group: &'static str, index: u32, items: 
         index,
         idempotency_key: format!("{group}-{index}"),
         buyer: Buyer::parse(format!("{group}-{index}")).unwrap(),
-        items: Cart::try_from(items.iter().map(line).collect::<Vec<_>>()).unwrap(),
+        items: Cart::try_from(items.iter().map(to_line).collect::<Vec<_>>()).unwrap(),
         card: Card::CardOk,
         strategy,
         charge_strategy: None,
@@ -136,18 +148,19 @@ pub(crate) fn outcomes(records: &[Record]) -> BTreeMap<String, usize> {
 /// Fails if a buyer had to retry, unless the machine stalled or the response's label is in `provoked`.
 #[track_caller]
 pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], watch: &StallWatch) {
-    let retried = records.iter().map(|record| &record.answer).filter(|answer| !answer.is_final());
-    let unprovoked = retried.filter(|answer| !provoked.contains(&answer.label().as_str()));
-    let details = BTreeSet::from_iter(unprovoked.map(|answer| answer.detail.as_deref().unwrap_or_default()));
+    let retried = records.iter().map(|record| &record.answer).filter(|response| !response.is_final());
+    let unprovoked = retried.filter(|response| !provoked.contains(&response.label().as_str()));
+    let details =
+        BTreeSet::from_iter(unprovoked.map(|response| response.detail.as_deref().unwrap_or_default()));
     if !details.is_empty() {
         let failure = format!("buyers had to retry: {:?}, with the details {details:?}", outcomes(records));
         assert!(watch.excuses(&failure), "{failure}");
     }
 }
 
-/// Fails if a request got no response, or one that contention must not cause (I9).
+/// Fails if a request got no response, or one that contention must not cause (the audit's invariant I9).
 #[track_caller]
 pub(crate) fn assert_allowed(records: &[Record]) {
-    let wrong: Vec<_> = records.iter().filter(|record| !record.answer.is_allowed()).collect();
-    assert!(wrong.is_empty(), "{:?}\n{wrong:#?}", outcomes(records));
+    let disallowed: Vec<_> = records.iter().filter(|record| !record.answer.is_allowed()).collect();
+    assert!(disallowed.is_empty(), "{:?}\n{disallowed:#?}", outcomes(records));
 }

@@ -11,10 +11,10 @@ use tokio::process::Command;
 use super::{ApiClient, free_ports, log_filter};
 
 /// A service name or `lock-node`, and an instance number counted from 1.
-pub(crate) type Name = (&'static str, usize);
+pub(crate) type ProcessName = (&'static str, usize);
 
 /// All processes in startup order. A service's first instance creates its database.
-const ALL: [Name; 11] = [
+const STARTUP_ORDER: [ProcessName; 11] = [
     ("lock-node", 1),
     ("lock-node", 2),
     ("lock-node", 3),
@@ -43,14 +43,14 @@ pub(crate) enum Topology {
 }
 
 /// The instances that embed members 1, 2 and 3.
-pub(crate) const HOSTS: [Name; 3] = [("inventory", 1), ("billing", 1), ("checkout", 1)];
+pub(crate) const HOSTS: [ProcessName; 3] = [("inventory", 1), ("billing", 1), ("checkout", 1)];
 
 /// A shop whose processes can be killed and restarted individually.
 pub(crate) struct Deployment {
     pub(crate) api: ApiClient,
     topology: Topology,
     /// Declared before `db`, so that the processes are killed before their databases are deleted.
-    running: BTreeMap<Name, Program>,
+    running: BTreeMap<ProcessName, Program>,
     /// If `None`, the databases are SQLite files in `dir`.
     db: Option<TestDb>,
     /// More environment variables for each program that is started from now on.
@@ -78,49 +78,59 @@ impl Deployment {
             running: BTreeMap::new(),
             dir: tempfile::tempdir().unwrap(),
         };
-        for name in ALL.into_iter().filter(|name| topology != Topology::Embedded || name.0 != "lock-node") {
-            deployment.restart(name).await;
+
+        for name in STARTUP_ORDER {
+            let is_embedded = topology == Topology::Embedded && matches!(name, ("lock-node", _));
+            if !is_embedded {
+                deployment.restart(name).await;
+            }
         }
+
         let front_door = deployment.api.shop.base().to_owned();
         wait_ready(DEADLINE, &front_door).await;
         deployment
     }
 
     /// Starts a process that is not running, and waits until it listens.
-    pub(crate) async fn restart(&mut self, name: Name) {
-        let label = format!("{}-{}", name.0, name.1);
+    pub(crate) async fn restart(&mut self, name: ProcessName) {
+        let (service, instance) = name;
+        let label = format!("{service}-{instance}");
         let mut program = Program::spawn(&label, self.command(name)).unwrap();
         program.ready(DEADLINE).await;
         self.running.insert(name, program);
     }
 
     /// Kills a process, and restarts it with a different value for `flag`.
-    pub(crate) async fn restart_with(&mut self, name: Name, flag: &str, value: &str) {
+    pub(crate) async fn restart_with(&mut self, name: ProcessName, flag: &str, value: &str) {
         self.kill(name).await;
-        let usual = self.command(name);
-        let usual = usual.as_std();
-        let mut args: Vec<_> = usual.get_args().collect();
-        let at = args.iter().position(|arg| *arg == flag).expect("one of its flags");
-        args[at + 1] = value.as_ref();
-        let mut command = testkit::command(usual.get_program());
-        command.args(args).envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        self.running.insert(name, Program::spawn(name.0, command).unwrap());
+
+        let original = self.command(name);
+        let original = original.as_std();
+        let mut args: Vec<_> = original.get_args().collect();
+        let flag_index = args.iter().position(|arg| *arg == flag).expect("one of its flags");
+        args[flag_index + 1] = value.as_ref();
+        let variables = original.get_envs().filter_map(|(name, value)| Some((name, value?)));
+        let mut command = testkit::command(original.get_program());
+        command.args(args).envs(variables);
+
+        let (service, _) = name;
+        self.running.insert(name, Program::spawn(service, command).unwrap());
         self.running.get_mut(&name).unwrap().ready(DEADLINE).await;
     }
 
     /// Sends SIGKILL.
-    pub(crate) async fn kill(&mut self, name: Name) {
+    pub(crate) async fn kill(&mut self, name: ProcessName) {
         let mut program = self.running.remove(&name).expect("it runs");
         program.kill().await;
     }
 
     /// Sends SIGTERM, and waits for the process to exit.
-    pub(crate) async fn terminate(&mut self, name: Name) -> ExitStatus {
+    pub(crate) async fn terminate(&mut self, name: ProcessName) -> ExitStatus {
         self.running.remove(&name).expect("it runs").terminate(DEADLINE).await
     }
 
     /// Waits for a process to exit by itself.
-    pub(crate) async fn wait_for_exit(&mut self, name: Name) -> ExitStatus {
+    pub(crate) async fn wait_for_exit(&mut self, name: ProcessName) -> ExitStatus {
         self.running.remove(&name).expect("it runs").wait(DEADLINE).await
     }
 
@@ -130,97 +140,122 @@ impl Deployment {
         Program::spawn("host", self.command(HOSTS[member - 1])).unwrap().wait(DEADLINE).await
     }
 
+    /// Returns the instance that embeds the lock cluster's current leader, in [`Topology::Embedded`].
+    pub(crate) async fn leader_host(&self) -> ProcessName {
+        let leader_id = self.api.lock_leader().await;
+        HOSTS[leader_id as usize - 1]
+    }
+
     /// Returns a running program.
-    pub(crate) fn get(&self, name: Name) -> &Program {
+    pub(crate) fn get(&self, name: ProcessName) -> &Program {
         &self.running[&name]
     }
 
     /// Waits until a running process passes its readiness check.
-    pub(crate) async fn wait_ready(&mut self, name: Name) {
+    pub(crate) async fn wait_ready(&mut self, name: ProcessName) {
         let url = self.running.get_mut(&name).expect("it runs").ready(DEADLINE).await;
         wait_ready(DEADLINE, &url).await;
     }
 
-    fn command(&self, name: Name) -> Command {
-        let (ports, dir) = (self.api.ports(), self.dir.path());
+    /// Builds the command line of a process.
+    fn command(&self, name: ProcessName) -> Command {
+        let ports = self.api.ports();
         let (service, instance) = name;
-        let at = instance - 1;
+        let index = instance - 1;
         if service == "lock-node" {
-            return lock_node(ports, dir, instance);
+            return lock_node_command(ports, self.dir.path(), instance);
         }
+
         let mut command = testkit::command(testkit::binary("last-ticket"));
         command.args([service, "--instance", &format!("{service}-{instance}")]);
-        let inventories = match self.topology {
-            Topology::Balanced | Topology::Embedded => urls(&ports.inventory),
-            Topology::Paired => urls(&ports.inventory[at..=at]),
+        let inventory_urls = match self.topology {
+            Topology::Balanced | Topology::Embedded => url_list(&ports.inventory),
+            Topology::Paired => url_list(&ports.inventory[index..=index]),
         };
-        let listen = match service {
+        let listen_port = match service {
             "gateway" => {
                 command.args(["--enable-faults", "--database-url", &self.database("gateway")]);
                 ports.gateway
             }
             "boxoffice" => {
-                command.args(["--checkout-urls", &urls(&ports.checkout)]);
-                command.args(["--inventory-urls", &urls(&ports.inventory)]);
-                command.args(["--billing-urls", &urls(&ports.billing)]);
-                command.args(["--gateway-url", &urls(&[ports.gateway])]);
-                command.args(["--lock-urls", &urls(&ports.lock_clients)]);
+                command.args(["--checkout-urls", &url_list(&ports.checkout)]);
+                command.args(["--inventory-urls", &url_list(&ports.inventory)]);
+                command.args(["--billing-urls", &url_list(&ports.billing)]);
+                command.args(["--gateway-url", &url_list(&[ports.gateway])]);
+                command.args(["--lock-urls", &url_list(&ports.lock_clients)]);
                 ports.front_door
             }
-            service => {
-                command.args(["--database-url", &self.database(service)]);
-                command.arg("--enable-faults").env("SESSION_TTL_MS", LOCK_SESSION_TTL_MS);
-                match HOSTS.iter().position(|host| self.topology == Topology::Embedded && *host == name) {
-                    Some(at) => add_member(command.arg("--embed-lock-node"), ports, dir, at + 1),
-                    None => command.args(["--lock-urls", &urls(&ports.lock_clients)]),
-                };
-                match service {
-                    "inventory" => ports.inventory[at],
-                    "billing" => {
-                        command.args(["--gateway-urls", &urls(&[ports.gateway])]);
-                        ports.billing[at]
-                    }
-                    _ => {
-                        command.args(["--billing-urls", &urls(&ports.billing)]);
-                        command.args(["--inventory-urls", &inventories]);
-                        ports.checkout[at]
-                    }
-                }
+            "inventory" => {
+                self.add_service_flags(&mut command, name);
+                ports.inventory[index]
+            }
+            "billing" => {
+                self.add_service_flags(&mut command, name);
+                command.args(["--gateway-urls", &url_list(&[ports.gateway])]);
+                ports.billing[index]
+            }
+            _checkout => {
+                self.add_service_flags(&mut command, name);
+                command.args(["--billing-urls", &url_list(&ports.billing)]);
+                command.args(["--inventory-urls", &inventory_urls]);
+                ports.checkout[index]
             }
         };
-        command.args(["--listen", &format!("127.0.0.1:{listen}")]);
+        command.args(["--listen", &format!("127.0.0.1:{listen_port}")]);
         command.env("RUST_LOG", log_filter()).envs(self.variables.iter().copied());
         command
     }
 
+    /// Adds the database, fault injection and lock settings that inventory, billing and checkout share.
+    fn add_service_flags(&self, command: &mut Command, name: ProcessName) {
+        let ports = self.api.ports();
+        let (service, _) = name;
+        command.args(["--database-url", &self.database(service)]);
+        command.arg("--enable-faults").env("SESSION_TTL_MS", LOCK_SESSION_TTL_MS);
+
+        if self.topology == Topology::Embedded
+            && let Some(host_index) = HOSTS.iter().position(|host| *host == name)
+        {
+            add_member_flags(command.arg("--embed-lock-node"), ports, self.dir.path(), host_index + 1);
+        } else {
+            command.args(["--lock-urls", &url_list(&ports.lock_clients)]);
+        }
+    }
+
     /// Returns a service's database URL.
     pub(crate) fn database(&self, service: &str) -> String {
-        let file = || format!("sqlite://{}", self.dir.path().join(format!("{service}.db")).display());
-        self.db.as_ref().map_or_else(file, |db| db.url_for(service))
+        match &self.db {
+            Some(db) => db.url_for(service),
+            None => format!("sqlite://{}", self.dir.path().join(format!("{service}.db")).display()),
+        }
     }
 }
 
-fn lock_node(ports: &Ports, dir: &Path, id: usize) -> Command {
+fn lock_node_command(ports: &Ports, dir: &Path, id: usize) -> Command {
     let mut command = testkit::command(testkit::binary("lock-node"));
-    add_member(command.args(["--enable-faults", "--id"]), ports, dir, id).env("RUST_LOG", log_filter());
+    add_member_flags(command.args(["--enable-faults", "--id"]), ports, dir, id).env("RUST_LOG", log_filter());
     command
 }
 
-/// Adds the id of a member, and then its other flags.
-fn add_member<'a>(command: &'a mut Command, ports: &Ports, dir: &Path, id: usize) -> &'a mut Command {
-    command.args([&id.to_string(), "--bootstrap"]).args(members(ports));
+/// Adds a member's id, and then its other flags. `command` must end with the flag that takes the id.
+fn add_member_flags<'a>(command: &'a mut Command, ports: &Ports, dir: &Path, id: usize) -> &'a mut Command {
+    command.args([&id.to_string(), "--bootstrap"]).args(membership_flags(ports));
     command.arg("--data-dir").arg(dir.join(format!("lock-node-{id}")));
     command.env("LOCK_NODE_PEER_SECRET", "known to the members of this test")
 }
 
-fn members(ports: &Ports) -> Vec<String> {
+/// Returns a `--member` flag for each member of the lock cluster.
+fn membership_flags(ports: &Ports) -> Vec<String> {
     let addresses = ports.lock_peers.iter().zip(&ports.lock_clients);
-    let member = |(id, (peer, client)): (u64, (&u16, &u16))| {
-        ["--member".to_owned(), format!("{id}=127.0.0.1:{peer},127.0.0.1:{client}")]
-    };
-    (1..).zip(addresses).flat_map(member).collect()
+    let mut flags = Vec::new();
+    for (id, (peer, client)) in (1..).zip(addresses) {
+        flags.push("--member".to_owned());
+        flags.push(format!("{id}=127.0.0.1:{peer},127.0.0.1:{client}"));
+    }
+    flags
 }
 
-fn urls(ports: &[u16]) -> String {
+/// Returns a comma-separated list of local URLs.
+fn url_list(ports: &[u16]) -> String {
     ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
 }

@@ -26,7 +26,7 @@ pub(crate) use shared::SharedShop;
 use last_ticket::Ports;
 use tracing_subscriber::{filter::Targets, prelude::*};
 
-/// Free ports for a whole shop, which no other test gets.
+/// Returns free ports for a whole shop, which no other test gets.
 pub(crate) fn free_ports() -> Ports {
     Ports::deal(testkit::free_ports(Ports::COUNT))
 }
@@ -34,15 +34,18 @@ pub(crate) fn free_ports() -> Ports {
 /// Sets the log filter for shops under test, in `RUST_LOG` syntax.
 const LOG_VARIABLE: &str = "LAST_TICKET_TEST_LOG";
 
+/// Returns the `RUST_LOG` value for child processes.
 fn log_filter() -> String {
     std::env::var(LOG_VARIABLE).unwrap_or("warn,openraft=error".to_owned())
 }
 
 /// Enables logging for in-process services if [`LOG_VARIABLE`] is set. It is opt-in, because a burst logs too
 /// much to read.
-pub(crate) fn log_if_asked() {
+pub(crate) fn init_logging() {
     if let Ok(filter) = std::env::var(LOG_VARIABLE) {
         let filter: Targets = filter.parse().expect("a filter such as `info,openraft=warn`");
+
+        // This fails harmlessly if another test has already installed the subscriber.
         let _ = tracing_subscriber::registry().with(filter).with(tracing_subscriber::fmt::layer()).try_init();
     }
 }

@@ -6,7 +6,7 @@ use last_ticket::Ports;
 use testkit::{DEADLINE, Program};
 use tokio::process::Command;
 
-/// The command line of a shop in this folder, on these ports.
+/// Builds the command line of a shop in this folder, on these ports.
 pub(crate) fn command(data_dir: &Path, ports: &Ports) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.arg("--data-dir").arg(data_dir).args(["--port", &ports.front_door.to_string()]);
@@ -32,10 +32,16 @@ pub(crate) async fn start(data_dir: &Path, ports: &Ports) -> Program {
 
 /// Starts a shop whose files cannot grow beyond 1 MiB. Further writes fail, as on a full disk.
 pub(crate) async fn start_with_file_size_limit(data_dir: &Path, ports: &Ports) -> Program {
-    let plain = command(data_dir, ports);
+    let shop_command = command(data_dir, ports);
     let mut limited = testkit::command("sh");
+
+    // `ulimit -f` counts 512-byte blocks. With SIGXFSZ ignored, a write beyond the limit fails instead of
+    // killing the process.
     limited.args(["-c", "trap '' XFSZ; ulimit -f 2048; exec \"$0\" \"$@\""]);
-    limited.arg(plain.as_std().get_program()).args(plain.as_std().get_args()).env("RUST_LOG", "off");
+    limited
+        .arg(shop_command.as_std().get_program())
+        .args(shop_command.as_std().get_args())
+        .env("RUST_LOG", "off");
     spawn(limited, ports).await
 }
 

@@ -14,48 +14,52 @@ use super::{AllInOne, ApiClient};
 pub(crate) struct SharedShop {
     /// One client per test, because connections die with the runtime that opened them.
     pub(crate) api: ApiClient,
-    _running: Arc<Running>,
+    _running: Arc<ShopThread>,
 }
 
 /// The shop, running on its own thread so that it outlives the runtime of the test that started it.
-struct Running {
+struct ShopThread {
     ports: Ports,
+    /// Dropping the sender stops the shop, which ends the thread. Only `drop` takes this value.
     stop: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl SharedShop {
     /// Returns a handle to the shop, starting it if needed.
     pub(crate) async fn join() -> Self {
-        static RUNNING: Mutex<Weak<Running>> = Mutex::const_new(Weak::new());
+        static RUNNING: Mutex<Weak<ShopThread>> = Mutex::const_new(Weak::new());
         let mut shared = RUNNING.lock().await;
         let running = match shared.upgrade() {
             Some(running) => running,
-            None => Arc::new(Running::start().await),
+            None => Arc::new(ShopThread::start().await),
         };
         *shared = Arc::downgrade(&running);
         Self { api: ApiClient::at(&running.ports), _running: running }
     }
 }
 
-impl Running {
+impl ShopThread {
     async fn start() -> Self {
-        let ((ready, ports), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
+        let (ports_tx, ports_rx) = oneshot::channel();
+        let (stop_tx, stop_rx) = oneshot::channel();
         let thread = std::thread::spawn(|| {
             tokio::runtime::Runtime::new().unwrap().block_on(async {
                 let shop = AllInOne::on_sqlite().await;
-                _ = ready.send(shop.api.ports().clone());
-                _ = stopped.await;
+                _ = ports_tx.send(shop.api.ports().clone());
+                _ = stop_rx.await;
                 shop.stop().await;
             });
         });
-        Self { ports: ports.await.expect("the shop starts"), stop: Some((stop, thread)) }
+
+        let ports = ports_rx.await.expect("the shop starts");
+        Self { ports, stop: Some((stop_tx, thread)) }
     }
 }
 
-impl Drop for Running {
+impl Drop for ShopThread {
     fn drop(&mut self) {
-        let (stop, thread) = self.stop.take().expect("it is dropped once");
-        drop(stop);
+        let (stop_tx, thread) = self.stop.take().expect("it is dropped once");
+        drop(stop_tx);
         // A second panic would abort all tests.
         assert!(thread.join().is_ok() || std::thread::panicking(), "the shared shop has not stopped well");
     }
