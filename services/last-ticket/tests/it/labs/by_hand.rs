@@ -100,7 +100,7 @@ pub(super) fn block(number: usize, shop: &AllInOne, url: &str) -> Command {
     let script = script.replace(".last-ticket", shop.data_dir().to_str().unwrap());
     let bin_dir = Path::new(env!("CARGO_BIN_EXE_last-ticket")).parent().unwrap();
 
-    let mut bash = testkit::lab_command("bash");
+    let mut bash = testkit::command("bash");
     bash.args(["-c", &script]).env("LAB_TARGET", url).current_dir(shop.data_dir());
     bash.env("PATH", format!("{}:{}", bin_dir.display(), std::env::var("PATH").unwrap()));
     bash
