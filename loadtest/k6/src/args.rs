@@ -1,4 +1,5 @@
-//! Command-line flags, named as in k6.
+//! The command-line flags of the k6 runner, named as in k6. `options` merges them with the options that the
+//! script exports.
 
 mod option_flags;
 mod switch;
@@ -44,7 +45,13 @@ pub struct RunArgs {
     pub vus: Option<u64>,
 
     /// Test duration, such as 30s or 1m30s
-    #[arg(short, long, env = "LOADTEST_DURATION", value_parser = time, visible_alias = "run-time")]
+    #[arg(
+        short,
+        long,
+        env = "LOADTEST_DURATION",
+        value_parser = parse_duration_flag,
+        visible_alias = "run-time"
+    )]
     pub duration: Option<Duration>,
 
     /// Total iterations, shared by all VUs
@@ -130,7 +137,13 @@ pub struct RunArgs {
     pub insecure_skip_tls_verify: bool,
 
     /// Stop the test if a VU computes for this long without a request or a sleep
-    #[arg(long, env = "LOADTEST_BUSY_LIMIT", value_name = "TIME", default_value = "20s", value_parser = time)]
+    #[arg(
+        long,
+        env = "LOADTEST_BUSY_LIMIT",
+        value_name = "TIME",
+        default_value = "20s",
+        value_parser = parse_duration_flag
+    )]
     pub busy_limit: Duration,
 
     /// How long a request tagged `together` waits for the other VUs
@@ -139,7 +152,7 @@ pub struct RunArgs {
         env = "LOADTEST_TOGETHER_LIMIT",
         value_name = "TIME",
         default_value = "10s",
-        value_parser = time
+        value_parser = parse_duration_flag
     )]
     pub together_limit: Duration,
 
@@ -185,16 +198,20 @@ impl RunArgs {
 
     /// Returns the values of `--out`. As in k6, `K6_OUT` may hold a comma-separated list.
     pub(crate) fn outputs(&self) -> Vec<String> {
-        match (&self.out[..], std::env::var("K6_OUT")) {
-            ([only], Ok(variable)) if *only == variable => split_outputs(only),
-            (outputs, _) => outputs.iter().filter(|it| !it.is_empty()).cloned().collect(),
+        // clap copies the variable into `out` as a single value.
+        if let [output] = &self.out[..]
+            && std::env::var("K6_OUT").is_ok_and(|variable| variable == *output)
+        {
+            return split_outputs(output);
         }
+        self.out.iter().filter(|output| !output.is_empty()).cloned().collect()
     }
 
     /// Uses `-e K6_OUT=…` as the outputs. As in k6, it replaces the variable, but not `--out`.
     pub(crate) fn take_outputs_from_env_flag(&mut self) {
         let variable = std::env::var("K6_OUT").ok();
-        let has_flag = !self.out.is_empty() && self.out != Vec::from_iter(variable);
+        let is_from_variable = self.out == variable.as_slice();
+        let has_flag = !self.out.is_empty() && !is_from_variable;
         if let Some(outputs) = self.variables().get("K6_OUT")
             && !has_flag
         {
@@ -221,8 +238,9 @@ impl RunArgs {
     }
 }
 
+/// Splits the value of `K6_OUT` at its commas, and skips empty entries.
 fn split_outputs(variable: &str) -> Vec<String> {
-    variable.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect()
+    variable.split(',').map(str::trim).filter(|output| !output.is_empty()).map(str::to_owned).collect()
 }
 
 /// Splits each `NAME=VALUE`. A name alone has an empty value.
@@ -233,7 +251,7 @@ pub(crate) fn pairs(flags: &[String]) -> impl Iterator<Item = (String, String)> 
 
 /// Parses a duration with a unit. A script's bare number means milliseconds, which would be surprising in a
 /// flag.
-fn time(text: &str) -> Result<Duration, String> {
+fn parse_duration_flag(text: &str) -> Result<Duration, String> {
     match text.trim().parse::<f64>() {
         Ok(_) => Err(format!("add a unit, as in {text}s")),
         Err(_) => parse_duration(text),

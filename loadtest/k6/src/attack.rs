@@ -1,4 +1,4 @@
-//! The goose attack of a test: one goose user for each VU (a virtual user of k6).
+//! Runs the goose "attack" (its term for a load test), with one goose user for each k6 virtual user (VU).
 //!
 //! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request`
 //! can send only one request at a time, and starts its timer as soon as it is called. So three kinds of
@@ -31,35 +31,39 @@ use crate::recording::Group;
 use crate::test::{self, Test, Worker};
 
 /// The methods that `GooseUser::request` accepts.
-const METHODS: [Method; 6] =
+const GOOSE_METHODS: [Method; 6] =
     [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE, Method::HEAD];
 
 /// Starts goose on separate threads, and waits until all users are ready.
-pub(crate) fn start_goose(test: &Arc<Test>, count: usize) -> Result<(Users, Worker), Failure> {
-    let failed = |why: String| Exit::Other.because(format!("goose: {why}"));
-    let (ready, queues) = std::sync::mpsc::channel();
+pub(crate) fn start_goose(test: &Arc<Test>, user_count: usize) -> Result<(Users, Worker), Failure> {
+    let goose_failure = |why: String| Exit::Other.because(format!("goose: {why}"));
+
+    // Each user signals that it is ready by sending back its queue.
+    let (queue_tx, queue_rx) = std::sync::mpsc::channel();
     let transaction = Transaction::new(Arc::new(move |user| {
         // goose would log each failed request a second time.
         log::set_max_level(log::LevelFilter::Off);
-        let (queue, jobs) = mpsc::unbounded_channel();
-        let _ = ready.send(queue);
-        Box::pin(serve(user, jobs))
+        let (queue, messages) = mpsc::unbounded_channel();
+        let _ = queue_tx.send(queue);
+        Box::pin(serve(user, messages))
     }));
+
     let goose = test.spawn(move |test| {
-        attack(count, &test.args, transaction).map_err(|error| match error {
-            GooseError::InvalidOption { value, detail, .. } => failed(format!("{value}: {detail}")),
+        run_attack(user_count, &test.args, transaction).map_err(|error| match error {
+            GooseError::InvalidOption { value, detail, .. } => goose_failure(format!("{value}: {detail}")),
             GooseError::Io(error) if error.kind() == ErrorKind::AddrInUse => Exit::Other.because(format!(
                 "the dashboard port {} is in use: choose another one with --dashboard-port",
                 test.args.dashboard_port
             )),
-            GooseError::Io(error) => failed(error.to_string()),
-            error => failed(error.to_string()),
+            GooseError::Io(error) => goose_failure(error.to_string()),
+            error => goose_failure(error.to_string()),
         })
     })?;
-    let queues: Vec<Queue> = queues.iter().take(count).collect();
-    if queues.len() < count {
+
+    let queues: Vec<Queue> = queue_rx.iter().take(user_count).collect();
+    if queues.len() < user_count {
         test::join(goose)?;
-        return Err(failed("not all users have started".to_owned()));
+        return Err(goose_failure("not all users have started".to_owned()));
     }
     if test.args.dashboard {
         test.print(&format!("the dashboard is at http://127.0.0.1:{}\n", test.args.dashboard_port));
@@ -67,15 +71,19 @@ pub(crate) fn start_goose(test: &Arc<Test>, count: usize) -> Result<(Users, Work
     Ok((Users::new(queues), goose))
 }
 
-fn attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), GooseError> {
+/// Runs `transaction` once on each goose user, and blocks until all have finished.
+fn run_attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), GooseError> {
     let mut config = GooseConfiguration::default();
     // goose requires a host, which its dashboard shows. Each request has an absolute URL.
     config.host = Some(format!("script:{}", args.script.file_name().unwrap_or_default().display()));
     config.users = Some(users);
     config.iterations = Some(1);
+
+    // The rate is in users per second, so all users start practically at once.
     config.increase_rate = Some("1000000".to_owned());
     config.report_file.clone_from(&args.report_file);
     config.no_metrics = !args.needs_goose_metrics();
+
     // The dashboard always saves goose's own report, which lacks the verdict of the test. So that report
     // goes to a temporary folder.
     let dashboard_folder = if args.dashboard { Some(tempfile::tempdir()?) } else { None };
@@ -84,62 +92,67 @@ fn attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), 
         config.dashboard_port = Some(args.dashboard_port);
         config.output_dir = Some(folder.path().join("run").to_string_lossy().into_owned());
     }
+
     config.no_transaction_metrics = true;
     config.no_scenario_metrics = true;
     config.no_print_metrics = true;
     config.no_telnet = true;
     config.quiet = 1;
+
     // Each request replaces this client, so it need not load CA certificates.
-    let unused = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
+    let placeholder_client = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
+
     // Leave the other half of the CPUs to the JavaScript threads.
-    let threads = thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
-    let mut runtime = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
-    runtime.worker_threads(threads).enable_all().build()?.block_on(async {
-        let attack =
-            GooseAttack::initialize_with_config(config)?.set_client_builder_without_cookies(unused)?;
-        attack
-            .register_scenario(scenario!("script").register_transaction(transaction))
-            .execute()
-            .await
-            .map(drop)
+    let threads = thread::available_parallelism().map_or(1, |cpus| cpus.get().div_ceil(2));
+    let mut builder = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    let runtime = builder.worker_threads(threads).enable_all().build()?;
+    runtime.block_on(async {
+        let attack = GooseAttack::initialize_with_config(config)?
+            .set_client_builder_without_cookies(placeholder_client)?;
+        let scenario = scenario!("script").register_transaction(transaction);
+        attack.register_scenario(scenario).execute().await?;
+        Ok(())
     })
 }
 
+/// A goose user's only transaction: it handles its VU's messages until the test ends.
 async fn serve(user: &mut GooseUser, mut messages: mpsc::UnboundedReceiver<Message>) -> TransactionResult {
-    let mut open = FuturesUnordered::new();
-    // goose must not count requests by itself. `count` turns this user's metrics on for one record at a time.
+    let mut in_flight = FuturesUnordered::new();
+    // goose must not count requests by itself. `record_request` enables the metrics for one record at a time.
     user.config.no_metrics = true;
     loop {
         tokio::select! {
             message = messages.recv() => match message.unwrap_or(Message::End) {
                 Message::Send(job) => {
-                    let is_alone = job.is_blocking && job.sync_handle.is_none() && open.is_empty();
-                    if is_alone && METHODS.contains(job.request.method()) {
+                    let is_alone = job.is_blocking && job.sync_handle.is_none() && in_flight.is_empty();
+                    if is_alone && GOOSE_METHODS.contains(job.request.method()) {
                         send_alone(user, *job).await;
                     } else {
-                        open.push(Box::pin(send_concurrently(*job)));
+                        in_flight.push(Box::pin(send_concurrently(*job)));
                     }
                 }
-                Message::Count(group, time) => count(user, &group, time).await?,
+                Message::Count(group, time) => record_request(user, &group, time).await?,
                 Message::End => return Ok(()),
             },
-            Some(()) = open.next() => {}
+            Some(()) = in_flight.next() => {}
         }
     }
 }
 
-async fn count(user: &mut GooseUser, group: &Group, time: Duration) -> TransactionResult {
+/// Adds a finished request to goose's metrics.
+async fn record_request(user: &mut GooseUser, group: &Group, time: Duration) -> TransactionResult {
     let Group { method, name, status, error } = group;
     user.config.no_metrics = false;
-    let counted = user
+    let result = user
         .record_custom_request_duration(method, name, time, error.is_none(), Some(*status), error.as_deref())
         .await;
     user.config.no_metrics = true;
-    counted
+    result
 }
 
+/// Sends a request through goose, over the VU's own connection.
 async fn send_alone(user: &mut GooseUser, job: Job) {
-    let unused = std::mem::replace(&mut user.client, job.client);
+    let placeholder_client = std::mem::replace(&mut user.client, job.client);
     let request = GooseRequest::builder()
         .set_request_builder(RequestBuilder::from_parts(user.client.clone(), job.request))
         .build();
@@ -150,9 +163,10 @@ async fn send_alone(user: &mut GooseUser, job: Job) {
         deliver_reply(job.caller, job.not_before, reply).await;
     }
     // Drop this handle of the VU's client, so that the connection closes when the VU drops its own.
-    user.client = unused;
+    user.client = placeholder_client;
 }
 
+/// Sends a request directly with the HTTP client, so that others can be in flight at the same time.
 async fn send_concurrently(job: Job) {
     let Job { request, client, body_policy, sync_handle, .. } = job;
     let reply = pin!(async {
@@ -180,6 +194,7 @@ async fn send_in_group(
         Ok(response?)
     };
     let reply = Reply::receive(send, body_policy).await;
+
     let waiting = since_last_byte.unwrap_or(reply.waiting);
     // A connection opened for this request cannot be stale, so its failure must not trigger a retry.
     let had_stale_connection = reply.had_stale_connection && connect_time.is_none();
@@ -189,23 +204,24 @@ async fn send_in_group(
 
 /// Waits for the reply and passes it to the VU, unless the VU cancels the request.
 async fn deliver_reply(
-    Caller(mut sender, thread): Caller,
+    Caller { mut reply_tx, thread }: Caller,
     not_before: Option<Instant>,
     reply: impl Future<Output = Reply>,
 ) {
     if let Some(time) = not_before {
         // Sleep until that time, but wake up if the VU cancels the request.
-        let is_cancelled = tokio::time::timeout_at(time.into(), sender.closed()).await.is_ok();
+        let is_cancelled = tokio::time::timeout_at(time.into(), reply_tx.closed()).await.is_ok();
         if is_cancelled {
             return;
         }
     }
     let reply = tokio::select! {
         reply = reply => reply,
-        () = sender.closed() => return,
+        () = reply_tx.closed() => return,
     };
+
     // The woken VU may preempt this thread, so first read and time the responses that have already arrived.
     tokio::task::yield_now().await;
-    let _ = sender.send(reply);
+    let _ = reply_tx.send(reply);
     thread.unpark();
 }

@@ -1,5 +1,5 @@
-//! Runs the iterations. Each VU is a thread that follows its assignments from the
-//! [`schedule`](crate::schedule).
+//! Runs the iterations of a script. Each virtual user (VU) is a thread that works through its assignments:
+//! the periods for which the [`schedule`](crate::schedule) gives it to a scenario.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::load::Load;
 use crate::meeting::Event;
 use crate::metrics::{BuiltIn, ms};
-use crate::options::Executor;
+use crate::options::{Executor, Scenario};
 use crate::schedule::Assignment;
 use crate::script::{self, CallError, Script};
 use crate::test::{Test, Worker};
@@ -32,11 +32,13 @@ pub(crate) fn start_vu(
             if let Some(on_ready) = on_ready.take() {
                 on_ready(test);
             }
+
             let load = test.wait_for_start()?;
-            let data = script.parse(load.data.as_deref())?;
-            let mut runner = Runner { test, load, script, data, iterations: vec![0; load.scenarios.len()] };
+            let setup_data = script.parse(load.setup_data.as_deref())?;
+            let mut runner =
+                Runner { test, load, script, setup_data, iterations: vec![0; load.scenarios.len()] };
             for assignment in &assignments {
-                runner.follow(assignment)?;
+                runner.run_assignment(assignment)?;
             }
             Ok(())
         });
@@ -68,93 +70,120 @@ struct Runner<'a, 'js> {
     test: &'a Test,
     load: &'a Load,
     script: &'a Script<'js>,
-    data: Value<'js>,
+    /// The return value of `setup`, which is passed to every iteration.
+    setup_data: Value<'js>,
     /// The iterations that this VU has started, by scenario.
     iterations: Vec<u64>,
 }
 
 impl Runner<'_, '_> {
-    fn follow(&mut self, assignment: &Assignment) -> Result<(), Failure> {
+    /// Runs iterations during each of the assignment's time windows.
+    fn run_assignment(&mut self, assignment: &Assignment) -> Result<(), Failure> {
         let Self { test, load, script, .. } = *self;
         let index = assignment.scenario;
         let scenario = &test.options().scenarios[index];
-        script.vu.reset_tags("");
-        let name = ("scenario".to_owned(), scenario.name.clone());
-        script.vu.tags.borrow_mut().extend(scenario.tags.iter().cloned().chain([name]));
-        if test.options().scenarios.iter().any(|scenario| !scenario.env.is_empty()) {
-            script.attempt(|| api::set_env(test, &script.ctx, &scenario.env))?;
-        }
+        self.enter_scenario(scenario)?;
+
         let id = script.vu.id;
-        let has_arrivals = matches!(scenario.executor, Executor::Arrivals(_));
+        let is_arrival_rate = matches!(scenario.executor, Executor::Arrivals(_));
         for window in &assignment.windows {
             test.sleep_until(load.start + window.start)?;
-            // With an arrival rate, a VU works only during an iteration.
-            let _working = (!has_arrivals).then(|| ActiveVuGuard::begin(test));
-            while let Some(number) = self.claim(index, load.start + window.end) {
-                let _working = has_arrivals.then(|| ActiveVuGuard::begin(test));
-                if has_arrivals {
-                    test.report(Some(index), id, Event::Arrival);
+            // With an arrival rate, a VU counts as active only during an iteration.
+            let _active = (!is_arrival_rate).then(|| ActiveVuGuard::begin(test));
+            while let Some(number) = self.claim_iteration(index, load.start + window.end) {
+                let _active = is_arrival_rate.then(|| ActiveVuGuard::begin(test));
+                if is_arrival_rate {
+                    test.report_to_meetings(Some(index), id, Event::Arrival);
                 }
+
                 test.counts.active_vus.fetch_add(1, Relaxed);
-                let result = self.iterate(index, number, load.start + assignment.deadline);
+                let result = self.run_iteration(index, number, load.start + assignment.deadline);
                 test.counts.active_vus.fetch_sub(1, Relaxed);
                 load.scenarios[index].ended.fetch_add(1, Relaxed);
-                if has_arrivals {
-                    test.report(Some(index), id, Event::Left);
+                if is_arrival_rate {
+                    test.report_to_meetings(Some(index), id, Event::Left);
                     load.scenarios[index].pool.release();
                 }
                 result?;
             }
-            if !has_arrivals {
-                test.report(Some(index), id, Event::Left);
+            if !is_arrival_rate {
+                test.report_to_meetings(Some(index), id, Event::Left);
             }
         }
         Ok(())
     }
 
+    /// Gives the VU the scenario's tags and `__ENV`.
+    fn enter_scenario(&self, scenario: &Scenario) -> Result<(), Failure> {
+        let Self { test, script, .. } = *self;
+        script.vu.reset_tags("");
+        let scenario_tag = ("scenario".to_owned(), scenario.name.clone());
+        script.vu.tags.borrow_mut().extend(scenario.tags.iter().cloned().chain([scenario_tag]));
+
+        // Even a scenario without variables must clear those of the VU's previous scenario.
+        if test.options().scenarios.iter().any(|scenario| !scenario.env.is_empty()) {
+            script.attempt(|| api::set_env(test, &script.ctx, &scenario.env))?;
+        }
+        Ok(())
+    }
+
     /// Returns the number of the next iteration, if this VU is to run one. The executors differ only in this.
-    fn claim(&self, index: usize, end: Instant) -> Option<u64> {
+    fn claim_iteration(&self, index: usize, end: Instant) -> Option<u64> {
         let running = &self.load.scenarios[index];
-        let next = || running.started.fetch_add(1, Relaxed);
+        let next_number = || running.started.fetch_add(1, Relaxed);
         match self.test.options().scenarios[index].executor {
             Executor::Arrivals(_) => {
                 let has_arrival = running.pool.wait_for_arrival();
-                if has_arrival { Some(next()) } else { None }
+                if has_arrival { Some(next_number()) } else { None }
             }
             _ if Instant::now() >= end => None,
-            Executor::SharedIterations(all) => {
-                let number = next();
-                if number < all { Some(number) } else { None }
+            Executor::SharedIterations(total) => {
+                let number = next_number();
+                if number < total { Some(number) } else { None }
             }
-            Executor::PerVuIterations(each) if self.iterations[index] >= each => None,
-            Executor::PerVuIterations(_) | Executor::Vus { .. } => Some(next()),
+            Executor::PerVuIterations(per_vu) if self.iterations[index] >= per_vu => None,
+            Executor::PerVuIterations(_) | Executor::Vus { .. } => Some(next_number()),
         }
     }
 
-    fn iterate(&mut self, scenario: usize, of_scenario: u64, deadline: Instant) -> Result<(), Failure> {
+    /// Runs one iteration and records its metrics. An exception in the script is logged, and is not an error.
+    fn run_iteration(
+        &mut self,
+        scenario: usize,
+        number_in_scenario: u64,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
         let Self { test, load, script, .. } = *self;
         let vu = &script.vu;
         let options = test.options();
-        let of_vu = self.iterations.iter().sum();
-        let of_vu_in_scenario = self.iterations[scenario];
+
+        let number_in_vu = self.iterations.iter().sum();
+        let number_in_vu_and_scenario = self.iterations[scenario];
         self.iterations[scenario] += 1;
-        vu.iteration.set(Some(Iteration { scenario, of_scenario, of_vu, of_vu_in_scenario }));
-        script.attempt(|| script.ctx.globals().set("__ITER", of_vu))?;
+        vu.iteration.set(Some(Iteration {
+            scenario,
+            number_in_scenario,
+            number_in_vu,
+            number_in_vu_and_scenario,
+        }));
+        script.attempt(|| script.ctx.globals().set("__ITER", number_in_vu))?;
         if !options.http.keeps_cookies {
             vu.jar.borrow_mut().clear();
         }
-        let began = Instant::now();
-        let result = script.call(&options.scenarios[scenario].exec, self.data.clone(), deadline);
+
+        let start = Instant::now();
+        let result = script.call(&options.scenarios[scenario].exec, self.setup_data.clone(), deadline);
         vu.record_bytes();
         if options.http.closes_connections_after_iteration {
             vu.outbox.connections.take();
         }
-        test.report(Some(scenario), vu.id, Event::IterationEnded { began: began - load.start });
+        test.report_to_meetings(Some(scenario), vu.id, Event::IterationEnded { began: start - load.start });
+
         match result {
             // k6 counts the iteration that aborts the test as complete.
             Err(CallError::Interrupted) if !vu.has_aborted.get() => {
                 test.counts.interrupted.fetch_add(1, Relaxed);
-                return test.check();
+                return test.check_not_stopped();
             }
             Err(CallError::Threw(exception)) => {
                 test.counts.thrown.fetch_add(1, Relaxed);
@@ -162,8 +191,9 @@ impl Runner<'_, '_> {
             }
             _ => {}
         }
+
         test.counts.completed.fetch_add(1, Relaxed);
-        vu.record(&[(BuiltIn::Iterations, 1.0), (BuiltIn::IterationDuration, ms(began.elapsed()))]);
-        test.sleep_until(deadline.min(began + options.min_iteration_duration))
+        vu.record(&[(BuiltIn::Iterations, 1.0), (BuiltIn::IterationDuration, ms(start.elapsed()))]);
+        test.sleep_until(deadline.min(start + options.min_iteration_duration))
     }
 }

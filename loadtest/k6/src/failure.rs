@@ -1,4 +1,4 @@
-//! Why a test did not pass.
+//! [`Failure`]: why a test did not pass, with the exit status that k6 uses for that case.
 
 use std::fmt;
 
@@ -27,6 +27,7 @@ pub enum Exit {
 }
 
 impl Exit {
+    /// Creates a failure with this exit status.
     pub(crate) fn because(self, message: impl fmt::Display) -> Failure {
         Failure { exit: self, message: message.to_string() }
     }

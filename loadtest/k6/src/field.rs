@@ -1,4 +1,5 @@
-//! Reads options as leniently as k6: names are case-insensitive, and numbers may be quoted.
+//! [`Field`]: reads the options of a test as leniently as k6. Names are case-insensitive, and numbers may be
+//! quoted.
 //!
 //! Each value keeps its path, so that an error can name the line or the environment variable that set it.
 
@@ -21,12 +22,20 @@ pub(crate) enum Origin {
     Flag,
 }
 
+/// A top-level option as one source sets it, before the sources are merged.
+pub(crate) struct Setting {
+    pub(crate) name: String,
+    pub(crate) value: Value,
+    pub(crate) origin: Origin,
+}
+
 /// The origin of each top-level option.
 pub(crate) type Origins = Vec<(String, Origin)>;
 
 /// A value in the options.
 pub(crate) struct Field<'a> {
     pub(crate) value: Value,
+    /// The keys that lead to the value, starting with `options`.
     path: Vec<String>,
     pub(crate) origins: &'a Origins,
     sources: &'a Sources,
@@ -43,10 +52,12 @@ impl<'a> Field<'a> {
         Self { value, path: vec!["options".to_owned()], origins, sources, on_warning }
     }
 
+    /// Returns the last key of the path.
     pub(crate) fn name(&self) -> &str {
         self.path.last().map_or("", String::as_str)
     }
 
+    /// Creates an error that says where this value was set.
     pub(crate) fn invalid(&self, why: impl Display) -> Failure {
         // The scenario generated from the shorthand options renames two of them.
         let option = match self.path.get(1).map_or("", String::as_str) {
@@ -54,16 +65,15 @@ impl<'a> Field<'a> {
             "startVUs" => "vus",
             option => option,
         };
+
         let origin = self.origins.iter().find(|(name, _)| name.eq_ignore_ascii_case(option));
         let location = match origin.map(|(_, origin)| origin) {
             Some(Origin::Variable(name)) => name.clone(),
             Some(Origin::Flag) => format!("the flag for `{option}`"),
             Some(Origin::File { path, text }) => {
-                format!(
-                    "{}: {}",
-                    sources::locate_in(&[(path, text)], &self.path[1..]),
-                    self.path[1..].join(".")
-                )
+                // A configuration file has no `options` key around its values.
+                let keys = &self.path[1..];
+                format!("{}: {}", sources::locate_in(&[(path, text)], keys), keys.join("."))
             }
             _ => format!("{}: {}", self.sources.locate(&self.path), self.path.join(".")),
         };
@@ -87,10 +97,13 @@ impl<'a> Field<'a> {
     ) -> Result<Option<T>, Failure> {
         let Value::Object(members) = &mut self.value else { return Err(self.expected("an object")) };
         let key = members.keys().find(|key| key.eq_ignore_ascii_case(name)).cloned();
-        let member = key.and_then(|key| members.remove_entry(&key)).filter(|(_, value)| !value.is_null());
-        member.map(|(key, value)| read(self.child(Some(key), value))).transpose()
+        match key.and_then(|key| members.remove_entry(&key)) {
+            Some((key, value)) if !value.is_null() => read(self.child(Some(key), value)).map(Some),
+            _ => Ok(None),
+        }
     }
 
+    /// Like [`Field::take`], but a missing or `null` member is an error.
     pub(crate) fn require<T>(
         &mut self,
         name: &str,
@@ -101,18 +114,20 @@ impl<'a> Field<'a> {
 
     /// Warns of each member that was not taken.
     pub(crate) fn warn_about_unknown(self) -> Result<(), Failure> {
-        for rest in self.members()? {
-            rest.warn("this option has no effect");
+        for unknown in self.members()? {
+            unknown.warn("this option has no effect");
         }
         Ok(())
     }
 
+    /// Returns the members of this object, except those that are `null`.
     pub(crate) fn members(self) -> Result<Vec<Self>, Failure> {
         let members = self.value.as_object().ok_or_else(|| self.expected("an object"))?;
         let members = members.iter().filter(|(_, value)| !value.is_null());
         Ok(members.map(|(key, value)| self.child(Some(key.clone()), value.clone())).collect())
     }
 
+    /// Returns the elements of this array.
     pub(crate) fn items(self) -> Result<Vec<Self>, Failure> {
         let items = self.value.as_array().ok_or_else(|| self.expected("a list"))?;
         Ok(items.iter().map(|value| self.child(None, value.clone())).collect())
@@ -138,10 +153,12 @@ impl<'a> Field<'a> {
         self.parse("a whole number, 1 or more").map(std::num::NonZero::get)
     }
 
+    /// Reads an object of strings, such as `tags`, as names and values.
     pub(crate) fn pairs(self) -> Result<Vec<(String, String)>, Failure> {
         self.members()?.into_iter().map(|member| Ok((member.name().to_owned(), member.text()?))).collect()
     }
 
+    /// Parses a string, number or boolean. `expected` describes a valid value for the error message.
     pub(crate) fn parse<T: std::str::FromStr>(&self, expected: &str) -> Result<T, Failure> {
         let parsed = match &self.value {
             Value::String(text) => text.parse().ok(),
@@ -163,10 +180,14 @@ impl<'a> Field<'a> {
 /// Parses `1m30s`, `1.5s`, or a number of milliseconds.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
-    let fraction =
-        |(unit, seconds): (&str, f64)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * seconds);
+    let seconds_per_unit = [("", 0.001), ("ms", 0.001), ("s", 1.0), ("m", 60.0)];
+    let seconds = seconds_per_unit.into_iter().find_map(|(unit, factor)| {
+        let number: f64 = text.strip_suffix(unit)?.parse().ok()?;
+        Some(number * factor)
+    });
+
     // Scripts compute times such as `${10 / 3}s`, which have too many digits for `humantime`.
-    let time = match [("", 0.001), ("ms", 0.001), ("s", 1.0), ("m", 60.0)].into_iter().find_map(fraction) {
+    let time = match seconds {
         Some(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         None => humantime::parse_duration(&text.to_lowercase()).ok(),
     };

@@ -24,7 +24,7 @@
 //! | | `linking`, `recording` | the formats and the exports of the modules; the requests over time, for a report |
 //! | | `output` | the files of `--out` |
 //!
-//! docs/reference/k6.md lists the main differences from k6 1.2.3. These are the small ones:
+//! `docs/reference/k6.md` lists the main differences from k6 1.2.3. These are the small ones:
 //!
 //! * `atob`, `btoa` and `import()` work, and `try` catches a `require` of a missing file.
 //! * A getter that is imported from CommonJS keeps its first value.

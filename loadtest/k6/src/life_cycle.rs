@@ -1,5 +1,5 @@
-//! The steps of a test: read the options, start goose and the VUs, `setup`, the scenarios, `teardown`, the
-//! summary.
+//! The steps of a test: read the options, start goose and the virtual users (VUs), run `setup`, the scenarios
+//! and `teardown`, and write the summary.
 //!
 //! From `setup` on, a failure still leads to a summary. `teardown` runs whenever `setup` has succeeded.
 
@@ -22,6 +22,9 @@ use crate::test::{self, Test, Worker};
 use crate::threshold::Verdict;
 use crate::vu::{OnStop, Vu};
 use crate::{api, attack, limits, monitor, scenarios, summary};
+
+/// The id of the VUs that read the options and run `setup`, `teardown` and `handleSummary`.
+const LIFE_CYCLE_VU: usize = 0;
 
 /// The result of a test.
 #[derive(Debug, Default)]
@@ -49,14 +52,17 @@ pub struct Outcome {
     pub export: Option<serde_json::Value>,
 }
 
+/// Runs a whole test. See [`crate::run_with`] for `after_init`.
 pub(crate) fn run(
     test: &Arc<Test>,
     after_init: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
 ) -> Result<Outcome, Failure> {
-    let options = script::load(Vu::new(test, 0, OnStop::Interrupt), read_options);
+    // `after_init` runs even if the init code has failed.
+    let options = script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Interrupt), read_options);
     after_init(&test.sources.opened())?;
     let options = options?;
     let options = test.options.get_or_init(|| options);
+
     let vus = schedule::assign(&options.scenarios);
     let vus_max = count_vus(test, vus.len())?;
     let outputs = Outputs::open(&options.outputs, &options.system_tags);
@@ -66,21 +72,22 @@ pub(crate) fn run(
     let (users, goose) = attack::start_goose(test, vus_max)?;
     let users = test.users.get_or_init(|| users);
     run_phases(test, vus);
-    test.took.get_or_init(|| test.elapsed());
+    test.duration.get_or_init(|| test.elapsed());
+
     // k6 first samples the VUs after one second. Add that sample if the monitor missed it.
-    if test.elapsed().as_secs() >= 1 && test.metrics.lock().all[BuiltIn::Vus as usize].series[0].samples == 0
-    {
+    if test.elapsed().as_secs() >= 1 && test.metrics.lock().built_in_series(BuiltIn::Vus).samples == 0 {
         monitor::sample_vus(test);
     }
-    test.bar.finish_and_clear();
+    test.progress_bar.finish_and_clear();
     close_outputs(test);
+
     // goose ends last, because `handleSummary` may send requests.
-    let outcome = if test.began.get().is_some() { judge(test) } else { Outcome::default() };
+    let outcome = if test.start.get().is_some() { evaluate(test) } else { Outcome::default() };
     users.end();
     if let Err(failure) = test::join(goose) {
         test.stop(failure);
     }
-    Ok(Outcome { failure: test.check().err(), ..outcome })
+    Ok(Outcome { failure: test.check_not_stopped().err(), ..outcome })
 }
 
 /// Flushes and closes the `--out` files, even after Ctrl-C. Like the summary, they exclude samples that
@@ -94,12 +101,13 @@ fn close_outputs(test: &Test) {
 
 /// Only the first failure decides the exit status, so a later one is logged to keep it visible.
 fn stop_or_log(test: &Test, failure: Failure) {
-    if test.check().is_err_and(|first| first.message != failure.message) {
+    if test.check_not_stopped().is_err_and(|first| first.message != failure.message) {
         test.log("ERRO", &failure.message);
     }
     test.stop(failure);
 }
 
+/// Reads the script's exported `options`, merges them with the other sources, and validates the result.
 fn read_options(script: &Script) -> Result<Options, Failure> {
     let test = &script.vu.test;
     let (options, functions) = script.attempt(|| {
@@ -112,10 +120,12 @@ fn read_options(script: &Script) -> Result<Options, Failure> {
         let advice = "add `export default function () { … }`";
         return Err(Exit::Other.because(format!("{} exports no function: {advice}", test.sources.main)));
     }
+
     let json = script.export(options, Exported::Options)?.filter(|json| json != "null");
     let exported = serde_json::from_str(json.as_deref().unwrap_or("{}")).map_err(|_| {
         Exit::Options.because(format!("{}: `options` must be an object", test.sources.locate(&["options"])))
     })?;
+
     let warn = |message| test.warn(message);
     let (merged, origins) = options::merge(exported, &test.args, &warn)?;
     let root = Field::root(merged, &origins, &test.sources, &warn);
@@ -134,18 +144,20 @@ fn count_vus(test: &Test, planned: usize) -> Result<usize, Failure> {
     if planned > limits::VUS {
         return Err(Exit::Options.because(too_many("scenarios", planned)));
     }
-    let mut wanted = planned;
+
+    let mut requested = planned;
     for scenario in &test.options().scenarios {
         if let Executor::Arrivals(rate) = &scenario.executor {
-            wanted = wanted.saturating_add(rate.extra_vus);
+            requested = requested.saturating_add(rate.extra_vus);
         }
     }
-    if wanted > limits::VUS {
-        test.warn(too_many("maxVUs", wanted) + " will run");
+    if requested > limits::VUS {
+        test.warn(too_many("maxVUs", requested) + " will run");
     }
-    Ok(wanted.min(limits::VUS))
+    Ok(requested.min(limits::VUS))
 }
 
+/// Runs `setup`, the scenarios and `teardown`. Any failure is stored in `test`.
 fn run_phases(test: &Arc<Test>, vus: Vec<Vec<Assignment>>) {
     let options = test.options();
     let mut threads = Vec::new();
@@ -155,12 +167,14 @@ fn run_phases(test: &Arc<Test>, vus: Vec<Vec<Assignment>>) {
     if let Err(failure) = test::join_all(threads) {
         test.stop(failure);
     }
+
+    // If the scenarios never started, `teardown` is skipped.
     let Some(load) = test.load.get() else { return };
     if let Err(failure) = scenarios::finish(test, load) {
         test.stop(failure);
     }
     if let Some(timeout) = options.teardown
-        && let Err(failure) = teardown(test, timeout, load.data.as_deref())
+        && let Err(failure) = teardown(test, timeout, load.setup_data.as_deref())
     {
         stop_or_log(test, failure);
     }
@@ -173,11 +187,12 @@ fn set_up_and_start(
     threads: &mut Vec<Worker>,
 ) -> Result<(), Failure> {
     scenarios::start_vus(test, vus, threads)?;
-    test.began.get_or_init(Instant::now);
+    test.start.get_or_init(Instant::now);
     // The summary shows these two metrics even if no iteration finishes.
     for metric in [BuiltIn::DataSent, BuiltIn::DataReceived] {
-        test.metrics.lock().all[metric as usize].series[0].is_watched = true;
+        test.metrics.lock().built_in_series(metric).is_always_shown = true;
     }
+
     let data = match test.options().setup {
         Some(timeout) => setup(test, timeout)?,
         None => None,
@@ -185,35 +200,39 @@ fn set_up_and_start(
     scenarios::start(test, data, threads)
 }
 
-/// Returns the data for the VUs, as JSON.
+/// Calls the script's `setup`, and returns its result as JSON.
 fn setup(test: &Arc<Test>, timeout: Duration) -> Result<Option<String>, Failure> {
-    script::load(Vu::new(test, 0, OnStop::Interrupt), |script| {
+    script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Interrupt), |script| {
         let data = call_phase(script, "setup", None, timeout, Exit::SetupTimeout)?;
         script.export(data, Exported::SetupData)
     })
 }
 
 fn teardown(test: &Arc<Test>, timeout: Duration, data: Option<&str>) -> Result<(), Failure> {
-    script::load(Vu::new(test, 0, OnStop::Continue), |script| {
+    script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Continue), |script| {
         call_phase(script, "teardown", data, timeout, Exit::TeardownTimeout).map(drop)
     })
 }
 
-/// Returns the text for each destination, or `None` for the usual summary.
+/// Calls the script's `handleSummary`. Returns the content for each destination, or `None` for the default
+/// summary.
 fn handle_summary(
     test: &Arc<Test>,
     data: &serde_json::Value,
     timeout: Duration,
 ) -> Result<Option<summary::Outputs>, Failure> {
-    script::load(Vu::new(test, 0, OnStop::Continue), |script| {
+    script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Continue), |script| {
         let outputs = call_phase(script, "handleSummary", Some(&data.to_string()), timeout, Exit::Script)?;
         let Some(outputs) = outputs.as_object() else { return Ok(None) };
-        let outputs =
-            outputs.props().map(|output| output.and_then(|(to, content)| Ok((to, api::bytes(&content)?))));
+        let outputs = outputs.props().map(|output| {
+            let (destination, content) = output?;
+            Ok((destination, api::bytes(&content)?))
+        });
         script.attempt(|| outputs.collect()).map(Some)
     })
 }
 
+/// Calls the exported function `name` with the JSON `data`. Its samples belong to a group of the same name.
 fn call_phase<'js>(
     script: &Script<'js>,
     name: &str,
@@ -222,38 +241,46 @@ fn call_phase<'js>(
     on_timeout: Exit,
 ) -> Result<Value<'js>, Failure> {
     script.vu.reset_tags(&format!("::{name}"));
-    let late = on_timeout.because(format!("{name}() exceeded its timeout of {timeout:?}"));
+    let timeout_failure = on_timeout.because(format!("{name}() exceeded its timeout of {timeout:?}"));
     let result = script.call(name, script.parse(data)?, Instant::now() + timeout);
     script.vu.record_bytes();
-    result.map_err(|ended| ended.into_failure(&script.vu, late))
+    result.map_err(|error| error.into_failure(&script.vu, timeout_failure))
 }
 
 /// Returns the text for the standard output, and why files of `handleSummary` are missing.
 fn summarize(test: &Arc<Test>, data: &serde_json::Value, verdicts: &[Verdict]) -> (String, Option<String>) {
-    match test.options().handle_summary.map_or(Ok(None), |timeout| handle_summary(test, data, timeout)) {
+    let custom_outputs = match test.options().handle_summary {
+        Some(timeout) => handle_summary(test, data, timeout),
+        None => Ok(None),
+    };
+    match custom_outputs {
         Ok(custom) => summary::write(test, data, verdicts, custom),
         Err(failure) => {
             test.log("ERRO", &failure.message);
             let why = "handleSummary failed, so its files were not written".to_owned();
-            (summary::write(test, data, verdicts, None).0, Some(why))
+            let (stdout, _) = summary::write(test, data, verdicts, None);
+            (stdout, Some(why))
         }
     }
 }
 
-fn judge(test: &Arc<Test>) -> Outcome {
+/// Evaluates the thresholds, writes the summary, and returns the test's outcome.
+fn evaluate(test: &Arc<Test>) -> Outcome {
     // The requests of `handleSummary` are not part of the summary, so no report has them.
     let mut recording = test.recording.lock().take();
     if let Some(recording) = &mut recording {
         recording.took = test.elapsed();
     }
+
     let thresholds = test.options().thresholds.iter();
     let verdicts: Vec<_> =
-        thresholds.map(|rule| rule.judge(&mut test.metrics.lock(), test.elapsed())).collect();
+        thresholds.map(|threshold| threshold.judge(&mut test.metrics.lock(), test.elapsed())).collect();
     let data = summary::data(test, &verdicts);
-    let thresholds = verdicts.iter().map(|verdict| summary::ThresholdResult::of(&data, verdict)).collect();
+    let thresholds = verdicts.iter().map(|verdict| summary::ThresholdResult::new(&data, verdict)).collect();
+
     let has_summary = test.args.has_summary();
     let (summary, missing_files) =
-        if has_summary { summarize(test, &data, &verdicts) } else { Default::default() };
+        if has_summary { summarize(test, &data, &verdicts) } else { (String::new(), None) };
     let export = has_summary.then(|| summary::export(&data));
 
     let missed: Vec<_> = verdicts.iter().filter(|verdict| !verdict.is_met).map(ToString::to_string).collect();
@@ -263,9 +290,10 @@ fn judge(test: &Arc<Test>) -> Outcome {
     if !missed.is_empty() {
         test.stop(Exit::Thresholds.because(format!("thresholds missed: {}", missed.join(", "))));
     }
+
     let thrown_iterations = test.counts.thrown.load(Relaxed);
     Outcome {
-        failure: test.check().err(),
+        failure: test.check_not_stopped().err(),
         summary,
         broken_iterations: thrown_iterations + test.counts.interrupted.load(Relaxed),
         iterations: test.counts.completed.load(Relaxed),

@@ -1,4 +1,5 @@
-//! [`Linking`]: the formats, imports and export names of a script's modules, shared by all VUs.
+//! [`Linking`]: the formats, imports and export names of a script's modules, shared by all virtual users
+//! (VUs).
 //!
 //! The engine needs the names of all exports before any code runs. But a CommonJS file has its names only
 //! after it has run, and k6 lets a script import any name from such a file or from a built-in module. So the
@@ -35,6 +36,7 @@ struct ModuleInfo {
     names: BTreeSet<String>,
     /// Whether a module imports this one with `*`.
     needs_all_names: bool,
+    /// Whether [`Linking::add_all_names`] has recorded the module's exports.
     has_all_names: bool,
 }
 
@@ -46,52 +48,58 @@ impl Linking {
 
     /// Returns the format of a module. `detect` runs only the first time.
     pub(crate) fn format(&self, module: &str, detect: impl FnOnce() -> Format) -> Format {
-        self.with(module, |known| known.format).unwrap_or_else(|| {
-            let format = detect();
-            self.with(module, |known| *known.format.insert(format))
-        })
+        if let Some(format) = self.with_info(module, |info| info.format) {
+            return format;
+        }
+
+        let format = detect();
+        self.with_info(module, |info| info.format = Some(format));
+        format
     }
 
+    /// Returns the export names that have been learned for a module so far.
     pub(crate) fn names(&self, module: &str) -> BTreeSet<String> {
-        self.with(module, |known| known.names.clone())
+        self.with_info(module, |info| info.names.clone())
     }
 
     pub(crate) fn needs_all_names(&self, module: &str) -> bool {
-        self.with(module, |known| known.needs_all_names)
+        self.with_info(module, |info| info.needs_all_names)
     }
 
-    /// Records that `base` imports `module`.
+    /// Records that `base` imports `module`. `has_star` says whether it does so with `*`.
     pub(crate) fn add_import(&self, base: &str, module: &str, has_star: impl FnOnce() -> bool) {
-        if self.with(base, |known| known.imports.insert(module.to_owned())) && has_star() {
-            self.with(module, |known| {
+        let is_new = self.with_info(base, |info| info.imports.insert(module.to_owned()));
+        if is_new && has_star() {
+            self.with_info(module, |info| {
                 // The engine may have the module already, with fewer names.
-                if !known.needs_all_names && known.format.is_some_and(|format| format != Format::EsModule) {
+                if !info.needs_all_names && info.format.is_some_and(|format| format != Format::EsModule) {
                     self.version.fetch_add(1, SeqCst);
                 }
-                known.needs_all_names = true;
+                info.needs_all_names = true;
             });
         }
     }
 
-    /// Records an export that the engine could not find. Returns the format of the module that now provides
-    /// it, if any.
+    /// Records that the engine could not find the export `name` in the module that its error calls
+    /// `name_in_error`. Returns the format of the module that now provides the export, if any.
     pub(crate) fn add_name(&self, name_in_error: &str, name: &str) -> Option<Format> {
-        let is_meant = |module: &&String| {
-            *module == name_in_error
-                || (name_in_error.len() >= NAME_BYTES_IN_ERROR && module.starts_with(name_in_error))
+        let may_be_truncated = name_in_error.len() >= NAME_BYTES_IN_ERROR;
+        let matches_error = |module: &&String| {
+            *module == name_in_error || (may_be_truncated && module.starts_with(name_in_error))
         };
-        let meant: Vec<_> = self.modules.lock().keys().filter(is_meant).cloned().collect();
+        let candidates: Vec<_> = self.modules.lock().keys().filter(matches_error).cloned().collect();
+
         let mut added_to = None;
         // An ES module may re-export the name with `export *`.
-        for module in meant.iter().flat_map(|module| self.with_imports(module)) {
-            self.with(&module, |known| {
-                let takes_any_name = known.format == Some(Format::CommonJs)
-                    || (known.format == Some(Format::BuiltIn) && meant.contains(&module));
+        for module in candidates.iter().flat_map(|module| self.transitive_imports(module)) {
+            self.with_info(&module, |info| {
+                let takes_any_name = info.format == Some(Format::CommonJs)
+                    || (info.format == Some(Format::BuiltIn) && candidates.contains(&module));
                 if takes_any_name {
-                    if known.names.insert(name.to_owned()) {
+                    if info.names.insert(name.to_owned()) {
                         self.version.fetch_add(1, SeqCst);
                     }
-                    added_to = known.format;
+                    added_to = info.format;
                 }
             });
         }
@@ -100,28 +108,29 @@ impl Linking {
 
     /// Records a CommonJS file's exports, if a `*` import needs them. As in k6, only its first run counts.
     pub(crate) fn add_all_names(&self, module: &str, names: impl Iterator<Item = String>) {
-        self.with(module, |known| {
-            if known.needs_all_names && !known.has_all_names {
-                known.has_all_names = true;
-                known.names.extend(names);
+        self.with_info(module, |info| {
+            if info.needs_all_names && !info.has_all_names {
+                info.has_all_names = true;
+                info.names.extend(names);
                 self.version.fetch_add(1, SeqCst);
             }
         });
     }
 
     /// Returns a module and its transitive imports.
-    pub(crate) fn with_imports(&self, module: &str) -> BTreeSet<String> {
-        let mut found = BTreeSet::new();
-        let mut next = vec![module.to_owned()];
-        while let Some(module) = next.pop() {
-            if found.insert(module.clone()) {
-                self.with(&module, |known| next.extend(known.imports.iter().cloned()));
+    pub(crate) fn transitive_imports(&self, module: &str) -> BTreeSet<String> {
+        let mut visited = BTreeSet::new();
+        let mut stack = vec![module.to_owned()];
+        while let Some(module) = stack.pop() {
+            if visited.insert(module.clone()) {
+                self.with_info(&module, |info| stack.extend(info.imports.iter().cloned()));
             }
         }
-        found
+        visited
     }
 
-    fn with<T>(&self, module: &str, work: impl FnOnce(&mut ModuleInfo) -> T) -> T {
-        work(self.modules.lock().entry(module.to_owned()).or_default())
+    /// Calls `access` under the lock with a module's entry, which is created if it is new.
+    fn with_info<T>(&self, module: &str, access: impl FnOnce(&mut ModuleInfo) -> T) -> T {
+        access(self.modules.lock().entry(module.to_owned()).or_default())
     }
 }

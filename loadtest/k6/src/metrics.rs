@@ -14,6 +14,7 @@ use crate::output::Outputs;
 /// The tags of a sample. If a name occurs twice, the later value wins.
 pub(crate) type Tags<'a> = [(&'a str, &'a str)];
 
+/// k6's metric types. A rate is the share of nonzero samples, and a trend is a distribution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Counter,
@@ -22,6 +23,7 @@ pub(crate) enum Kind {
     Trend,
 }
 
+/// What a metric's values are: plain numbers, milliseconds or bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unit {
     Default,
@@ -32,6 +34,7 @@ pub(crate) enum Unit {
 /// The position of a metric in [`Metrics::all`].
 pub(crate) type Id = usize;
 
+/// Defines `BuiltIn` and `BUILT_IN` from one table, so that their order always agrees.
 macro_rules! built_in {
     ($($variant:ident $name:literal $kind:ident $unit:ident,)*) => {
         /// The metrics that every test has. The value of a variant is its [`Id`].
@@ -82,12 +85,14 @@ pub(crate) struct Metric {
     pub(crate) series: Vec<Series>,
 }
 
+/// The aggregated samples of a metric or a submetric.
 #[derive(Default)]
 pub(crate) struct Series {
     pub(crate) name: String,
+    /// The tags that a sample must have to belong to this series, sorted.
     tags: Vec<(String, String)>,
     /// Whether the summary shows the series even without samples, as it does for one with a threshold.
-    pub(crate) is_watched: bool,
+    pub(crate) is_always_shown: bool,
     /// Its threshold conditions, as written in the script.
     pub(crate) conditions: Vec<String>,
     pub(crate) samples: u64,
@@ -96,6 +101,7 @@ pub(crate) struct Series {
     min: f64,
     max: f64,
     last: f64,
+    /// Every value of a trend. Empty for other kinds, and while all values are 0.
     values: Vec<f64>,
 }
 
@@ -126,12 +132,19 @@ impl Metrics {
                  first"
             ));
         }
+
         let entry = self.all.entry(name.to_owned());
         let id = entry.index();
-        match entry.or_insert_with(|| Metric::new(name, kind, unit)) {
-            metric if (metric.kind, metric.unit) == (kind, unit) => Ok(id),
-            _ => Err(format!("the metric `{name}` already exists with another type or unit")),
+        let metric = entry.or_insert_with(|| Metric::new(name, kind, unit));
+        if metric.kind != kind || metric.unit != unit {
+            return Err(format!("the metric `{name}` already exists with another type or unit"));
         }
+        Ok(id)
+    }
+
+    /// Returns the series that has all samples of a built-in metric.
+    pub(crate) fn built_in_series(&mut self, metric: BuiltIn) -> &mut Series {
+        &mut self.all[metric as Id].series[0]
     }
 
     pub(crate) fn add(&mut self, id: Id, value: f64, tags: &Tags) {
@@ -142,16 +155,18 @@ impl Metrics {
         self.add_all(samples.iter().map(|&(metric, value)| (metric as Id, value)), tags);
     }
 
+    /// Adds each sample to the series that its tags match, and writes it to the outputs.
     fn add_all(&mut self, samples: impl Iterator<Item = (Id, f64)> + Clone, tags: &Tags) {
-        let has = |(name, value): &(String, String)| {
-            tags.iter().rfind(|tag| tag.0 == name).is_some_and(|tag| tag.1 == value)
+        let has_tag = |(name, value): &(String, String)| {
+            tags.iter().rfind(|(key, _)| key == name).is_some_and(|(_, actual)| actual == value)
         };
         for (id, value) in samples.clone() {
             let metric = &mut self.all[id];
-            for series in metric.series.iter_mut().filter(|series| series.tags.iter().all(has)) {
+            for series in metric.series.iter_mut().filter(|series| series.tags.iter().all(has_tag)) {
                 series.add(metric.kind, value);
             }
         }
+
         if !self.outputs.is_empty() {
             let named: Vec<_> =
                 samples.map(|(id, value)| (id, self.all[id].series[0].name.as_str(), value)).collect();
@@ -193,26 +208,27 @@ impl Metric {
     /// Returns the metric's declaration for the JSON output.
     fn description(&self) -> Value {
         let [kind, unit] = self.type_and_contains();
-        let all = &self.series[0];
-        let selections = self.series[1..].iter().map(|Series { name, tags, .. }| {
-            let suffix = &name[all.name.len() + 1..name.len() - 1];
+        let parent = &self.series[0];
+        let submetrics = self.series[1..].iter().map(|Series { name, tags, .. }| {
+            // The suffix of `metric{tag:value}` is the part between the braces.
+            let suffix = &name[parent.name.len() + 1..name.len() - 1];
             json!({ "name": name, "suffix": suffix, "tags": Value::from_iter(tags.iter().cloned()) })
         });
-        let selections = (self.series.len() > 1).then(|| Value::from_iter(selections));
+        let submetrics = (self.series.len() > 1).then(|| Value::from_iter(submetrics));
         json!({
-            "name": all.name,
+            "name": parent.name,
             "type": kind,
             "contains": unit,
-            "thresholds": all.conditions,
-            "submetrics": selections
+            "thresholds": parent.conditions,
+            "submetrics": submetrics
         })
     }
 
     /// Returns the position of the series with these tags, and creates it if it is new.
     pub(crate) fn select(&mut self, name: &str, mut tags: Vec<(String, String)>) -> usize {
         tags.sort();
-        if let Some(at) = self.series.iter().position(|series| series.tags == tags) {
-            return at;
+        if let Some(index) = self.series.iter().position(|series| series.tags == tags) {
+            return index;
         }
         self.series.push(Series { name: name.to_owned(), tags, ..Series::default() });
         self.series.len() - 1
@@ -233,6 +249,7 @@ impl Series {
             self.nonzero += 1;
         }
         self.sum += value;
+
         // Some trends have only zeros, so storing starts at the first nonzero value.
         if kind == Kind::Trend && self.nonzero > 0 {
             self.values.resize(self.samples as usize - 1, 0.0);
@@ -240,7 +257,7 @@ impl Series {
         }
     }
 
-    /// Every stat of an empty series is 0.
+    /// Computes an aggregate, which is 0 for an empty series. A counter's rate is per second of `elapsed`.
     pub(crate) fn stat(&mut self, kind: Kind, stat: Stat, elapsed: Duration) -> f64 {
         match (stat, kind) {
             _ if self.samples == 0 => 0.0,
@@ -278,7 +295,8 @@ impl Stat {
 /// Returns a percentile from 0 to 100 as k6 does: it interpolates between the two nearest values. Reorders
 /// `values`.
 pub fn percentile(values: &mut [f64], percent: f64) -> Option<f64> {
-    let rank = percent.clamp(0.0, 100.0) / 100.0 * values.len().checked_sub(1)? as f64;
+    let last_index = values.len().checked_sub(1)?;
+    let rank = percent.clamp(0.0, 100.0) / 100.0 * last_index as f64;
     // Finding the two values needs no full sort.
     let (_, &mut low, above) = values.select_nth_unstable_by(rank as usize, f64::total_cmp);
     let high = above.iter().copied().reduce(f64::min).unwrap_or(low);

@@ -1,5 +1,7 @@
-//! Monitors a running test: shows progress, samples the VU counts, and times out waits at meeting points.
-//! Stops the test on a signal, excess memory use, a failed output, or a missed `abortOnFail` threshold.
+//! Monitors a running test: shows progress, samples the number of virtual users (VUs), and sends the requests
+//! tagged `together` that have waited too long for the other VUs.
+//!
+//! It stops the test on a signal, excess memory use, a failed output, or a missed `abortOnFail` threshold.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -9,12 +11,13 @@ use crate::failure::Exit;
 use crate::metrics::BuiltIn;
 use crate::test::Test;
 
-const TICK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Seconds between threshold evaluations, as in k6.
-const THRESHOLDS_EVERY_S: u64 = 2;
+const THRESHOLD_INTERVAL_S: u64 = 2;
 /// Seconds between two lines of progress if there is no terminal.
-const LOG_EVERY_S: u64 = 10;
+const LOG_INTERVAL_S: u64 = 10;
 
+/// Prints the script's name and its scenarios before the test starts.
 pub(crate) fn describe(test: &Test, vus_max: usize) {
     if test.args.quiet {
         return;
@@ -30,10 +33,11 @@ pub(crate) fn describe(test: &Test, vus_max: usize) {
     }
 }
 
+/// Monitors the test on the calling thread until `has_ended` returns true.
 pub(crate) fn watch(test: &Test, interrupted: &AtomicBool, has_ended: impl Fn() -> bool) {
     let mut second = 0;
     while !has_ended() {
-        std::thread::sleep(TICK);
+        std::thread::sleep(POLL_INTERVAL);
         if interrupted.load(Relaxed) {
             test.stop(Exit::Interrupted.because("the test was interrupted by a signal"));
         }
@@ -42,7 +46,9 @@ pub(crate) fn watch(test: &Test, interrupted: &AtomicBool, has_ended: impl Fn() 
             let why = format!("out of memory: the test uses more than {limit} MiB (--memory-limit-mib)");
             test.stop(Exit::Script.because(format!("{}: {why}", test.sources.main)));
         }
-        if test.took.get().is_some() {
+
+        // After `teardown`, only the signal and the memory limit still matter.
+        if test.duration.get().is_some() {
             continue;
         }
         if let Some(load) = test.load.get() {
@@ -51,32 +57,42 @@ pub(crate) fn watch(test: &Test, interrupted: &AtomicBool, has_ended: impl Fn() 
         show_progress(test);
         if test.elapsed().as_secs() > second {
             second += 1;
-            each_second(test, second);
+            run_periodic_tasks(test, second);
         }
     }
-    test.bar.finish_and_clear();
+    test.progress_bar.finish_and_clear();
 }
 
+/// Records the `vus` and `vus_max` metrics.
 pub(crate) fn sample_vus(test: &Test) {
     let active = test.counts.active_vus.load(Relaxed) as f64;
-    let all = test.counts.vus.load(Relaxed) as f64;
-    test.record(&[(BuiltIn::Vus, active), (BuiltIn::VusMax, all)], None);
+    let total = test.counts.vus.load(Relaxed) as f64;
+    test.record(&[(BuiltIn::Vus, active), (BuiltIn::VusMax, total)], None);
 }
 
-fn each_second(test: &Test, second: u64) {
+/// Runs once for each second of the test.
+fn run_periodic_tasks(test: &Test, second: u64) {
     sample_vus(test);
     flush_outputs(test);
-    if second.is_multiple_of(LOG_EVERY_S) && test.bar.is_hidden() && !test.args.quiet {
-        test.log("INFO", format!("{}%, {}", test.bar.position(), test.bar.message()));
+    if second.is_multiple_of(LOG_INTERVAL_S) && test.progress_bar.is_hidden() && !test.args.quiet {
+        test.log("INFO", format!("{}%, {}", test.progress_bar.position(), test.progress_bar.message()));
     }
-    if second.is_multiple_of(THRESHOLDS_EVERY_S) {
-        let thresholds = test.options().thresholds.iter();
-        let elapsed = test.elapsed();
-        for threshold in thresholds.filter(|rule| rule.aborts_after.is_some_and(|delay| delay < elapsed)) {
-            let verdict = threshold.judge(&mut test.metrics.lock(), elapsed);
-            if verdict.has_samples && !verdict.is_met {
-                test.stop(Exit::Thresholds.because(format!("threshold with abortOnFail missed: {verdict}")));
-            }
+    if second.is_multiple_of(THRESHOLD_INTERVAL_S) {
+        abort_on_missed_threshold(test);
+    }
+}
+
+/// Stops the test if it misses a threshold with `abortOnFail` whose delay has passed.
+fn abort_on_missed_threshold(test: &Test) {
+    let elapsed = test.elapsed();
+    for threshold in &test.options().thresholds {
+        let can_abort = threshold.aborts_after.is_some_and(|delay| delay < elapsed);
+        if !can_abort {
+            continue;
+        }
+        let verdict = threshold.judge(&mut test.metrics.lock(), elapsed);
+        if verdict.has_samples && !verdict.is_met {
+            test.stop(Exit::Thresholds.because(format!("threshold with abortOnFail missed: {verdict}")));
         }
     }
 }
@@ -91,14 +107,15 @@ fn flush_outputs(test: &Test) {
     }
 }
 
+/// Updates the progress bar with the scenarios' average progress and the current counts.
 fn show_progress(test: &Test) {
     if let Some(load) = test.load.get() {
         let planned = &test.options().scenarios;
         let sum: f64 = (0..load.scenarios.len()).map(|index| load.progress(planned, index)).sum();
-        test.bar.set_position((100.0 * sum / load.scenarios.len() as f64) as u64);
+        test.progress_bar.set_position((100.0 * sum / load.scenarios.len() as f64) as u64);
     }
     let counts = &test.counts;
-    test.bar.set_message(format!(
+    test.progress_bar.set_message(format!(
         "{}/{} VUs, {} iterations, {} interrupted",
         counts.active_vus.load(Relaxed),
         counts.vus.load(Relaxed),

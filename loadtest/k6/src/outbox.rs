@@ -1,4 +1,5 @@
-//! [`Outbox`]: one VU's HTTP state: its connections, and the requests not yet submitted to a meeting point.
+//! [`Outbox`]: the HTTP state of one virtual user (VU): its connections, and the requests that it has not yet
+//! submitted to a meeting point. There, requests tagged `together` wait for those of the other VUs.
 
 use std::cell::{Cell, RefCell};
 
@@ -14,8 +15,14 @@ pub(crate) struct Outbox {
     /// batch or of `Promise.all` arrive at the meeting point at once.
     pub(crate) held: RefCell<Vec<(String, Job)>>,
     /// Bytes sent and received since they were last recorded.
-    pub(crate) bytes: Cell<[usize; 2]>,
+    pub(crate) bytes: Cell<ByteCounts>,
     last_url: RefCell<Option<Url>>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ByteCounts {
+    pub(crate) sent: usize,
+    pub(crate) received: usize,
 }
 
 impl Outbox {
@@ -25,10 +32,15 @@ impl Outbox {
 
     /// Parses a URL. The last result is cached, because many scripts repeat one request.
     pub(crate) fn parse_url(&self, text: &str) -> Result<Url, String> {
-        let mut last = self.last_url.borrow_mut();
-        match last.as_ref().filter(|url| url.as_str() == text) {
-            Some(url) => Ok(url.clone()),
-            None => Ok(last.insert(Url::parse(text).map_err(|error| error.to_string())?).clone()),
+        let mut last_url = self.last_url.borrow_mut();
+        if let Some(url) = last_url.as_ref()
+            && url.as_str() == text
+        {
+            return Ok(url.clone());
         }
+
+        let url = Url::parse(text).map_err(|error| error.to_string())?;
+        *last_url = Some(url.clone());
+        Ok(url)
     }
 }

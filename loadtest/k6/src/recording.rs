@@ -17,7 +17,7 @@ use crate::metrics::ms;
 /// Replaces new request names and error messages once their limit is reached.
 const OTHER: &str = "(other)";
 
-/// The requests and the VUs of a test over time. Times count from the start of `setup`.
+/// The requests and the virtual users (VUs) of a test over time. Times count from the start of `setup`.
 #[derive(Debug, Default)]
 pub struct Recording {
     /// The test duration, which is also the denominator of the summary's rates.
@@ -27,7 +27,9 @@ pub struct Recording {
     /// Each change in the number of active VUs: the time in seconds, and the new number.
     pub vus: Vec<(f64, usize)>,
     groups: IndexMap<String, Arc<Group>>,
+    /// The distinct request names so far.
     names: HashSet<String>,
+    /// The first URL requested from each server.
     hosts: Vec<Url>,
     /// A reusable buffer for the group key, which saves an allocation per request.
     key: String,
@@ -58,6 +60,7 @@ pub struct Group {
     pub error: Option<String>,
 }
 
+/// A request to be added to the recording.
 pub(crate) struct FinishedRequest<'a> {
     pub(crate) method: &'a str,
     pub(crate) name: Option<&'a str>,
@@ -82,40 +85,45 @@ impl Recording {
     /// Adds a request, and returns its group.
     pub(crate) fn add(&mut self, at: Duration, request: &FinishedRequest) -> &Arc<Group> {
         let FinishedRequest { url, status, time, .. } = *request;
-        self.add_host(url);
-        let name = self.limited(request.name.or(url.map(Url::path)).unwrap_or("(not sent)"));
+        if let Some(url) = url {
+            self.add_host(url);
+        }
+
+        let name = request.name.or(url.map(Url::path)).unwrap_or("(not sent)");
+        let name = self.limit_name(name);
         let method = if Method::from_bytes(request.method.as_bytes()).is_ok() { request.method } else { "?" };
-        let group = self.group(method, name, status, request.error);
+        let group = self.group_index(method, name, status, request.error);
         self.requests.push(Sample { at_s: at.as_secs_f32(), group: group as u32, ms: ms(time) });
         &self.groups[group]
     }
 
+    /// Records that the number of active VUs rose or fell by `change`.
     pub(crate) fn change_vus(&mut self, at: Duration, change: isize) {
-        let vus = self.vus.last().map_or(0, |last| last.1).saturating_add_signed(change);
+        let vus = self.vus.last().map_or(0, |&(_, count)| count).saturating_add_signed(change);
         self.vus.push((at.as_secs_f64(), vus));
     }
 
     /// Returns the position of a group, and creates it if it is new.
-    fn group(&mut self, method: &str, name: &str, status: u16, error: Option<&str>) -> usize {
+    fn group_index(&mut self, method: &str, name: &str, status: u16, error: Option<&str>) -> usize {
         self.key.clear();
         let _ = write!(self.key, "{method} {status} {error:?} {name}");
         match self.groups.get_index_of(&self.key) {
             Some(position) => position,
             // The text of an error can differ for each request.
-            None if self.groups.len() >= limits::REPORT_GROUPS && error.is_some_and(|it| it != OTHER) => {
-                self.group(method, name, status, Some(OTHER))
+            None if self.groups.len() >= limits::REPORT_GROUPS && error.is_some_and(|text| text != OTHER) => {
+                self.group_index(method, name, status, Some(OTHER))
             }
             None => {
-                let method = method.into();
-                let name = name.into();
-                let error = error.map(Into::into);
-                self.groups.insert_full(self.key.clone(), Arc::new(Group { method, name, status, error })).0
+                let group =
+                    Group { method: method.into(), name: name.into(), status, error: error.map(Into::into) };
+                let (position, _) = self.groups.insert_full(self.key.clone(), Arc::new(group));
+                position
             }
         }
     }
 
     /// Limits the number of distinct names, because a script may put an id in each URL.
-    fn limited<'a>(&mut self, name: &'a str) -> &'a str {
+    fn limit_name<'a>(&mut self, name: &'a str) -> &'a str {
         if self.names.contains(name) {
             return name;
         }
@@ -126,13 +134,10 @@ impl Recording {
         name
     }
 
-    fn add_host(&mut self, url: Option<&Url>) {
-        let is_new = |url: &&Url| {
-            self.hosts.iter().all(|seen| (seen.host_str(), seen.port()) != (url.host_str(), url.port()))
-        };
-        if let Some(url) = url.filter(is_new)
-            && self.hosts.len() < limits::REPORT_HOSTS
-        {
+    fn add_host(&mut self, url: &Url) {
+        let is_known =
+            self.hosts.iter().any(|host| host.host_str() == url.host_str() && host.port() == url.port());
+        if !is_known && self.hosts.len() < limits::REPORT_HOSTS {
             self.hosts.push(url.clone());
         }
     }

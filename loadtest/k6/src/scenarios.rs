@@ -1,4 +1,5 @@
-//! Starts the scenarios' threads, releases them together, and counts dropped iterations at the end.
+//! Starts the threads of the scenarios' virtual users (VUs), releases them together after `setup`, and counts
+//! the dropped iterations at the end.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, mpsc};
@@ -11,32 +12,36 @@ use crate::schedule::Assignment;
 use crate::test::{Test, Worker};
 use crate::{arrivals, executor};
 
+/// How many VUs run their init code at the same time, for each CPU.
+const INITIALIZING_VUS_PER_CPU: usize = 8;
+
 /// Starts the planned VUs, and waits until they have run their init code.
 pub(crate) fn start_vus(
     test: &Arc<Test>,
     vus: Vec<Vec<Assignment>>,
     threads: &mut Vec<Worker>,
 ) -> Result<(), Failure> {
-    // A few at a time, so that the time limit of one VU does not include the work of all others.
-    let at_once = 8 * std::thread::available_parallelism().map_or(1, usize::from);
+    // Start the VUs in batches, so that one VU's init timeout does not include the work of all others.
+    let batch_size = INITIALIZING_VUS_PER_CPU * std::thread::available_parallelism().map_or(1, usize::from);
     let mut vus = vus.into_iter();
     while vus.len() > 0 {
-        let (in_init, all_ready) = mpsc::channel::<()>();
-        for assignments in vus.by_ref().take(at_once) {
+        let (ready_tx, ready_rx) = mpsc::channel::<()>();
+        for assignments in vus.by_ref().take(batch_size) {
             let id = test.counts.vus.fetch_add(1, Relaxed) + 1;
-            let in_init = in_init.clone();
+            let ready_tx = ready_tx.clone();
             expect_at_meetings(test, id, &assignments);
-            threads.push(executor::start_vu(test, id, assignments, move |_| drop(in_init))?);
+            threads.push(executor::start_vu(test, id, assignments, move |_| drop(ready_tx))?);
         }
-        drop(in_init);
-        // Returns when the last sender is dropped.
-        let _ = all_ready.recv();
-        test.check()?;
+        drop(ready_tx);
+        // Nothing is ever sent: `recv` returns once every VU has dropped its sender.
+        let _ = ready_rx.recv();
+        test.check_not_stopped()?;
     }
     Ok(())
 }
 
-/// Registers a VU's windows with the meeting points. Arrival-rate VUs register for each iteration instead.
+/// Tells the meeting points when a VU is active, so that requests tagged `together` wait for it. Arrival-rate
+/// VUs register for each iteration instead.
 fn expect_at_meetings(test: &Test, id: usize, assignments: &[Assignment]) {
     for &Assignment { scenario, ref windows, .. } in assignments {
         if !matches!(test.options().scenarios[scenario].executor, Executor::Arrivals(_)) {
@@ -47,10 +52,10 @@ fn expect_at_meetings(test: &Test, id: usize, assignments: &[Assignment]) {
     }
 }
 
-/// Lets all VUs begin.
+/// Starts a dispatcher for each arrival-rate scenario, and releases the waiting VUs.
 pub(crate) fn start(
     test: &Arc<Test>,
-    data: Option<String>,
+    setup_data: Option<String>,
     threads: &mut Vec<Worker>,
 ) -> Result<(), Failure> {
     let planned = &test.options().scenarios;
@@ -59,7 +64,8 @@ pub(crate) fn start(
             threads.push(test.spawn(move |test| arrivals::dispatch(test, index))?);
         }
     }
-    test.load.get_or_init(|| Load::new(planned, data));
+
+    test.load.get_or_init(|| Load::new(planned, setup_data));
     test.wake_all();
     Ok(())
 }
@@ -70,17 +76,18 @@ pub(crate) fn finish(test: &Test, load: &Load) -> Result<(), Failure> {
     for (scenario, running) in test.options().scenarios.iter().zip(&load.scenarios) {
         let started = running.started.load(Relaxed);
         match scenario.iterations() {
-            Some(all) if (1..all).contains(&started) => {
-                test.record(&[(BuiltIn::DroppedIterations, (all - started) as f64)], Some(&scenario.name));
+            Some(total) if (1..total).contains(&started) => {
+                test.record(&[(BuiltIn::DroppedIterations, (total - started) as f64)], Some(&scenario.name));
             }
             Some(_) => {}
             None => end = end.max(load.start + scenario.start + scenario.duration),
         }
     }
     test.sleep_until(end)?;
-    let late = test.counts.interrupted.load(Relaxed);
-    if late > 0 {
-        test.warn(format!("iterations interrupted after gracefulStop or gracefulRampDown: {late}"));
+
+    let interrupted = test.counts.interrupted.load(Relaxed);
+    if interrupted > 0 {
+        test.warn(format!("iterations interrupted after gracefulStop or gracefulRampDown: {interrupted}"));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The files of a script. Each is read once, so all VUs see the same text.
+//! [`Sources`]: the files of a script. Each is read once, so all virtual users see the same text.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -13,11 +13,15 @@ use parking_lot::Mutex;
 use crate::limits;
 use crate::linking::Linking;
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 pub(crate) struct Sources {
-    /// The path of the script itself.
+    /// The path of the script itself, or `-` for standard input.
     pub(crate) main: String,
     pub(crate) linking: Linking,
+    /// The JavaScript files by path, in loading order.
     modules: Mutex<IndexMap<String, Arc<str>>>,
+    /// The files that the script has passed to `open`, by path.
     data: Mutex<HashMap<String, Bytes>>,
 }
 
@@ -44,9 +48,11 @@ impl Sources {
     /// Whether a file has `* as x from 'name'` or `* from 'name'`. The engine does not expose this.
     pub(crate) fn imports_with_star(&self, path: &str, name: &str) -> bool {
         let Some(text) = self.modules.lock().get(path).cloned() else { return false };
-        let is_in_words = |c: char| c.is_alphanumeric() || c.is_whitespace() || "_$".contains(c);
-        text.match_indices(name).any(|(at, _)| {
-            text[..at].trim_end_matches(['"', '\'']).trim_end_matches(is_in_words).ends_with('*')
+        let is_word_or_space = |c: char| c.is_alphanumeric() || c.is_whitespace() || "_$".contains(c);
+        text.match_indices(name).any(|(offset, _)| {
+            // Walk back from the module name, over its quote and over `as x from`.
+            let before_name = text[..offset].trim_end_matches(['"', '\'']);
+            before_name.trim_end_matches(is_word_or_space).ends_with('*')
         })
     }
 
@@ -83,14 +89,28 @@ impl Sources {
 
 /// Like [`Sources::locate`], in these files. Returns the first file if none has a word.
 pub(crate) fn locate_in(files: &[(&String, &Arc<str>)], words: &[impl AsRef<str>]) -> String {
-    let find = |words: &[_]| {
-        files.iter().find_map(|(path, text)| {
-            let end = words.iter().try_fold(0, |from, word| find_word(text, from, AsRef::as_ref(word)))?;
-            Some(format!("{path}:{}", text[..end].lines().count()))
-        })
-    };
-    let mut parts = (1..=words.len()).rev().flat_map(|end| (0..end).map(move |start| &words[start..end]));
-    parts.find_map(find).unwrap_or_else(|| files[0].0.clone())
+    // Prefer a match that ends with a later word, and then one that includes more of the earlier words.
+    for end in (1..=words.len()).rev() {
+        for start in 0..end {
+            for (path, text) in files {
+                if let Some(line) = find_line(text, &words[start..end]) {
+                    return format!("{path}:{line}");
+                }
+            }
+        }
+    }
+
+    let (first_path, _) = files[0];
+    first_path.clone()
+}
+
+/// Returns the line number of the last word, if the text has all words in this order.
+fn find_line(text: &str, words: &[impl AsRef<str>]) -> Option<usize> {
+    let mut offset = 0;
+    for word in words {
+        offset = find_word(text, offset, word.as_ref())?;
+    }
+    Some(text[..offset].lines().count())
 }
 
 /// Shell-quotes a word for a suggested command.
@@ -107,14 +127,17 @@ pub(crate) fn read_text(path: &str) -> Result<Arc<str>, String> {
     let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| format!("{path} is not UTF-8 text: save it as UTF-8"))?;
     // Normalize line endings, because the engine counts only line feeds.
-    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n").into())
+    Ok(text.trim_start_matches(BYTE_ORDER_MARK).replace("\r\n", "\n").replace('\r', "\n").into())
 }
 
 /// Resolves a path relative to the file `base`. It is normalized, or the engine would load a file twice under
 /// different names.
 pub(crate) fn resolve_relative(base: &str, path: &str) -> String {
+    let folder = Path::new(base).with_file_name("");
+    let joined = folder.join(path.trim_start_matches("file://"));
+
     let mut resolved = PathBuf::new();
-    for part in Path::new(base).with_file_name("").join(path.trim_start_matches("file://")).components() {
+    for part in joined.components() {
         match part {
             Component::CurDir => {}
             Component::ParentDir if resolved.file_name().is_some() => {
@@ -138,11 +161,11 @@ fn read(path: &str, size_max: usize) -> Result<Vec<u8>, String> {
 
 /// Returns the end offset of the first whole-word match after `from`, skipping comment lines.
 fn find_word(text: &str, from: usize, word: &str) -> Option<usize> {
-    let is_letter = |c: char| c.is_alphanumeric() || c == '_';
-    text[from..].match_indices(word).find_map(|(at, _)| {
-        let before = &text[..from + at];
-        let end = from + at + word.len();
-        if before.ends_with(is_letter) || text[end..].starts_with(is_letter) {
+    let is_word_char = |c: char| c.is_alphanumeric() || c == '_';
+    text[from..].match_indices(word).find_map(|(offset, _)| {
+        let before = &text[..from + offset];
+        let end = from + offset + word.len();
+        if before.ends_with(is_word_char) || text[end..].starts_with(is_word_char) {
             return None;
         }
         let is_comment = before.rsplit('\n').next()?.trim_start().starts_with(['/', '*']);

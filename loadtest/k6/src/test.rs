@@ -1,4 +1,5 @@
-//! [`Test`]: the state that all threads of a test share.
+//! [`Test`]: the state that all threads of a load test share. Most of them are virtual users (VUs), which run
+//! the script.
 //!
 //! A thread waits by parking. Whatever it may wait for unparks it: a response, the start, and [`Test::stop`].
 
@@ -28,6 +29,7 @@ const FAILURES_LOGGED_MAX: usize = 10;
 
 pub(crate) struct Test {
     pub(crate) args: RunArgs,
+    /// The process's environment variables, overridden by the `-e` flags.
     pub(crate) env: BTreeMap<String, String>,
     pub(crate) hook: Option<Arc<dyn Hook>>,
     pub(crate) sources: Sources,
@@ -38,25 +40,34 @@ pub(crate) struct Test {
     pub(crate) shared_arrays: Mutex<HashMap<String, Arc<[String]>>>,
     pub(crate) meetings: Meetings,
     pub(crate) counts: Counts,
+    /// Whether the script has called `test.fail`.
     pub(crate) is_marked_failed: AtomicBool,
-    pub(crate) bar: ProgressBar,
+    pub(crate) progress_bar: ProgressBar,
 
     // The life cycle sets these, in this order.
     pub(crate) options: OnceLock<Options>,
     pub(crate) users: OnceLock<Users>,
-    pub(crate) began: OnceLock<Instant>,
+    /// When the VUs were ready and `setup` could begin.
+    pub(crate) start: OnceLock<Instant>,
     pub(crate) load: OnceLock<Load>,
-    pub(crate) took: OnceLock<Duration>,
+    /// The final value of [`Test::elapsed`].
+    pub(crate) duration: OnceLock<Duration>,
 
-    stopped: OnceLock<Failure>,
+    stop_reason: OnceLock<Failure>,
+    /// The threads that [`Test::wake_all`] unparks.
     threads: Mutex<Vec<Thread>>,
+    /// The warnings that have already been logged.
     warnings: Mutex<HashSet<String>>,
-    failures: AtomicUsize,
+    /// Counts towards [`FAILURES_LOGGED_MAX`].
+    failure_count: AtomicUsize,
 }
 
+/// Running totals of VUs, iterations and requests.
 #[derive(Default)]
 pub(crate) struct Counts {
+    /// The VUs started so far.
     pub(crate) vus: AtomicUsize,
+    /// The VUs that are in an iteration.
     pub(crate) active_vus: AtomicUsize,
     pub(crate) completed: AtomicU64,
     /// The completed iterations that ended with an exception.
@@ -73,7 +84,7 @@ impl Test {
         Self {
             env: inherited.chain(args::pairs(&args.env)).collect(),
             sources: Sources::new(&args.script),
-            bar: progress_bar(args.quiet),
+            progress_bar: progress_bar(args.quiet),
             recording: Mutex::new((args.records || args.needs_goose_metrics()).then(Recording::default)),
             args,
             hook,
@@ -84,13 +95,13 @@ impl Test {
             is_marked_failed: AtomicBool::new(false),
             options: OnceLock::new(),
             users: OnceLock::new(),
-            began: OnceLock::new(),
+            start: OnceLock::new(),
             load: OnceLock::new(),
-            took: OnceLock::new(),
-            stopped: OnceLock::new(),
+            duration: OnceLock::new(),
+            stop_reason: OnceLock::new(),
             threads: Mutex::default(),
             warnings: Mutex::default(),
-            failures: AtomicUsize::new(0),
+            failure_count: AtomicUsize::new(0),
         }
     }
 
@@ -104,7 +115,7 @@ impl Test {
 
     /// Returns the time from the start of `setup` until now, or until the end of `teardown`.
     pub(crate) fn elapsed(&self) -> Duration {
-        self.took.get().copied().or(self.began.get().map(Instant::elapsed)).unwrap_or_default()
+        self.duration.get().copied().or(self.start.get().map(Instant::elapsed)).unwrap_or_default()
     }
 
     /// Starts a thread that can run JavaScript, and that [`Test::wake_all`] wakes.
@@ -132,14 +143,14 @@ impl Test {
 
     /// Interrupts `setup` and all iterations. The first reason wins.
     pub(crate) fn stop(&self, reason: Failure) {
-        if self.stopped.set(reason).is_ok() {
+        if self.stop_reason.set(reason).is_ok() {
             self.wake_all();
         }
     }
 
     /// Fails if the test was stopped.
-    pub(crate) fn check(&self) -> Result<(), Failure> {
-        match self.stopped.get() {
+    pub(crate) fn check_not_stopped(&self) -> Result<(), Failure> {
+        match self.stop_reason.get() {
             Some(reason) => Err(reason.clone()),
             None => Ok(()),
         }
@@ -149,27 +160,28 @@ impl Test {
     pub(crate) fn wait_for_start(&self) -> Result<&Load, Failure> {
         loop {
             // Report the start even if a stop followed it: VUs may already be waiting for their dispatcher.
-            let running = self.check();
+            let stop_check = self.check_not_stopped();
             if let Some(load) = self.load.get() {
                 return Ok(load);
             }
-            running?;
+            stop_check?;
             thread::park();
         }
     }
 
+    /// Sleeps until `time`, but fails as soon as the test is stopped.
     pub(crate) fn sleep_until(&self, time: Instant) -> Result<(), Failure> {
         loop {
-            self.check()?;
-            let Some(rest) = time.checked_duration_since(Instant::now()) else { return Ok(()) };
-            thread::park_timeout(rest);
+            self.check_not_stopped()?;
+            let Some(remaining) = time.checked_duration_since(Instant::now()) else { return Ok(()) };
+            thread::park_timeout(remaining);
         }
     }
 
     /// Passes a VU's event to its scenario's meeting points.
-    pub(crate) fn report(&self, scenario: Scenario, vu: usize, event: Event) {
+    pub(crate) fn report_to_meetings(&self, scenario: Scenario, vu: usize, event: Event) {
         // After a stop, the VUs end one by one. That must not complete a group. `teardown` still runs.
-        if scenario.is_some() && self.check().is_err() {
+        if scenario.is_some() && self.check_not_stopped().is_err() {
             return;
         }
         let now = self.load.get().map(|load| load.start.elapsed()).unwrap_or_default();
@@ -202,9 +214,10 @@ impl Test {
 
     /// Writes to the standard error, above the progress bar.
     pub(crate) fn print(&self, text: &str) {
-        self.bar.suspend(|| kit_output::stderr().print(text));
+        self.progress_bar.suspend(|| kit_output::stderr().print(text));
     }
 
+    /// Logs a line with the elapsed seconds, such as `WARN[0012] message`.
     pub(crate) fn log(&self, level: &str, message: impl Display) {
         self.print(&format!("{level}[{:04}] {message}\n", self.elapsed().as_secs()));
     }
@@ -212,7 +225,7 @@ impl Test {
     /// Logs a failed request or an exception. k6 logs all of them. A program with a [`Hook`] prints its own
     /// report, which would be lost among thousands of equal lines if the server stops.
     pub(crate) fn log_failure(&self, level: &str, message: impl Display) {
-        if self.hook.is_none() || self.failures.fetch_add(1, Ordering::Relaxed) < FAILURES_LOGGED_MAX {
+        if self.hook.is_none() || self.failure_count.fetch_add(1, Ordering::Relaxed) < FAILURES_LOGGED_MAX {
             self.log(level, message);
         } else {
             self.warn("further failed requests and exceptions are not logged".to_owned());
@@ -227,8 +240,10 @@ impl Test {
     }
 }
 
+/// A thread started by [`Test::spawn`].
 pub(crate) type Worker<T = ()> = JoinHandle<Result<T, Failure>>;
 
+/// Waits for a thread, and turns a panic into a failure.
 pub(crate) fn join<T>(thread: Worker<T>) -> Result<T, Failure> {
     thread.join().unwrap_or_else(|_| Err(Exit::Other.because("a test thread panicked")))
 }

@@ -1,4 +1,7 @@
-//! Parses and evaluates thresholds such as `'http_req_duration{name:buy}': ['p(95)<500']`.
+//! Parses and evaluates thresholds, the pass/fail criteria of a k6 test.
+//!
+//! In `'http_req_duration{name:buy}': ['p(95)<500']`, the key is a *selector*. It picks a *series*: the
+//! samples of a metric that have the given tags.
 
 use std::time::Duration;
 
@@ -14,11 +17,14 @@ const UNSUPPORTED_METRICS: [&str; 2] = ["http_req_sending", "http_req_tls_handsh
 /// The tags that k6 adds if `systemTags` names them.
 pub(crate) const OPTIONAL_TAGS: [&str; 4] = ["ip", "iter", "ocsp_status", "vu"];
 
+/// One condition on one series.
 pub(crate) struct Threshold {
     metric: Id,
+    /// The index among the metric's series.
     series: usize,
     /// The condition as written in the script.
     pub(crate) source: String,
+    /// The condition's left side, such as `p(95)`.
     pub(crate) stat_name: String,
     stat: Stat,
     operator: Operator,
@@ -27,6 +33,7 @@ pub(crate) struct Threshold {
     pub(crate) aborts_after: Option<Duration>,
 }
 
+/// The result of evaluating a threshold.
 pub(crate) struct Verdict<'a> {
     pub(crate) threshold: &'a Threshold,
     pub(crate) series: String,
@@ -46,10 +53,11 @@ pub(crate) fn read_all(
     if args.no_thresholds {
         return Ok(Vec::new());
     }
+
     let mut thresholds = Vec::new();
     for selector in selectors.unwrap_or_default() {
         let (metric, series) =
-            select(metrics, selector.name(), system_tags).map_err(|why| selector.invalid(why))?;
+            select_series(metrics, selector.name(), system_tags).map_err(|why| selector.invalid(why))?;
         for rule in selector.items()? {
             let threshold = Threshold::read(rule, metric, series, metrics.all[metric].kind)?;
             metrics.all[metric].series[series].conditions.push(threshold.source.clone());
@@ -59,11 +67,17 @@ pub(crate) fn read_all(
     Ok(thresholds)
 }
 
-fn select(metrics: &mut Metrics, selector: &str, system_tags: &[String]) -> Result<(Id, usize), String> {
+/// Parses a selector, and returns its metric's id and its series' index. Creates the series if it is new.
+fn select_series(
+    metrics: &mut Metrics,
+    selector: &str,
+    system_tags: &[String],
+) -> Result<(Id, usize), String> {
     let (name, filter) = match selector.split_once('{') {
         Some((name, rest)) => (name, rest.strip_suffix('}').ok_or("the tags must end with }")?.trim()),
         None => (selector, ""),
     };
+
     let mut tags = Vec::new();
     for tag in filter.split_terminator(',') {
         let (key, value) = tag.split_once(':').ok_or("write a tag as name:value")?;
@@ -78,37 +92,44 @@ fn select(metrics: &mut Metrics, selector: &str, system_tags: &[String]) -> Resu
         }
         tags.push((key.to_owned(), value.to_owned()));
     }
+
     if UNSUPPORTED_METRICS.contains(&name) {
         return Err("this metric is always 0 here, because its time is part of another one".to_owned());
     }
     let (id, _, metric) =
         metrics.all.get_full_mut(name).ok_or_else(|| format!("there is no metric `{name}`"))?;
     let series = metric.select(&format!("{name}{{{filter}}}"), tags);
-    metric.series[0].is_watched = true;
-    metric.series[series].is_watched = true;
+    metric.series[0].is_always_shown = true;
+    metric.series[series].is_always_shown = true;
     Ok((id, series))
 }
 
 impl Threshold {
+    /// Reads a condition, given as a string or as the `threshold` member of an object.
     fn read(mut rule: Field, metric: Id, series: usize, kind: Kind) -> Result<Self, Failure> {
         let mut aborts_after = None;
         if rule.value.is_object() {
             let delay = rule.take("delayAbortEval", Field::duration)?.unwrap_or_default();
-            aborts_after = rule.take("abortOnFail", Field::flag)?.unwrap_or(false).then_some(delay);
+            if rule.take("abortOnFail", Field::flag)?.unwrap_or(false) {
+                aborts_after = Some(delay);
+            }
             let condition = rule.require("threshold", Ok)?;
             rule.warn_about_unknown()?;
             rule = condition;
         }
+
         let source: String = rule.parse("a string")?;
-        let (stats, example): (&[&str], _) = match kind {
+        let (allowed_stats, example): (&[&str], _) = match kind {
             Kind::Counter => (&["count", "rate"], "count==10 or rate>5"),
             Kind::Gauge => (&["value"], "value<10"),
             Kind::Rate => (&["rate"], "rate<0.01"),
             Kind::Trend => (&["avg", "min", "med", "max", "p("], "p(95)<500, or use avg, min, med or max"),
         };
+
         let parse = || {
-            let (name, operator, limit) = condition::parse(&source).filter(|parts| parts.1.symbol != "=")?;
-            if !stats.iter().any(|stat| name.starts_with(stat)) {
+            let (name, operator, limit) = condition::parse(&source)?;
+            let is_allowed = allowed_stats.iter().any(|stat| name.starts_with(stat));
+            if operator.symbol == "=" || !is_allowed {
                 return None;
             }
             let stat = Stat::parse(name)?;
@@ -122,6 +143,7 @@ impl Threshold {
         })
     }
 
+    /// Evaluates the threshold against the samples so far.
     pub(crate) fn judge(&self, metrics: &mut Metrics, elapsed: Duration) -> Verdict<'_> {
         let metric = &mut metrics.all[self.metric];
         let series = &mut metric.series[self.series];

@@ -1,4 +1,4 @@
-//! [`Vu`]: the state of one virtual user, which only its own thread uses.
+//! [`Vu`]: the state of one virtual user (VU), which only its own thread uses.
 //!
 //! A call into the script is *interrupted* at its deadline, or when the test stops. A script can catch the
 //! exception that this causes. So from then on every k6 function throws, and the engine aborts a loop that
@@ -16,7 +16,7 @@ use rquickjs::{Object, Persistent};
 
 use crate::events::Events;
 use crate::failure::Failure;
-use crate::http::{Expected, Jar};
+use crate::http::{ExpectedStatuses, Jar};
 use crate::limits;
 use crate::meeting::Event;
 use crate::metrics::{BuiltIn, Metrics, Tags};
@@ -31,6 +31,7 @@ pub(crate) struct Vu {
     pub(crate) test: Arc<Test>,
     /// Counts from 1. `setup`, `teardown` and `handleSummary` each get a new VU 0.
     pub(crate) id: usize,
+    /// Whether the VU is still running the script's top-level code.
     pub(crate) is_in_init: Cell<bool>,
     pub(crate) iteration: Cell<Option<Iteration>>,
     pub(crate) tags: RefCell<BTreeMap<String, String>>,
@@ -38,19 +39,30 @@ pub(crate) struct Vu {
     pub(crate) jar: Jar,
     /// Passes a request's `jar` parameter from JavaScript back to Rust while the parameters are read.
     pub(crate) selected_jar: Cell<Option<Jar>>,
-    pub(crate) expected: RefCell<Option<Expected>>,
+    /// The statuses that count as a success. `http.setResponseCallback` replaces them.
+    pub(crate) expected: RefCell<Option<ExpectedStatuses>>,
+    /// The generator behind `Math.random`.
     pub(crate) random: RefCell<SmallRng>,
     /// Whether this VU has called `test.abort`.
     pub(crate) has_aborted: Cell<bool>,
     // These two hold JavaScript values, and must be cleared before the engine is dropped.
     pub(crate) events: RefCell<Events>,
-    pub(crate) response_class: RefCell<Option<[Persistent<Object<'static>>; 2]>>,
+    pub(crate) response_class: RefCell<Option<ResponseClass>>,
 
     on_stop: OnStop,
     deadline: Cell<Instant>,
     is_interrupted: Cell<bool>,
+    /// The time of the first of the `busy_polls`.
     busy_since: Cell<Instant>,
+    /// How often the engine has polled the interrupt handler since the call began or last waited.
     busy_polls: Cell<u64>,
+}
+
+/// The prototype and the `Proxy` traps that all response objects of a VU share.
+#[derive(Clone)]
+pub(crate) struct ResponseClass {
+    pub(crate) prototype: Persistent<Object<'static>>,
+    pub(crate) traps: Persistent<Object<'static>>,
 }
 
 /// What a VU does when the test stops. `teardown` and `handleSummary` continue.
@@ -64,11 +76,12 @@ pub(crate) enum OnStop {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Iteration {
     pub(crate) scenario: usize,
-    pub(crate) of_scenario: u64,
-    pub(crate) of_vu: u64,
-    pub(crate) of_vu_in_scenario: u64,
+    pub(crate) number_in_scenario: u64,
+    pub(crate) number_in_vu: u64,
+    pub(crate) number_in_vu_and_scenario: u64,
 }
 
+/// The error of a call that reached its deadline, or whose test was stopped.
 pub(crate) struct Interrupted;
 
 impl Vu {
@@ -88,7 +101,7 @@ impl Vu {
             events: RefCell::default(),
             response_class: RefCell::default(),
             on_stop,
-            deadline: Cell::new(Instant::now() + limits::INIT_TIME),
+            deadline: Cell::new(Instant::now() + limits::INIT_TIMEOUT),
             is_interrupted: Cell::new(false),
             busy_since: Cell::new(Instant::now()),
             busy_polls: Cell::new(0),
@@ -122,7 +135,7 @@ impl Vu {
         if self.is_stuck() {
             self.is_interrupted.set(true);
         }
-        self.check(now).is_err()
+        self.check_not_interrupted(now).is_err()
     }
 
     /// Whether the script seems to be in an endless loop.
@@ -137,17 +150,17 @@ impl Vu {
         until: Option<Instant>,
         mut is_ready: impl FnMut() -> bool,
     ) -> Result<(), Interrupted> {
-        let wake = until.map_or(self.deadline.get(), |until| until.min(self.deadline.get()));
+        let wake_at = until.map_or(self.deadline.get(), |until| until.min(self.deadline.get()));
         loop {
             let now = Instant::now();
-            self.check(now)?;
+            self.check_not_interrupted(now)?;
             self.busy_polls.set(0);
             self.arrive_at_meeting_points();
             self.events.borrow_mut().advance_requests(&self.test);
-            if now >= wake || is_ready() {
+            if now >= wake_at || is_ready() {
                 return Ok(());
             }
-            std::thread::park_timeout(wake - now);
+            std::thread::park_timeout(wake_at - now);
         }
     }
 
@@ -166,10 +179,10 @@ impl Vu {
         self.tags.borrow().get("group").cloned().unwrap_or_default()
     }
 
-    /// Lets `add` record samples with the tags of this VU and some more.
-    pub(crate) fn record_with(&self, more: &[(String, String)], add: impl FnOnce(&mut Metrics, &Tags)) {
-        let own = self.tags.borrow();
-        let tags = own.iter().chain(more.iter().map(|tag| (&tag.0, &tag.1)));
+    /// Lets `add` record samples with the tags of this VU and `extra_tags`.
+    pub(crate) fn record_with(&self, extra_tags: &[(String, String)], add: impl FnOnce(&mut Metrics, &Tags)) {
+        let vu_tags = self.tags.borrow();
+        let tags = vu_tags.iter().chain(extra_tags.iter().map(|(name, value)| (name, value)));
         let tags: Vec<_> = tags.map(|(name, value)| (name.as_str(), value.as_str())).collect();
         add(&mut self.test.metrics.lock(), &tags);
     }
@@ -181,20 +194,27 @@ impl Vu {
     /// Records the bytes of an iteration, of `setup` or of `teardown`. As in k6, they are one sample, and not
     /// one for each request.
     pub(crate) fn record_bytes(&self) {
-        let [sent, received] = self.outbox.bytes.take().map(|bytes| bytes as f64);
-        self.record(&[(BuiltIn::DataSent, sent), (BuiltIn::DataReceived, received)]);
+        let bytes = self.outbox.bytes.take();
+        self.record(&[
+            (BuiltIn::DataSent, bytes.sent as f64),
+            (BuiltIn::DataReceived, bytes.received as f64),
+        ]);
     }
 
+    /// Submits the held requests tagged `together`, which then wait for those of the other VUs.
     fn arrive_at_meeting_points(&self) {
         let held = self.outbox.held.take();
         if !held.is_empty() {
             let scenario = self.iteration.get().map(|iteration| iteration.scenario);
-            self.test.report(scenario, self.id, Event::Waits(held));
+            self.test.report_to_meetings(scenario, self.id, Event::Waiting(held));
         }
     }
 
-    fn check(&self, now: Instant) -> Result<(), Interrupted> {
-        if now >= self.deadline.get() || (self.on_stop == OnStop::Interrupt && self.test.check().is_err()) {
+    /// Fails if the call is interrupted, after checking its deadline and whether the test has stopped.
+    fn check_not_interrupted(&self, now: Instant) -> Result<(), Interrupted> {
+        if now >= self.deadline.get()
+            || (self.on_stop == OnStop::Interrupt && self.test.check_not_stopped().is_err())
+        {
             self.is_interrupted.set(true);
         }
         if self.is_interrupted() { Err(Interrupted) } else { Ok(()) }

@@ -15,6 +15,8 @@ use crate::output::DASHBOARD;
 
 /// The variable that enables the dashboard, and the prefix of its settings' variables.
 pub(crate) const VARIABLE: &str = "K6_WEB_DASHBOARD";
+/// The key of the setting that [`VARIABLE`] itself holds: nothing follows the prefix.
+const ENABLED_KEY: &str = "";
 const DEFAULT_PORT: u16 = 5665;
 
 /// The parts of k6's dashboard settings that the caller must handle.
@@ -31,37 +33,17 @@ impl WebDashboard {
     /// Reads the variables, and takes the output `web-dashboard` out of the flags. Switches the dashboard on
     /// if they ask for it.
     pub fn take(args: &mut RunArgs) -> Self {
-        // Maps each setting's key to its name for warnings and its value.
-        let mut settings = BTreeMap::new();
-        for (name, value) in args.variables() {
-            if let Some(key) = name.strip_prefix(VARIABLE)
-                && !value.is_empty()
-            {
-                settings.insert(key.trim_start_matches('_').to_lowercase(), (name.clone(), value));
-            }
-        }
-        args.take_outputs_from_env_flag();
-        args.out = args.outputs();
-        for output in args.out.extract_if(.., |output| output.split('=').next() == Some(DASHBOARD)) {
-            settings.insert(String::new(), (DASHBOARD.to_owned(), "true".to_owned()));
-            let query = output.split_once('=').map_or("", |(_, query)| query);
-            for (key, value) in
-                query.split('&').filter(|it| !it.is_empty()).map(|it| it.split_once('=').unwrap_or((it, "")))
-            {
-                let value = percent_decode_str(value).decode_utf8_lossy().into_owned();
-                settings.insert(key.to_owned(), (format!("`{key}` of {DASHBOARD}"), value));
-            }
-        }
-
+        let mut settings = take_settings(args);
         let mut take =
-            |key: &str| settings.remove(key).map(|(_, value)| value).filter(|value| !value.is_empty());
-        let wanted = take("");
+            |key: &str| settings.remove(key).map(|setting| setting.value).filter(|value| !value.is_empty());
+        let enabled = take(ENABLED_KEY);
         let host = take("host");
         let port = take("port");
         let export = take("export");
-        let no_effect = settings.into_values().map(|(name, _)| format!("{name} has no effect"));
+        let no_effect = settings.into_values().map(|setting| format!("{} has no effect", setting.label));
         let mut warnings: Vec<_> = no_effect.collect();
-        match wanted.map(|word| word.to_lowercase()).as_deref() {
+
+        match enabled.map(|word| word.to_lowercase()).as_deref() {
             None => {}
             Some("false" | "f" | "0") => return Self::default(),
             Some("true" | "t" | "1") if args.dashboard => {}
@@ -70,8 +52,8 @@ impl WebDashboard {
                 Ok(Some(port)) => {
                     args.dashboard = true;
                     args.dashboard_port = port;
-                    let is_other = host.is_some_and(|host| host != "localhost" && host != "127.0.0.1");
-                    if is_other {
+                    let is_other_host = host.is_some_and(|host| host != "localhost" && host != "127.0.0.1");
+                    if is_other_host {
                         warnings.push("the dashboard listens only on 127.0.0.1".to_owned());
                     }
                 }
@@ -85,16 +67,51 @@ impl WebDashboard {
     }
 }
 
-/// As in k6, the port 0 is any free one, and -1 means that only the export is wanted.
-fn free_port(wanted: Option<&str>) -> Result<Option<u16>, String> {
+struct Setting {
+    /// How a warning refers to the setting.
+    label: String,
+    value: String,
+}
+
+/// Collects the settings by key, and removes the dashboard from `args.out`. `--out` overrides the variables.
+fn take_settings(args: &mut RunArgs) -> BTreeMap<String, Setting> {
+    let mut settings = BTreeMap::new();
+    for (name, value) in args.variables() {
+        if let Some(suffix) = name.strip_prefix(VARIABLE)
+            && !value.is_empty()
+        {
+            let key = suffix.trim_start_matches('_').to_lowercase();
+            settings.insert(key, Setting { label: name, value });
+        }
+    }
+
+    args.take_outputs_from_env_flag();
+    args.out = args.outputs();
+    for output in args.out.extract_if(.., |output| output.split('=').next() == Some(DASHBOARD)) {
+        let enabled = Setting { label: DASHBOARD.to_owned(), value: "true".to_owned() };
+        settings.insert(ENABLED_KEY.to_owned(), enabled);
+
+        let query = output.split_once('=').map_or("", |(_, query)| query);
+        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+            let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+            let value = percent_decode_str(value).decode_utf8_lossy().into_owned();
+            settings.insert(key.to_owned(), Setting { label: format!("`{key}` of {DASHBOARD}"), value });
+        }
+    }
+    settings
+}
+
+/// Checks that the requested port is free, and returns it. As in k6, 0 picks any free port, and -1 gives
+/// `None`: the page is exported without a live dashboard.
+fn free_port(requested: Option<&str>) -> Result<Option<u16>, String> {
     let advice = format!("set {VARIABLE}_PORT to a free port, or to -1 for no dashboard");
-    let port = match wanted.map(str::trim) {
+    let port = match requested.map(str::trim) {
         None => DEFAULT_PORT,
         Some("-1") => return Ok(None),
         Some(text) => text.parse().map_err(|_| format!("`{text:.20}` is not a port; {advice}"))?,
     };
     let address = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).and_then(|listener| listener.local_addr());
     address
-        .map(|it| Some(it.port()))
+        .map(|address| Some(address.port()))
         .map_err(|error| format!("cannot listen on port {port} ({error}); {advice}"))
 }

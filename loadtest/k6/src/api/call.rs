@@ -20,6 +20,7 @@ use crate::limits;
 use crate::vu::{Interrupted, Vu};
 
 pub(crate) struct Call<'js> {
+    /// The virtual user whose script makes the call.
     pub(crate) vu: Rc<Vu>,
     pub(crate) ctx: Ctx<'js>,
     pub(super) this: Value<'js>,
@@ -41,27 +42,29 @@ impl<'js> Call<'js> {
         }
     }
 
-    pub(super) fn arg(&self, at: usize) -> Value<'js> {
-        self.args.get(at).cloned().unwrap_or_else(|| Value::new_undefined(self.ctx.clone()))
+    /// Returns an argument, or `undefined` if it is missing.
+    pub(super) fn arg(&self, index: usize) -> Value<'js> {
+        self.args.get(index).cloned().unwrap_or_else(|| Value::new_undefined(self.ctx.clone()))
     }
 
     /// Returns an argument as a string, which is empty if the argument is missing.
-    pub(super) fn text(&self, at: usize) -> Result<String> {
-        non_nullish(self.arg(at)).as_ref().map_or(Ok(String::new()), text)
+    pub(super) fn text(&self, index: usize) -> Result<String> {
+        non_nullish(self.arg(index)).as_ref().map_or(Ok(String::new()), text)
     }
 
-    pub(super) fn number(&self, at: usize) -> Result<f64> {
-        Ok(self.arg(at).get::<Coerced<f64>>()?.0)
+    pub(super) fn number(&self, index: usize) -> Result<f64> {
+        Ok(self.arg(index).get::<Coerced<f64>>()?.0)
     }
 
     /// Converts a numeric argument in this `unit` to a duration. A negative number or NaN counts as 0.
-    pub(super) fn time(&self, at: usize, unit: Duration) -> Result<Duration> {
-        let seconds = self.number(at)?.max(0.0) * unit.as_secs_f64();
+    pub(super) fn time(&self, index: usize, unit: Duration) -> Result<Duration> {
+        let seconds = self.number(index)?.max(0.0) * unit.as_secs_f64();
         Ok(Duration::from_secs_f64(seconds.min(limits::DURATION.as_secs_f64())))
     }
 
-    pub(super) fn json(&self, at: usize) -> Result<serde_json::Value> {
-        to_json(&self.arg(at))?.as_deref().unwrap_or("null").parse().map_err(|error| self.error(error))
+    pub(super) fn json(&self, index: usize) -> Result<serde_json::Value> {
+        let json = to_json(&self.arg(index))?;
+        json.as_deref().unwrap_or("null").parse().map_err(|error| self.error(error))
     }
 
     pub(crate) fn to_js(&self, value: impl IntoJs<'js>) -> Result<Value<'js>> {
@@ -75,12 +78,13 @@ impl<'js> Call<'js> {
 
 /// Functions and objects for the script.
 impl<'js> Call<'js> {
+    /// Wraps a Rust closure as a JavaScript function, which throws if the virtual user has been interrupted.
     pub(super) fn function(&self, body: impl Fn(&Self) -> Result<Value<'js>> + 'js) -> Result<Function<'js>> {
         let vu = Rc::clone(&self.vu);
         Function::new(
             self.ctx.clone(),
-            move |ctx: Ctx<'js>, this: This<Value<'js>>, args: Rest<Value<'js>>| {
-                let call = Self { vu: Rc::clone(&vu), ctx, this: this.0, args: args.0 };
+            move |ctx: Ctx<'js>, This(this): This<Value<'js>>, Rest(args): Rest<Value<'js>>| {
+                let call = Self { vu: Rc::clone(&vu), ctx, this, args };
                 call.check_not_interrupted()?;
                 body(&call)
             },
@@ -105,12 +109,13 @@ impl<'js> Call<'js> {
     pub(super) fn add_getters(&self, object: &Object<'js>, getters: &Functions) -> Result<()> {
         for &(name, body) in getters {
             let vu = Rc::clone(&self.vu);
-            object
-                .prop(name, Accessor::from(move |ctx: Ctx<'js>| body(&Self::new(&vu, &ctx))).enumerable())?;
+            let get = move |ctx: Ctx<'js>| body(&Self::new(&vu, &ctx));
+            object.prop(name, Accessor::from(get).enumerable())?;
         }
         Ok(())
     }
 
+    /// Adds properties that stop the test when they are read.
     pub(super) fn add_unsupported_members(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
         for &name in names {
             let vu = Rc::clone(&self.vu);
@@ -121,6 +126,7 @@ impl<'js> Call<'js> {
         Ok(())
     }
 
+    /// Adds methods that stop the test when they are called.
     pub(super) fn add_unsupported(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
         for &name in names {
             object.set(name, self.function(move |call| Err(call.unsupported(format!("`{name}()`"))))?)?;
@@ -155,20 +161,21 @@ impl<'js> Call<'js> {
     /// Returns the file of each frame, the innermost first.
     pub(super) fn files_on_stack(&self) -> Result<Vec<String>> {
         // A stack has only ten frames by default.
-        let class: Object = self.ctx.globals().get("Error")?;
-        let limit: Value = class.get("stackTraceLimit")?;
-        class.set("stackTraceLimit", i32::MAX)?;
+        let error_class: Object = self.ctx.globals().get("Error")?;
+        let limit: Value = error_class.get("stackTraceLimit")?;
+        error_class.set("stackTraceLimit", i32::MAX)?;
         let stack = self.stack();
-        class.set("stackTraceLimit", limit)?;
-        Ok(stack_locations(&stack)
-            .filter_map(|location| location.rsplitn(3, ':').last())
-            .map(str::to_owned)
-            .collect())
+        error_class.set("stackTraceLimit", limit)?;
+
+        // Strip `:line:column` from the right, because a file name may contain colons.
+        let files = stack_locations(&stack).filter_map(|location| location.rsplitn(3, ':').last());
+        Ok(files.map(str::to_owned).collect())
     }
 }
 
 /// Errors.
 impl Call<'_> {
+    /// Throws a JavaScript `Error`, which the script can catch.
     pub(super) fn error(&self, message: impl Display) -> Error {
         Exception::throw_message(&self.ctx, &message.to_string())
     }
@@ -179,6 +186,7 @@ impl Call<'_> {
         self.stop(Exit::Script, format!("{what} is not supported"))
     }
 
+    /// Stops the test with the script's current location, and returns the error that ends this call.
     pub(super) fn stop(&self, exit: Exit, why: String) -> Error {
         self.vu.stop(exit.because(format!("{}: {why}", self.location())));
         Interrupted.into()
@@ -192,6 +200,7 @@ impl Call<'_> {
         if self.vu.is_interrupted() { Err(Interrupted.into()) } else { Ok(()) }
     }
 
+    /// Throws unless the script is in k6's init context, which is its top-level code.
     pub(super) fn only_in_init(&self, what: &str) -> Result<()> {
         if self.vu.is_in_init.get() {
             return Ok(());
@@ -206,6 +215,7 @@ impl Call<'_> {
         Err(self.error(format!("{what} does not work in the init context: move it into a function")))
     }
 
+    /// Stops the test if one more timer or asynchronous request would exceed the limit.
     pub(super) fn check_room_for_event(&self) -> Result<()> {
         if self.vu.events.borrow().pending() < limits::PENDING_EVENTS {
             return Ok(());
@@ -220,6 +230,7 @@ impl Call<'_> {
         Exception::from_message(self.ctx.clone(), "").ok().and_then(|error| error.stack()).unwrap_or_default()
     }
 
+    /// Returns `file:line:column` of the calling code, or else the script's path.
     fn location(&self) -> String {
         stack_locations(&self.stack()).next().unwrap_or(&self.vu.test.sources.main).to_owned()
     }
@@ -233,10 +244,14 @@ impl From<Interrupted> for Error {
 
 /// Returns `file:line:column` of each frame of a stack, the innermost first.
 pub(crate) fn stack_locations(stack: &str) -> impl Iterator<Item = &str> {
+    // A frame is `at function (location)` or `at location`. Native frames have no line number.
     let frames = stack.lines().filter_map(|line| line.trim().strip_prefix("at "));
     frames
         .map(|frame| {
-            frame.strip_suffix(')').and_then(|frame| frame.split_once(" (")).map_or(frame, |parts| parts.1)
+            frame
+                .strip_suffix(')')
+                .and_then(|frame| frame.split_once(" ("))
+                .map_or(frame, |(_, location)| location)
         })
         .filter(|location| location.ends_with(|c: char| c.is_ascii_digit()))
 }
@@ -250,10 +265,12 @@ pub(super) fn is_truthy(value: &Value) -> Result<bool> {
     Ok(value.get::<Coerced<bool>>()?.0)
 }
 
+/// Coerces a value to a string.
 pub(super) fn text(value: &Value) -> Result<String> {
     value.get::<Coerced<rquickjs::String>>()?.0.to_string_lossy()
 }
 
+/// Calls `JSON.stringify`. `None` stands for `undefined`.
 pub(crate) fn to_json(value: &Value) -> Result<Option<String>> {
     value.ctx().json_stringify(value)?.map(|json| json.to_string()).transpose()
 }
@@ -291,9 +308,11 @@ pub(crate) fn bytes(value: &Value) -> Result<Vec<u8>> {
     if !is_binary(value)? {
         return Err(Exception::throw_type(value.ctx(), "expected a string or an ArrayBuffer"));
     }
-    // Reading the engine's memory directly would need `unsafe`.
-    let array: TypedArray<u8> =
-        value.ctx().globals().get::<_, Constructor>("Uint8Array")?.construct((value,))?;
-    let encoded: String = array.as_object().get::<_, Function>("toBase64")?.call((This(array.clone()),))?;
+
+    // Copy the bytes out as Base64, because reading the engine's memory directly would need `unsafe`.
+    let array_class: Constructor = value.ctx().globals().get("Uint8Array")?;
+    let array: TypedArray<u8> = array_class.construct((value,))?;
+    let to_base64: Function = array.as_object().get("toBase64")?;
+    let encoded: String = to_base64.call((This(array.clone()),))?;
     BASE64_STANDARD.decode(encoded).map_err(|error| Exception::throw_message(value.ctx(), &error.to_string()))
 }

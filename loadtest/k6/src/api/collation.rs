@@ -22,28 +22,37 @@ pub(super) fn install(call: &Call) -> Result<()> {
 }
 
 fn compare<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    let wrong = || Exception::throw_type(&call.ctx, "localeCompare() needs a string");
-    let this = non_nullish(call.this.clone()).ok_or_else(wrong)?;
-    let left = key(&text(&this)?);
-    let right = key(&text(&call.arg(0))?);
+    let type_error = || Exception::throw_type(&call.ctx, "localeCompare() needs a string");
+    let receiver = non_nullish(call.this.clone()).ok_or_else(type_error)?;
+    let left = sort_key(&text(&receiver)?);
+    let right = sort_key(&text(&call.arg(0))?);
     // As a number, an `Ordering` is -1, 0 or 1, which is what JavaScript expects.
     call.to_js(left.cmp(&right) as i32)
 }
 
-/// Returns the sort key: base letters first, then accents, then case, with lowercase before uppercase.
-fn key(text: &str) -> [Vec<usize>; 3] {
-    let mut letters = Vec::new();
-    let mut accents = Vec::new();
-    let mut cases = Vec::new();
+/// The derived order compares the fields in turn, so accents and case only break ties.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct SortKey {
+    /// The rank of each base character, ignoring its case.
+    letters: Vec<usize>,
+    /// 0 for each base character, followed by the ranks of its accents.
+    accents: Vec<usize>,
+    /// Lowercase sorts before uppercase.
+    is_uppercase: Vec<bool>,
+}
+
+fn sort_key(text: &str) -> SortKey {
+    let mut key = SortKey::default();
+    // NFD splits an accented letter into its base letter and combining accents.
     for character in text.nfd() {
         if let Some(accent) = ACCENTS.find(character) {
-            accents.push(accent + 1);
+            key.accents.push(accent + 1);
             continue;
         }
-        let small = character.to_lowercase().next().unwrap_or(character);
-        letters.push(PUNCTUATION.find(character).unwrap_or(PUNCTUATION.len() + small as usize));
-        accents.push(0);
-        cases.push(if small == character { 0 } else { 1 });
+        let lowercase = character.to_lowercase().next().unwrap_or(character);
+        key.letters.push(PUNCTUATION.find(character).unwrap_or(PUNCTUATION.len() + lowercase as usize));
+        key.accents.push(0);
+        key.is_uppercase.push(lowercase != character);
     }
-    [letters, accents, cases]
+    key
 }

@@ -1,5 +1,5 @@
-//! CommonJS and UMD files. As in k6, such a file is the body of a strict function with `module` and
-//! `exports`.
+//! Loads CommonJS and UMD files, which the engine does not support itself. As in k6, such a file is the body
+//! of a strict function with the parameters `module` and `exports`.
 
 use std::fmt::Write as _;
 
@@ -27,6 +27,7 @@ pub(crate) fn forget_modules<'js>(ctx: &Ctx<'js>) {
     let _ = ctx.remove_userdata::<Object<'js>>();
 }
 
+/// Compiles a file as a function of `module` and `exports`, without running it.
 pub(super) fn compile<'js>(call: &Call<'js>, path: &str) -> Result<Function<'js>> {
     // No line break comes before the source, so that errors show the line numbers of the file.
     call.compile(path, format!("(function (module, exports) {{{}\n}})", call.source(path)?))
@@ -47,7 +48,9 @@ pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
             return Err(error);
         }
     }
-    let exports = non_nullish(modules.get::<_, Object>(path)?.get("exports")?)
+
+    let module: Object = modules.get(path)?;
+    let exports = non_nullish(module.get("exports")?)
         .ok_or_else(|| call.error(format!("{path}: `module.exports` must not be null or undefined")))?;
     // JavaScript's `Object(x)` returns an object as it is, and wraps a primitive such as a number.
     let to_object: Function = call.ctx.globals().get("Object")?;
@@ -58,24 +61,28 @@ pub(super) fn run<'js>(call: &Call<'js>, path: &str) -> Result<Object<'js>> {
 pub(super) fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     let linking = &call.vu.test.sources.linking;
     let version = linking.version();
+
+    // The wrapper exports each name that is known so far. `bind.js` keeps its value up to date.
     let mut source = "const all = import.meta.run();".to_owned();
-    for (at, name) in linking.names(path).iter().enumerate() {
+    for (index, name) in linking.names(path).iter().enumerate() {
         let name = json!(name);
         // For example: let v0; export { v0 as "buy" }; import.meta.bind(all, "buy", (v) => v0 = v);
         let _ = write!(
             source,
-            "let v{at}; export {{ v{at} as {name} }}; import.meta.bind(all, {name}, (v) => v{at} = v);"
+            "let v{index}; export {{ v{index} as {name} }}; \
+             import.meta.bind(all, {name}, (v) => v{index} = v);"
         );
     }
     let module = Module::declare(call.ctx.clone(), path, source)?;
+
     let path = path.to_owned();
     let run_file = call.function(move |call| {
         let exports = run(call, &path)?;
         let linking = &call.vu.test.sources.linking;
         linking.add_all_names(&path, exports.keys().flatten());
         if linking.version() != version {
-            // The module was declared without some exports. `load` sees the new version, ignores this
-            // error, and starts again with a new engine.
+            // The module was declared without some exports. `script::load` sees the new version,
+            // ignores this error, and starts again with a new engine.
             return Err(call.error(format!("the exports of {path} are known only now")));
         }
         call.to_js(exports)

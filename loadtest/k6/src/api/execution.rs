@@ -1,5 +1,6 @@
-//! The module `k6/execution`. A test runs in one process, so each `…InInstance` value equals its `…InTest`
-//! counterpart.
+//! The module `k6/execution`, which tells a script about its virtual user (VU), its scenario and the test.
+//!
+//! A test runs in one process, so each `…InInstance` value equals its `…InTest` counterpart.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::UNIX_EPOCH;
@@ -13,12 +14,12 @@ use crate::metrics::ms;
 use crate::options::Scenario;
 use crate::vu::{Iteration, Vu};
 
-const VU: &Functions = &[
+const VU_GETTERS: &Functions = &[
     ("idInTest", |call| call.to_js(vu(call)?.id)),
     ("idInInstance", |call| call.to_js(vu(call)?.id)),
-    ("iterationInInstance", |call| call.to_js(vu(call)?.iteration.get().unwrap_or_default().of_vu)),
+    ("iterationInInstance", |call| call.to_js(vu(call)?.iteration.get().unwrap_or_default().number_in_vu)),
     ("iterationInScenario", |call| {
-        call.to_js(vu(call)?.iteration.get().unwrap_or_default().of_vu_in_scenario)
+        call.to_js(vu(call)?.iteration.get().unwrap_or_default().number_in_vu_and_scenario)
     }),
     ("tags", tags),
     ("metrics", |call| {
@@ -30,22 +31,23 @@ const VU: &Functions = &[
     }),
 ];
 
-const SCENARIO: &Functions = &[
+const SCENARIO_GETTERS: &Functions = &[
     ("name", |call| call.to_js(&scenario(call)?.name)),
     ("executor", |call| call.to_js(&scenario(call)?.executor_name)),
-    ("iterationInTest", |call| call.to_js(running(call)?.0.of_scenario)),
-    ("iterationInInstance", |call| call.to_js(running(call)?.0.of_scenario)),
+    ("iterationInTest", iteration_number),
+    ("iterationInInstance", iteration_number),
     ("startTime", |call| {
-        let start = running(call)?.1.start_date + scenario(call)?.start;
+        let (_, load) = current_iteration(call)?;
+        let start = load.start_date + scenario(call)?.start;
         call.to_js(start.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as f64)
     }),
     ("progress", |call| {
-        let (iteration, load) = running(call)?;
+        let (iteration, load) = current_iteration(call)?;
         call.to_js(load.progress(&call.vu.test.options().scenarios, iteration.scenario))
     }),
 ];
 
-const INSTANCE: &Functions = &[
+const INSTANCE_GETTERS: &Functions = &[
     ("iterationsCompleted", |call| call.to_js(vu(call)?.test.counts.completed.load(Relaxed))),
     ("iterationsInterrupted", |call| call.to_js(vu(call)?.test.counts.interrupted.load(Relaxed))),
     ("vusActive", |call| call.to_js(vu(call)?.test.counts.active_vus.load(Relaxed))),
@@ -53,12 +55,17 @@ const INSTANCE: &Functions = &[
     ("currentTestRunDuration", |call| call.to_js(ms(vu(call)?.test.elapsed()))),
 ];
 
-const TEST: &Functions =
+const TEST_GETTERS: &Functions =
     &[("options", |call| call.ctx.json_parse(vu(call)?.test.options().json.to_string()))];
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     let module = Object::new(call.ctx.clone())?;
-    for (name, getters) in [("vu", VU), ("scenario", SCENARIO), ("instance", INSTANCE), ("test", TEST)] {
+    for (name, getters) in [
+        ("vu", VU_GETTERS),
+        ("scenario", SCENARIO_GETTERS),
+        ("instance", INSTANCE_GETTERS),
+        ("test", TEST_GETTERS),
+    ] {
         let object = Object::new(call.ctx.clone())?;
         call.add_getters(&object, getters)?;
         module.set(name, object)?;
@@ -67,12 +74,20 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     Ok(module)
 }
 
+/// Returns the current iteration's number among all iterations of its scenario.
+fn iteration_number<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let (iteration, _) = current_iteration(call)?;
+    call.to_js(iteration.number_in_scenario)
+}
+
+/// `test.abort(message)` stops the test at once. The message is optional.
 fn abort<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let message = format!("test aborted: {}", call.text(0)?);
     call.vu.has_aborted.set(true);
     Err(call.stop(Exit::Aborted, message.trim_end_matches(": ").to_owned()))
 }
 
+/// `test.fail(message)` lets the test continue, but makes it fail at the end.
 fn fail<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.vu.test.is_marked_failed.store(true, Relaxed);
     call.vu.test.log("ERRO", format!("test marked as failed: {}", call.text(0)?));
@@ -83,7 +98,10 @@ fn fail<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 fn tags<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let traps = call.object(&[
         ("get", |call| {
-            let name = if call.arg(1).is_string() { call.text(1)? } else { return call.to_js(()) };
+            if !call.arg(1).is_string() {
+                return call.to_js(());
+            }
+            let name = call.text(1)?;
             call.to_js(call.vu.tags.borrow().get(&name))
         }),
         ("set", |call| {
@@ -101,17 +119,19 @@ fn tags<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.proxy(tags, traps)
 }
 
+/// Returns the calling VU. Throws in the script's init code.
 fn vu<'a>(call: &'a Call) -> Result<&'a Vu> {
     call.not_in_init("k6/execution")?;
     Ok(&call.vu)
 }
 
-fn running<'a>(call: &'a Call) -> Result<(Iteration, &'a Load)> {
+/// Returns the VU's iteration and the state of the running scenarios. Throws outside an iteration.
+fn current_iteration<'a>(call: &'a Call) -> Result<(Iteration, &'a Load)> {
     let running = call.vu.iteration.get().zip(call.vu.test.load.get());
     running.ok_or_else(|| call.error("`scenario` of k6/execution works only in an iteration"))
 }
 
 fn scenario<'a>(call: &'a Call) -> Result<&'a Scenario> {
-    let (iteration, _) = running(call)?;
+    let (iteration, _) = current_iteration(call)?;
     Ok(&call.vu.test.options().scenarios[iteration.scenario])
 }

@@ -1,4 +1,6 @@
-//! The module `k6/http`.
+//! The module `k6/http`: blocking, asynchronous and batched requests.
+//!
+//! `params` reads the arguments, a [`Transfer`] performs the request, and `response` builds the result.
 
 use std::collections::VecDeque;
 
@@ -9,19 +11,21 @@ use super::{body, cookies, params, response};
 use crate::events::AsyncRequest;
 use crate::http::Jar;
 use crate::limits;
+use crate::options::HttpOptions;
 use crate::transfer::{Params, Transfer};
+use crate::vu::Vu;
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[
         ("get", |call| request(call, "GET", [call.arg(0), call.to_js(())?, call.arg(1)])),
         ("head", |call| request(call, "HEAD", [call.arg(0), call.to_js(())?, call.arg(1)])),
-        ("post", |call| request(call, "POST", three_from(call, 0))),
-        ("put", |call| request(call, "PUT", three_from(call, 0))),
-        ("patch", |call| request(call, "PATCH", three_from(call, 0))),
-        ("del", |call| request(call, "DELETE", three_from(call, 0))),
-        ("options", |call| request(call, "OPTIONS", three_from(call, 0))),
-        ("query", |call| request(call, "QUERY", three_from(call, 0))),
-        ("request", |call| request(call, &call.text(0)?, three_from(call, 1))),
+        ("post", |call| request(call, "POST", request_args(call, 0))),
+        ("put", |call| request(call, "PUT", request_args(call, 0))),
+        ("patch", |call| request(call, "PATCH", request_args(call, 0))),
+        ("del", |call| request(call, "DELETE", request_args(call, 0))),
+        ("options", |call| request(call, "OPTIONS", request_args(call, 0))),
+        ("query", |call| request(call, "QUERY", request_args(call, 0))),
+        ("request", |call| request(call, &call.text(0)?, request_args(call, 1))),
         ("asyncRequest", async_request),
         ("batch", batch),
         ("url", url),
@@ -39,10 +43,12 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     ])
 }
 
-fn three_from<'js>(call: &Call<'js>, first: usize) -> [Value<'js>; 3] {
-    std::array::from_fn(|at| call.arg(first + at))
+/// Returns the arguments `(url, body, params)`, which start at the index `first`.
+fn request_args<'js>(call: &Call<'js>, first: usize) -> [Value<'js>; 3] {
+    std::array::from_fn(|index| call.arg(first + index))
 }
 
+/// Sends a request, and blocks the virtual user until it has finished.
 fn request<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Value<'js>> {
     let params = params::read(call, method, args)?;
     let is_blocking = call.vu.events.borrow().requests.is_empty();
@@ -54,13 +60,13 @@ fn request<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result
     response(call, transfer)
 }
 
+/// `http.asyncRequest(method, url, body, params)` returns a promise, which the event loop settles.
 fn async_request<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.check_room_for_event()?;
-    let transfer = Transfer::start(
-        &call.vu.test,
-        &call.vu.outbox,
-        params::read(call, &call.text(0)?, three_from(call, 1))?,
-    );
+    let method = call.text(0)?;
+    let params = params::read(call, &method, request_args(call, 1))?;
+    let transfer = Transfer::start(&call.vu.test, &call.vu.outbox, params);
+
     let (promise, resolve, reject) = call.ctx.promise()?;
     let resolve = Persistent::save(&call.ctx, resolve);
     let reject = Persistent::save(&call.ctx, reject);
@@ -83,70 +89,85 @@ fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
         responses.set(&key, ())?;
         queue.push_back((key, batch_item(call, request)?));
     }
-    let vu = &call.vu;
-    let options = &call.vu.test.options().http;
-    let mut open: Vec<(String, Transfer)> = Vec::new();
-    let mut ended = Vec::new();
-    while !(queue.is_empty() && open.is_empty()) {
-        let has_room = |params: &Params| {
-            // Requests for a meeting point must be sent together, so the batch limits do not apply.
-            if params.meeting_point().is_some() {
-                return open.len() < limits::PENDING_EVENTS;
-            }
-            let url = &params.url;
-            let to_host =
-                open.iter().filter(|(_, other)| other.first_url.split('/').nth(2) == url.split('/').nth(2));
-            open.len() < options.batch && to_host.count() < options.batch_per_host
-        };
-        let next = queue.iter().position(|(_, params)| has_room(params)).and_then(|at| queue.remove(at));
-        if let Some((key, params)) = next {
-            open.push((key, Transfer::start(&vu.test, &vu.outbox, params)));
-            continue;
-        }
-        let waited = vu.wait(None, || {
-            let before = ended.len();
-            ended.extend(open.extract_if(.., |(_, transfer)| transfer.advance(&vu.test)));
-            ended.len() > before
-        });
-        if let Err(interrupted) = waited {
-            for (_, transfer) in open {
-                transfer.cancel(&vu.test);
-            }
-            return Err(interrupted.into());
-        }
-    }
-    for (key, transfer) in ended {
+
+    for (key, transfer) in run_batch(&call.vu, queue)? {
         responses.set(key, response(call, transfer)?)?;
     }
     call.to_js(responses)
 }
 
+/// Runs the keyed requests of a batch within its concurrency limits. Returns them in order of completion.
+fn run_batch(vu: &Vu, mut queue: VecDeque<(String, Params)>) -> Result<Vec<(String, Transfer)>> {
+    let options = &vu.test.options().http;
+    let mut in_flight: Vec<(String, Transfer)> = Vec::new();
+    let mut finished = Vec::new();
+    while !queue.is_empty() || !in_flight.is_empty() {
+        let startable = queue.iter().position(|(_, params)| can_start(params, &in_flight, options));
+        if let Some((key, params)) = startable.and_then(|index| queue.remove(index)) {
+            in_flight.push((key, Transfer::start(&vu.test, &vu.outbox, params)));
+            continue;
+        }
+
+        // No further request can start, so wait until one finishes.
+        let wait_result = vu.wait(None, || {
+            let finished_before = finished.len();
+            finished.extend(in_flight.extract_if(.., |(_, transfer)| transfer.advance(&vu.test)));
+            finished.len() > finished_before
+        });
+        if let Err(interrupted) = wait_result {
+            for (_, transfer) in in_flight {
+                transfer.cancel(&vu.test);
+            }
+            return Err(interrupted.into());
+        }
+    }
+    Ok(finished)
+}
+
+/// Whether the limits allow a batch to start this request now.
+fn can_start(params: &Params, in_flight: &[(String, Transfer)], options: &HttpOptions) -> bool {
+    // Requests tagged `together` must be sent at once, so the batch limits do not apply.
+    if params.meeting_point().is_some() {
+        return in_flight.len() < limits::PENDING_EVENTS;
+    }
+    let to_same_host = in_flight.iter().filter(|(_, other)| host(&other.first_url) == host(&params.url));
+    in_flight.len() < options.batch && to_same_host.count() < options.batch_per_host
+}
+
+/// Returns the `host:port` part of `scheme://host:port/path`.
+fn host(url: &str) -> Option<&str> {
+    url.split('/').nth(2)
+}
+
 /// Reads a URL, `[method, url, body, params]`, or an object with these four members.
 fn batch_item<'js>(call: &Call<'js>, item: Value<'js>) -> Result<Params> {
+    // An object with `clean_url` is a URL from `http.url`.
     let parts = match item.as_object() {
         Some(parts) if !parts.contains_key("clean_url")? => parts,
         _ => return params::read(call, "GET", [item, call.to_js(())?, call.to_js(())?]),
     };
+
     let keys = if item.is_array() { ["0", "1", "2", "3"] } else { ["method", "url", "body", "params"] };
-    let [method, url, body, rest] = keys.map(|key| parts.get::<_, Value>(key));
+    let [method, url, body, settings] = keys.map(|key| parts.get::<_, Value>(key));
     let mut method = method?.get::<Option<String>>()?.unwrap_or_else(|| "GET".to_owned());
     // k6 uppercases the method only in the object form.
     if !item.is_array() {
         method.make_ascii_uppercase();
     }
-    params::read(call, &method, [url?, body?, rest?])
+    params::read(call, &method, [url?, body?, settings?])
 }
 
 /// `http.url`, a tagged template function. All URLs from one template share a name in the metrics.
 fn url<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let parts: Vec<String> = call.arg(0).get()?;
     let mut url = String::new();
-    for (at, part) in parts.iter().enumerate() {
+    for (index, part) in parts.iter().enumerate() {
         url += part;
-        if let Some(value) = call.args.get(at + 1) {
+        if let Some(value) = call.args.get(index + 1) {
             url += &text(value)?;
         }
     }
+
     let object = Object::new(call.ctx.clone())?;
     object.set("name", parts.join("${}"))?;
     object.set("url", &url)?;

@@ -14,7 +14,7 @@ use crate::sources;
 use crate::vu::Vu;
 
 /// The name suffix of the synthetic module through which `require` imports an ES module.
-const IMPORTER: &str = " (require)";
+const IMPORTER_SUFFIX: &str = " (require)";
 
 /// The engine's module resolver and loader.
 pub(crate) struct Imports(pub(crate) Rc<Vu>);
@@ -29,11 +29,10 @@ impl Resolver for Imports {
     ) -> Result<String> {
         let call = Call::new(&self.0, ctx);
         let sources = &self.0.test.sources;
-        let module = find(&call, base, name)
+        let module = resolve_name(&call, base, name)
             .map_err(|why| call.error(format!("{}: {why}", sources.locate(&[name]))))?;
-        sources
-            .linking
-            .add_import(base, &module, || base.ends_with(IMPORTER) || sources.imports_with_star(base, name));
+        let has_star = || base.ends_with(IMPORTER_SUFFIX) || sources.imports_with_star(base, name);
+        sources.linking.add_import(base, &module, has_star);
         Ok(module)
     }
 }
@@ -46,10 +45,10 @@ impl Loader for Imports {
         _: Option<ImportAttributes<'js>>,
     ) -> Result<Module<'js>> {
         let call = Call::new(&self.0, ctx);
-        match format(&call, name) {
+        match detect_format(&call, name) {
             Format::BuiltIn => modules::declare(&call, name),
             Format::CommonJs => commonjs::declare(&call, name),
-            Format::EsModule => declare(&call, name),
+            Format::EsModule => declare_es_module(&call, name),
         }
     }
 }
@@ -57,11 +56,11 @@ impl Loader for Imports {
 /// Starts the script. Returns its exports, and a promise if its init code may still be waiting.
 pub(crate) fn run_main<'js>(call: &Call<'js>) -> Result<(Object<'js>, Option<Promise<'js>>)> {
     let main = call.vu.test.sources.main.as_str();
-    if format(call, main) == Format::CommonJs {
+    if detect_format(call, main) == Format::CommonJs {
         return Ok((commonjs::run(call, main)?, None));
     }
     let (module, evaluated) =
-        declare(call, main)?.eval().map_err(|error| record_missing_export(call, error))?;
+        declare_es_module(call, main)?.eval().map_err(|error| record_missing_export(call, error))?;
     Ok((module.namespace()?, Some(evaluated)))
 }
 
@@ -75,6 +74,7 @@ pub(super) fn running_file(call: &Call) -> Result<String> {
     Ok(file.unwrap_or_else(|| call.vu.test.sources.main.clone()))
 }
 
+/// The global `require(name)`, which loads a module of any format synchronously.
 pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.only_in_init("require()")?;
     let name = call.text(0)?;
@@ -82,24 +82,25 @@ pub(super) fn require<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let base = files.first().unwrap_or(&call.vu.test.sources.main);
     // A library may probe for a Node.js module inside `try`, so that error is catchable. But k6 would load
     // its own modules and URLs, so failing to load one of those stops the test.
-    let k6_has_it = name.starts_with("k6/") || name.starts_with("https://");
-    let module = find(call, base, &name)
-        .map_err(|why| if k6_has_it { call.stop(Exit::Script, why) } else { call.error(why) })?;
+    let is_loadable_by_k6 = name.starts_with("k6/") || name.starts_with("https://");
+    let module = resolve_name(call, base, &name)
+        .map_err(|why| if is_loadable_by_k6 { call.stop(Exit::Script, why) } else { call.error(why) })?;
 
+    // While the module runs, `running_file` must skip the frames that are on the stack now.
     let state = commonjs::state(call)?;
     let outer_frames: Value = state.get("outerFrames")?;
     state.set("outerFrames", files.len())?;
-    let exports = match format(call, &module) {
+    let exports = match detect_format(call, &module) {
         Format::CommonJs => commonjs::run(call, &module),
         Format::EsModule => import_now(call, base, &name, &module, &files),
         Format::BuiltIn => import_now(call, base, &name, &module, &[])
-            .and_then(|all| Ok(all.get::<_, Option<Object>>("default")?.unwrap_or(all))),
+            .and_then(|namespace| Ok(namespace.get::<_, Option<Object>>("default")?.unwrap_or(namespace))),
     };
     state.set("outerFrames", outer_frames)?;
     call.to_js(exports?)
 }
 
-fn declare<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
+fn declare_es_module<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     let source = call.source(path)?;
     let module = Module::declare(call.ctx.clone(), path, source.as_bytes())?;
     // Libraries use `import.meta.resolve` for paths relative to themselves. Other modules skip its cost.
@@ -124,20 +125,22 @@ fn import_now<'js>(
     running: &[String],
 ) -> Result<Object<'js>> {
     let source = format!("export * as all from {};", json!(name));
-    let importer = Module::declare(call.ctx.clone(), format!("{base}{IMPORTER}"), source)?;
+    let importer = Module::declare(call.ctx.clone(), format!("{base}{IMPORTER_SUFFIX}"), source)?;
+
     // The engine cannot link a module while that module runs.
-    let needed = call.vu.test.sources.linking.with_imports(module);
-    if let Some(file) = running.iter().find(|file| needed.contains(*file)) {
+    let dependencies = call.vu.test.sources.linking.transitive_imports(module);
+    if let Some(file) = running.iter().find(|file| dependencies.contains(*file)) {
         return Err(call.unsupported(format!("`require('{name}')` in a cycle of imports with {file}")));
     }
+
     let (importer, evaluated) = importer.eval().map_err(|error| record_missing_export(call, error))?;
-    let waits = || Err(call.error(format!("{module} has `await` at its top level: use `import`")));
-    evaluated.result::<Value>().unwrap_or_else(waits)?;
+    let still_pending = || Err(call.error(format!("{module} has `await` at its top level: use `import`")));
+    evaluated.result::<Value>().unwrap_or_else(still_pending)?;
     importer.get("all")
 }
 
 /// Returns a module's canonical name, or the reason why it cannot be loaded.
-fn find(call: &Call, base: &str, name: &str) -> std::result::Result<String, String> {
+fn resolve_name(call: &Call, base: &str, name: &str) -> std::result::Result<String, String> {
     if modules::is_built_in(name) {
         return Ok(name.to_owned());
     }
@@ -145,6 +148,7 @@ fn find(call: &Call, base: &str, name: &str) -> std::result::Result<String, Stri
         let path = sources::resolve_relative(base, name);
         return call.vu.test.sources.module(&path).map(|_| path);
     }
+
     let advice = match name {
         _ if name.contains("://") => format!(": {}", modules::download_advice(name)),
         _ if name.starts_with("k6/") => String::new(),
@@ -153,7 +157,8 @@ fn find(call: &Call, base: &str, name: &str) -> std::result::Result<String, Stri
     Err(format!("the module {name} is not supported{advice}"))
 }
 
-fn format(call: &Call, module: &str) -> Format {
+/// Returns a module's format. The result is cached for all virtual users.
+fn detect_format(call: &Call, module: &str) -> Format {
     call.vu.test.sources.linking.format(module, || {
         if modules::is_built_in(module) {
             return Format::BuiltIn;
@@ -162,6 +167,8 @@ fn format(call: &Call, module: &str) -> Format {
         if commonjs::compile(call, module).is_ok() {
             return Format::CommonJs;
         }
+
+        // Discard the compilation error.
         call.ctx.catch();
         Format::EsModule
     })
@@ -173,6 +180,7 @@ fn record_missing_export(call: &Call, error: Error) -> Error {
     if !error.is_exception() {
         return error;
     }
+
     let thrown = call.ctx.catch();
     let sources = &call.vu.test.sources;
     let message = thrown.as_exception().and_then(|error| error.message()).unwrap_or_default();
@@ -180,9 +188,12 @@ fn record_missing_export(call: &Call, error: Error) -> Error {
     let Some((name, module)) = missing.and_then(|rest| rest.split_once("' in module '")) else {
         return call.ctx.throw(thrown);
     };
-    let mistake = format!("{}: `{name}` is not exported by {module}", sources.locate(&["import", name]));
-    if sources.linking.add_name(module, name) == Some(Format::BuiltIn) && !modules::adds(module, name) {
-        call.vu.test.warn(format!("{mistake}, so it has no value"));
+
+    let description = format!("{}: `{name}` is not exported by {module}", sources.locate(&["import", name]));
+    if sources.linking.add_name(module, name) == Some(Format::BuiltIn)
+        && !modules::is_added_on_import(module, name)
+    {
+        call.vu.test.warn(format!("{description}, so it has no value"));
     }
-    call.error(mistake)
+    call.error(description)
 }

@@ -1,7 +1,7 @@
 //! The modules and globals that a script uses.
 //!
-//! They are written in Rust, because each VU would compile and store its own copy of JavaScript. An
-//! unsupported k6 function has a stub, which stops the test and reports the caller's file and line.
+//! They are written in Rust, because each virtual user would compile and store its own copy of JavaScript.
+//! An unsupported k6 function has a stub, which stops the test and reports the caller's file and line.
 //!
 //! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and k6's modules (`modules`). All
 //! of them use `call`.

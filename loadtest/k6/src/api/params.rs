@@ -1,4 +1,4 @@
-//! Reads the arguments of a request.
+//! Converts the JavaScript arguments of a `k6/http` request, `(url, body, params)`, to [`Params`].
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use rquickjs::{Coerced, Object, Result, Value};
 use super::call::{Call, is_truthy, members, non_nullish, tags, text};
 use super::{body, cookies, response};
 use crate::field::parse_duration;
-use crate::http::{Expected, RequestError};
+use crate::http::{ExpectedStatuses, RequestError};
 use crate::transfer::{BodyType, Cookie, Params};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Reads URL, body and parameters. As in k6, an invalid one gives a response with an error, not an exception.
 pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Params> {
@@ -27,15 +27,16 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
         cookies: Vec::new(),
         jar: Rc::clone(&vu.jar),
         tags: vu.tags.borrow().iter().map(|(name, value)| (name.clone(), value.clone())).collect(),
-        timeout: TIMEOUT,
-        redirects: options.max_redirects,
+        timeout: DEFAULT_TIMEOUT,
+        redirects_left: options.max_redirects,
         body_type: if options.discards_bodies { BodyType::None } else { BodyType::Text },
         expected: vu.expected.borrow().clone(),
         throws: options.throws,
         is_blocking: false,
         argument_error: None,
     };
-    match fill(call, &mut params, args) {
+
+    match apply_arguments(call, &mut params, args) {
         Err(error) if error.is_exception() && !vu.is_interrupted() => {
             params.argument_error = Some(RequestError::other(text(&call.ctx.catch())?));
         }
@@ -44,8 +45,14 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
     Ok(params)
 }
 
-fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value<'js>; 3]) -> Result<()> {
+/// Overrides the defaults in `params` with the script's arguments.
+fn apply_arguments<'js>(
+    call: &Call<'js>,
+    params: &mut Params,
+    [url, content, settings]: [Value<'js>; 3],
+) -> Result<()> {
     params.url = match url.as_object() {
+        // An object with `clean_url` comes from the `http.url` template function.
         Some(template) if template.contains_key("clean_url")? => {
             let name = response::redact_userinfo(&text(&template.get("name")?)?);
             if call.vu.test.options().has_tag("name") {
@@ -61,19 +68,22 @@ fn fill<'js>(call: &Call<'js>, params: &mut Params, [url, content, rest]: [Value
             "a space in the query of a URL is sent as %20. k6 sends the space, which many servers reject",
         );
     }
+
     if let Some(content) = non_nullish(content) {
         let (bytes, content_type) = body::encode(call, &content)?;
         params.body = bytes.into();
         params.headers.extend(content_type.map(|value| ("content-type".to_owned(), value)));
     }
-    for (name, value) in members(&rest)? {
-        set(call, params, &name, value)?;
+    for (name, value) in members(&settings)? {
+        apply_param(call, params, &name, value)?;
     }
     Ok(())
 }
 
-fn set<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Value<'js>) -> Result<()> {
+/// Applies one member of the request's `params` object.
+fn apply_param<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Value<'js>) -> Result<()> {
     match name {
+        // Only this parameter gives `null` a meaning: it disables the expected statuses.
         "responseCallback" => params.expected = expected(call, value)?,
         _ if value.is_undefined() || value.is_null() => {}
         "headers" => {
@@ -93,7 +103,7 @@ fn set<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Value<'js>
         "jar" => params.jar = cookies::jar_of(call, &value)?,
         "tags" => params.tags.extend(tags(&value)?),
         "timeout" => params.timeout = parse_duration(&text(&value)?).map_err(|why| call.error(why))?,
-        "redirects" => params.redirects = value.get::<Coerced<f64>>()?.0 as u64,
+        "redirects" => params.redirects_left = value.get::<Coerced<f64>>()?.0 as u64,
         "throw" => params.throws = is_truthy(&value)?,
         "responseType" => {
             params.body_type = match text(&value)?.as_str() {
@@ -114,20 +124,24 @@ fn set<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Value<'js>
 
 /// `http.expectedStatuses(200, { min: 400, max: 409 })`
 pub(super) fn expected_statuses<'js>(call: &Call<'js>) -> Result<Value<'js>> {
-    let range = |status: &Value<'js>| match status.as_object() {
-        Some(range) => Some(vec![range.get::<_, u16>("min").ok()?, range.get("max").ok()?]),
-        None => Some(vec![status.get().ok()?; 2]),
+    // A single status is a range of one. The result stores the bounds as `[min, max, min, max, …]`.
+    let range = |argument: &Value<'js>| -> Option<[u16; 2]> {
+        match argument.as_object() {
+            Some(range) => Some([range.get("min").ok()?, range.get("max").ok()?]),
+            None => argument.get().ok().map(|status| [status, status]),
+        }
     };
     let ranges = call.args.iter().map(range).collect::<Option<Vec<_>>>().filter(|ranges| !ranges.is_empty());
     let ranges =
         ranges.ok_or_else(|| call.error("expectedStatuses() needs statuses, or ranges with min and max"))?;
+
     let object = Object::new(call.ctx.clone())?;
     object.set("bounds", ranges.concat())?;
     call.to_js(object)
 }
 
 /// Reads the result of [`expected_statuses`], or `null`.
-pub(super) fn expected<'js>(call: &Call<'js>, callback: Value<'js>) -> Result<Option<Expected>> {
+pub(super) fn expected<'js>(call: &Call<'js>, callback: Value<'js>) -> Result<Option<ExpectedStatuses>> {
     let Some(callback) = non_nullish(callback) else { return Ok(None) };
     let bounds = callback.as_object().and_then(|callback| callback.get::<_, Vec<u16>>("bounds").ok());
     let bounds =

@@ -15,38 +15,43 @@ use super::cookies;
 use crate::http::Reply;
 use crate::metrics::ms;
 use crate::transfer::{BodyType, Transfer};
+use crate::vu::ResponseClass;
 
 /// The hidden property that caches the result of `json()`. Scripts often call it once per check.
-const PARSED: &str = "__json";
-/// The hidden function that builds one of the [`MEMBERS`].
-const BUILD: &str = "__build";
+const JSON_CACHE_KEY: &str = "__json";
+/// The hidden function that builds one of the [`LAZY_MEMBERS`].
+const BUILD_KEY: &str = "__build";
 
-type Member = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
+type BuildMember = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
 
-const MEMBERS: [(&str, Member); 11] = [
-    ("url", |call, of| call.to_js(&of.params.url)),
-    ("proto", |call, of| call.to_js(of.reply.proto)),
-    ("status_text", |call, of| {
-        call.to_js(StatusCode::from_u16(of.reply.status).map(|status| status.to_string()).unwrap_or_default())
+const LAZY_MEMBERS: [(&str, BuildMember); 11] = [
+    ("url", |call, transfer| call.to_js(&transfer.params.url)),
+    ("proto", |call, transfer| call.to_js(transfer.reply.proto)),
+    ("status_text", |call, transfer| {
+        call.to_js(
+            StatusCode::from_u16(transfer.reply.status).map(|status| status.to_string()).unwrap_or_default(),
+        )
     }),
-    ("headers", |call, of| {
-        call.to_js(headers(call, &of.reply.headers, |values| call.to_js(values.join(", ")))?)
+    ("headers", |call, transfer| {
+        call.to_js(headers(call, &transfer.reply.headers, |values| call.to_js(values.join(", ")))?)
     }),
-    ("cookies", |call, of| cookies::of_response(call, &of.reply.headers)),
-    ("timings", |call, of| call.to_js(timings(call, &of.reply)?)),
-    ("error", |call, of| call.to_js(of.reply.error.as_ref().map_or("", |error| &error.text))),
-    ("error_code", |call, of| call.to_js(of.reply.error_code())),
-    ("remote_ip", |call, of| {
-        call.to_js(of.reply.remote.map(|remote| remote.ip().to_string()).unwrap_or_default())
+    ("cookies", |call, transfer| cookies::of_response(call, &transfer.reply.headers)),
+    ("timings", |call, transfer| call.to_js(timings(call, &transfer.reply)?)),
+    ("error", |call, transfer| call.to_js(transfer.reply.error.as_ref().map_or("", |error| &error.text))),
+    ("error_code", |call, transfer| call.to_js(transfer.reply.error_code())),
+    ("remote_ip", |call, transfer| {
+        call.to_js(transfer.reply.remote.map(|remote| remote.ip().to_string()).unwrap_or_default())
     }),
-    ("remote_port", |call, of| call.to_js(of.reply.remote.map_or(0, |remote| remote.port()))),
-    ("request", |call, of| call.to_js(request(call, of)?)),
+    ("remote_port", |call, transfer| call.to_js(transfer.reply.remote.map_or(0, |remote| remote.port()))),
+    ("request", |call, transfer| call.to_js(request(call, transfer)?)),
 ];
 
+/// Converts a finished transfer to a response object. A request error is thrown if `throw` is set, and
+/// otherwise logged.
 pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<Value<'js>> {
     let Transfer { params, reply, .. } = &mut transfer;
     if let Some(error) = &reply.error {
-        // A query may contain a token.
+        // Leave out the query, which may contain a token.
         let url = redact_userinfo(params.url.split('?').next().unwrap_or_default());
         let message = format!("Request Failed: {} {url:.200}: {}", params.method, error.text);
         if params.throws {
@@ -54,6 +59,7 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
         }
         call.vu.test.log_failure("WARN", message);
     }
+
     let body = std::mem::take(&mut reply.body);
     let body = match params.body_type {
         _ if reply.error.is_some() || matches!(reply.status, 204 | 304) => call.to_js(Null),
@@ -61,56 +67,64 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
         BodyType::Text => call.to_js(&*String::from_utf8_lossy(&body)),
         BodyType::Binary => call.to_array_buffer(&body),
     };
+
     let (prototype, traps) = class(call)?;
     let response = Object::new_proto(call.ctx.clone(), Some(&prototype))?;
     response.set("status", reply.status)?;
     response.set("body", body?)?;
-    let build = call.function(move |call| match MEMBERS.get(call.number(0)? as usize) {
+    let build = call.function(move |call| match LAZY_MEMBERS.get(call.number(0)? as usize) {
         Some((_, member)) => member(call, &transfer),
         None => call.to_js(()),
     });
-    response.prop(BUILD, Property::from(build?))?;
+    response.prop(BUILD_KEY, Property::from(build?))?;
     call.proxy(response, traps)
 }
 
 /// Redacts the user and password, even in an invalid URL.
 pub(super) fn redact_userinfo(url: &str) -> String {
-    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + "://".len()));
     match rest.split('/').next().and_then(|authority| authority.rfind('@')) {
         Some(at) => format!("{scheme}****{}", &rest[at..]),
         None => url.to_owned(),
     }
 }
 
-/// Returns the prototype and the traps that all responses of a VU share.
+/// Returns the prototype and the traps that all responses of a virtual user share.
 fn class<'js>(call: &Call<'js>) -> Result<(Object<'js>, Object<'js>)> {
-    if let Some([prototype, traps]) = call.vu.response_class.borrow().clone() {
+    if let Some(ResponseClass { prototype, traps }) = call.vu.response_class.borrow().clone() {
         return Ok((prototype.restore(&call.ctx)?, traps.restore(&call.ctx)?));
     }
+
     let prototype = call.object(&[("json", json)])?;
     call.add_unsupported(&prototype, &["html", "submitForm", "clickLink"])?;
     call.add_unsupported_members(&prototype, &["tls_version", "tls_cipher_suite", "ocsp"])?;
-    for (at, (name, _)) in MEMBERS.into_iter().enumerate() {
+    for (index, (name, _)) in LAZY_MEMBERS.into_iter().enumerate() {
+        // The first access stores the value on the response itself, where it shadows this accessor.
         let set = move |this: This<Object<'js>>, value: Value<'js>| {
             this.0.prop(name, Property::from(value).writable().enumerable().configurable())
         };
         let get = move |this: This<Object<'js>>| -> Result<Value<'js>> {
-            let value: Value<'js> = this.0.get::<_, Function>(BUILD)?.call((at,))?;
+            let value: Value<'js> = this.0.get::<_, Function>(BUILD_KEY)?.call((index,))?;
             set(this, value.clone())?;
             Ok(value)
         };
         prototype.prop(name, Accessor::new(get, set))?;
     }
+
     let traps = call.object(&[("ownKeys", own_keys)])?;
-    let saved = [&prototype, &traps].map(|object| Persistent::save(&call.ctx, object.clone()));
+    let saved = ResponseClass {
+        prototype: Persistent::save(&call.ctx, prototype.clone()),
+        traps: Persistent::save(&call.ctx, traps.clone()),
+    };
     call.vu.response_class.replace(Some(saved));
     Ok((prototype, traps))
 }
 
+/// The `Proxy` trap that runs when the script enumerates a response's properties.
 fn own_keys<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let response: Object = call.arg(0).get()?;
     // Reading a member builds it.
-    for (name, _) in MEMBERS {
+    for (name, _) in LAZY_MEMBERS {
         response.get::<_, Value>(name)?;
     }
     call.reflect("ownKeys")
@@ -122,16 +136,17 @@ fn json<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let body = non_nullish(response.get("body")?)
         .ok_or_else(|| call.error("the body is null: the request has failed, or the body was discarded"))?;
     if call.args.is_empty() {
-        if !response.contains_key(PARSED)? {
-            response.prop(PARSED, Property::from(call.ctx.json_parse(bytes(&body)?)?))?;
+        if !response.contains_key(JSON_CACHE_KEY)? {
+            response.prop(JSON_CACHE_KEY, Property::from(call.ctx.json_parse(bytes(&body)?)?))?;
         }
-        return response.get(PARSED);
+        return response.get(JSON_CACHE_KEY);
     }
+
     let body = bytes(&body)?;
     let path = call.text(0)?;
     // `gjson` assumes valid JSON.
-    let valid = serde_json::from_slice::<&serde_json::value::RawValue>(&body).ok();
-    match valid.map(|body| gjson::get(body.get(), &path)).filter(gjson::Value::exists) {
+    let valid_json = serde_json::from_slice::<&serde_json::value::RawValue>(&body).ok();
+    match valid_json.map(|body| gjson::get(body.get(), &path)).filter(gjson::Value::exists) {
         Some(part) => call.ctx.json_parse(part.json()),
         None => call.to_js(()),
     }
@@ -151,6 +166,7 @@ fn timings<'js>(call: &Call<'js>, reply: &Reply) -> Result<Object<'js>> {
     Ok(timings)
 }
 
+/// Builds `response.request`, which describes the first request, before any redirect.
 fn request<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Object<'js>> {
     let request = Object::new(call.ctx.clone())?;
     let sent = transfer.sent.first();
@@ -167,6 +183,7 @@ fn request<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Object<'js>> {
 
 type Text<'a> = std::borrow::Cow<'a, str>;
 
+/// Converts headers to an object. `combine` turns all values of one header into the property's value.
 fn headers<'js>(
     call: &Call<'js>,
     headers: &HeaderMap,
@@ -184,11 +201,8 @@ fn headers<'js>(
 fn title_case(name: &HeaderName) -> String {
     let mut title = String::with_capacity(name.as_str().len());
     for letter in name.as_str().chars() {
-        title.push(if title.is_empty() || title.ends_with('-') {
-            letter.to_ascii_uppercase()
-        } else {
-            letter
-        });
+        let starts_word = title.is_empty() || title.ends_with('-');
+        title.push(if starts_word { letter.to_ascii_uppercase() } else { letter });
     }
     title
 }

@@ -5,33 +5,115 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, Error};
 
-/// Option name, long flag, value name (`None` for a boolean), environment variable and help text.
-type Flag = (&'static str, &'static str, Option<&'static str>, &'static str, &'static str);
+struct Flag {
+    /// The option's name in a script, which is also the flag's id in clap.
+    option: &'static str,
+    long: &'static str,
+    /// The placeholder in the help text, or `None` for a boolean flag.
+    value_name: Option<&'static str>,
+    env: &'static str,
+    help: &'static str,
+}
 
-#[rustfmt::skip]
 const FLAGS: [Flag; 14] = [
-    ("noSetup", "no-setup", None, "LOADTEST_NO_SETUP", "Do not call setup"),
-    ("noTeardown", "no-teardown", None, "LOADTEST_NO_TEARDOWN", "Do not call teardown"),
-    ("minIterationDuration", "min-iteration-duration", Some("TIME"), "LOADTEST_MIN_ITERATION_DURATION",
-        "Minimum iteration duration; a faster VU sleeps for the rest"),
-    ("rps", "rps", Some("N"), "LOADTEST_RPS", "Send at most this many requests per second"),
-    ("batch", "batch", Some("N"), "LOADTEST_BATCH", "Maximum parallel http.batch requests"),
-    ("batchPerHost", "batch-per-host", Some("N"), "LOADTEST_BATCH_PER_HOST",
-        "Maximum parallel http.batch requests per host"),
-    ("maxRedirects", "max-redirects", Some("N"), "LOADTEST_MAX_REDIRECTS",
-        "Follow at most this many redirects"),
-    ("userAgent", "user-agent", Some("TEXT"), "LOADTEST_USER_AGENT", "User-Agent header"),
-    ("throw", "throw", None, "LOADTEST_THROW", "Throw an exception if a request gets no response"),
-    ("discardResponseBodies", "discard-response-bodies", None, "LOADTEST_DISCARD_RESPONSE_BODIES",
-        "Discard response bodies"),
-    ("noConnectionReuse", "no-connection-reuse", None, "LOADTEST_NO_CONNECTION_REUSE",
-        "Open a new connection for each request"),
-    ("noVUConnectionReuse", "no-vu-connection-reuse", None, "LOADTEST_NO_VU_CONNECTION_REUSE",
-        "Open new connections for each iteration"),
-    ("systemTags", "system-tags", Some("LIST"), "LOADTEST_SYSTEM_TAGS",
-        "System tags to add to samples, such as status,method"),
-    ("summaryTimeUnit", "summary-time-unit", Some("UNIT"), "LOADTEST_SUMMARY_TIME_UNIT",
-        "Time unit in the summary: s, ms or us"),
+    Flag {
+        option: "noSetup",
+        long: "no-setup",
+        value_name: None,
+        env: "LOADTEST_NO_SETUP",
+        help: "Do not call setup",
+    },
+    Flag {
+        option: "noTeardown",
+        long: "no-teardown",
+        value_name: None,
+        env: "LOADTEST_NO_TEARDOWN",
+        help: "Do not call teardown",
+    },
+    Flag {
+        option: "minIterationDuration",
+        long: "min-iteration-duration",
+        value_name: Some("TIME"),
+        env: "LOADTEST_MIN_ITERATION_DURATION",
+        help: "Minimum iteration duration; a faster VU sleeps for the rest",
+    },
+    Flag {
+        option: "rps",
+        long: "rps",
+        value_name: Some("N"),
+        env: "LOADTEST_RPS",
+        help: "Send at most this many requests per second",
+    },
+    Flag {
+        option: "batch",
+        long: "batch",
+        value_name: Some("N"),
+        env: "LOADTEST_BATCH",
+        help: "Maximum parallel http.batch requests",
+    },
+    Flag {
+        option: "batchPerHost",
+        long: "batch-per-host",
+        value_name: Some("N"),
+        env: "LOADTEST_BATCH_PER_HOST",
+        help: "Maximum parallel http.batch requests per host",
+    },
+    Flag {
+        option: "maxRedirects",
+        long: "max-redirects",
+        value_name: Some("N"),
+        env: "LOADTEST_MAX_REDIRECTS",
+        help: "Follow at most this many redirects",
+    },
+    Flag {
+        option: "userAgent",
+        long: "user-agent",
+        value_name: Some("TEXT"),
+        env: "LOADTEST_USER_AGENT",
+        help: "User-Agent header",
+    },
+    Flag {
+        option: "throw",
+        long: "throw",
+        value_name: None,
+        env: "LOADTEST_THROW",
+        help: "Throw an exception if a request gets no response",
+    },
+    Flag {
+        option: "discardResponseBodies",
+        long: "discard-response-bodies",
+        value_name: None,
+        env: "LOADTEST_DISCARD_RESPONSE_BODIES",
+        help: "Discard response bodies",
+    },
+    Flag {
+        option: "noConnectionReuse",
+        long: "no-connection-reuse",
+        value_name: None,
+        env: "LOADTEST_NO_CONNECTION_REUSE",
+        help: "Open a new connection for each request",
+    },
+    Flag {
+        option: "noVUConnectionReuse",
+        long: "no-vu-connection-reuse",
+        value_name: None,
+        env: "LOADTEST_NO_VU_CONNECTION_REUSE",
+        help: "Open new connections for each iteration",
+    },
+    Flag {
+        option: "systemTags",
+        long: "system-tags",
+        value_name: Some("LIST"),
+        env: "LOADTEST_SYSTEM_TAGS",
+        help: "System tags to add to samples, such as status,method",
+    },
+    Flag {
+        option: "summaryTimeUnit",
+        long: "summary-time-unit",
+        value_name: Some("UNIT"),
+        env: "LOADTEST_SUMMARY_TIME_UNIT",
+        help: "Time unit in the summary: s, ms or us",
+    },
 ];
 
 /// The name and raw value of each option set by a flag.
@@ -41,7 +123,7 @@ pub(crate) struct OptionFlags(pub(crate) Vec<(&'static str, String)>);
 impl clap::FromArgMatches for OptionFlags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let mut options = Vec::new();
-        for (option, _, value_name, ..) in FLAGS {
+        for Flag { option, value_name, .. } in FLAGS {
             if matches.value_source(option).is_none_or(|source| source == ValueSource::DefaultValue) {
                 continue;
             }
@@ -51,7 +133,8 @@ impl clap::FromArgMatches for OptionFlags {
             };
             options.push((option, text));
         }
-        // This flag has its own field, which cannot tell `=false` from a missing flag.
+
+        // This flag has its own field in `RunArgs`, which cannot tell `=false` from a missing flag.
         const INSECURE: &str = "insecure_skip_tls_verify";
         if matches.value_source(INSECURE) == Some(ValueSource::CommandLine) && !matches.get_flag(INSECURE) {
             options.push(("insecureSkipTLSVerify", false.to_string()));
@@ -67,8 +150,8 @@ impl clap::FromArgMatches for OptionFlags {
 
 impl clap::Args for OptionFlags {
     fn augment_args(command: Command) -> Command {
-        let flags = FLAGS.map(|(option, long, value_name, variable, help)| {
-            let flag = Arg::new(option).long(long).env(variable).help(help);
+        let flags = FLAGS.map(|Flag { option, long, value_name, env, help }| {
+            let flag = Arg::new(option).long(long).env(env).help(help);
             match value_name {
                 Some(name) => flag.value_name(name),
                 None => flag.action(ArgAction::SetTrue),

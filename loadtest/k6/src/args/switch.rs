@@ -18,21 +18,22 @@ pub(super) fn with_optional_value(flag: Arg) -> Arg {
         .default_missing_value("true")
         .hide_default_value(true)
         .value_name("BOOL")
-        .value_parser(Switch)
+        .value_parser(SwitchParser)
 }
 
 /// Parses a boolean. The command line is strict, so a misspelled `false` is rejected. An environment variable
 /// is true unless it is empty or false-like, such as `0` or `no`.
 #[derive(Clone)]
-struct Switch;
+struct SwitchParser;
 
-impl TypedValueParser for Switch {
+impl TypedValueParser for SwitchParser {
     type Value = bool;
 
     fn parse_ref(&self, command: &Command, flag: Option<&Arg>, value: &OsStr) -> Result<bool, Error> {
         BoolishValueParser::new().parse_ref(command, flag, value)
     }
 
+    /// The variant of `parse_ref` in which clap also says where the value came from.
     fn parse_ref_(
         &self,
         command: &Command,

@@ -24,12 +24,12 @@ use tracing::Dispatch;
 use tracing::instrument::WithSubscriber as _;
 
 use super::overlap::{GroupTracker, OverlapStats, RequestTracker};
-use super::reply::watching_connection;
+use super::reply::track_connection;
 use crate::limits;
 
 /// The time that a server gets to accept the connections, and again to read the headers. The client cannot
 /// see either.
-const SERVER_TIME: Duration = Duration::from_millis(20);
+const SERVER_SETTLE_TIME: Duration = Duration::from_millis(20);
 
 /// The gap between a group's new connections, and the limit on the sum of the gaps. A burst would overflow a
 /// short accept queue, such as the 5 slots of Python's `http.server`. Linux then resets some connections, and
@@ -39,22 +39,25 @@ const CONNECT_GAPS_MAX: Duration = Duration::from_millis(500);
 
 /// One request's handle for synchronizing with its group.
 pub(crate) struct SyncHandle {
+    /// The delay that staggers the group's new connections. See [`CONNECT_GAP`].
     connect_after: Duration,
-    /// Dropped at the end of step 1, as `beginning` is after step 2. A step is complete once all its
-    /// receivers are dropped, so a cancelled request cannot block the group.
+    /// Dropped at the end of step 1.
     connecting: watch::Receiver<()>,
-    beginning: watch::Receiver<()>,
+    /// Dropped at the end of step 2.
+    sending: watch::Receiver<()>,
     /// Its sender is dropped at step 3.
-    last_step: oneshot::Receiver<()>,
+    release_rx: oneshot::Receiver<()>,
     group: Arc<Group>,
 }
 
+/// The state that a group's requests share. The `watch` channels carry no values: a step is complete once all
+/// its receivers are dropped, so a cancelled request cannot block the group.
 struct Group {
     all_connected: watch::Sender<()>,
-    all_begun: watch::Sender<()>,
+    all_sent: watch::Sender<()>,
     /// Dropping these senders triggers step 3. The first request past step 1 moves them to the task that does
     /// so.
-    last_steps: Mutex<Vec<oneshot::Sender<()>>>,
+    release_txs: Mutex<Vec<oneshot::Sender<()>>>,
     tracker: Arc<GroupTracker>,
 }
 
@@ -63,26 +66,28 @@ pub(crate) struct OpenRequest(Arc<RequestTracker>);
 
 /// A body that holds its last byte back.
 struct HeldBody {
-    rest: Bytes,
-    beginning: Option<watch::Receiver<()>>,
-    last_step: Option<oneshot::Receiver<()>>,
+    unsent: Bytes,
+    sending: Option<watch::Receiver<()>>,
+    release_rx: Option<oneshot::Receiver<()>>,
     tracker: Arc<RequestTracker>,
 }
 
 impl SyncHandle {
-    /// Creates a group, and returns one handle per request, in sending order.
+    /// Creates a group, and returns one handle per request, in sending order. `is_complete` is false if the
+    /// group timed out waiting for a virtual user.
     pub(crate) fn group(size: usize, is_complete: bool, stats: Arc<Mutex<OverlapStats>>) -> Vec<Self> {
         let all_connected = watch::Sender::new(());
-        let all_begun = watch::Sender::new(());
-        let (last_steps, receivers): (Vec<_>, Vec<_>) = (0..size).map(|_| oneshot::channel()).unzip();
+        let all_sent = watch::Sender::new(());
+        let (release_txs, receivers): (Vec<_>, Vec<_>) = (0..size).map(|_| oneshot::channel()).unzip();
         let tracker = GroupTracker::new(stats, is_complete);
-        let group = Arc::new(Group { all_connected, all_begun, last_steps: last_steps.into(), tracker });
+        let group = Arc::new(Group { all_connected, all_sent, release_txs: release_txs.into(), tracker });
+
         let gap = CONNECT_GAP.min(CONNECT_GAPS_MAX / size.max(1) as u32);
-        let sync_handle = |(last_step, turn): (_, u32)| Self {
-            connect_after: gap * turn,
+        let sync_handle = |(release_rx, position): (_, u32)| Self {
+            connect_after: gap * position,
             connecting: group.all_connected.subscribe(),
-            beginning: group.all_begun.subscribe(),
-            last_step,
+            sending: group.all_sent.subscribe(),
+            release_rx,
             group: Arc::clone(&group),
         };
         receivers.into_iter().zip(0..).map(sync_handle).collect()
@@ -95,49 +100,55 @@ impl SyncHandle {
         client: &Client,
         request: &mut Request,
     ) -> (Option<Duration>, OpenRequest) {
-        let Self { connect_after, connecting, beginning, last_step, group } = self;
+        let Self { connect_after, connecting, sending, release_rx, group } = self;
         // Stagger only requests without keep-alive. Others may already be connected, and waiting would slow
         // every iteration.
         if request.headers().get(CONNECTION).is_some_and(|value| value == "close") {
             tokio::time::sleep(connect_after).await;
         }
-        let began = Instant::now();
-        let limit =
-            request.timeout().map_or(limits::MEETING_CONNECT, |&own| own.min(limits::MEETING_CONNECT));
-        let ((), connected) = watching_connection(open(client, request.url(), limit)).await;
-        if connected.is_some() {
-            tokio::time::sleep(SERVER_TIME).await;
+
+        // Step 1: connect, and wait for the rest of the group.
+        let start = Instant::now();
+        let connect_timeout = request
+            .timeout()
+            .map_or(limits::MEETING_CONNECT_TIMEOUT, |&timeout| timeout.min(limits::MEETING_CONNECT_TIMEOUT));
+        let ((), connected_at) = track_connection(preconnect(client, request.url(), connect_timeout)).await;
+        if connected_at.is_some() {
+            tokio::time::sleep(SERVER_SETTLE_TIME).await;
         }
         drop(connecting);
         group.all_connected.closed().await;
-        group.start_last_step();
+        group.schedule_release();
 
-        let rest = request.body().and_then(reqwest::Body::as_bytes).map(Bytes::copy_from_slice);
-        let rest = rest.unwrap_or_default();
+        // Steps 2 and 3 happen when the client polls the `HeldBody`.
+        let unsent = request.body().and_then(reqwest::Body::as_bytes).map(Bytes::copy_from_slice);
+        let unsent = unsent.unwrap_or_default();
         let tracker = group.tracker.request();
-        let (beginning, last_step) = if rest.is_empty() {
-            drop(beginning);
-            let _ = last_step.await;
+        let (sending, release_rx) = if unsent.is_empty() {
+            // There is no last byte to hold back, so the whole request waits for step 3.
+            drop(sending);
+            let _ = release_rx.await;
             (None, None)
         } else {
-            *request.timeout_mut() = request.timeout().map(|&own| own + SERVER_TIME);
-            (Some(beginning), Some(last_step))
+            *request.timeout_mut() = request.timeout().map(|&timeout| timeout + SERVER_SETTLE_TIME);
+            (Some(sending), Some(release_rx))
         };
-        let body = HeldBody { rest, beginning, last_step, tracker: Arc::clone(&tracker) };
+        let body = HeldBody { unsent, sending, release_rx, tracker: Arc::clone(&tracker) };
         *request.body_mut() = Some(reqwest::Body::wrap(body));
-        (connected.map(|time| time - began), OpenRequest(tracker))
+        (connected_at.map(|time| time - start), OpenRequest(tracker))
     }
 }
 
 impl Group {
-    fn start_last_step(&self) {
-        let last_steps = std::mem::take(&mut *self.last_steps.lock());
-        let all_begun = self.all_begun.clone();
-        if !last_steps.is_empty() {
+    /// Spawns the task that triggers step 3 after step 2. Only the first call has an effect.
+    fn schedule_release(&self) {
+        let release_txs = std::mem::take(&mut *self.release_txs.lock());
+        let all_sent = self.all_sent.clone();
+        if !release_txs.is_empty() {
             tokio::spawn(async move {
-                let _ = tokio::time::timeout(limits::MEETING_BEGIN, all_begun.closed()).await;
-                tokio::time::sleep(SERVER_TIME).await;
-                drop(last_steps);
+                let _ = tokio::time::timeout(limits::MEETING_SEND_TIMEOUT, all_sent.closed()).await;
+                tokio::time::sleep(SERVER_SETTLE_TIME).await;
+                drop(release_txs);
             });
         }
     }
@@ -148,11 +159,11 @@ impl Group {
 ///
 /// reqwest has no API for this. But an HTTP/1 client rejects an HTTP/2 request only after connecting, and
 /// keeps the connection.
-async fn open(client: &Client, url: &Url, limit: Duration) {
+async fn preconnect(client: &Client, url: &Url, connect_timeout: Duration) {
     let Ok(root) = url.join("/") else { return };
-    let refused = client.head(root).version(Version::HTTP_2).timeout(limit).send();
+    let probe = client.head(root).version(Version::HTTP_2).timeout(connect_timeout).send();
     // Suppress hyper's log message about the rejected version.
-    let _ = refused.with_subscriber(Dispatch::none()).await;
+    let _ = probe.with_subscriber(Dispatch::none()).await;
 }
 
 impl OpenRequest {
@@ -176,34 +187,36 @@ impl Body for HeldBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let mut size = self.rest.len().saturating_sub(1);
+        // The first frame has everything but the last byte.
+        let mut size = self.unsent.len().saturating_sub(1);
         if size == 0 {
-            self.beginning = None;
-            if let Some(last_step) = &mut self.last_step {
-                let _ = ready!(last_step.poll_unpin(cx));
+            // At most the last byte is left: end step 2, and wait for step 3.
+            self.sending = None;
+            if let Some(release_rx) = &mut self.release_rx {
+                let _ = ready!(release_rx.poll_unpin(cx));
             }
-            self.last_step = None;
-            size = self.rest.len();
+            self.release_rx = None;
+            size = self.unsent.len();
             self.tracker.complete();
         }
         if size == 0 {
             return Poll::Ready(None);
         }
-        let frame = Frame::data(self.rest.split_to(size));
+        let frame = Frame::data(self.unsent.split_to(size));
         Poll::Ready(Some(Ok(frame)))
     }
 
     /// hyper first calls this when it writes the headers, even for an empty body.
     fn is_end_stream(&self) -> bool {
         self.tracker.begin();
-        if self.rest.is_empty() {
+        if self.unsent.is_empty() {
             self.tracker.complete();
         }
-        self.rest.is_empty()
+        self.unsent.is_empty()
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.rest.len() as u64)
+        SizeHint::with_exact(self.unsent.len() as u64)
     }
 }
 
@@ -221,29 +234,37 @@ mod tests {
         let url =
             format!("http://{}/buy", listener.local_addr().expect("an address")).parse().expect("a URL");
         let client = Connections::default().take(&url, false).expect("a client").client;
+
         let stats = Arc::<Mutex<OverlapStats>>::default();
-        let mut group = SyncHandle::group(2, true, Arc::clone(&stats));
-        let (sync_handle, other) = (group.remove(0), group.remove(0));
+        let is_complete = true;
+        let mut group = SyncHandle::group(2, is_complete, Arc::clone(&stats));
+        let sync_handle = group.remove(0);
+        let other = group.remove(0);
         // The test takes the place of the group's task.
-        let last_steps = std::mem::take(&mut *other.group.last_steps.lock());
+        let release_txs = std::mem::take(&mut *other.group.release_txs.lock());
         let send = tokio::spawn(async move {
             let mut request = client.post(url).body("seat!").build()?;
             let _open = sync_handle.prepare(&client, &mut request).await;
             client.execute(request).await
         });
 
+        // Step 1: the request connects, but sends nothing while it waits for the other one.
         let accepted = tokio::time::timeout(Duration::from_secs(60), listener.accept()).await;
         let (mut stream, _) =
             accepted.expect("a connection while the group is incomplete").expect("accepted");
         assert_eq!(stats.lock().sent, 0);
+
+        // Step 2: once the other request is cancelled, all but the last byte arrive.
         drop(other);
-        let mut read = Vec::new();
-        while !read.windows(4).any(|bytes| bytes == b"seat") {
-            assert_ne!(stream.read_buf(&mut read).await.expect("a request on the same connection"), 0);
+        let mut received = Vec::new();
+        while !received.windows(4).any(|bytes| bytes == b"seat") {
+            assert_ne!(stream.read_buf(&mut received).await.expect("a request on the same connection"), 0);
         }
-        assert!(read.starts_with(b"POST /buy"), "{read:?}");
-        assert!(read.ends_with(b"\r\n\r\nseat"), "{read:?}");
-        drop(last_steps);
+        assert!(received.starts_with(b"POST /buy"), "{received:?}");
+        assert!(received.ends_with(b"\r\n\r\nseat"), "{received:?}");
+
+        // Step 3: the last byte follows the release.
+        drop(release_txs);
         assert_eq!(stream.read_u8().await.expect("the last byte"), b'!');
         send.abort();
     }

@@ -1,7 +1,7 @@
 //! The HTTP layer, independent of JavaScript.
 //!
-//! A VU passes each [`Request`] to its goose user ([`Users`]), which sends it and returns a [`Reply`].
-//! `transfer` is the VU's side, and `attack` is goose's side.
+//! A virtual user (VU) passes each [`Request`] to its goose user ([`Users`]), which sends it and returns a
+//! [`Reply`]. `transfer` is the VU's side, and `attack` is goose's side.
 
 mod connections;
 mod encoding;
@@ -15,6 +15,6 @@ pub(crate) use self::connections::{Connection, Connections};
 pub(crate) use self::last_byte_sync::SyncHandle;
 pub(crate) use self::overlap::OverlapStats;
 pub(crate) use self::reply::{BodyPolicy, Reply, RequestError};
-pub(crate) use self::request::{Expected, Jar, is_expected, size_of_headers};
+pub(crate) use self::request::{ExpectedStatuses, Jar, is_expected, size_of_headers};
 pub use self::request::{Hook, Request};
 pub(crate) use self::users::{Caller, Job, Message, Queue, Users};

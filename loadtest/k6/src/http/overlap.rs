@@ -1,4 +1,7 @@
 //! Measures how close together a meeting point's requests were sent, and whether they overlapped.
+//!
+//! A meeting point collects the requests with the same `together` tag from several virtual users (VUs), and
+//! sends them in groups. The summary shows these statistics, because only overlapping requests can race.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -20,22 +23,22 @@ pub(crate) struct OverlapStats {
     /// The longest time between the first and the last request of a group.
     pub(crate) spread: Duration,
     /// The peak number of in-flight requests within one group.
-    pub(crate) most_open: u64,
+    pub(crate) peak_in_flight: u64,
 }
 
 /// Tracks one group. It updates the statistics immediately, because the test may end before the group does.
 pub(super) struct GroupTracker {
     stats: Arc<Mutex<OverlapStats>>,
-    open: Mutex<OpenRequests>,
-    first_begun: OnceLock<Instant>,
-    first_completed: OnceLock<Instant>,
+    in_flight: Mutex<InFlight>,
+    first_headers_at: OnceLock<Instant>,
+    first_completed_at: OnceLock<Instant>,
 }
 
 #[derive(Default)]
-struct OpenRequests {
-    now: u64,
+struct InFlight {
+    current: u64,
     /// The highest number so far.
-    most: u64,
+    peak: u64,
 }
 
 /// Tracks one request of a group.
@@ -48,13 +51,14 @@ pub(super) struct RequestTracker {
 enum Stage {
     Prepared,
     /// Its headers were written, this long after the first of the group.
-    Begun(Duration),
+    HeadersSent(Duration),
     /// Its last byte was written.
-    Completed(Instant),
+    LastByteSent(Instant),
     Ended,
 }
 
 impl GroupTracker {
+    /// Counts a new group. `is_complete` is false if it timed out waiting for a VU.
     pub(super) fn new(stats: Arc<Mutex<OverlapStats>>, is_complete: bool) -> Arc<Self> {
         let mut totals = stats.lock();
         totals.groups += 1;
@@ -62,62 +66,70 @@ impl GroupTracker {
             totals.incomplete_groups += 1;
         }
         drop(totals);
+
         Arc::new(Self {
             stats,
-            open: Mutex::default(),
-            first_begun: OnceLock::new(),
-            first_completed: OnceLock::new(),
+            in_flight: Mutex::default(),
+            first_headers_at: OnceLock::new(),
+            first_completed_at: OnceLock::new(),
         })
     }
 
+    /// Creates the tracker for one of the group's requests.
     pub(super) fn request(self: &Arc<Self>) -> Arc<RequestTracker> {
         Arc::new(RequestTracker { group: Arc::clone(self), stage: Mutex::new(Stage::Prepared) })
     }
 
-    fn widen(&self, spread: Duration) {
+    fn record_spread(&self, spread: Duration) {
         let mut stats = self.stats.lock();
         stats.spread = stats.spread.max(spread);
     }
 }
 
 impl RequestTracker {
+    /// Records that the headers are being written. Only the first call counts.
     pub(super) fn begin(&self) {
         let mut stage = self.stage.lock();
         let group = &self.group;
         if matches!(*stage, Stage::Prepared) {
-            *stage = Stage::Begun(group.first_begun.get_or_init(Instant::now).elapsed());
-            let mut open = group.open.lock();
+            *stage = Stage::HeadersSent(group.first_headers_at.get_or_init(Instant::now).elapsed());
+
+            let mut in_flight = group.in_flight.lock();
             let mut stats = group.stats.lock();
-            open.now += 1;
-            let is_first_overlap = open.now == 2 && open.most < 2;
+            in_flight.current += 1;
+            let is_first_overlap = in_flight.current == 2 && in_flight.peak < 2;
             if is_first_overlap {
                 stats.overlapping_groups += 1;
             }
-            open.most = open.most.max(open.now);
+            in_flight.peak = in_flight.peak.max(in_flight.current);
             stats.sent += 1;
-            stats.most_open = stats.most_open.max(open.now);
+            stats.peak_in_flight = stats.peak_in_flight.max(in_flight.current);
         }
     }
 
+    /// Records that the last byte is being written. Only the first call after `begin` counts.
     pub(super) fn complete(&self) {
         let mut stage = self.stage.lock();
-        if matches!(*stage, Stage::Begun(_)) {
-            *stage = Stage::Completed(Instant::now());
-            self.group.widen(self.group.first_completed.get_or_init(Instant::now).elapsed());
+        if matches!(*stage, Stage::HeadersSent(_)) {
+            *stage = Stage::LastByteSent(Instant::now());
+            let delay = self.group.first_completed_at.get_or_init(Instant::now).elapsed();
+            self.group.record_spread(delay);
         }
     }
 
-    /// Returns the time since the last byte, if that was written.
+    /// Records that the request is no longer in flight. Returns the time since its last byte, if that was
+    /// written.
     pub(super) fn end(&self) -> Option<Duration> {
         let stage = std::mem::replace(&mut *self.stage.lock(), Stage::Ended);
-        if matches!(stage, Stage::Begun(_) | Stage::Completed(_)) {
-            self.group.open.lock().now -= 1;
+        if matches!(stage, Stage::HeadersSent(_) | Stage::LastByteSent(_)) {
+            self.group.in_flight.lock().current -= 1;
         }
+
         match stage {
-            Stage::Completed(time) => return Some(time.elapsed()),
+            Stage::LastByteSent(time) => return Some(time.elapsed()),
             // The request ended before its last byte, as when a server ignores the body, so use the time of
             // its headers.
-            Stage::Begun(late) => self.group.widen(late),
+            Stage::HeadersSent(delay) => self.group.record_spread(delay),
             Stage::Prepared | Stage::Ended => {}
         }
         None

@@ -9,10 +9,11 @@ use bytes::Bytes;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Url};
 
+/// A cookie jar, shared between the script and the requests of one virtual user.
 pub(crate) type Jar = Rc<RefCell<cookie_store::CookieStore>>;
 
 /// The statuses that do not count in `http_req_failed`.
-pub(crate) type Expected = Arc<[RangeInclusive<u16>]>;
+pub(crate) type ExpectedStatuses = Arc<[RangeInclusive<u16>]>;
 
 /// A request as it is sent.
 #[derive(Debug, Clone)]
@@ -42,16 +43,19 @@ pub trait Hook: Send + Sync {
 impl Request {
     /// Whether the request is safe to retry, by the rule of Go's HTTP client, which k6 uses.
     pub(crate) fn is_retryable(&self) -> bool {
-        matches!(self.method, Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE)
+        let is_safe_method =
+            matches!(self.method, Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE);
+        is_safe_method
             || ["idempotency-key", "x-idempotency-key"].iter().any(|name| self.headers.contains_key(*name))
     }
 }
 
-pub(crate) fn is_expected(expected: &Expected, status: u16) -> bool {
+pub(crate) fn is_expected(expected: &ExpectedStatuses, status: u16) -> bool {
     expected.iter().any(|range| range.contains(&status))
 }
 
 /// Returns the headers' size in HTTP/1.1, including the empty line after them.
 pub(crate) fn size_of_headers(headers: &HeaderMap) -> usize {
-    headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len()).sum::<usize>() + 2
+    let line_sizes = headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len());
+    line_sizes.sum::<usize>() + "\r\n".len()
 }

@@ -1,4 +1,6 @@
-//! [`Users`]: the queues through which the VUs pass their requests to the goose users.
+//! [`Users`]: the queues through which the virtual users (VUs) pass their requests to goose.
+//!
+//! A VU is a thread that runs the script. Its goose user is an async task that does the network I/O.
 
 use std::sync::Arc;
 use std::thread::Thread;
@@ -23,9 +25,10 @@ pub(crate) enum Message {
 }
 
 pub(crate) struct Users {
+    /// One queue per goose user, starting with that of VU 1.
     queues: Vec<Queue>,
     /// When the option `rps` allows the next request.
-    next_turn: Mutex<Instant>,
+    next_slot: Mutex<Instant>,
 }
 
 /// One request for a goose user.
@@ -36,6 +39,7 @@ pub(crate) struct Job {
     pub(crate) body_policy: BodyPolicy,
     /// Whether the VU waits for this request alone.
     pub(crate) is_blocking: bool,
+    /// The earliest time at which the `rps` option allows this request.
     pub(crate) not_before: Option<Instant>,
     /// Set if the request belongs to a group that is sent at the same moment.
     pub(crate) sync_handle: Option<SyncHandle>,
@@ -43,33 +47,40 @@ pub(crate) struct Job {
 }
 
 /// The VU that waits for a reply. If it drops the receiver, the request is cancelled.
-pub(crate) struct Caller(pub(crate) oneshot::Sender<Reply>, pub(crate) Thread);
+pub(crate) struct Caller {
+    pub(crate) reply_tx: oneshot::Sender<Reply>,
+    /// The VU's thread, which is unparked once the reply has been sent.
+    pub(crate) thread: Thread,
+}
 
 impl Users {
     pub(crate) fn new(queues: Vec<Queue>) -> Self {
-        Self { queues, next_turn: Mutex::new(Instant::now()) }
+        Self { queues, next_slot: Mutex::new(Instant::now()) }
     }
 
     pub(crate) fn send(&self, vu: usize, job: Job) {
         self.send_message(vu, Message::Send(Box::new(job)));
     }
 
-    /// VU 0 runs only before and after the others, so it shares the user of VU 1.
+    /// Sends a message to a VU's goose user. VU 0 (`setup`, `teardown` and `handleSummary`) runs only before
+    /// and after the others, so it shares the user of VU 1.
     pub(crate) fn send_message(&self, vu: usize, message: Message) {
         // If the user has exited, the job is dropped, and its caller sees a closed reply channel.
         let _ = self.queues[vu.saturating_sub(1)].send(message);
     }
 
+    /// Tells all goose users to exit.
     pub(crate) fn end(&self) {
         for queue in &self.queues {
             let _ = queue.send(Message::End);
         }
     }
 
-    pub(crate) fn take_turn(&self, spacing: Duration) -> Instant {
-        let mut next = self.next_turn.lock();
-        let turn = Instant::now().max(*next);
-        *next = turn + spacing;
-        turn
+    /// Reserves the next time at which a request may be sent. The slots are at least `interval` apart.
+    pub(crate) fn reserve_slot(&self, interval: Duration) -> Instant {
+        let mut next_slot = self.next_slot.lock();
+        let slot = Instant::now().max(*next_slot);
+        *next_slot = slot + interval;
+        slot
     }
 }

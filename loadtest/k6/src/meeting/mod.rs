@@ -1,5 +1,5 @@
-//! [`Meetings`]: holds the requests with the tag `together` until the other VUs of their scenario have one,
-//! too.
+//! [`Meetings`]: holds the requests with the tag `together` until the other virtual users (VUs) of their
+//! scenario have one, too. Each value of the tag names a *meeting point*.
 //!
 //! `barrier` decides when a group is complete. [`SyncHandle`] then opens its connections and sends it.
 //! Connections open only then, because a server with few threads cannot serve the last VUs' logins while the
@@ -40,12 +40,18 @@ pub(crate) enum Event {
     /// The VU begins an iteration in an arrival-rate scenario.
     Arrival,
     /// The VU waits with these requests, each with the value of its tag.
-    Waits(Vec<(String, Job)>),
+    Waiting(Vec<(String, Job)>),
     IterationEnded {
         began: Duration,
     },
     /// The VU finished its active window, or its arrival-rate iteration.
     Left,
+}
+
+/// Why a group stopped waiting.
+enum Release {
+    Complete,
+    TimedOut,
 }
 
 impl Meetings {
@@ -60,7 +66,7 @@ impl Meetings {
         let barrier = barriers.entry(scenario).or_default();
         match event {
             Event::Arrival => barrier.expect_in_new_groups(vu),
-            Event::Waits(jobs) => {
+            Event::Waiting(jobs) => {
                 for (name, job) in jobs {
                     self.stats_of(scenario, &name).lock().requests += 1;
                     barrier.arrive(vu, name, job, now);
@@ -70,7 +76,7 @@ impl Meetings {
             Event::Left => barrier.dismiss(vu),
         }
         while let Some(group) = barrier.take_complete(now) {
-            self.send(users, scenario, group, true);
+            self.send(users, scenario, group, Release::Complete);
         }
     }
 
@@ -78,18 +84,20 @@ impl Meetings {
     pub(crate) fn send_timed_out(&self, users: &Users, now: Duration, limit: Duration) {
         for (&scenario, barrier) in self.barriers.lock().iter_mut() {
             while let Some(group) = barrier.take_timed_out(now, limit) {
-                self.send(users, scenario, group, false);
+                self.send(users, scenario, group, Release::TimedOut);
             }
         }
     }
 
     /// Describes each meeting point, in the order of their first requests.
     pub(crate) fn describe<T>(&self, describe: impl Fn(Scenario, &str, &OverlapStats) -> T) -> Vec<T> {
-        let all = self.stats.lock();
-        all.iter().map(|((scenario, name), stats)| describe(*scenario, name, &stats.lock())).collect()
+        let points = self.stats.lock();
+        points.iter().map(|((scenario, name), stats)| describe(*scenario, name, &stats.lock())).collect()
     }
 
-    fn send(&self, users: &Users, scenario: Scenario, group: Group<Job>, is_complete: bool) {
+    /// Passes a group's requests to their goose users, which send them in sync.
+    fn send(&self, users: &Users, scenario: Scenario, group: Group<Job>, release: Release) {
+        let is_complete = matches!(release, Release::Complete);
         let stats = self.stats_of(scenario, &group.name);
         let sync_handles = SyncHandle::group(group.requests.len(), is_complete, stats);
         for ((vu, job), sync_handle) in round_robin_by_server(group.requests).zip(sync_handles) {
@@ -97,26 +105,28 @@ impl Meetings {
         }
     }
 
+    /// Returns a meeting point's statistics. Beyond [`limits::REPORT_NAMES`], a scenario's new points share
+    /// one entry.
     fn stats_of(&self, scenario: Scenario, name: &str) -> SharedStats {
-        let mut all = self.stats.lock();
+        let mut points = self.stats.lock();
         let mut point = (scenario, name.to_owned());
-        if all.len() >= limits::REPORT_NAMES && !all.contains_key(&point) {
-            point.1 = "(other)".to_owned();
+        if points.len() >= limits::REPORT_NAMES && !points.contains_key(&point) {
+            point = (scenario, "(other)".to_owned());
         }
-        Arc::clone(all.entry(point).or_default())
+        Arc::clone(points.entry(point).or_default())
     }
 }
 
 /// Interleaves a group's requests round-robin by server. If each shop instance has its own mutex, only the
 /// first request to each one races.
 fn round_robin_by_server(requests: Vec<(usize, Job)>) -> impl Iterator<Item = (usize, Job)> {
-    let mut counts = HashMap::<String, usize>::new();
-    let mut all = Vec::new();
+    let mut requests_per_server = HashMap::<String, usize>::new();
+    let mut by_round = Vec::new();
     for (vu, job) in requests {
-        let turn = counts.entry(job.request.url().authority().to_owned()).or_default();
-        *turn += 1;
-        all.push((*turn, (vu, job)));
+        let round = requests_per_server.entry(job.request.url().authority().to_owned()).or_default();
+        *round += 1;
+        by_round.push((*round, (vu, job)));
     }
-    all.sort_by_key(|(turn, _)| *turn);
-    all.into_iter().map(|(_, request)| request)
+    by_round.sort_by_key(|(round, _)| *round);
+    by_round.into_iter().map(|(_, request)| request)
 }

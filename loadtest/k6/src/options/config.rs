@@ -22,18 +22,20 @@ pub(super) fn read(args: &RunArgs, warn: &dyn Fn(String)) -> Result<Option<Confi
             Exit::Options.because("--config or K6_CONFIG is empty: name a JSON file, or leave it out")
         );
     }
+
     let text = sources::read_text(&path).map_err(|why| Exit::Options.because(why))?;
-    let wrong = |line: usize, why: &str| {
+    let syntax_error = |line: usize, why: &str| {
         let example = r#"{ "vus": 10, "duration": "30s" }"#;
         Exit::Options.because(format!("{path}:{line}: {why}: a configuration is JSON, such as {example}"))
     };
     let mut options = match serde_json::from_str(&text) {
         Ok(Value::Object(options)) => options,
         Ok(Value::Null) => Map::new(),
-        Ok(_) => return Err(wrong(1, "expected an object")),
-        Err(error) => return Err(wrong(error.line(), &error.to_string())),
+        Ok(_) => return Err(syntax_error(1, "expected an object")),
+        Err(error) => return Err(syntax_error(error.line(), &error.to_string())),
     };
-    options.retain(|name, value| !changes_nothing(name, value));
+
+    options.retain(|name, value| !has_no_effect(name, value));
     if args.config.is_none() && !options.is_empty() {
         let names: Vec<_> = options.keys().map(String::as_str).collect();
         warn(format!("{path}, the default configuration of k6, sets {}", names.join(", ")));
@@ -43,7 +45,7 @@ pub(super) fn read(args: &RunArgs, warn: &dyn Fn(String)) -> Result<Option<Confi
 
 /// Whether this is an entry without effect that k6 writes itself. `collectors` holds its cloud login, which
 /// only `out` would use.
-fn changes_nothing(name: &str, value: &Value) -> bool {
+fn has_no_effect(name: &str, value: &Value) -> bool {
     match name {
         "collectors" | "noUsageReport" => true,
         "out" if *value == json!([]) => true,
@@ -52,13 +54,15 @@ fn changes_nothing(name: &str, value: &Value) -> bool {
     }
 }
 
+/// Returns k6's file in the user's configuration folder, if there is one.
 fn default_file() -> Option<PathBuf> {
-    let variable = |name| env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let path_from_env = |name| env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
     let folder = if cfg!(target_os = "macos") {
-        variable("HOME")?.join("Library/Application Support")
+        path_from_env("HOME")?.join("Library/Application Support")
     } else {
-        variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")?.join(".config")))?
+        path_from_env("XDG_CONFIG_HOME").or_else(|| Some(path_from_env("HOME")?.join(".config")))?
     };
+
     // k6 still reads its legacy location.
     let files = ["k6/config.json", "loadimpact/k6/config.json"].map(|file| folder.join(file));
     files.into_iter().find(|file| file.is_absolute() && file.exists())

@@ -7,12 +7,13 @@ use super::config;
 use super::variables::{self, from_text};
 use crate::args::{self, RunArgs};
 use crate::failure::Failure;
-use crate::field::{Origin, Origins};
+use crate::field::{Origin, Origins, Setting};
 
 /// The options that describe the load. A layer that has one of them replaces them all.
-const LOAD: [&str; 4] = ["duration", "iterations", "stages", "scenarios"];
+const LOAD_OPTIONS: [&str; 4] = ["duration", "iterations", "stages", "scenarios"];
 
-type Layer = Vec<(String, Value, Origin)>;
+/// The options from one source.
+type Layer = Vec<Setting>;
 
 /// Returns the merged options, and where each comes from. `names` are the options that a variable can set.
 pub(super) fn merge<'a>(
@@ -27,43 +28,51 @@ pub(super) fn merge<'a>(
         variables::read(args, names, warn)?,
         layer(flags(args), &Origin::Flag),
     ];
-    let is_load = |name: &str| LOAD.contains(&name.to_lowercase().as_str());
+
+    let is_load = |setting: &Setting| LOAD_OPTIONS.contains(&setting.name.to_lowercase().as_str());
     let mut merged = Layer::new();
     for mut layer in layers {
-        layer.retain(|(name, value, _)| is_set(name, value));
-        if layer.iter().any(|(name, ..)| is_load(name)) {
-            merged.retain(|(name, ..)| !is_load(name));
+        layer.retain(|setting| is_set(&setting.name, &setting.value));
+        if layer.iter().any(is_load) {
+            merged.retain(|earlier| !is_load(earlier));
         }
-        for option in layer {
-            merged.retain(|(name, ..)| !name.eq_ignore_ascii_case(&option.0));
-            merged.push(option);
+        for setting in layer {
+            merged.retain(|earlier| !earlier.name.eq_ignore_ascii_case(&setting.name));
+            merged.push(setting);
         }
     }
-    let options = merged.iter().map(|(name, value, _)| (name, value.clone())).collect();
-    Ok((options, merged.into_iter().map(|(name, _, origin)| (name, origin)).collect()))
+
+    let options = merged.iter().map(|setting| (&setting.name, setting.value.clone())).collect();
+    let origins = merged.into_iter().map(|setting| (setting.name, setting.origin)).collect();
+    Ok((options, origins))
 }
 
 fn layer(options: impl IntoIterator<Item = (impl Into<String>, Value)>, origin: &Origin) -> Layer {
-    options.into_iter().map(|(name, value)| (name.into(), value, origin.clone())).collect()
+    options
+        .into_iter()
+        .map(|(name, value)| Setting { name: name.into(), value, origin: origin.clone() })
+        .collect()
 }
 
 /// As in k6, empty tags do not override an earlier layer, but empty thresholds do.
 fn is_set(name: &str, value: &Value) -> bool {
-    !(value.is_null() || (name.eq_ignore_ascii_case("tags") && *value == json!({})))
+    let is_empty_tags = name.eq_ignore_ascii_case("tags") && *value == json!({});
+    !value.is_null() && !is_empty_tags
 }
 
+/// Converts the flags to options. An absent flag is left out, or has a value that [`is_set`] rejects.
 fn flags(args: &RunArgs) -> Vec<(&'static str, Value)> {
-    let text = |name, text: &str| (name, from_text(name, text));
+    let parse_flag = |name, text: &str| (name, from_text(name, text));
     let mut flags = vec![
         ("vus", args.vus.into()),
         ("iterations", args.iterations.into()),
         ("duration", args.duration.map(|time| format!("{}s", time.as_secs_f64())).into()),
-        text("stages", &args.stage.join(",")),
-        text("summaryTrendStats", args.summary_trend_stats.as_deref().unwrap_or_default()),
+        parse_flag("stages", &args.stage.join(",")),
+        parse_flag("summaryTrendStats", args.summary_trend_stats.as_deref().unwrap_or_default()),
         ("out", Some(args.outputs()).filter(|outputs| !outputs.is_empty()).into()),
         ("tags", Value::from_iter(args::pairs(&args.tag))),
         ("insecureSkipTLSVerify", args.insecure_skip_tls_verify.then_some(true).into()),
     ];
-    flags.extend(args.options.0.iter().map(|(name, value)| text(name, value)));
+    flags.extend(args.options.0.iter().map(|(name, value)| parse_flag(name, value)));
     flags
 }

@@ -20,13 +20,22 @@ use crate::output::{DEFAULT_TAGS, Spec};
 use crate::threshold::{self, OPTIONAL_TAGS, Threshold};
 
 /// The options that a `K6_…` variable can set.
-const VARIABLES: &str = "vus duration iterations stages setupTimeout teardownTimeout noSetup noTeardown rps \
+const VARIABLE_OPTIONS: &str = "\
+    vus duration iterations stages setupTimeout teardownTimeout noSetup noTeardown rps \
     maxRedirects userAgent batch batchPerHost insecureSkipTLSVerify throw noConnectionReuse noCookiesReset \
     noVUConnectionReuse minIterationDuration discardResponseBodies summaryTrendStats summaryTimeUnit \
     systemTags handleSummaryTimeout";
-const UNSUPPORTED: &str = "blacklistIPs blockHostnames consoleOutput dns executionSegment \
+/// The options that k6 has and this runner lacks.
+const UNSUPPORTED_OPTIONS: &str = "blacklistIPs blockHostnames consoleOutput dns executionSegment \
     executionSegmentSequence hosts httpDebug linger localIPs paused tlsAuth tlsCipherSuites tlsVersion";
-const TREND_STATS: [&str; 6] = ["avg", "min", "med", "max", "p(90)", "p(95)"];
+
+const DEFAULT_TREND_STATS: [&str; 6] = ["avg", "min", "med", "max", "p(90)", "p(95)"];
+const DEFAULT_SETUP_TEARDOWN_TIMEOUT: Duration = Duration::from_secs(60);
+const DEFAULT_SUMMARY_TIMEOUT: Duration = Duration::from_secs(120);
+const DEFAULT_USER_AGENT: &str = concat!("goose-k6/", env!("CARGO_PKG_VERSION"));
+const DEFAULT_REDIRECTS_MAX: u64 = 10;
+const DEFAULT_BATCH: usize = 20;
+const DEFAULT_BATCH_PER_HOST: usize = 6;
 
 pub(crate) struct Options {
     /// All options as the script can read them.
@@ -46,7 +55,9 @@ pub(crate) struct Options {
     pub(crate) system_tags: Vec<String>,
     pub(crate) outputs: Vec<Spec>,
     pub(crate) min_iteration_duration: Duration,
+    /// The statistics that the summary shows for a trend, with their names.
     pub(crate) trend_stats: Vec<(String, Stat)>,
+    /// The summary's time unit. If it is empty, each value gets a unit that suits its size.
     pub(crate) time_unit: String,
     pub(crate) http: HttpOptions,
 }
@@ -54,12 +65,15 @@ pub(crate) struct Options {
 pub(crate) struct HttpOptions {
     pub(crate) user_agent: String,
     pub(crate) max_redirects: u64,
+    /// The maximum number of parallel `http.batch` requests.
     pub(crate) batch: usize,
     pub(crate) batch_per_host: usize,
-    /// The minimum interval between requests across all VUs, from the `rps` option.
-    pub(crate) spacing: Option<Duration>,
+    /// The minimum interval between requests of all virtual users, from the `rps` option.
+    pub(crate) request_interval: Option<Duration>,
+    /// Whether a request error throws an exception.
     pub(crate) throws: bool,
     pub(crate) discards_bodies: bool,
+    /// Whether cookies survive from one iteration to the next.
     pub(crate) keeps_cookies: bool,
     pub(crate) closes_connections: bool,
     pub(crate) closes_connections_after_iteration: bool,
@@ -73,7 +87,7 @@ pub(crate) fn merge(
     args: &RunArgs,
     warn: &dyn Fn(String),
 ) -> Result<(Value, Origins), Failure> {
-    layers::merge(exported, args, VARIABLES.split(' ').chain(UNSUPPORTED.split(' ')), warn)
+    layers::merge(exported, args, VARIABLE_OPTIONS.split(' ').chain(UNSUPPORTED_OPTIONS.split(' ')), warn)
 }
 
 impl Options {
@@ -88,48 +102,47 @@ impl Options {
         let mut json = root.value.clone();
         let from_outside = root.origins.iter().filter(|(_, origin)| !matches!(origin, Origin::Script));
         let from_outside = from_outside.map(|(name, _)| name.clone()).collect();
-        let exports = |name: &str| functions.iter().any(|function| function == name);
-        let scenarios = scenario::read_all(&mut root, &exports)?;
+
+        let is_exported = |name: &str| functions.iter().any(|function| function == name);
+        let scenarios = scenario::read_all(&mut root, &is_exported)?;
         json["scenarios"] =
             scenarios.iter().map(|scenario| (&scenario.name, scenario.json.clone())).collect();
-        let system_tags =
-            root.take("systemTags", |tags| tags.items()?.into_iter().map(Field::text).collect())?;
-        let system_tags: Vec<_> = system_tags.unwrap_or_else(|| DEFAULT_TAGS.map(str::to_owned).into());
+
+        let system_tags = read_system_tags(&mut root)?;
         if system_tags.iter().any(|tag| tag == "expected_response") {
+            // This submetric exists even without a threshold on it.
             let expected = vec![("expected_response".to_owned(), "true".to_owned())];
             metrics.all[BuiltIn::RequestDuration as usize]
                 .select("http_req_duration{expected_response:true}", expected);
         }
+
         let summary_timeout =
-            root.take("handleSummaryTimeout", Field::duration)?.unwrap_or(Duration::from_secs(120));
+            root.take("handleSummaryTimeout", Field::duration)?.unwrap_or(DEFAULT_SUMMARY_TIMEOUT);
         let mut timeout_of = |function: &str| {
-            let is_off = root.take(&format!("no{function}"), Field::flag)?.unwrap_or(false);
+            let is_disabled = root.take(&format!("no{function}"), Field::flag)?.unwrap_or(false);
             let timeout = root.take(&format!("{function}Timeout"), Field::duration)?;
-            Ok((exports(function) && !is_off).then(|| timeout.unwrap_or(Duration::from_secs(60))))
+            Ok((is_exported(function) && !is_disabled)
+                .then(|| timeout.unwrap_or(DEFAULT_SETUP_TEARDOWN_TIMEOUT)))
         };
+
         let options = Self {
             json,
             from_outside,
             scenarios,
             setup: timeout_of("setup")?,
             teardown: timeout_of("teardown")?,
-            handle_summary: exports("handleSummary").then_some(summary_timeout),
+            handle_summary: is_exported("handleSummary").then_some(summary_timeout),
             thresholds: threshold::read_all(&mut root, args, &system_tags, metrics)?,
-            outputs: outputs(&mut root, args, &system_tags)?,
+            outputs: read_outputs(&mut root, args, &system_tags)?,
             system_tags,
             tags: root.take("tags", Field::pairs)?.unwrap_or_default(),
             min_iteration_duration: root.take("minIterationDuration", Field::duration)?.unwrap_or_default(),
-            trend_stats: trend_stats(&mut root)?,
+            trend_stats: read_trend_stats(&mut root)?,
             time_unit: root.take("summaryTimeUnit", time_unit)?.unwrap_or_default(),
             http: HttpOptions::read(&mut root)?,
         };
-        for name in UNSUPPORTED.split(' ') {
-            if let Some(option) =
-                root.take(name, Ok)?.filter(|option| option.value != false && option.value != "")
-            {
-                return Err(option.invalid("this option is not supported"));
-            }
-        }
+
+        reject_unsupported(&mut root)?;
         root.warn_about_unknown()?;
         Ok(options)
     }
@@ -143,14 +156,15 @@ impl Options {
 impl HttpOptions {
     fn read(root: &mut Field) -> Result<Self, Failure> {
         let or_unlimited = |count: u64| if count == 0 { usize::MAX } else { count as usize };
-        let agent = concat!("goose-k6/", env!("CARGO_PKG_VERSION"));
-        let per_s = root.take("rps", Field::count)?.filter(|&per_s| per_s > 0);
+        let rps = root.take("rps", Field::count)?.filter(|&rps| rps > 0);
         Ok(Self {
-            user_agent: root.take("userAgent", Field::text)?.unwrap_or_else(|| agent.to_owned()),
-            max_redirects: root.take("maxRedirects", Field::count)?.unwrap_or(10),
-            batch: root.take("batch", Field::count)?.map_or(20, or_unlimited),
-            batch_per_host: root.take("batchPerHost", Field::count)?.map_or(6, or_unlimited),
-            spacing: per_s.map(|per_s| Duration::from_secs_f64(1.0 / per_s as f64)),
+            user_agent: root.take("userAgent", Field::text)?.unwrap_or_else(|| DEFAULT_USER_AGENT.to_owned()),
+            max_redirects: root.take("maxRedirects", Field::count)?.unwrap_or(DEFAULT_REDIRECTS_MAX),
+            batch: root.take("batch", Field::count)?.map_or(DEFAULT_BATCH, or_unlimited),
+            batch_per_host: root
+                .take("batchPerHost", Field::count)?
+                .map_or(DEFAULT_BATCH_PER_HOST, or_unlimited),
+            request_interval: rps.map(|rps| Duration::from_secs_f64(1.0 / rps as f64)),
             throws: root.take("throw", Field::flag)?.unwrap_or(false),
             discards_bodies: root.take("discardResponseBodies", Field::flag)?.unwrap_or(false),
             keeps_cookies: root.take("noCookiesReset", Field::flag)?.unwrap_or(false),
@@ -163,14 +177,34 @@ impl HttpOptions {
     }
 }
 
-fn outputs(root: &mut Field, args: &RunArgs, system_tags: &[String]) -> Result<Vec<Spec>, Failure> {
+/// Fails if an unsupported option is set to anything but `false` or an empty string.
+fn reject_unsupported(root: &mut Field) -> Result<(), Failure> {
+    for name in UNSUPPORTED_OPTIONS.split(' ') {
+        let Some(option) = root.take(name, Ok)? else { continue };
+        let is_enabled = option.value != false && option.value != "";
+        if is_enabled {
+            return Err(option.invalid("this option is not supported"));
+        }
+    }
+    Ok(())
+}
+
+fn read_system_tags(root: &mut Field) -> Result<Vec<String>, Failure> {
+    match root.take("systemTags", Field::items)? {
+        Some(tags) => tags.into_iter().map(Field::text).collect(),
+        None => Ok(DEFAULT_TAGS.map(str::to_owned).into()),
+    }
+}
+
+fn read_outputs(root: &mut Field, args: &RunArgs, system_tags: &[String]) -> Result<Vec<Spec>, Failure> {
     let Some(out) = root.take("out", Ok)? else { return Ok(Vec::new()) };
     let is_in_script =
-        root.origins.iter().any(|(name, it)| name == out.name() && matches!(it, Origin::Script));
+        root.origins.iter().any(|(name, origin)| name == out.name() && matches!(origin, Origin::Script));
     if is_in_script {
         out.warn("this option has no effect in a script, as in k6: use --out");
         return Ok(Vec::new());
     }
+
     for tag in system_tags.iter().filter(|tag| OPTIONAL_TAGS.contains(&tag.as_str())) {
         (root.on_warning)(format!(
             "the tag `{tag}` of `systemTags` is not supported, so the outputs lack it"
@@ -183,13 +217,13 @@ fn outputs(root: &mut Field, args: &RunArgs, system_tags: &[String]) -> Result<V
     specs.collect()
 }
 
-fn trend_stats(root: &mut Field) -> Result<Vec<(String, Stat)>, Failure> {
+fn read_trend_stats(root: &mut Field) -> Result<Vec<(String, Stat)>, Failure> {
     let stat = |name: &str| {
         let stat = Stat::parse(name).filter(|stat| !matches!(stat, Stat::Rate | Stat::Value))?;
         Some((name.to_owned(), stat))
     };
     let Some(names) = root.take("summaryTrendStats", Field::items)? else {
-        return Ok(TREND_STATS.into_iter().filter_map(stat).collect());
+        return Ok(DEFAULT_TREND_STATS.into_iter().filter_map(stat).collect());
     };
     let unknown =
         |name: &Field| Exit::Other.because(name.invalid("use avg, min, med, max, count or p(N)").message);

@@ -1,4 +1,4 @@
-//! The `K6_…` variables. Each one sets an option or a flag, or gets a warning.
+//! Reads the `K6_…` environment variables. Each one sets an option or a flag, or gets a warning.
 //!
 //! A warning never shows the value, which may be a secret.
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::args::{self, RunArgs};
 use crate::failure::{Exit, Failure};
-use crate::field::Origin;
+use crate::field::{Origin, Setting};
 use crate::web_dashboard;
 
 /// The options for which k6 reads no variable.
@@ -23,43 +23,47 @@ pub(super) fn read<'a>(
     args: &RunArgs,
     options: impl Iterator<Item = &'a str>,
     warn: &dyn Fn(String),
-) -> Result<Vec<(String, Value, Origin)>, Failure> {
+) -> Result<Vec<Setting>, Failure> {
     let options: BTreeMap<_, _> = options
         .filter(|name| !WITHOUT_VARIABLE.contains(name))
-        .map(|name| (variable_of(name), name))
+        .map(|name| (variable_name(name), name))
         .collect();
     let command = RunArgs::command();
-    let is_of_flag =
-        |name: &str| command.get_arguments().any(|flag| flag.get_env().is_some_and(|own| own == name));
-    let is_of_output =
-        |name: &str| name == "K6_OUT" || OUTPUT_PREFIXES.iter().any(|start| name.starts_with(start));
+    let sets_flag = |name: &str| {
+        command.get_arguments().any(|flag| flag.get_env().is_some_and(|variable| variable == name))
+    };
+    let sets_output =
+        |name: &str| name == "K6_OUT" || OUTPUT_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
 
     for (name, _) in args::pairs(&args.env).filter(|(name, _)| name.starts_with("K6_")) {
         // In k6, `-e` comes too late to set a flag, and with `--include-system-env-vars=false` it sets no
         // option either.
-        if (is_of_flag(&name) && !is_of_output(&name)) || !args.include_system_env_vars {
+        if (sets_flag(&name) && !sets_output(&name)) || !args.include_system_env_vars {
             warn(format!("-e {name} only reaches the script: set this variable in the environment"));
         }
     }
 
     let mut layer = Vec::new();
-    let is_of_option = |name: &str| name.starts_with("K6_") && !is_of_flag(name) && !is_of_output(name);
-    for (name, text) in args.variables().iter().filter(|(name, _)| is_of_option(name)) {
-        let wrong = |why: &str| Exit::Options.because(format!("{name}: {why}"));
-        let is_meant = |known: &String| known.replace('_', "").eq_ignore_ascii_case(&name.replace('_', ""));
-        let (option, value) = match options.iter().find(|(known, _)| is_meant(known)) {
-            Some((known, option)) => {
-                if known != name {
-                    warn(format!("{name} applies here, but k6 reads only {known}"));
+    let sets_option = |name: &str| name.starts_with("K6_") && !sets_flag(name) && !sets_output(name);
+    for (name, text) in args.variables().iter().filter(|(name, _)| sets_option(name)) {
+        let invalid = |why: &str| Exit::Options.because(format!("{name}: {why}"));
+
+        // A name also matches if it differs only in case or underscores.
+        let matches_name =
+            |canonical: &String| canonical.replace('_', "").eq_ignore_ascii_case(&name.replace('_', ""));
+        let (option, value) = match options.iter().find(|(canonical, _)| matches_name(canonical)) {
+            Some((canonical, option)) => {
+                if canonical != name {
+                    warn(format!("{name} applies here, but k6 reads only {canonical}"));
                 }
                 (*option, from_text(option, text))
             }
             None if name == "K6_TAGS" => {
-                ("tags", tags(text).ok_or_else(|| wrong("write tags as name:value,name:value"))?)
+                ("tags", parse_tags(text).ok_or_else(|| invalid("write tags as name:value,name:value"))?)
             }
             // k6 cannot read a condition from it, and drops all thresholds instead.
             None if name == "K6_THRESHOLDS" && !text.is_empty() => {
-                return Err(wrong(
+                return Err(invalid(
                     "this variable is not supported: put the thresholds into a file for --config",
                 ));
             }
@@ -68,7 +72,7 @@ pub(super) fn read<'a>(
                 continue;
             }
         };
-        layer.push((option.to_owned(), value, Origin::Variable(name.clone())));
+        layer.push(Setting { name: option.to_owned(), value, origin: Origin::Variable(name.clone()) });
     }
     Ok(layer)
 }
@@ -89,8 +93,9 @@ pub(super) fn from_text(option: &str, text: &str) -> Value {
     }
 }
 
-/// As in k6, spaces belong to the name or the value, and a value has no colon.
-fn tags(text: &str) -> Option<Value> {
+/// Parses `name:value,name:value`. As in k6, spaces belong to the name or the value, and a value has no
+/// colon.
+fn parse_tags(text: &str) -> Option<Value> {
     if text.trim().is_empty() {
         return Some(Value::Null);
     }
@@ -98,7 +103,8 @@ fn tags(text: &str) -> Option<Value> {
 }
 
 /// Returns `K6_NO_VU_CONNECTION_REUSE` for `noVUConnectionReuse`.
-fn variable_of(option: &str) -> String {
+fn variable_name(option: &str) -> String {
+    // Each capital starts a new word, so first rewrite what must stay one word.
     let words =
         option.replace("TLS", "Tls").replace("VU", "Vu").replace("IP", "Ip").replace("tlsAuth", "tlsauth");
     let mut name = "K6_".to_owned();

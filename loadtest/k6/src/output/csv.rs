@@ -9,7 +9,7 @@ use chrono::SecondsFormat;
 use super::Batch;
 
 pub(super) struct Csv {
-    time: TimeFormat,
+    time_format: TimeFormat,
     /// The tags that have a column.
     columns: Vec<String>,
 }
@@ -43,58 +43,71 @@ impl FromStr for TimeFormat {
 }
 
 impl Csv {
-    /// Writes the header row.
-    pub(super) fn begin(time: TimeFormat, system_tags: &[String], text: &mut Vec<u8>) -> Self {
+    /// Chooses the columns, and appends the header row to `buffer`.
+    pub(super) fn new(time_format: TimeFormat, system_tags: &[String], buffer: &mut Vec<u8>) -> Self {
         // k6 puts `vu` and `iter` in the `metadata` column.
         let mut columns: Vec<_> =
             system_tags.iter().filter(|tag| *tag != "vu" && *tag != "iter").cloned().collect();
         columns.sort();
         columns.dedup();
-        text.extend(b"metric_name,timestamp,metric_value");
+
+        buffer.extend(b"metric_name,timestamp,metric_value");
         for name in &columns {
-            add_cell(name, text);
+            add_cell(name, buffer);
         }
-        text.extend(b",extra_tags,metadata\n");
-        Self { time, columns }
+        buffer.extend(b",extra_tags,metadata\n");
+        Self { time_format, columns }
     }
 
-    pub(super) fn write(&self, Batch { time, samples, tags }: &Batch, text: &mut Vec<u8>) {
-        let time = match self.time {
+    /// Appends one row for each sample of the batch.
+    pub(super) fn write(&self, Batch { time, samples, tags }: &Batch, buffer: &mut Vec<u8>) {
+        let time = match self.time_format {
             TimeFormat::Unix => time.timestamp().to_string(),
             TimeFormat::UnixMilli => time.timestamp_millis().to_string(),
             TimeFormat::UnixMicro => time.timestamp_micros().to_string(),
             TimeFormat::UnixNano => time.timestamp_nanos_opt().unwrap_or_default().to_string(),
             TimeFormat::Rfc3339(digits) => time.to_rfc3339_opts(digits, true),
         };
-        let mut rest = Vec::new();
-        for column in &self.columns {
-            add_cell(tags.iter().find(|tag| tag.0 == column).map_or("", |tag| tag.1), &mut rest);
-        }
-        let own = tags.iter().filter(|tag| !self.columns.iter().any(|column| column == tag.0));
-        add_cell(
-            &own.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&"),
-            &mut rest,
-        );
-        rest.extend(b",\n");
+        let tag_cells = self.tag_cells(tags);
+
         for (_, name, value) in *samples {
             // A write to memory cannot fail.
             let _ = match *value {
-                f64::INFINITY => write!(text, "{name},{time},+Inf"),
-                f64::NEG_INFINITY => write!(text, "{name},{time},-Inf"),
-                value => write!(text, "{name},{time},{value:.6}"),
+                f64::INFINITY => write!(buffer, "{name},{time},+Inf"),
+                f64::NEG_INFINITY => write!(buffer, "{name},{time},-Inf"),
+                value => write!(buffer, "{name},{time},{value:.6}"),
             };
-            text.extend(&rest);
+            buffer.extend(&tag_cells);
         }
+    }
+
+    /// Formats the end of a row, which all samples of a batch share. The last cell, `metadata`, stays empty.
+    fn tag_cells(&self, tags: &[(&str, &str)]) -> Vec<u8> {
+        let mut cells = Vec::new();
+        for column in &self.columns {
+            let tag = tags.iter().find(|(name, _)| name == column);
+            add_cell(tag.map_or("", |(_, value)| value), &mut cells);
+        }
+
+        let has_column = |name: &str| self.columns.iter().any(|column| column == name);
+        let extra_tags: Vec<_> = tags
+            .iter()
+            .filter(|(name, _)| !has_column(name))
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        add_cell(&extra_tags.join("&"), &mut cells);
+        cells.extend(b",\n");
+        cells
     }
 }
 
 /// Appends a comma and a cell, quoted as in RFC 4180. Leading whitespace is also quoted, because some readers
 /// would trim it.
-fn add_cell(cell: &str, text: &mut Vec<u8>) {
-    text.push(b',');
+fn add_cell(cell: &str, buffer: &mut Vec<u8>) {
+    buffer.push(b',');
     if cell.contains([',', '"', '\r', '\n']) || cell.starts_with(char::is_whitespace) {
-        let _ = write!(text, "\"{}\"", cell.replace('"', "\"\""));
+        let _ = write!(buffer, "\"{}\"", cell.replace('"', "\"\""));
     } else {
-        text.extend(cell.as_bytes());
+        buffer.extend(cell.as_bytes());
     }
 }

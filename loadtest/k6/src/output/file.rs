@@ -1,4 +1,4 @@
-//! [`File`]: one output file and its writer thread.
+//! [`File`]: one `--out` file and its writer thread.
 //!
 //! A bounded queue of a few megabytes provides backpressure: if the disk is too slow, the test waits, so no
 //! sample is dropped and memory does not grow. Each chunk ends at a line break, so a killed process leaves no
@@ -14,7 +14,12 @@ use std::time::{Duration, Instant};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::limits::{OUTPUT_CHUNK_BYTES, OUTPUT_CHUNKS, OUTPUT_STALL};
+use crate::limits::{OUTPUT_CHUNK_BYTES, OUTPUT_CHUNKS, OUTPUT_STALL_TIMEOUT};
+
+/// Extra buffer capacity for the batch that crosses the chunk size.
+const SPARE_BUFFER_BYTES: usize = 8192;
+/// How often a full queue is checked for room.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 pub(super) struct File {
     pub(super) path: String,
@@ -22,10 +27,12 @@ pub(super) struct File {
     pub(super) has_delayed: bool,
     /// The device and inode numbers, or zeros for standard output.
     id: (u64, u64),
-    text: Vec<u8>,
+    /// The lines that have not been queued yet.
+    buffer: Vec<u8>,
     /// The queue, or why nothing more can be written.
     queue: Result<SyncSender<Chunk>, String>,
-    result: Receiver<io::Result<()>>,
+    /// Receives the writer thread's result when it exits.
+    result_rx: Receiver<io::Result<()>>,
 }
 
 enum Chunk {
@@ -35,26 +42,36 @@ enum Chunk {
 }
 
 impl File {
+    /// Creates the file, and starts its writer thread. A path that ends in `.gz` is compressed.
     pub(super) fn create(path: &str) -> Result<Self, String> {
-        let failed = |error| format!("cannot write {path}: {error}");
+        let write_error = |error| format!("cannot write {path}: {error}");
         // The process may have replaced its standard output by a pipe, to filter the lines of goose.
         let is_stdout = path == "-" || path == "/dev/stdout";
-        let file = if is_stdout { None } else { Some(fs::File::create(path).map_err(failed)?) };
-        let metadata = file.as_ref().map(fs::File::metadata).transpose().map_err(failed)?;
-        let id = metadata.map_or((0, 0), |it| (it.dev(), it.ino()));
+        let file = if is_stdout { None } else { Some(fs::File::create(path).map_err(write_error)?) };
+        let metadata = file.as_ref().map(fs::File::metadata).transpose().map_err(write_error)?;
+        let id = metadata.map_or((0, 0), |metadata| (metadata.dev(), metadata.ino()));
+
         let (queue, chunks) = mpsc::sync_channel(OUTPUT_CHUNKS);
-        let (ended, result) = mpsc::channel();
+        let (result_tx, result_rx) = mpsc::channel();
         let is_compressed = path.ends_with(".gz");
         let write = move || match file {
-            None => copy(&chunks, &mut Stdout),
+            None => write_chunks(&chunks, &mut Stdout),
             Some(file) if is_compressed => {
                 let mut compressed = GzEncoder::new(file, Compression::fast());
-                copy(&chunks, &mut compressed).and_then(|()| compressed.try_finish())
+                write_chunks(&chunks, &mut compressed).and_then(|()| compressed.try_finish())
             }
-            Some(mut file) => copy(&chunks, &mut file),
+            Some(mut file) => write_chunks(&chunks, &mut file),
         };
-        thread::Builder::new().spawn(move || ended.send(write())).map_err(failed)?;
-        Ok(Self { path: path.to_owned(), has_delayed: false, id, text: Vec::new(), queue: Ok(queue), result })
+        thread::Builder::new().spawn(move || result_tx.send(write())).map_err(write_error)?;
+
+        Ok(Self {
+            path: path.to_owned(),
+            has_delayed: false,
+            id,
+            buffer: Vec::new(),
+            queue: Ok(queue),
+            result_rx,
+        })
     }
 
     pub(super) fn is_same(&self, other: &Self) -> bool {
@@ -62,22 +79,27 @@ impl File {
     }
 
     /// Returns the buffer to append lines to.
-    pub(super) fn text(&mut self) -> &mut Vec<u8> {
-        &mut self.text
+    pub(super) fn buffer(&mut self) -> &mut Vec<u8> {
+        &mut self.buffer
     }
 
     pub(super) fn enqueue_if_full(&mut self) {
-        if self.text.len() >= OUTPUT_CHUNK_BYTES {
+        if self.buffer.len() >= OUTPUT_CHUNK_BYTES {
             self.enqueue();
         }
     }
 
+    /// Queues the buffered lines without waiting for them to be written. Fails if the output has failed.
     pub(super) fn flush(&mut self) -> Result<(), String> {
         self.enqueue();
         self.send(Chunk::Flush);
-        self.queue.as_ref().map(drop).map_err(String::clone)
+        match &self.queue {
+            Ok(_) => Ok(()),
+            Err(error) => Err(error.clone()),
+        }
     }
 
+    /// Waits until everything has been written.
     pub(super) fn close(mut self) -> Result<(), String> {
         self.enqueue();
         // Fill the queue with empty chunks, so that the stall timeout applies to each queued chunk, not to
@@ -85,52 +107,61 @@ impl File {
         for _ in 0..OUTPUT_CHUNKS {
             self.send(Chunk::Text(Vec::new()));
         }
-        drop(std::mem::replace(&mut self.queue, Err(String::new()))?);
-        self.end()
+
+        // Dropping the sender lets the writer thread finish.
+        let queue = std::mem::replace(&mut self.queue, Err(String::new()))?;
+        drop(queue);
+        self.wait_for_writer()
     }
 
     fn enqueue(&mut self) {
-        // Leave spare capacity for the batch that crosses the chunk size.
-        let text = std::mem::replace(&mut self.text, Vec::with_capacity(OUTPUT_CHUNK_BYTES + 8192));
+        let text =
+            std::mem::replace(&mut self.buffer, Vec::with_capacity(OUTPUT_CHUNK_BYTES + SPARE_BUFFER_BYTES));
         self.send(Chunk::Text(text));
     }
 
+    /// Queues a chunk, waiting for room if necessary. If the writer has stalled or failed, the error replaces
+    /// the queue.
     fn send(&mut self, mut chunk: Chunk) {
-        let began = Instant::now();
+        let start = Instant::now();
         while let Ok(queue) = &self.queue {
             chunk = match queue.try_send(chunk) {
                 Ok(()) => return,
-                Err(TrySendError::Full(chunk)) if began.elapsed() < OUTPUT_STALL => chunk,
+                Err(TrySendError::Full(chunk)) if start.elapsed() < OUTPUT_STALL_TIMEOUT => chunk,
                 Err(TrySendError::Full(_)) => {
-                    self.queue = Err(self.stalled());
+                    self.queue = Err(self.stall_error());
                     return;
                 }
                 Err(TrySendError::Disconnected(_)) => {
-                    self.queue = Err(self.end().err().unwrap_or_default());
+                    self.queue = Err(self.wait_for_writer().err().unwrap_or_default());
                     return;
                 }
             };
             self.has_delayed = true;
-            thread::sleep(Duration::from_millis(1));
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits for the writer thread's result.
-    fn end(&self) -> Result<(), String> {
-        let result = self.result.recv_timeout(OUTPUT_STALL).map_err(|_| self.stalled())?;
+    fn wait_for_writer(&self) -> Result<(), String> {
+        let result = self.result_rx.recv_timeout(OUTPUT_STALL_TIMEOUT).map_err(|_| self.stall_error())?;
         result.map_err(|error| format!("cannot write {}: {error}", self.path))
     }
 
-    fn stalled(&self) -> String {
-        format!("cannot write {}: it has accepted nothing for {} seconds", self.path, OUTPUT_STALL.as_secs())
+    fn stall_error(&self) -> String {
+        format!(
+            "cannot write {}: it has accepted nothing for {} seconds",
+            self.path,
+            OUTPUT_STALL_TIMEOUT.as_secs()
+        )
     }
 }
 
-fn copy(chunks: &Receiver<Chunk>, to: &mut impl Write) -> io::Result<()> {
+fn write_chunks(chunks: &Receiver<Chunk>, writer: &mut impl Write) -> io::Result<()> {
     for chunk in chunks {
         match chunk {
-            Chunk::Text(text) => to.write_all(&text)?,
-            Chunk::Flush => to.flush()?,
+            Chunk::Text(text) => writer.write_all(&text)?,
+            Chunk::Flush => writer.flush()?,
         }
     }
     Ok(())

@@ -11,39 +11,51 @@ use super::Batch;
 #[derive(Default)]
 pub(super) struct Json {
     /// The ids of the metrics whose declaration has been written.
-    described: HashSet<usize>,
+    declared: HashSet<usize>,
     /// The serialized tags that end each line of a batch. The buffer is reused to save an allocation.
     tags: Vec<u8>,
 }
 
 impl Json {
-    pub(super) fn write(&mut self, batch: &Batch, describe: impl Fn(usize) -> Value, text: &mut Vec<u8>) {
-        self.tags.clear();
-        self.tags.extend(br#","tags":{"#);
-        for (at, (name, value)) in batch.tags.iter().enumerate() {
-            if at > 0 {
-                self.tags.push(b',');
-            }
-            quote(name, &mut self.tags);
-            self.tags.push(b':');
-            quote(value, &mut self.tags);
-        }
-        self.tags.extend(b"}}}\n");
+    /// Appends the batch's lines to `buffer`. `describe` returns the declaration of a metric, given its id.
+    pub(super) fn write(&mut self, batch: &Batch, describe: impl Fn(usize) -> Value, buffer: &mut Vec<u8>) {
+        self.serialize_tags(batch.tags);
         let time = batch.time.to_rfc3339_opts(SecondsFormat::Nanos, true);
+
         // A write to memory cannot fail, and the name of a metric needs no escapes.
         for &(id, name, value) in batch.samples {
-            if self.described.insert(id) {
-                let _ =
-                    writeln!(text, r#"{{"type":"Metric","data":{},"metric":{}}}"#, describe(id), json!(name));
+            if self.declared.insert(id) {
+                let _ = writeln!(
+                    buffer,
+                    r#"{{"type":"Metric","data":{},"metric":{}}}"#,
+                    describe(id),
+                    json!(name)
+                );
             }
-            let _ = write!(text, r#"{{"metric":"{name}","type":"Point","data":{{"time":"{time}","value":"#);
+            let _ = write!(buffer, r#"{{"metric":"{name}","type":"Point","data":{{"time":"{time}","value":"#);
             // JSON has no infinity.
-            let _ = if value.is_finite() { write!(text, "{value}") } else { write!(text, "null") };
-            text.extend(&self.tags);
+            let _ = if value.is_finite() { write!(buffer, "{value}") } else { write!(buffer, "null") };
+            buffer.extend(&self.tags);
         }
+    }
+
+    /// Prepares the end of each line: the tags, and the closing braces of `data` and of the sample.
+    fn serialize_tags(&mut self, tags: &[(&str, &str)]) {
+        self.tags.clear();
+        self.tags.extend(br#","tags":{"#);
+        for (index, (name, value)) in tags.iter().enumerate() {
+            if index > 0 {
+                self.tags.push(b',');
+            }
+            write_string(name, &mut self.tags);
+            self.tags.push(b':');
+            write_string(value, &mut self.tags);
+        }
+        self.tags.extend(b"}}}\n");
     }
 }
 
-fn quote(text: &str, to: &mut Vec<u8>) {
-    let _ = serde_json::to_writer(to, text);
+/// Appends `text` as a JSON string.
+fn write_string(text: &str, buffer: &mut Vec<u8>) {
+    let _ = serde_json::to_writer(buffer, text);
 }

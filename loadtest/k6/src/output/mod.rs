@@ -12,6 +12,7 @@ use chrono::{DateTime, FixedOffset, Local, Utc};
 use serde_json::Value;
 
 use self::file::File;
+use self::spec::Kind;
 pub(crate) use self::spec::{DASHBOARD, Spec};
 
 /// The tags that k6 adds to samples unless the option `systemTags` names others.
@@ -38,8 +39,8 @@ pub(crate) struct Outputs {
     /// Tags that `systemTags` disables but the runner needs internally, so they are removed only here.
     /// Disabled HTTP tags are never added.
     hidden_tags: Vec<&'static str>,
-    /// As in k6, times are local.
-    offset: Option<FixedOffset>,
+    /// The local UTC offset, because k6 writes local times. Only [`Outputs::open`] sets it.
+    utc_offset: Option<FixedOffset>,
 }
 
 enum Format {
@@ -59,21 +60,23 @@ struct Batch<'a> {
 impl Outputs {
     /// Creates the files. `system_tags` are the enabled system tags.
     pub(crate) fn open(specs: &[Spec], system_tags: &[String]) -> Result<Self, String> {
-        let mut files = Vec::new();
+        let mut files: Vec<(Format, File)> = Vec::new();
         for spec in specs {
             let mut file = File::create(&spec.path)?;
-            if files.iter().any(|(_, other): &(_, File)| other.is_same(&file)) {
+            if files.iter().any(|(_, other)| other.is_same(&file)) {
                 return Err(format!("two outputs would write to {}: give each its own file", spec.path));
             }
-            let format = match spec.csv_time {
-                None => Format::Json(json::Json::default()),
-                Some(time) => Format::Csv(csv::Csv::begin(time, system_tags, file.text())),
+            let format = match spec.kind {
+                Kind::Json => Format::Json(json::Json::default()),
+                Kind::Csv(time_format) => Format::Csv(csv::Csv::new(time_format, system_tags, file.buffer())),
             };
             files.push((format, file));
         }
-        let hidden_tags =
-            ["check", "group", "scenario"].into_iter().filter(|tag| !system_tags.iter().any(|it| it == tag));
-        Ok(Self { files, hidden_tags: hidden_tags.collect(), offset: Some(*Local::now().offset()) })
+
+        let hidden_tags = ["check", "group", "scenario"]
+            .into_iter()
+            .filter(|tag| !system_tags.iter().any(|enabled| enabled == tag));
+        Ok(Self { files, hidden_tags: hidden_tags.collect(), utc_offset: Some(*Local::now().offset()) })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -88,16 +91,19 @@ impl Outputs {
         tags: &[(&str, &str)],
         describe: impl Fn(usize) -> Value,
     ) {
-        let Some(offset) = self.offset else { return };
+        let Some(utc_offset) = self.utc_offset else { return };
+
+        // Reversing puts the latest value of a tag first, where the stable sort and `dedup` keep it.
         let mut tags: Vec<_> =
-            tags.iter().rev().copied().filter(|tag| !self.hidden_tags.contains(&tag.0)).collect();
-        tags.sort_by_key(|tag| tag.0);
-        tags.dedup_by_key(|tag| tag.0);
-        let batch = Batch { time: Utc::now().with_timezone(&offset), samples, tags: &tags };
+            tags.iter().rev().copied().filter(|(name, _)| !self.hidden_tags.contains(name)).collect();
+        tags.sort_by_key(|&(name, _)| name);
+        tags.dedup_by_key(|(name, _)| *name);
+
+        let batch = Batch { time: Utc::now().with_timezone(&utc_offset), samples, tags: &tags };
         for (format, file) in &mut self.files {
             match format {
-                Format::Json(json) => json.write(&batch, &describe, file.text()),
-                Format::Csv(csv) => csv.write(&batch, file.text()),
+                Format::Json(json) => json.write(&batch, &describe, file.buffer()),
+                Format::Csv(csv) => csv.write(&batch, file.buffer()),
             }
             file.enqueue_if_full();
         }

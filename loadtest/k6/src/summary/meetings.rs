@@ -1,10 +1,16 @@
 //! Reports the meeting points' overlap statistics: as data for `handleSummary`, as text, and as warnings.
+//!
+//! A meeting point collects the requests with the same `together` tag, and sends them at once to provoke a
+//! race.
 
 use serde_json::{Value, json};
 
 use crate::metrics::ms;
 use crate::test::Test;
 
+const PROVES_NOTHING: &str = "this run proves nothing about a race";
+
+/// Returns one JSON object per meeting point. The other functions read them back from the summary data.
 pub(super) fn data(test: &Test) -> Vec<Value> {
     test.meetings.describe(|scenario, name, stats| {
         json!({
@@ -16,7 +22,7 @@ pub(super) fn data(test: &Test) -> Vec<Value> {
             "requests": stats.requests,
             "sent": stats.sent,
             "within_ms": ms(stats.spread),
-            "open_at_once": stats.most_open,
+            "open_at_once": stats.peak_in_flight,
         })
     })
 }
@@ -29,7 +35,8 @@ pub(super) fn text(data: &Value) -> String {
     if lines.is_empty() { lines } else { format!("\n  █ MEETING POINTS\n{lines}") }
 }
 
-/// These go to the log, so that a script with its own summary shows them, too.
+/// Returns the warnings about groups that timed out or did not overlap. They go to the log, so that they also
+/// appear if the script has its own summary.
 pub(super) fn warnings(data: &Value) -> Vec<String> {
     let mut warnings = Vec::new();
     for point in points(data) {
@@ -47,8 +54,8 @@ pub(super) fn warnings(data: &Value) -> Vec<String> {
     warnings
 }
 
-const PROVES_NOTHING: &str = "this run proves nothing about a race";
-
+/// Whether the lack of overlapping requests means that no race was tested.
+///
 /// An overlap anywhere in the same scenario is enough: if an earlier step takes the seat, only the winner
 /// reaches the next meeting point. `setup` runs the same steps alone, so outside a scenario any overlap is
 /// enough.
@@ -57,37 +64,41 @@ fn proves_nothing(data: &Value, point: &Value) -> bool {
     !points(data).any(|other| has_overlap(other) && (scenario.is_null() || other["scenario"] == *scenario))
 }
 
+/// Returns a line such as `✓ 5 requests left within 0.12 ms; 5 were open at once`.
 fn describe_overlap(data: &Value, point: &Value) -> String {
     let groups = count(point, "groups");
     let requests = count(point, "requests");
     let sent = count(point, "sent");
     let open = count(point, "open_at_once");
-    let number = if sent == requests { sent.to_string() } else { format!("{sent} of {requests}") };
+
+    let sent_text = if sent == requests { sent.to_string() } else { format!("{sent} of {requests}") };
     let noun = if requests == 1 { "request" } else { "requests" };
-    let ms = point["within_ms"].as_f64().unwrap_or_default();
-    let time = match groups {
+    let spread_ms = point["within_ms"].as_f64().unwrap_or_default();
+    let timing = match groups {
         _ if sent == 0 => String::new(),
-        1 => format!(" within {ms:.2} ms"),
-        _ => format!(" in {groups} groups, each within {ms:.2} ms"),
+        1 => format!(" within {spread_ms:.2} ms"),
+        _ => format!(" in {groups} groups, each within {spread_ms:.2} ms"),
     };
-    let share = match count(point, "overlapping_groups") {
-        some if some < groups => format!(", but only {some} of the groups overlapped"),
+    let caveat = match count(point, "overlapping_groups") {
+        overlapping if overlapping < groups => format!(", but only {overlapping} of the groups overlapped"),
         _ => String::new(),
     };
+
     if has_overlap(point) {
-        format!("✓ {number} {noun} left{time}; {open} were open at once{share}")
+        format!("✓ {sent_text} {noun} left{timing}; {open} were open at once{caveat}")
     } else if proves_nothing(data, point) {
-        format!("! {number} {noun} left{time}; none overlapped, so {PROVES_NOTHING}")
+        format!("! {sent_text} {noun} left{timing}; none overlapped, so {PROVES_NOTHING}")
     } else {
-        format!("  {number} {noun} left{time}")
+        format!("  {sent_text} {noun} left{timing}")
     }
 }
 
 fn title(point: &Value) -> String {
     let name = &point["name"];
-    point["scenario"]
-        .as_str()
-        .map_or_else(|| name.to_string(), |scenario| format!("{name} of scenario {scenario}"))
+    match point["scenario"].as_str() {
+        Some(scenario) => format!("{name} of scenario {scenario}"),
+        None => name.to_string(),
+    }
 }
 
 fn has_overlap(point: &Value) -> bool {

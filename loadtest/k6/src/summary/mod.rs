@@ -33,36 +33,40 @@ pub struct ThresholdResult {
 }
 
 impl ThresholdResult {
-    pub(crate) fn of(data: &Value, verdict: &Verdict) -> Self {
+    pub(crate) fn new(data: &Value, verdict: &Verdict) -> Self {
         let metric = &data["metrics"][&verdict.series];
         let value = verdict.has_samples.then_some(verdict.value);
         Self {
             rule: format!("{}: {}", verdict.series, verdict.threshold.source),
-            observed: value.map_or("no samples".to_owned(), |value| text::amount(data, metric, value)),
+            observed: value.map_or("no samples".to_owned(), |value| text::format_value(data, metric, value)),
             value,
             is_met: verdict.is_met,
         }
     }
 }
 
+/// Builds the argument of `handleSummary`, from which every form of the summary is made.
 pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
     let mut metrics = test.metrics.lock();
-    let mut all = Map::new();
+    let mut metrics_json = Map::new();
     for metric in metrics.all.values_mut() {
         let [kind, unit] = metric.type_and_contains();
-        for series in metric.series.iter_mut().filter(|series| series.samples > 0 || series.is_watched) {
-            let values = values(test, metric.kind, series);
-            all.insert(series.name.clone(), json!({ "type": kind, "contains": unit, "values": values }));
+        for series in metric.series.iter_mut().filter(|series| series.samples > 0 || series.is_always_shown) {
+            let values = series_values(test, metric.kind, series);
+            metrics_json
+                .insert(series.name.clone(), json!({ "type": kind, "contains": unit, "values": values }));
         }
     }
     for verdict in verdicts {
-        all[&verdict.series]["thresholds"][&verdict.threshold.source] = json!({ "ok": verdict.is_met });
+        metrics_json[&verdict.series]["thresholds"][&verdict.threshold.source] =
+            json!({ "ok": verdict.is_met });
     }
+
     let options = test.options();
-    let stats: Vec<_> = options.trend_stats.iter().map(|stat| &stat.0).collect();
+    let stats: Vec<_> = options.trend_stats.iter().map(|(name, _)| name).collect();
     let mut data = json!({
-        "metrics": all,
-        "root_group": group(&metrics, "", ""),
+        "metrics": metrics_json,
+        "root_group": group_data(&metrics, "", ""),
         "options": { "summaryTrendStats": stats, "summaryTimeUnit": options.time_unit, "noColor": true },
         "state": {
             "testRunDurationMs": ms(test.elapsed()),
@@ -70,7 +74,8 @@ pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
             "isStdErrTTY": kit_output::stderr().is_terminal(),
         },
     });
-    if let Some(setup) = test.load.get().and_then(|load| load.data.as_ref()?.parse().ok()) {
+
+    if let Some(setup) = test.load.get().and_then(|load| load.setup_data.as_ref()?.parse().ok()) {
         data["setup_data"] = setup;
     }
     let meeting_points = meetings::data(test);
@@ -80,8 +85,9 @@ pub(crate) fn data(test: &Test, verdicts: &[Verdict]) -> Value {
     data
 }
 
-/// Writes the files, and returns the text for the standard output. Also returns why files of `handleSummary`
-/// are missing, which does not change the exit status, as in k6.
+/// Writes the summary's files. `custom` is what `handleSummary` returned. Returns the text for standard
+/// output, and the first error in writing a `custom` file. As in k6, that error does not change the exit
+/// status.
 pub(crate) fn write(
     test: &Test,
     data: &Value,
@@ -89,61 +95,68 @@ pub(crate) fn write(
     custom: Option<Outputs>,
 ) -> (String, Option<String>) {
     let save = |path: &Path, content: &[u8]| {
-        let error = std::fs::write(path, content).err()?;
-        let why = format!("cannot write the summary to {}: {error}", path.display());
-        test.log("ERRO", &why);
-        Some(why)
+        std::fs::write(path, content)
+            .map_err(|error| format!("cannot write the summary to {}: {error}", path.display()))
+            .inspect_err(|message| test.log("ERRO", message))
     };
     for warning in meetings::warnings(data) {
         test.warn(warning);
     }
+
     let mut stdout = match test.args.summary_mode {
         _ if custom.is_some() => String::new(),
         SummaryMode::Legacy => format!("\n{}\n", text::plain(data, " ")),
         mode => text::summary(data, verdicts, mode == SummaryMode::Full),
     };
-    let mut missing = None;
+    let mut first_error = None;
     for (destination, content) in custom.unwrap_or_default() {
         match destination.as_str() {
             "stdout" | "/dev/stdout" => stdout += &String::from_utf8_lossy(&content),
             "stderr" => test.print(&String::from_utf8_lossy(&content)),
             path => {
-                let error = save(Path::new(path), &content);
-                missing = missing.or(error);
+                let error = save(Path::new(path), &content).err();
+                first_error = first_error.or(error);
             }
         }
     }
+
     match &test.args.summary_export {
         Some(path) if path == "stdout" || path == "/dev/stdout" => stdout += &format!("{:#}\n", export(data)),
         Some(path) => {
-            save(path, format!("{:#}\n", export(data)).as_bytes());
+            // A failed export is only logged.
+            let _ = save(path, format!("{:#}\n", export(data)).as_bytes());
         }
         None => {}
     }
-    (stdout, missing)
+    (stdout, first_error)
 }
 
-fn values(test: &Test, kind: Kind, series: &mut Series) -> Value {
+/// Returns the statistics that the summary shows for this kind of metric.
+fn series_values(test: &Test, kind: Kind, series: &mut Series) -> Value {
     let passes = series.nonzero;
     let fails = series.samples - series.nonzero;
-    let mut of = |stat| match series.stat(kind, stat, test.elapsed()) {
+    let mut compute = |stat| match series.stat(kind, stat, test.elapsed()) {
         // A count is `10`, not `10.0`.
         value if value == value as i64 as f64 => json!(value as i64),
         value => json!(value),
     };
     match kind {
-        Kind::Counter => json!({ "count": of(Stat::Count), "rate": of(Stat::Rate) }),
-        Kind::Gauge => json!({ "value": of(Stat::Value), "min": of(Stat::Min), "max": of(Stat::Max) }),
-        Kind::Rate => json!({ "rate": of(Stat::Rate), "passes": passes, "fails": fails }),
-        Kind::Trend => test.options().trend_stats.iter().map(|(name, stat)| (name, of(*stat))).collect(),
+        Kind::Counter => json!({ "count": compute(Stat::Count), "rate": compute(Stat::Rate) }),
+        Kind::Gauge => {
+            json!({ "value": compute(Stat::Value), "min": compute(Stat::Min), "max": compute(Stat::Max) })
+        }
+        Kind::Rate => json!({ "rate": compute(Stat::Rate), "passes": passes, "fails": fails }),
+        Kind::Trend => test.options().trend_stats.iter().map(|(name, stat)| (name, compute(*stat))).collect(),
     }
 }
 
-fn group(metrics: &Metrics, name: &str, path: &str) -> Value {
+/// Returns a group with its checks and subgroups. A path looks like `::outer::inner`, and is empty for the
+/// root.
+fn group_data(metrics: &Metrics, name: &str, path: &str) -> Value {
     let id = |path: &str| hex::encode(Md5::digest(path));
-    let groups = metrics.groups.keys().filter_map(|inner| {
-        let (parent, name) = inner.rsplit_once("::")?;
-        (parent == path).then(|| group(metrics, name, inner))
+    let groups = metrics.groups.keys().filter_map(|child_path| {
+        let (parent, name) = child_path.rsplit_once("::")?;
+        (parent == path).then(|| group_data(metrics, name, child_path))
     });
     let checks = metrics.groups.get(path).into_iter().flatten().map(|(name, check)| {
         let path = format!("{path}::{name}");

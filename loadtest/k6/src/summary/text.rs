@@ -11,7 +11,7 @@ use crate::metrics::BUILT_IN;
 use crate::threshold::Verdict;
 
 /// Metrics that the compact summary shows only if they have a threshold.
-const DETAILS: [&str; 8] = [
+const DETAIL_METRICS: [&str; 8] = [
     "checks",
     "group_duration",
     "http_req_blocked",
@@ -22,6 +22,11 @@ const DETAILS: [&str; 8] = [
     "http_req_receiving",
 ];
 
+/// Labels are padded with dots to a common width, which exceeds the longest label by this much.
+const LABEL_DOTS: usize = 3;
+const LABEL_WIDTH_MAX: usize = 60;
+
+/// Formats the default summary. `is_full` includes all [`DETAIL_METRICS`].
 pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> String {
     let mut text = String::new();
     if !verdicts.is_empty() {
@@ -30,7 +35,7 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> Stri
     for verdicts in verdicts.chunk_by(|a, b| a.series == b.series) {
         text += &format!("\n    {}\n", verdicts[0].series);
         for Verdict { threshold, series, value, has_samples, is_met } in verdicts {
-            let value = amount(data, &data["metrics"][series], *value);
+            let value = format_value(data, &data["metrics"][series], *value);
             let remark = if *has_samples { "" } else { " (no samples)" };
             let source = &threshold.source;
             let stat = &threshold.stat_name;
@@ -38,14 +43,20 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> Stri
         }
     }
     text += &meetings::text(data);
+
     text += "\n  █ TOTAL RESULTS\n";
-    if let Some(all) = data["metrics"].get("checks") {
-        text += &format!("\n{}\n{}", check_totals(data, &all["values"]), checks(&data["root_group"], "    "));
+    if let Some(totals) = data["metrics"].get("checks") {
+        text += &format!(
+            "\n{}\n{}",
+            check_totals(data, &totals["values"]),
+            format_checks(&data["root_group"], "    ")
+        );
     }
-    let has_verdict = |name: &str| verdicts.iter().any(|verdict| base(&verdict.series) == name);
+
+    let has_verdict = |name: &str| verdicts.iter().any(|verdict| metric_name(&verdict.series) == name);
     for title in ["CUSTOM", "HTTP", "EXECUTION", "NETWORK"] {
-        let lines = metrics(data, "  ", Marks::Hidden, |name| {
-            section(name) == title && (is_full || !DETAILS.contains(&name) || has_verdict(name))
+        let lines = format_metrics(data, "  ", Marks::Hidden, |name| {
+            section(name) == title && (is_full || !DETAIL_METRICS.contains(&name) || has_verdict(name))
         });
         if !lines.is_empty() {
             text += &format!("\n    {title}\n{lines}");
@@ -56,10 +67,10 @@ pub(super) fn summary(data: &Value, verdicts: &[Verdict], is_full: bool) -> Stri
 
 /// Returns all checks and all metrics, for `textSummary`.
 pub(crate) fn plain(data: &Value, indent: &str) -> String {
-    let checks = checks(&data["root_group"], &format!("{indent}    "));
+    let checks = format_checks(&data["root_group"], &format!("{indent}    "));
     format!(
         "{checks}\n{}{}",
-        metrics(data, &format!("{indent}  "), Marks::Shown, |_| true),
+        format_metrics(data, &format!("{indent}  "), Marks::Shown, |_| true),
         meetings::text(data)
     )
 }
@@ -74,25 +85,29 @@ pub(crate) fn junit(data: &Value, suite: &str) -> String {
     let mut failures = 0;
     for (name, metric) in members(&data["metrics"]) {
         for (source, verdict) in members(&metric["thresholds"]) {
-            let failure = if verdict["ok"] == true { "" } else { "<failure message=\"failed\"/>" };
+            let is_met = verdict["ok"] == true;
+            let failure = if is_met { "" } else { "<failure message=\"failed\"/>" };
             tests += 1;
-            if !failure.is_empty() {
+            if !is_met {
                 failures += 1;
             }
             cases +=
                 &format!("<testcase name=\"{} - {}\">{failure}</testcase>\n", escape(name), escape(source));
         }
     }
+
     let counts = format!("tests=\"{tests}\" failures=\"{failures}\"");
     let suite = format!("<testsuite name=\"{}\" {counts}>\n{cases}</testsuite>", escape(suite));
     format!("<?xml version=\"1.0\"?>\n<testsuites {counts}>\n{suite}\n</testsuites>\n")
 }
 
-fn check_totals(data: &Value, all: &Value) -> String {
-    let passes = number(&all["passes"]);
-    let fails = number(&all["fails"]);
+/// Formats the three lines that k6 derives from the `checks` metric.
+fn check_totals(data: &Value, totals: &Value) -> String {
+    let passes = number(&totals["passes"]);
+    let fails = number(&totals["fails"]);
     let count = passes + fails;
     let per_s = count * 1000.0 / number(&data["state"]["testRunDurationMs"]);
+
     let share = |part: f64| {
         json!({
             "type": "rate",
@@ -101,11 +116,12 @@ fn check_totals(data: &Value, all: &Value) -> String {
     };
     let total = json!({ "type": "counter", "values": { "count": count, "rate": per_s } });
     [("checks_total", total), ("checks_succeeded", share(passes)), ("checks_failed", share(fails))]
-        .map(|(name, metric)| format!("    {name:.<19}: {}\n", values(data, &metric)))
+        .map(|(name, metric)| format!("    {name:.<19}: {}\n", format_stats(data, &metric)))
         .concat()
 }
 
-fn checks(group: &Value, indent: &str) -> String {
+/// Formats the checks of a group, followed by its indented subgroups.
+fn format_checks(group: &Value, indent: &str) -> String {
     let mut text = String::new();
     for check in items(&group["checks"]) {
         let passes = number(&check["passes"]);
@@ -116,8 +132,9 @@ fn checks(group: &Value, indent: &str) -> String {
             text += &format!("{indent}  ↳  {percent}% — ✓ {passes} / ✗ {fails}\n");
         }
     }
-    for inner in items(&group["groups"]) {
-        text += &format!("{indent}█ {}\n{}", name_of(inner), checks(inner, &format!("{indent}  ")));
+    for subgroup in items(&group["groups"]) {
+        text +=
+            &format!("{indent}█ {}\n{}", name_of(subgroup), format_checks(subgroup, &format!("{indent}  ")));
     }
     text
 }
@@ -130,40 +147,46 @@ enum Marks {
     Hidden,
 }
 
-fn metrics(data: &Value, indent: &str, marks: Marks, is_shown: impl Fn(&str) -> bool) -> String {
+/// Formats one line for each metric that `is_shown` accepts, followed by its submetrics.
+fn format_metrics(data: &Value, indent: &str, marks: Marks, is_shown: impl Fn(&str) -> bool) -> String {
     let label = |name: &str| match name.split_once('{') {
         Some((_, tags)) => format!("  {{ {} }}", tags.strip_suffix('}').unwrap_or(tags)),
         None => name.to_owned(),
     };
-    let mut all: Vec<_> = members(&data["metrics"]).collect();
-    all.sort_by_key(|&(name, _)| (base(name), name));
-    let width = all.iter().map(|(name, _)| label(name).chars().count() + 3).max().unwrap_or(0).min(60);
+    let mut series: Vec<_> = members(&data["metrics"]).collect();
+    series.sort_by_key(|&(name, _)| (metric_name(name), name));
+    let widths = series.iter().map(|(name, _)| label(name).chars().count() + LABEL_DOTS);
+    let width = widths.max().unwrap_or(0).min(LABEL_WIDTH_MAX);
+
     let line = |(name, metric): (&str, &Value)| {
         let met: Vec<_> = members(&metric["thresholds"]).map(|(_, verdict)| verdict["ok"] == true).collect();
         let has_mark = marks == Marks::Shown && !met.is_empty();
         let sign = if has_mark { mark(met.iter().all(|&is_met| is_met)) } else { ' ' };
-        format!("{indent}{sign} {:.<width$}: {}\n", label(name), values(data, metric))
+        format!("{indent}{sign} {:.<width$}: {}\n", label(name), format_stats(data, metric))
     };
-    all.into_iter().filter(|(name, _)| is_shown(base(name))).map(line).collect()
+    series.into_iter().filter(|(name, _)| is_shown(metric_name(name))).map(line).collect()
 }
 
-fn values(data: &Value, metric: &Value) -> String {
+/// Formats the part of a metric's line after its label.
+fn format_stats(data: &Value, metric: &Value) -> String {
     let raw = |stat: &str| number(&metric["values"][stat]);
     // JSON has `null` for a number that is not finite.
-    let of = |stat: &str| match metric["values"].get(stat) {
+    let formatted = |stat: &str| match metric["values"].get(stat) {
         Some(Value::Null) => "infinite".to_owned(),
-        _ => amount(data, metric, raw(stat)),
+        _ => format_value(data, metric, raw(stat)),
     };
     match metric["type"].as_str() {
-        Some("counter") => format!("{:<7} {}/s", of("count"), of("rate")),
-        Some("gauge") => format!("{:<7} min={} max={}", of("value"), of("min"), of("max")),
+        Some("counter") => format!("{:<7} {}/s", formatted("count"), formatted("rate")),
+        Some("gauge") => {
+            format!("{:<7} min={} max={}", formatted("value"), formatted("min"), formatted("max"))
+        }
         Some("rate") => {
-            format!("{:<7} {} out of {}", of("rate"), raw("passes"), raw("passes") + raw("fails"))
+            format!("{:<7} {} out of {}", formatted("rate"), raw("passes"), raw("passes") + raw("fails"))
         }
         _ => {
             let stats = items(&data["options"]["summaryTrendStats"]).filter_map(Value::as_str);
             let cell = |stat| {
-                format!("{stat}={:<8}", if stat == "count" { raw(stat).to_string() } else { of(stat) })
+                format!("{stat}={:<8}", if stat == "count" { raw(stat).to_string() } else { formatted(stat) })
             };
             stats.map(cell).collect::<Vec<_>>().join(" ").trim_end().to_owned()
         }
@@ -171,17 +194,18 @@ fn values(data: &Value, metric: &Value) -> String {
 }
 
 /// Formats a value in the unit of its metric.
-pub(super) fn amount(data: &Value, metric: &Value, value: f64) -> String {
+pub(super) fn format_value(data: &Value, metric: &Value, value: f64) -> String {
     match metric["contains"].as_str() {
-        // Rounded down, so that 100% means all.
+        // Rounded down, so that 100% means all. The 1e-9 absorbs floating-point error.
         _ if metric["type"] == "rate" => format!("{:.2}%", (value * 10_000.0 + 1e-9).floor() / 100.0),
-        Some("time") => time(value, data["options"]["summaryTimeUnit"].as_str()),
+        Some("time") => format_time(value, data["options"]["summaryTimeUnit"].as_str()),
         Some("data") => indicatif::DecimalBytes(value as u64).to_string(),
         _ => rounded(value, 6).to_string(),
     }
 }
 
-fn time(ms: f64, unit: Option<&str>) -> String {
+/// Formats milliseconds in `unit`, or else in a unit that suits the value.
+fn format_time(ms: f64, unit: Option<&str>) -> String {
     match (unit, ms.abs()) {
         (Some("s"), _) => format!("{:.2}s", ms / 1000.0),
         (Some("ms"), _) => format!("{ms:.2}ms"),
@@ -193,9 +217,10 @@ fn time(ms: f64, unit: Option<&str>) -> String {
     }
 }
 
+/// Returns the heading under which a metric appears.
 fn section(metric: &str) -> &'static str {
     match metric.split('_').next() {
-        _ if BUILT_IN.iter().all(|built_in| built_in.0 != metric) => "CUSTOM",
+        _ if BUILT_IN.iter().all(|&(name, ..)| name != metric) => "CUSTOM",
         Some("http") => "HTTP",
         Some("data") => "NETWORK",
         _ => "EXECUTION",
@@ -203,7 +228,7 @@ fn section(metric: &str) -> &'static str {
 }
 
 /// Returns a series' metric name, without the tag filter.
-fn base(series: &str) -> &str {
+fn metric_name(series: &str) -> &str {
     series.split_once('{').map_or(series, |(name, _)| name)
 }
 
@@ -211,8 +236,8 @@ fn rounded(value: f64, digits: i32) -> f64 {
     (value * 10f64.powi(digits)).round() / 10f64.powi(digits)
 }
 
-fn mark(is_good: bool) -> char {
-    if is_good { '✓' } else { '✗' }
+fn mark(has_passed: bool) -> char {
+    if has_passed { '✓' } else { '✗' }
 }
 
 fn number(value: &Value) -> f64 {

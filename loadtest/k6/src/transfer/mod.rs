@@ -1,7 +1,7 @@
 //! [`Transfer`]: one request of a script with its redirects. As in k6, each redirect counts as a request.
 //!
-//! A transfer lives on the thread of its VU, and handles cookies, redirects and metrics. It passes each
-//! single request to the VU's goose user.
+//! A transfer lives on the thread of its virtual user (VU), and handles cookies, redirects and metrics. It
+//! passes each single request to the VU's goose user, which does the network I/O.
 
 mod params;
 
@@ -17,9 +17,12 @@ use crate::http::{
     BodyPolicy, Caller, Connection, Job, Reply, Request, RequestError, is_expected, size_of_headers,
 };
 use crate::metrics::{BuiltIn, ms};
-use crate::outbox::Outbox;
+use crate::outbox::{ByteCounts, Outbox};
 use crate::recording::FinishedRequest;
 use crate::test::Test;
+
+/// An upper bound on the system tags that are added to a request's samples.
+const SYSTEM_TAGS_MAX: usize = 8;
 
 pub(crate) struct Transfer {
     pub(crate) params: Params,
@@ -29,6 +32,7 @@ pub(crate) struct Transfer {
     pub(crate) sent: Vec<Request>,
     pub(crate) reply: Reply,
     outbox: Rc<Outbox>,
+    /// The reply channel and the connection of the request in flight.
     pending: Option<(oneshot::Receiver<Reply>, Connection)>,
 }
 
@@ -42,6 +46,8 @@ enum Next {
 }
 
 impl Transfer {
+    /// Sends the first request. With invalid arguments, the transfer is instead finished at once with an
+    /// error.
     pub(crate) fn start(test: &Test, outbox: &Rc<Outbox>, params: Params) -> Self {
         let first_url = params.url.clone();
         let sent = Vec::with_capacity(1);
@@ -75,15 +81,16 @@ impl Transfer {
         }
     }
 
+    /// Polls for the reply to the request in flight, and processes it if it has arrived.
     fn receive(&mut self, test: &Test) -> Next {
-        let (Some((pending, _)), Some(request)) = (&mut self.pending, self.sent.last()) else {
-            return Next::End;
-        };
-        self.reply = match pending.try_recv() {
+        let Some((reply_rx, _)) = &mut self.pending else { return Next::End };
+        let Some(request) = self.sent.last() else { return Next::End };
+        self.reply = match reply_rx.try_recv() {
             Ok(reply) => reply,
             Err(TryRecvError::Empty) => return Next::Wait,
             Err(TryRecvError::Closed) => RequestError::other("goose has ended").into(),
         };
+
         let options = &test.options().http;
         if let Some((_, connection)) = self.pending.take()
             && self.reply.error.is_none()
@@ -91,6 +98,8 @@ impl Transfer {
         {
             self.outbox.connections.borrow_mut().keep(connection, options.batch_per_host, options.batch);
         }
+
+        // One timeout covers all redirects and retries.
         self.params.timeout =
             self.params.timeout.saturating_sub(self.reply.connecting + self.reply.duration());
         // The retries are bounded: each failure drops a pooled connection, and a new connection is never
@@ -98,6 +107,7 @@ impl Transfer {
         if self.reply.had_stale_connection && request.is_retryable() {
             return Next::Retry;
         }
+
         self.record(test, Some(request));
         if let Some(hook) = &test.hook {
             hook.after(request, self.reply.status);
@@ -110,7 +120,8 @@ impl Transfer {
             let _ =
                 self.params.jar.borrow_mut().parse(&String::from_utf8_lossy(cookie.as_bytes()), &request.url);
         }
-        self.params.redirect(&request.url, &self.reply).map_or(Next::End, |()| Next::Redirect)
+
+        if self.params.follow_redirect(&request.url, &self.reply) { Next::Redirect } else { Next::End }
     }
 
     /// Sends the request that the parameters describe.
@@ -122,9 +133,11 @@ impl Transfer {
         if let Some(hook) = &test.hook {
             hook.before(&mut request);
         }
+
         let is_redirect = !self.sent.is_empty();
         let meeting_point = if is_redirect { None } else { self.params.meeting_point().map(str::to_owned) };
-        let not_before = test.options().http.spacing.map(|spacing| test.users().take_turn(spacing));
+        let not_before =
+            test.options().http.request_interval.map(|interval| test.users().reserve_slot(interval));
         self.sent.push(request);
         self.submit(test, not_before, meeting_point);
     }
@@ -139,6 +152,7 @@ impl Transfer {
             Ok(connection) => connection,
             Err(error) => return self.fail(test, error.into()),
         };
+
         let mut outgoing = reqwest::Request::new(request.method.clone(), request.url.clone());
         *outgoing.headers_mut() = request.headers.clone();
         if options.closes_connections {
@@ -146,25 +160,32 @@ impl Transfer {
         }
         *outgoing.body_mut() = (!request.body.is_empty()).then(|| request.body.clone().into());
         *outgoing.timeout_mut() = Some(self.params.timeout);
+
         let decompresses = self.params.body_type != BodyType::None;
         let keeps_body = decompresses || test.hook.as_ref().is_some_and(|hook| hook.reads_body(request));
-        let (sender, receiver) = oneshot::channel();
+        let (reply_tx, reply_rx) = oneshot::channel();
         let job = Job {
             request: outgoing,
             client: connection.client.clone(),
-            body_policy: BodyPolicy { keeps_body, decompresses, follows_redirect: self.params.redirects > 0 },
+            body_policy: BodyPolicy {
+                keeps_body,
+                decompresses,
+                follows_redirect: self.params.redirects_left > 0,
+            },
             is_blocking: self.params.is_blocking,
             not_before,
             sync_handle: None,
-            caller: Caller(sender, std::thread::current()),
+            caller: Caller { reply_tx, thread: std::thread::current() },
         };
-        self.pending = Some((receiver, connection));
+
+        self.pending = Some((reply_rx, connection));
         match meeting_point {
             Some(name) => self.outbox.held.borrow_mut().push((name, job)),
             None => test.users().send(self.outbox.vu_id, job),
         }
     }
 
+    /// Ends the transfer because its request could not be sent. An invalid URL is not counted in the metrics.
     fn fail(&mut self, test: &Test, error: RequestError) {
         self.reply = error.into();
         if self.reply.error_code() != RequestError::INVALID_URL {
@@ -175,12 +196,36 @@ impl Transfer {
     /// Records the reply's metrics. `request` is `None` if it could not be sent.
     fn record(&self, test: &Test, request: Option<&Request>) {
         let Self { params, reply, .. } = self;
+        let is_expected = params.expected.as_ref().map(|expected| is_expected(expected, reply.status));
+        self.record_samples(test, is_expected);
+        self.outbox.bytes.update(|bytes| ByteCounts {
+            sent: bytes.sent + request.map_or(0, request_size),
+            received: bytes.received + reply.size,
+        });
+
+        // Without expected statuses, any response counts as a success.
+        let has_failed = !is_expected.unwrap_or(reply.status != 0);
+        let error = reply.error.as_ref().map_or("unexpected status", |error| &error.text);
+        let finished = FinishedRequest {
+            method: &params.method,
+            name: params.name(),
+            url: request.map(|request| &request.url),
+            status: reply.status,
+            error: has_failed.then_some(error),
+            time: reply.duration(),
+        };
+        test.record_request(self.outbox.vu_id, &finished);
+    }
+
+    /// Adds the `http_req…` samples. `is_expected` is `None` if the script has disabled expected statuses.
+    fn record_samples(&self, test: &Test, is_expected: Option<bool>) {
+        let Self { params, reply, .. } = self;
         let status = reply.status.to_string();
         let code = reply.error_code().to_string();
         let url = redact_credentials(&params.url);
         let name = params.name().unwrap_or(&url);
-        let is_expected = params.expected.as_ref().map(|expected| is_expected(expected, reply.status));
-        let mut tags = Vec::with_capacity(params.tags.len() + 8);
+
+        let mut tags = Vec::with_capacity(params.tags.len() + SYSTEM_TAGS_MAX);
         tags.extend(params.tags.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         let mut add_tag = |tag: &'static str, value| {
             if test.options().has_tag(tag) {
@@ -201,6 +246,7 @@ impl Transfer {
         if let Some(is_expected) = is_expected {
             add_tag("expected_response", if is_expected { "true" } else { "false" });
         }
+
         let samples = [
             (BuiltIn::Requests, 1.0),
             (BuiltIn::RequestDuration, ms(reply.duration())),
@@ -216,37 +262,23 @@ impl Transfer {
         // Without expected statuses, the last sample is left out.
         let count = if is_expected.is_some() { samples.len() } else { samples.len() - 1 };
         test.metrics.lock().add_built_in(&samples[..count], &tags);
-        self.outbox
-            .bytes
-            .update(|[sent, received]| [sent + request.map_or(0, size_of), received + reply.size]);
-
-        let error = reply.error.as_ref().map_or("unexpected status", |error| &error.text);
-        let ended = FinishedRequest {
-            method: &params.method,
-            name: params.name(),
-            url: request.map(|request| &request.url),
-            status: reply.status,
-            error: (!is_expected.unwrap_or(reply.status != 0)).then_some(error),
-            time: reply.duration(),
-        };
-        test.record_request(self.outbox.vu_id, &ended);
     }
 }
 
 /// Redacts a URL's user and password, as k6 does in its tags.
 fn redact_credentials(url: &str) -> Cow<'_, str> {
-    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + "://".len()));
     match rest.split(['/', '?', '#']).next().and_then(|authority| authority.rfind('@')) {
         Some(at) => {
-            let stars = if rest[..at].contains(':') { "****:****" } else { "****" };
-            format!("{scheme}{stars}{}", &rest[at..]).into()
+            let mask = if rest[..at].contains(':') { "****:****" } else { "****" };
+            format!("{scheme}{mask}{}", &rest[at..]).into()
         }
         None => url.into(),
     }
 }
 
 /// Returns a request's size in HTTP/1.1, including the two headers that the client adds.
-fn size_of(Request { method, url, headers, body }: &Request) -> usize {
+fn request_size(Request { method, url, headers, body }: &Request) -> usize {
     let host_and_path = url.as_str().len() - url.scheme().len() - "://".len();
     let fixed = "  HTTP/1.1\r\nHost: \r\nAccept: */*\r\n".len();
     method.as_str().len() + host_and_path + fixed + size_of_headers(headers) + body.len()

@@ -6,9 +6,9 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Method, Url};
+use reqwest::{Method, StatusCode, Url};
 
-use crate::http::{Expected, Jar, Reply, Request, RequestError};
+use crate::http::{ExpectedStatuses, Jar, Reply, Request, RequestError};
 use crate::outbox::Outbox;
 
 /// The script's request parameters. Following a redirect updates them.
@@ -22,10 +22,12 @@ pub(crate) struct Params {
     pub(crate) jar: Jar,
     pub(crate) tags: Vec<(String, String)>,
     pub(crate) timeout: Duration,
-    pub(crate) redirects: u64,
+    pub(crate) redirects_left: u64,
     pub(crate) body_type: BodyType,
-    pub(crate) expected: Option<Expected>,
+    pub(crate) expected: Option<ExpectedStatuses>,
+    /// Whether a request error throws an exception, instead of being returned in the response.
     pub(crate) throws: bool,
+    /// Whether the virtual user waits for this request alone.
     pub(crate) is_blocking: bool,
     /// Why the request cannot be made. k6 does not count such a request.
     pub(crate) argument_error: Option<RequestError>,
@@ -38,6 +40,7 @@ pub(crate) struct Cookie {
     pub(crate) replaces: bool,
 }
 
+/// k6's `responseType`: the form in which the script gets the response body.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BodyType {
     Text,
@@ -46,7 +49,8 @@ pub(crate) enum BodyType {
 }
 
 impl Params {
-    /// Returns the value of the tag `together`.
+    /// Returns the value of the tag `together`. Requests that share it wait for each other, and are sent at
+    /// once.
     pub(crate) fn meeting_point(&self) -> Option<&str> {
         self.tag("together").filter(|name| !name.is_empty())
     }
@@ -56,7 +60,7 @@ impl Params {
     }
 
     fn tag(&self, name: &str) -> Option<&str> {
-        self.tags.iter().rfind(|tag| tag.0 == name).map(|tag| tag.1.as_str())
+        self.tags.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     pub(super) fn request(&self, outbox: &Outbox) -> Result<Request, RequestError> {
@@ -72,20 +76,19 @@ impl Params {
             }
         };
         let method: Method = self.method.parse().map_err(RequestError::other)?;
+
         let mut headers = HeaderMap::new();
-        let login = take_basic_auth(&mut url);
-        let cookies = self.cookie_header(&url);
-        let all = (login.as_deref().map(|login| ("authorization", login)).into_iter())
-            .chain(self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())))
-            .chain(cookies.as_deref().map(|cookies| ("cookie", cookies)));
-        for (name, value) in all {
-            // The value may be a secret, so the error leaves it out.
-            let header =
-                HeaderName::try_from(name).ok().zip(HeaderValue::from_str(value.trim_matches(' ')).ok());
-            let (name, value) =
-                header.ok_or_else(|| RequestError::other(format!("invalid header {name:?}")))?;
-            headers.try_insert(name, value).map_err(RequestError::other)?;
+        if let Some(authorization) = take_basic_auth(&mut url) {
+            insert_header(&mut headers, "authorization", &authorization)?;
         }
+        for (name, value) in &self.headers {
+            insert_header(&mut headers, name, value)?;
+        }
+        if let Some(cookies) = self.cookie_header(&url) {
+            insert_header(&mut headers, "cookie", &cookies)?;
+        }
+
+        // The body's real length replaces any that the script has set.
         headers.remove(header::CONTENT_LENGTH);
         if !self.body.is_empty() || matches!(method, Method::POST | Method::PUT | Method::PATCH) {
             headers.insert(header::CONTENT_LENGTH, self.body.len().into());
@@ -93,39 +96,60 @@ impl Params {
         Ok(Request { method, url, headers, body: self.body.clone() })
     }
 
+    /// Joins the cookies from the script's headers, from its `cookies` parameter and from the jar, in that
+    /// order.
     fn cookie_header(&self, url: &Url) -> Option<String> {
         let jar = self.jar.borrow();
-        let is_replaced = |name: &str| self.cookies.iter().any(|own| own.replaces && own.name == name);
+        let is_replaced =
+            |name: &str| self.cookies.iter().any(|cookie| cookie.replaces && cookie.name == name);
         let stored = jar.get_request_values(url).filter(|(name, _)| !is_replaced(name));
-        let pairs = self.cookies.iter().map(|own| (own.name.as_str(), own.value.as_str())).chain(stored);
-        let written = self.headers.iter().filter(|header| header.0.eq_ignore_ascii_case("cookie"));
-        let all = written
-            .map(|header| header.1.clone())
-            .chain(pairs.map(|(name, value)| format!("{name}={value}")));
-        all.reduce(|all, cookie| format!("{all}; {cookie}"))
+        let pairs =
+            self.cookies.iter().map(|cookie| (cookie.name.as_str(), cookie.value.as_str())).chain(stored);
+        let pairs = pairs.map(|(name, value)| format!("{name}={value}"));
+
+        let cookie_headers = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("cookie"));
+        let cookies = cookie_headers.map(|(_, value)| value.clone()).chain(pairs);
+        cookies.reduce(|joined, cookie| format!("{joined}; {cookie}"))
     }
 
-    /// Turns this into the request that a redirect asks for. Returns `None` if there is none to follow.
-    pub(super) fn redirect(&mut self, from: &Url, reply: &Reply) -> Option<()> {
-        let to = from.join(&String::from_utf8_lossy(reply.location()?.as_bytes())).ok()?;
-        self.redirects = self.redirects.checked_sub(1)?;
-        if reply.status <= 303 && self.method != "HEAD" {
+    /// Turns this into the request that a redirect asks for. Returns false if there is none to follow.
+    pub(super) fn follow_redirect(&mut self, from: &Url, reply: &Reply) -> bool {
+        let Some(location) = reply.location() else { return false };
+        let Ok(to) = from.join(&String::from_utf8_lossy(location.as_bytes())) else { return false };
+        if self.redirects_left == 0 {
+            return false;
+        }
+        self.redirects_left -= 1;
+
+        // 301 to 303 switch to GET, whereas 307 and 308 keep the method and the body.
+        if reply.status <= StatusCode::SEE_OTHER.as_u16() && self.method != "HEAD" {
             self.method = "GET".to_owned();
             self.body = Bytes::new();
         }
         // Do not leak credentials to another host.
         if to.host() != from.host() {
-            let is_private =
+            let is_sensitive =
                 |name: &str| matches!(&*name.to_lowercase(), "authorization" | "cookie" | "host");
-            self.headers.retain(|header| !is_private(&header.0));
+            self.headers.retain(|(name, _)| !is_sensitive(name));
             self.cookies.clear();
         }
-        if (from.scheme(), to.scheme()) != ("https", "http") {
+        let is_downgrade = from.scheme() == "https" && to.scheme() == "http";
+        if !is_downgrade {
             self.headers.push(("referer".to_owned(), from.to_string()));
         }
         self.url = to.into();
-        Some(())
+        true
     }
+}
+
+/// Validates and sets a header, replacing any earlier one of the same name.
+fn insert_header(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), RequestError> {
+    // The value may be a secret, so the error leaves it out.
+    let invalid_header = || RequestError::other(format!("invalid header {name:?}"));
+    let name = HeaderName::try_from(name).map_err(|_| invalid_header())?;
+    let value = HeaderValue::from_str(value.trim_matches(' ')).map_err(|_| invalid_header())?;
+    headers.try_insert(name, value).map_err(RequestError::other)?;
+    Ok(())
 }
 
 /// Removes user and password from a URL, and returns them as the value of `Authorization`.
@@ -133,7 +157,7 @@ fn take_basic_auth(url: &mut Url) -> Option<String> {
     if url.username().is_empty() && url.password().is_none() {
         return None;
     }
-    let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    let credentials = format!("{}:{}", url.username(), url.password().unwrap_or_default());
     url.set_password(None).and(url.set_username("")).ok()?;
-    Some(format!("Basic {}", BASE64_STANDARD.encode(percent_decode_str(&login).collect::<Vec<_>>())))
+    Some(format!("Basic {}", BASE64_STANDARD.encode(percent_decode_str(&credentials).collect::<Vec<_>>())))
 }
