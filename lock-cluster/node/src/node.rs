@@ -49,7 +49,7 @@ pub struct Node {
     closing: CancellationToken,
     api: http::Api,
     clients: Running,
-    peers: Arc<Peers>,
+    pub(crate) peers: Arc<Peers>,
     advice: RecoveryAdvice,
     /// The peer port's server, the bootstrap task, and the monitors for peers and the disk.
     tasks: [JoinHandle<()>; 3],

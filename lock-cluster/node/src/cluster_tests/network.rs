@@ -8,11 +8,20 @@ use super::*;
 async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     let mut cluster = Cluster::start(3).await;
     cluster.wait_for_catch_up().await;
+    // After its restart, the member dials only the peers that are in its log.
+    eventually(DEADLINE, "member 3 to have a log", async || cluster.service(2).status().applied_index).await;
     cluster.stop(2).await;
     let before = cluster.leader_service().await.status();
     cluster.secret = Secret::new("guessed by a stranger");
     cluster.launch(2).await;
-    // Two members write a hundred entries. The third connects to them and they to it, but it receives none.
+    // Before the first connection attempts, the assertions below would hold with any secret.
+    let outages = &cluster.node(2).peers.outages;
+    eventually(DEADLINE, "its calls to both members to fail", async || {
+        (!outages.is_reachable(1) && !outages.is_reachable(2)).then_some(())
+    })
+    .await;
+
+    // The two members write a hundred entries, and the third receives none.
     for _ in 0..100 {
         cluster.propose(Command::Expire).await.unwrap();
     }
