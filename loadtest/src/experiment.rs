@@ -1,7 +1,10 @@
 //! The experiments of `loadtest compare`.
 //!
-//! This module names them and says what each one tests. `round_plans` turns an experiment and the flags into
-//! its sides.
+//! An experiment runs one scenario in several variants, called *sides*, such as with and without a lock. It
+//! counts each side's *damage*: oversold seats or double charges.
+//!
+//! This module names the experiments and says what each one tests. `commands/compare/round_plans.rs` turns an
+//! experiment and the flags into its sides.
 
 use buyers::judge::Race;
 use clap::ValueEnum as _;

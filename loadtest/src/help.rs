@@ -5,10 +5,13 @@ use clap::{Command, CommandFactory as _};
 use kit_output::{Help, Summary};
 use loadtest::cli::Args;
 
-const TARGET: (&str, &str) = ("--target URL", "Test this running shop");
-const CAPACITY: (&str, &str) = ("--capacity N", "Seats per event");
-const REPORT: (&str, &str) = ("--report-file FILE", "Write a report: .html, .md or .json");
+// Flags that several summaries list, as `(usage, description)`.
+const TARGET_FLAG: (&str, &str) = ("--target URL", "Test this running shop");
+const CAPACITY_FLAG: (&str, &str) = ("--capacity N", "Seats per event");
+const REPORT_FLAG: (&str, &str) = ("--report-file FILE", "Write a report: .html, .md or .json");
 
+/// `summaries` has each command's short help: its main flags and examples. `headings` groups the flags of the
+/// long help, as `(heading, space-separated flags)`.
 pub(crate) const HELP: Help = Help {
     summaries: &[
         Summary {
@@ -23,11 +26,11 @@ pub(crate) const HELP: Help = Help {
                 ("--details", "Print each strategy's counts and latencies"),
                 ("--strategies LIST", "Strategies to compare, such as none,raft or all"),
                 ("--buyers N", "Simultaneous buyers per round"),
-                CAPACITY,
+                CAPACITY_FLAG,
                 ("--rounds N", "Rounds per strategy"),
                 ("--script FILE.js", "Run this k6 script instead of the experiments"),
                 ("--out DIR", "Report folder"),
-                TARGET,
+                TARGET_FLAG,
             ],
             examples: &[
                 "loadtest compare --quick",
@@ -61,7 +64,7 @@ pub(crate) const HELP: Help = Help {
                 ("--duration TIME", "Test duration, such as 30s"),
                 ("--iterations N", "Total iterations, shared by all users"),
                 ("--out json=FILE", "Write each sample to a file; also csv=FILE"),
-                REPORT,
+                REPORT_FLAG,
             ],
             examples: &[
                 "loadtest run loadtest/scripts/last-ticket.js -e STRATEGY=none",
@@ -75,12 +78,12 @@ pub(crate) const HELP: Help = Help {
                 ("--run-time TIME", "Duration [default: 30s]"),
                 ("--strategy NAME", "Seat protection"),
                 ("--events N", "Number of events"),
-                CAPACITY,
+                CAPACITY_FLAG,
                 ("--double-clicks PCT", "Percentage of buyers who click twice"),
                 ("--script FILE", "TOML file with stages and thresholds"),
                 ("--strict", "Exit with 2 if the result is untested"),
-                REPORT,
-                TARGET,
+                REPORT_FLAG,
+                TARGET_FLAG,
             ],
             examples: &[
                 "loadtest sale --events 1 --capacity 500 --report-file sale.html",
@@ -94,7 +97,7 @@ pub(crate) const HELP: Help = Help {
                 ("--measure LIST", "sales, sold-out, latency, burst"),
                 ("--rounds N", "Rounds; the table shows medians"),
                 ("--against PATH", "Compare with another `last-ticket` binary"),
-                TARGET,
+                TARGET_FLAG,
             ],
             examples: &["loadtest throughput --measure sales --rounds 1"],
         },
@@ -131,7 +134,8 @@ pub(crate) const HELP: Help = Help {
     ],
 };
 
-/// Replacements for goose help texts that are wrong or too terse for a sale.
+/// `loadtest sale` includes the flags of goose, the load testing library. These `(argument id, help)` pairs
+/// replace the help texts that are wrong or too terse for a sale.
 const GOOSE_TEXTS: [(&str, &str); 12] = [
     ("host", "The same as --target"),
     ("users", "Concurrent users [default: 50]"),

@@ -16,56 +16,59 @@ use service_kit::{args, limits, shutdown, telemetry};
 /// The exit status after a usage error, an environment error or an interruption.
 const EXIT_USAGE: u8 = 3;
 
-/// Set in the process that [`describe_goose`] starts.
-const DESCRIBES_GOOSE: &str = "LOADTEST_DESCRIBES_GOOSE";
+/// Marks the child process of [`describe_goose`], so that it does not start a child of its own.
+const CHILD_MARKER_VARIABLE: &str = "LOADTEST_DESCRIBES_GOOSE";
 
 fn main() -> ExitCode {
     let output = Output::start("loadtest").interrupted_if(goose::is_killswitch_triggered);
     let arguments: Vec<_> = env::args_os().collect();
-    let is_like_k6 = arguments.get(1).is_some_and(|command| command == "run");
-    let failed = if is_like_k6 { goose_k6::Exit::Other as u8 } else { EXIT_USAGE };
+
+    // `loadtest run` stands in for `k6 run`, so it uses k6's exit statuses.
+    let is_k6_command = arguments.get(1).is_some_and(|command| command == "run");
+    let error_status = if is_k6_command { goose_k6::Exit::Other as u8 } else { EXIT_USAGE };
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let status = match Args::try_parse_from(&arguments) {
         Ok(args) => match run(args) {
             Ok(status) => ExitCode::from(status),
             Err(error) => {
                 errln!("loadtest: {error:#}");
-                ExitCode::from(failed)
+                ExitCode::from(error_status)
             }
         },
         Err(mut error) => {
-            if is_like_k6 {
+            if is_k6_command {
                 help::explain_unknown_k6_flag(&mut error);
             } else if arguments.get(1).is_some_and(|command| command == "race") {
                 race_tips::add_to(&mut error);
             }
-            help::HELP.usage(&error, help::command(), &arguments, failed)
+            help::HELP.usage(&error, help::command(), &arguments, error_status)
         }
     };
-    output.finish(status, failed)
+    output.finish(status, error_status)
 }
 
+/// Runs the subcommand, and returns its exit status.
 fn run(args: Args) -> anyhow::Result<u8> {
     telemetry::init_quiet(&args::defaults());
     limits::raise_nofile();
     match args.command {
         Command::Run(args) => loadtest::run::run(args),
-        Command::Race(args) => until_signal(loadtest::race::run(&args)),
+        Command::Race(args) => block_on_until_signal(loadtest::race::run(&args)),
         Command::Compare(args) => {
-            // goose clears a pending Ctrl-C whenever it starts an attack, and each round is a new attack.
+            // goose clears a pending Ctrl-C whenever it starts a run, and each round is a new goose run.
             goose_k6::keep_ctrl_c_from_goose();
-            until_signal(loadtest::compare::run(&args))
+            block_on_until_signal(loadtest::compare::run(&args))
         }
-        Command::Sale(args)
-            if (args.goose.list || args.goose.scenarios_list || args.goose.version)
-                && env::var_os(DESCRIBES_GOOSE).is_none() =>
-        {
-            describe_goose()
+        Command::Sale(args) => {
+            let only_describes_goose = args.goose.list || args.goose.scenarios_list || args.goose.version;
+            if only_describes_goose && env::var_os(CHILD_MARKER_VARIABLE).is_none() {
+                return describe_goose();
+            }
+            block_on(loadtest::sale::run(*args))
         }
-        Command::Sale(args) => block_on(loadtest::sale::run(*args)),
         Command::Throughput(args) => {
             goose_k6::keep_ctrl_c_from_goose();
-            until_signal(loadtest::throughput::run(&args))
+            block_on_until_signal(loadtest::throughput::run(&args))
         }
         Command::Completions { shell } => {
             kit_output::completions(shell, Args::command(), "loadtest");
@@ -79,22 +82,24 @@ fn run(args: Args) -> anyhow::Result<u8> {
 fn describe_goose() -> anyhow::Result<u8> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let mut command = process::Command::new(env::current_exe()?);
-    let described = command.args(env::args_os().skip(1)).env(DESCRIBES_GOOSE, "1").output()?;
-    kit_output::stdout().write_all(&described.stdout)?;
-    kit_output::stderr().write_all(&described.stderr)?;
-    Ok(if described.status.success() { 0 } else { EXIT_USAGE })
+    let output = command.args(env::args_os().skip(1)).env(CHILD_MARKER_VARIABLE, "1").output()?;
+    kit_output::stdout().write_all(&output.stdout)?;
+    kit_output::stderr().write_all(&output.stderr)?;
+    Ok(if output.status.success() { 0 } else { EXIT_USAGE })
 }
 
-fn until_signal(measure: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
+/// Like [`block_on`], but cancels the command on a shutdown signal such as Ctrl-C.
+fn block_on_until_signal(command: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
     block_on(async {
         let shutdown = shutdown::on_signal()?;
-        // Dropping the measurement stops the shop that it started.
-        shutdown.run_until_cancelled(measure).await.context("interrupted")?
+        // Dropping the command's future stops the shop that it started.
+        shutdown.run_until_cancelled(command).await.context("interrupted")?
     })
 }
 
-fn block_on(measure: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
+/// Runs an async command to completion on a new runtime.
+fn block_on(command: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
     // One thread is enough for all buyers, and leaves more of the machine to the shop.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("cannot start the runtime")?.block_on(measure)
+    runtime.context("cannot start the runtime")?.block_on(command)
 }

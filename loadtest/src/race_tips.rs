@@ -25,6 +25,7 @@ const TIPS: &[(&str, &str)] = &[
     ("--users --vus --clients", "use --buyers; each buyer makes one purchase"),
     ("-t --run-time --duration --iterations", "a run ends when the shop sells out; repeat it with --rounds"),
 ];
+/// The tip for a flag that is not in [`TIPS`].
 const GENERAL_TIP: &str = "only some of curl's flags are supported; see `loadtest race --help`";
 
 /// Replaces clap's tips for an unknown flag. A likely typo keeps its suggestion.
@@ -32,13 +33,14 @@ pub(crate) fn add_to(error: &mut clap::Error) {
     if error.kind() != ErrorKind::UnknownArgument {
         return;
     }
+
     let flag = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let known = TIPS.iter().find(|(flags, _)| flags.split(' ').any(|name| name == flag));
-    if known.is_some() {
+    let entry = TIPS.iter().find(|(flags, _)| flags.split(' ').any(|name| name == flag));
+    if entry.is_some() {
         error.remove(ContextKind::SuggestedArg);
         // The usage line would also show the similar flag.
         error.remove(ContextKind::Usage);
     }
-    let tip = known.map_or(GENERAL_TIP, |(_, tip)| tip);
+    let tip = entry.map_or(GENERAL_TIP, |(_, tip)| tip);
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
 }

@@ -20,7 +20,7 @@ use tokio::process::{Child, Command};
 use crate::cli::ShopArgs;
 
 /// `last-ticket`'s port flags, and how many ports each one takes.
-const PORTS: [(&str, usize); 7] = [
+const PORT_FLAGS: [(&str, usize); 7] = [
     ("--port", 1),
     ("--checkout-ports", 2),
     ("--inventory-ports", 2),
@@ -57,8 +57,20 @@ pub struct Target {
     pub shop: Shop,
     /// A description for reports, such as "a new shop on SQLite".
     pub name: String,
-    started: Option<(Child, Tether, TempDir)>,
+    /// `None` for a shop that was already running.
+    temporary: Option<TemporaryShop>,
+    /// Whether requests carry the presenter's token, which is the shop's admin password.
     has_token: bool,
+}
+
+/// What a temporary shop needs while it runs.
+#[derive(Debug)]
+struct TemporaryShop {
+    process: Child,
+    /// Kills the process when it is dropped, or when this program exits.
+    _tether: Tether,
+    /// Declared last, so that it is dropped after the tether.
+    _data_dir: TempDir,
 }
 
 impl Target {
@@ -93,29 +105,36 @@ impl Target {
     /// Like [`Target::start`], with a command whose environment the caller has chosen.
     pub async fn start_with(args: &ShopArgs, mut command: Command) -> anyhow::Result<Self> {
         let program = PathBuf::from(command.as_std().get_program());
-        let files = tempfile::tempdir().context("cannot create a folder for the shop's files")?;
-        command.arg("--data-dir").arg(files.path());
+        let data_dir = tempfile::tempdir().context("cannot create a folder for the shop's files")?;
+        command.arg("--data-dir").arg(data_dir.path());
         for name in NOT_INHERITED {
             command.env_remove(name);
         }
         // Use an environment variable, because an older version would reject the unknown flag.
         command.envs(args.lock_pass_on.map(|time| ("LOCK_PASS_ON_MS", time.as_millis().to_string())));
-        let ports = service_kit::free_ports(PORTS.iter().map(|(_, count)| count).sum())?;
-        let mut free = ports.iter().map(u16::to_string);
-        for (flag, count) in PORTS {
-            command.args([flag, &free.by_ref().take(count).collect::<Vec<_>>().join(",")]);
+
+        let ports = service_kit::free_ports(PORT_FLAGS.iter().map(|(_, count)| count).sum())?;
+        let mut unassigned_ports = ports.iter().map(u16::to_string);
+        for (flag, count) in PORT_FLAGS {
+            let ports_of_flag: Vec<_> = unassigned_ports.by_ref().take(count).collect();
+            command.args([flag, &ports_of_flag.join(",")]);
         }
-        let servers = servers(args)?;
+
+        let servers = server_variables(args)?;
         announce_inherited_servers(&servers);
         let advice = advice_on_flags(&servers);
         // Otherwise the shop's errors would blame variables that the user never set.
-        let passed_on: Vec<_> = servers.iter().map(|(name, _)| *name).chain(["LOCK_PASS_ON_MS"]).collect();
-        command.env("LAST_TICKET_FROM_FLAGS", passed_on.join(","));
+        let variables_from_flags: Vec<_> =
+            servers.iter().map(|(name, _)| *name).chain(["LOCK_PASS_ON_MS"]).collect();
+        command.env("LAST_TICKET_FROM_FLAGS", variables_from_flags.join(","));
         // Pass URLs in the environment: they may contain passwords, and other users can read a command line.
         command.envs(servers).env("RUST_LOG", "error").stdout(Stdio::piped());
+
         let tether = Tether::new().context("cannot start /bin/sh, which stops the shop afterwards")?;
         let mut process =
             tether.spawn(&mut command).with_context(|| format!("cannot start {}", program.display()))?;
+
+        // The shop prints `ready URL` once it can serve purchases.
         let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
         let url = loop {
             let line = lines.next_line().await?;
@@ -127,28 +146,21 @@ impl Target {
         };
         // Keep draining stdout, because an older release fails if it is closed.
         tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
-        let database = if non_blank(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
-        let handoff = match args.lock_pass_on.map(|time| time.as_millis()) {
-            None => String::new(),
-            Some(0) => " without local handoff".to_owned(),
-            Some(ms) => format!(" with a {ms} ms local handoff window"),
-        };
-        Self::connect(
-            args,
-            &url,
-            format!("a new shop on {database}{handoff}"),
-            Some((process, tether, files)),
-        )
+
+        let temporary = TemporaryShop { process, _tether: tether, _data_dir: data_dir };
+        Self::connect(args, &url, describe_temporary_shop(args), Some(temporary))
     }
 
     /// Whether the shop was started for this measurement.
     pub(crate) fn is_own(&self) -> bool {
-        self.started.is_some()
+        self.temporary.is_some()
     }
 
     /// Returns the shop's URL, or `None` if our requests carry a token or password.
     pub(crate) fn url_if_unauthenticated(&self) -> Option<&str> {
-        Some(self.shop.base()).filter(|url| !self.has_token && without_password(url) == *url)
+        let url = self.shop.base();
+        let is_authenticated = self.has_token || without_password(url) != url;
+        if is_authenticated { None } else { Some(url) }
     }
 
     /// Returns the profile that the shop's front door was built with, or `unknown`.
@@ -158,8 +170,10 @@ impl Target {
 
     /// Returns a temporary shop's peak resident memory in megabytes. Linux only.
     pub(crate) fn peak_memory_mb(&self) -> Option<f64> {
-        let process = self.started.as_ref()?.0.id()?;
-        let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+        let pid = self.temporary.as_ref()?.process.id()?;
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+
+        // `VmHWM` is the resident set's high-water mark. Its "kB" are units of 1024 bytes.
         let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"))?;
         Some(kib.trim().parse::<f64>().ok()? * 1024.0 / 1e6)
     }
@@ -168,17 +182,28 @@ impl Target {
         args: &ShopArgs,
         url: &str,
         name: String,
-        started: Option<(Child, Tether, TempDir)>,
+        temporary: Option<TemporaryShop>,
     ) -> anyhow::Result<Self> {
         let authorization = args.presenter.authorization()?;
         let has_token = authorization.is_some();
         let shop = Shop::new(url)?.authorized(authorization);
-        Ok(Self { shop, name, started, has_token })
+        Ok(Self { shop, name, temporary, has_token })
     }
 }
 
+/// Returns a temporary shop's [`Target::name`].
+fn describe_temporary_shop(args: &ShopArgs) -> String {
+    let database = if non_blank(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
+    let handoff = match args.lock_pass_on.map(|time| time.as_millis()) {
+        None => String::new(),
+        Some(0) => " without local handoff".to_owned(),
+        Some(ms) => format!(" with a {ms} ms local handoff window"),
+    };
+    format!("a new shop on {database}{handoff}")
+}
+
 /// Returns the environment variables that point a temporary shop at its database and lock servers.
-fn servers(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
+fn server_variables(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
     let mut variables = Vec::new();
     if let Some(server) = non_blank(&args.database_url) {
         let server = with_scheme("postgres", server);
@@ -217,8 +242,9 @@ fn advice_on_flags(servers: &[(&str, String)]) -> String {
 fn announce_inherited_servers(from_flags: &[(&str, String)]) {
     static ANNOUNCED: Once = Once::new();
     ANNOUNCED.call_once(|| {
-        for name in INHERITED_SERVERS.into_iter().filter(|name| from_flags.iter().all(|set| set.0 != *name)) {
-            if let Some(url) = non_blank(&std::env::var(name).ok()) {
+        for name in INHERITED_SERVERS {
+            let is_set_by_flag = from_flags.iter().any(|(variable, _)| *variable == name);
+            if !is_set_by_flag && let Some(url) = non_blank(&std::env::var(name).ok()) {
                 errln!(
                     "the new shop uses the server of the environment variable {name}: {}",
                     without_password(url)
@@ -241,7 +267,7 @@ mod tests {
     fn the_name_of_the_new_database_comes_before_the_query() {
         for server in ["postgres://me@db?sslmode=require", "me@db/?sslmode=require"] {
             let args = ShopArgs { database_url: Some(server.to_owned()), ..service_kit::args::defaults() };
-            let url = servers(&args).unwrap().remove(0).1;
+            let (_, url) = server_variables(&args).unwrap().remove(0);
             assert!(url.starts_with("postgres://me@db/loadtest_"), "{url}");
             assert!(url.ends_with("?sslmode=require"), "{url}");
         }

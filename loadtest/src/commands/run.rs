@@ -166,7 +166,7 @@ fn write_reports(
     let stats = outcome.recording.as_ref().map(|recording| RunStats {
         title: format!("The k6 script {script}"),
         settings: format!("The script ran {}.", plural(outcome.iterations, "iteration")),
-        ..RunStats::of_script(recording)
+        ..RunStats::from_script(recording)
     });
     let mut contents = reports.render(conclusion, stats.as_ref())?;
     contents.push(outcome.export.map(|export| reserved_files::with_result(export, conclusion)));

@@ -17,13 +17,15 @@ use kit_output::Stream;
 use rustix::stdio::{dup2_stderr, dup2_stdout, stderr, stdout};
 
 /// The prefix of the line that goose prints when it starts waiting for Ctrl-C.
-const WAITS_FOR_DASHBOARD: &str = "Run finished.";
+const DASHBOARD_WAIT_PREFIX: &str = "Run finished.";
 
 /// Restores stdout and stderr on drop. Do not spawn a process while it exists, because the child would keep
 /// the pipes open.
 pub(crate) struct OutputFilter {
-    outputs: Option<[Pipe; 2]>,
-    has_ended_wait: Arc<AtomicBool>,
+    /// The pipes of stdout and stderr. An `Option`, so that `drop` can drain them before it reads the flag.
+    pipes: Option<[Pipe; 2]>,
+    /// Whether the filter ended goose's wait for Ctrl-C with the killswitch, goose's global stop flag.
+    has_triggered_killswitch: Arc<AtomicBool>,
 }
 
 impl OutputFilter {
@@ -32,32 +34,33 @@ impl OutputFilter {
         Self::show_only(|_| None)
     }
 
-    /// Maps each stdout line through `wanted`, which returns `None` to drop it.
+    /// Maps each stdout line through `filter`, which returns `None` to drop it.
     pub(crate) fn show_only(
-        mut wanted: impl FnMut(&str) -> Option<String> + Send + 'static,
+        mut filter: impl FnMut(&str) -> Option<String> + Send + 'static,
     ) -> io::Result<Self> {
-        let has_ended_wait = Arc::new(AtomicBool::new(false));
-        let ends_wait = Arc::clone(&has_ended_wait);
-        let result = move |line: &str| {
-            if !line.starts_with(WAITS_FOR_DASHBOARD) {
-                return wanted(line);
+        let has_triggered_killswitch = Arc::new(AtomicBool::new(false));
+        let has_triggered = Arc::clone(&has_triggered_killswitch);
+        let stdout_filter = move |line: &str| {
+            if !line.starts_with(DASHBOARD_WAIT_PREFIX) {
+                return filter(line);
             }
-            ends_wait.store(true, Relaxed);
+            has_triggered.store(true, Relaxed);
             goose::trigger_killswitch("the run has ended");
             None
         };
-        let results = Pipe::start(stdout(), |to| dup2_stdout(to), kit_output::stdout(), result)?;
-        let warning = |line: &str| Some(line.to_owned());
-        let warnings = Pipe::start(stderr(), |to| dup2_stderr(to), kit_output::stderr(), warning)?;
-        Ok(Self { outputs: Some([results, warnings]), has_ended_wait })
+
+        let stdout_pipe = Pipe::start(stdout(), |fd| dup2_stdout(fd), kit_output::stdout(), stdout_filter)?;
+        let keep_all = |line: &str| Some(line.to_owned());
+        let stderr_pipe = Pipe::start(stderr(), |fd| dup2_stderr(fd), kit_output::stderr(), keep_all)?;
+        Ok(Self { pipes: Some([stdout_pipe, stderr_pipe]), has_triggered_killswitch })
     }
 }
 
 impl Drop for OutputFilter {
     fn drop(&mut self) {
-        drop(self.outputs.take());
+        drop(self.pipes.take());
         // Otherwise the killswitch would look as if the user had interrupted the run.
-        if self.has_ended_wait.load(Relaxed) {
+        if self.has_triggered_killswitch.load(Relaxed) {
             goose::reset_killswitch();
         }
     }
@@ -68,23 +71,26 @@ type Redirect = fn(&OwnedFd) -> rustix::io::Result<()>;
 
 /// An output stream that is redirected to a pipe.
 struct Pipe {
+    /// A duplicate of the descriptor from before the redirection, which is restored on drop.
     original: OwnedFd,
     redirect: Redirect,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Pipe {
+    /// Redirects `output` to a new pipe, and starts a thread that forwards its lines through `filter` to
+    /// `stream`.
     fn start(
         output: BorrowedFd<'_>,
         redirect: Redirect,
         stream: Stream,
-        mut wanted: impl FnMut(&str) -> Option<String> + Send + 'static,
+        mut filter: impl FnMut(&str) -> Option<String> + Send + 'static,
     ) -> io::Result<Self> {
         let original = output.try_clone_to_owned()?;
         let (reader, writer) = io::pipe()?;
         let thread = thread::Builder::new().spawn(move || {
             for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
-                if let Some(line) = wanted(&String::from_utf8_lossy(&line)) {
+                if let Some(line) = filter(&String::from_utf8_lossy(&line)) {
                     stream.print(format_args!("{line}\n"));
                 }
             }

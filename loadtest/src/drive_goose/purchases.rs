@@ -18,14 +18,17 @@ use ticketing_types::ProblemKind;
 pub(crate) struct Purchases {
     pub(super) shop: Shop,
     timeout: Duration,
-    first_sent: OnceLock<Instant>,
+    /// The instant that recorded times count from. By default, it is when the first request was sent.
+    time_origin: OnceLock<Instant>,
     shop_down_warning: Once,
-    sent: Mutex<Burst>,
-    keep: fn(&mut Burst, Record),
+    /// The finished requests, with their responses.
+    recorded: Mutex<Burst>,
+    /// Stores a record, in full unless [`Self::compact`] was called.
+    add_record: fn(&mut Burst, Record),
 }
 
 /// A finished request that is not yet in goose's metrics.
-struct Uncounted {
+struct UncountedRequest {
     metric: GooseRequestMetric,
     latency: Duration,
     answer: Answer,
@@ -36,16 +39,16 @@ impl Purchases {
         Self {
             shop: shop.clone(),
             timeout,
-            first_sent: OnceLock::new(),
+            time_origin: OnceLock::new(),
             shop_down_warning: Once::new(),
-            sent: Mutex::default(),
-            keep: Burst::add,
+            recorded: Mutex::default(),
+            add_record: Burst::add,
         }
     }
 
     /// Reduces each "sold out" record to its buyer and timings, to save memory in runs that last for days.
     pub(crate) fn compact(self) -> Self {
-        Self { keep: Burst::add_briefly, ..self }
+        Self { add_record: Burst::add_briefly, ..self }
     }
 
     /// Sends an order once, and records the response.
@@ -55,8 +58,8 @@ impl Purchases {
         order: &Order,
         attempt: u32,
     ) -> Result<Answer, Box<TransactionError>> {
-        let sent = self.send_and_record(user, order, attempt).await?;
-        count(user, sent).await
+        let request = self.send_and_record(user, order, attempt).await?;
+        report_to_goose(user, request).await
     }
 
     /// Sends an order twice at the same moment, as a double click does.
@@ -66,20 +69,23 @@ impl Purchases {
         order: &Order,
     ) -> Result<[Answer; 2], Box<TransactionError>> {
         // A goose user sends one request at a time, so a clone sends the second.
-        let mut copy = user.clone();
-        let (first, second) =
-            tokio::join!(self.send_and_record(user, order, 0), self.send_and_record(&mut copy, order, 1));
-        let first = count(user, first?).await?;
-        let second = count(user, second?).await?;
+        let mut second_user = user.clone();
+        let (first, second) = tokio::join!(
+            self.send_and_record(user, order, 0),
+            self.send_and_record(&mut second_user, order, 1)
+        );
+        let first = report_to_goose(user, first?).await?;
+        let second = report_to_goose(user, second?).await?;
         Ok([first, second])
     }
 
+    /// Sends an order and records its response. The caller must pass the result to [`report_to_goose`].
     async fn send_and_record(
         &self,
         user: &mut GooseUser,
         order: &Order,
         attempt: u32,
-    ) -> Result<Uncounted, Box<TransactionError>> {
+    ) -> Result<UncountedRequest, Box<TransactionError>> {
         // goose's own client would follow redirects and use the proxy environment variables.
         user.client = self.shop.http().clone();
         let request = GooseRequest::builder()
@@ -87,44 +93,47 @@ impl Purchases {
             .path(Order::PATH)
             .set_request_builder(self.shop.purchase(order, self.timeout))
             .build();
-        let mut sent = Instant::now();
-        let first_sent = self.start_clock(sent);
+
+        let mut sent_at = Instant::now();
+        let time_origin = self.start_clock(sent_at);
         let GooseResponse { request: metric, response, .. } = send_uncounted(user, request).await?;
         if user.throttle.is_some() {
             // Exclude the time spent waiting for the throttle.
-            sent = Instant::now() - Duration::from_micros(metric.response_time_micros());
+            sent_at = Instant::now() - Duration::from_micros(metric.response_time_micros());
         }
         let answer = Answer::read(response).await;
-        let since_first = sent.saturating_duration_since(first_sent);
-        let latency = sent.elapsed();
-        let record = Record::new(order, attempt, since_first, latency, answer.clone());
-        (self.keep)(&mut self.so_far(), record);
+
+        let since_origin = sent_at.saturating_duration_since(time_origin);
+        let latency = sent_at.elapsed();
+        let record = Record::new(order, attempt, since_origin, latency, answer.clone());
+        (self.add_record)(&mut self.lock_recorded(), record);
+
         if answer.slug.as_deref() == Some("connection-refused") {
             self.shop_down_warning.call_once(|| {
                 errln!("the shop refuses connections; the run waits a few minutes for its restart");
             });
         }
-        Ok(Uncounted { metric, latency, answer })
+        Ok(UncountedRequest { metric, latency, answer })
     }
 
     /// Sets the time origin for all records, unless it is already set, and returns it.
     pub(super) fn start_clock(&self, start: Instant) -> Instant {
-        *self.first_sent.get_or_init(|| start)
+        *self.time_origin.get_or_init(|| start)
     }
 
-    /// Returns the time since the first request.
+    /// Returns the time since the time origin, or `None` if that is not set yet.
     pub(crate) fn elapsed(&self) -> Option<Duration> {
-        self.first_sent.get().map(Instant::elapsed)
+        self.time_origin.get().map(Instant::elapsed)
     }
 
     /// Takes all recorded requests.
     pub(crate) fn finish(&self) -> Burst {
-        std::mem::take(&mut self.so_far())
+        std::mem::take(&mut self.lock_recorded())
     }
 
     /// Locks the requests recorded so far. `records` and `sold_out` are each in response order.
-    pub(crate) fn so_far(&self) -> MutexGuard<'_, Burst> {
-        self.sent.lock().expect("no user panics while it holds the list")
+    pub(crate) fn lock_recorded(&self) -> MutexGuard<'_, Burst> {
+        self.recorded.lock().expect("no user panics while it holds the list")
     }
 }
 
@@ -155,21 +164,27 @@ pub(crate) fn is_error(answer: &Answer) -> bool {
 }
 
 /// Adds a purchase to goose's metrics and request log, and returns its response.
-async fn count(user: &mut GooseUser, sent: Uncounted) -> Result<Answer, Box<TransactionError>> {
-    let Uncounted { mut metric, latency, answer } = sent;
+async fn report_to_goose(
+    user: &mut GooseUser,
+    request: UncountedRequest,
+) -> Result<Answer, Box<TransactionError>> {
+    let UncountedRequest { mut metric, latency, answer } = request;
+
     // A custom request would be logged without URL, headers or body, so log the real one below instead.
-    let log = user.config.request_log.take();
+    let request_log = user.config.request_log.take();
     let status = Some(metric.status_code);
-    let counted =
-        user.record_custom_request_duration("POST", &metric.name, latency, true, status, None).await;
-    user.config.request_log = log;
-    counted?;
+    let result = user.record_custom_request_duration("POST", &metric.name, latency, true, status, None).await;
+    user.config.request_log = request_log;
+    result?;
+
+    // The request now counts as a success. Turn it into a failure if our own classification says so.
     metric.success = true;
     metric.error = String::new();
     if is_error(&answer) {
         // `set_failure` always returns `Err` to end the transaction. Ignore it, because the buyer may retry.
         let _ = user.set_failure(&answer.label(), &mut metric, None, None);
     }
+
     if let Some(logger) = user.logger.as_ref()
         && user.config.request_log.is_some()
     {

@@ -94,6 +94,7 @@ struct Crowd {
     purchases: Purchases,
 }
 
+/// Runs one goose user per order, and returns when all have finished.
 async fn send_crowd(
     purchases: Purchases,
     orders: Vec<Order>,
@@ -143,11 +144,12 @@ impl Crowd {
         self.wait_for_arrival(buyer).await;
 
         let order = &self.orders[buyer];
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut attempt = 0;
         let last_answer = loop {
             let answer = self.purchases.send(user, order, attempt).await?;
-            match answer.retry_pause_within(self.retry_for.saturating_sub(begun.elapsed())) {
+            let time_left = self.retry_for.saturating_sub(started_at.elapsed());
+            match answer.retry_pause_within(time_left) {
                 Some(pause) => tokio::time::sleep(pause).await,
                 None => break answer,
             }

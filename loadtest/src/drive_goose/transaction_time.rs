@@ -14,21 +14,22 @@ use serde_json::json;
 /// The name of a sale's only transaction.
 pub(crate) const TRANSACTION: &str = "buy a ticket";
 
-/// Reports a transaction that ran from `began` until now.
-pub(crate) fn report(user: &GooseUser, began: Instant) {
-    let took = began.elapsed();
+/// Reports a transaction that ran from `started_at` until now.
+pub(crate) fn report(user: &GooseUser, started_at: Instant) {
+    let duration = started_at.elapsed();
     // goose has no public constructor for this type.
     let fields = json!({
-        "elapsed": began.saturating_duration_since(user.started).as_millis() as u64,
+        "elapsed": started_at.saturating_duration_since(user.started).as_millis() as u64,
         "scenario_index": 0,
         "transaction_index": 0,
         "name": TRANSACTION,
-        "run_time": took.as_millis() as u64,
-        "run_time_fraction_us": took.subsec_micros() % 1000,
+        "run_time": duration.as_millis() as u64,
+        "run_time_fraction_us": duration.subsec_micros() % 1000,
         "success": true,
         "user": user.weighted_users_index,
     });
     let metric: TransactionMetric = serde_json::from_value(fields).expect("these are the fields of goose");
+
     // Sending fails only after goose has stopped, when the metric is no longer needed.
     if let Some(logger) = user.logger.as_ref()
         && user.config.transaction_log.is_some()

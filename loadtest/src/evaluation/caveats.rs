@@ -14,16 +14,19 @@ use super::suggested_command::SuggestedCommand;
 use crate::cli::quoted;
 use crate::measurements::surroundings::Surroundings;
 
-/// The two things that a sale can test.
+/// The name in [`Caveats::untested`] for a sale's test against overselling.
 pub(crate) const LAST_SEAT: &str = "the last seat";
+/// The name in [`Caveats::untested`] for a sale's test against charging a card twice.
 pub(crate) const DOUBLE_CHARGES: &str = "double charges";
 
+/// What a reader must know about a run, besides its verdict.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Caveats {
     /// Buyer outcomes over all sides and rounds.
     pub(crate) buyers: Account,
     /// A lower bound on the unserved buyers whose purchase completed without their knowledge.
     pub(crate) completed_later: i64,
+    /// Faults and outages that the run did not cause.
     pub(crate) surroundings: Surroundings,
     /// Unintended extra charges from retries with a fresh payment key, per scenario.
     pub(crate) charged_by_retries: Vec<(String, i64)>,
@@ -50,9 +53,9 @@ pub(crate) enum Disruption {
 enum Cause {
     Busy,
     Unfinished,
-    LockCluster,
+    NoQuorum,
     Timeout,
-    NoAnswer,
+    NoResponse,
     /// The status and the slug of any other error.
     Other(String),
 }
@@ -63,6 +66,7 @@ impl Caveats {
         self.completed_later += round.completed_later();
     }
 
+    /// Diagnoses the run. Returns `None` if the shop was healthy and served every buyer.
     pub(crate) fn disruption(&self) -> Option<Disruption> {
         if self.surroundings.unscoped_faults().next().is_some() {
             return Some(Disruption::Fault);
@@ -70,9 +74,11 @@ impl Caveats {
         if !self.surroundings.is_undisturbed() {
             return Some(Disruption::Outage);
         }
-        let causes = causes(&self.buyers.unserved);
+
+        let causes = count_by_cause(&self.buyers.unserved);
+        let most_frequent = causes.first()?;
         let is_slow = |(cause, _): &(Cause, u64)| matches!(cause, Cause::Busy | Cause::Unfinished);
-        let is_mostly_slow = is_slow(causes.first()?);
+        let is_mostly_slow = is_slow(most_frequent);
         // An outage also fills the queues. So on a shared shop, which others can disturb, any other kind of
         // error rules out a diagnosis of overload.
         let is_overload = is_mostly_slow && (self.surroundings.is_own_shop || causes.iter().all(is_slow));
@@ -105,8 +111,9 @@ impl Caveats {
         if *sold_out > 0 {
             parts.push(format!("{sold_out} got \"sold out\""));
         }
-        parts
-            .extend(refused.iter().map(|(label, count)| format!("{count} got \"{}\"", label.escape_debug())));
+        for (label, count) in refused {
+            parts.push(format!("{count} got \"{}\"", label.escape_debug()));
+        }
         match self.buyers.not_served() {
             0 => {}
             1 => parts.push("1 was not served".to_owned()),
@@ -115,6 +122,7 @@ impl Caveats {
         format!("Of {}, {}", plural(self.buyers.buyers(), "buyer"), list(&parts))
     }
 
+    /// Says how many buyers were not served and why, with advice if there is any.
     fn describe_unserved(&self) -> String {
         let causes = describe_causes(&self.buyers.unserved);
         let mut text = format!("{}, because {causes}.", self.describe_buyers());
@@ -123,7 +131,7 @@ impl Caveats {
                 &format!(" The shop completed at least {} of their purchases later.", self.completed_later);
         }
         match self.disruption() {
-            Some(Disruption::Overload) => text += &format!(" {}", self.too_slow()),
+            Some(Disruption::Overload) => text += &format!(" {}", self.overload_advice()),
             Some(Disruption::Outage)
                 if self.surroundings.is_undisturbed() && !self.surroundings.is_own_shop =>
             {
@@ -141,21 +149,19 @@ impl Caveats {
     }
 
     /// Says that the machine was too slow, and what to change.
-    pub(crate) fn too_slow(&self) -> String {
-        match self {
-            Self { has_injected_delay: true, .. } => {
-                "The machine was too slow, or the delay too long: close other programs, or lower --widen-ms."
-            }
-            Self { is_debug_build: true, .. } => {
-                "The machine was too slow for this load: close other programs, or build with --release."
-            }
-            _ => "The machine was too slow for this load: close other programs, or give the shop more cores.",
-        }
-        .to_owned()
+    pub(crate) fn overload_advice(&self) -> String {
+        let advice = if self.has_injected_delay {
+            "The machine was too slow, or the delay too long: close other programs, or lower --widen-ms."
+        } else if self.is_debug_build {
+            "The machine was too slow for this load: close other programs, or build with --release."
+        } else {
+            "The machine was too slow for this load: close other programs, or give the shop more cores."
+        };
+        advice.to_owned()
     }
 
     /// Chooses the follow-up command. After a disruption, only a command that removes its cause is useful.
-    pub(crate) fn next(
+    pub(crate) fn choose_suggestion(
         &self,
         with_less_load: Option<SuggestedCommand>,
         usual: Option<SuggestedCommand>,
@@ -163,7 +169,7 @@ impl Caveats {
         match self.disruption() {
             None => usual,
             Some(Disruption::Overload) => with_less_load,
-            Some(Disruption::Fault) => self.surroundings.switch_off(),
+            Some(Disruption::Fault) => self.surroundings.suggest_removing_faults(),
             Some(Disruption::Outage) => None,
         }
     }
@@ -179,27 +185,28 @@ pub(crate) fn list(parts: &[String]) -> String {
 }
 
 /// Sums the buyer counts by cause, most frequent first.
-fn causes(by_label: &BTreeMap<String, u64>) -> Vec<(Cause, u64)> {
+fn count_by_cause(by_label: &BTreeMap<String, u64>) -> Vec<(Cause, u64)> {
     let mut counts = BTreeMap::new();
     for (label, count) in by_label {
-        *counts.entry(Cause::of(label)).or_default() += count;
+        *counts.entry(Cause::from_label(label)).or_default() += count;
     }
     let mut causes: Vec<(Cause, u64)> = counts.into_iter().collect();
     causes.sort_by_key(|(_, count)| Reverse(*count));
     causes
 }
 
+/// Lists the causes as a clause that follows "because", with their counts if there are several.
 fn describe_causes(by_label: &BTreeMap<String, u64>) -> String {
-    let causes = match &causes(by_label)[..] {
+    let causes = match &count_by_cause(by_label)[..] {
         [(only, _)] => vec![only.describe()],
-        several => several.iter().map(|(cause, n)| format!("{} ({n})", cause.describe())).collect(),
+        several => several.iter().map(|(cause, count)| format!("{} ({count})", cause.describe())).collect(),
     };
     causes.join(", or ")
 }
 
 impl Cause {
     /// Classifies a response label such as `503 overloaded`.
-    fn of(label: &str) -> Self {
+    fn from_label(label: &str) -> Self {
         use ProblemKind::{
             Busy, Contended, LockUnavailable, LockWaitTimeout, Overloaded, PurchaseInProgress,
         };
@@ -207,9 +214,9 @@ impl Cause {
         match (label, kind) {
             (_, Some(Overloaded | Busy | Contended | LockWaitTimeout)) => Self::Busy,
             ("202", _) | (_, Some(PurchaseInProgress)) => Self::Unfinished,
-            (_, Some(LockUnavailable)) => Self::LockCluster,
+            (_, Some(LockUnavailable)) => Self::NoQuorum,
             ("timeout", _) => Self::Timeout,
-            ("connection-refused" | "connection-lost", _) => Self::NoAnswer,
+            ("connection-refused" | "connection-lost", _) => Self::NoResponse,
             _ => Self::Other(label.to_owned()),
         }
     }
@@ -218,15 +225,16 @@ impl Cause {
         match self {
             Self::Busy => "the shop was too busy".to_owned(),
             Self::Unfinished => "their purchase was still in progress".to_owned(),
-            Self::LockCluster => "the lock cluster did not reach a quorum in time".to_owned(),
+            Self::NoQuorum => "the lock cluster did not reach a quorum in time".to_owned(),
             Self::Timeout => "their request timed out".to_owned(),
-            Self::NoAnswer => "the shop did not respond".to_owned(),
+            Self::NoResponse => "the shop did not respond".to_owned(),
             Self::Other(label) => format!("the shop returned \"{}\"", label.escape_debug()),
         }
     }
 }
 
 impl Surroundings {
+    /// Returns up to two sentences: one on the active faults, and one on the unreachable instances.
     pub(crate) fn describe(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         let faults: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
@@ -245,10 +253,13 @@ impl Surroundings {
         sentences
     }
 
-    fn switch_off(&self) -> Option<SuggestedCommand> {
+    /// Returns a curl command that removes the unscoped faults, unless it would need credentials.
+    fn suggest_removing_faults(&self) -> Option<SuggestedCommand> {
         let shop = self.url_if_unauthenticated.as_ref()?;
-        let mut urls: Vec<_> =
-            self.unscoped_faults().map(|it| quoted(&format!("{shop}/v1/faults/{}", it.point))).collect();
+        let mut urls: Vec<_> = self
+            .unscoped_faults()
+            .map(|fault| quoted(&format!("{shop}/v1/faults/{}", fault.point)))
+            .collect();
         urls.dedup();
         let faults = if urls.len() == 1 { "fault" } else { "faults" };
         Some(SuggestedCommand {

@@ -12,6 +12,8 @@ use ticketing_types::plural;
 use super::caveats::Caveats;
 use super::explanation::Explanation;
 
+const EXIT_SUCCESS: u8 = 0;
+
 /// The exit status if evidence is missing.
 pub(crate) const EXIT_UNKNOWN: u8 = 2;
 
@@ -21,7 +23,7 @@ pub(crate) const EXIT_INCOMPLETE: u8 = 3;
 /// The exit status of `sale` and `compare` if a threshold was missed.
 const EXIT_THRESHOLD: u8 = 4;
 
-const NOT_ENDED: &str = "The run did not finish.";
+const NOT_FINISHED_REASON: &str = "The run did not finish.";
 
 /// The result of a run. Each JSON report has it as the field `result`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -42,13 +44,16 @@ pub(crate) struct Conclusion {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Check {
     pub(crate) kind: Kind,
+    /// The condition as reports show it, such as `oversold == 0` or an experiment's name.
     pub(crate) rule: String,
     pub(crate) verdict: State,
     /// The measured value with its unit, or the reason for the verdict.
     pub(crate) observed: String,
+    /// The measured number, for a threshold that has one.
     pub(crate) value: Option<f64>,
 }
 
+/// What a check is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {
@@ -92,6 +97,7 @@ impl State {
         }
     }
 
+    /// Whether this verdict makes `sale` and `compare` exit with a non-zero status.
     pub(crate) fn is_problem(self) -> bool {
         matches!(self, Self::Fail | Self::Unknown | Self::Incomplete)
     }
@@ -135,22 +141,24 @@ impl Check {
 impl Conclusion {
     /// Concludes a run against the shop. `checks` must already include the verdicts of `sides`.
     pub(crate) fn of_shop(sides: &[StrategyReport], checks: Vec<Check>) -> Self {
-        let any = |state| checks.iter().any(|check| check.verdict == state);
-        let (status, verdict) = match judge::exit_status(sides, any(State::Fail)) {
-            0 | EXIT_THRESHOLD if any(State::Unknown) => (EXIT_UNKNOWN, State::Unknown),
-            0 if any(State::Incomplete) => (EXIT_INCOMPLETE, State::Incomplete),
-            0 => (0, best(&checks, Kind::Audit)),
+        let any_check_is = |state| checks.iter().any(|check| check.verdict == state);
+        // `judge` knows nothing of unknown or incomplete checks, so those can override its status.
+        let (status, verdict) = match judge::exit_status(sides, any_check_is(State::Fail)) {
+            EXIT_SUCCESS | EXIT_THRESHOLD if any_check_is(State::Unknown) => (EXIT_UNKNOWN, State::Unknown),
+            EXIT_SUCCESS if any_check_is(State::Incomplete) => (EXIT_INCOMPLETE, State::Incomplete),
+            EXIT_SUCCESS => (EXIT_SUCCESS, best_verdict(&checks, Kind::Audit)),
             EXIT_UNKNOWN => (EXIT_UNKNOWN, State::Unknown),
             EXIT_INCOMPLETE => (EXIT_INCOMPLETE, State::Incomplete),
             status => (status, State::Fail),
         };
+
         let reason = match verdict {
             State::Pass => "No guarantee was violated.",
             State::Damage => "Damage was expected.",
             State::Fail if status == EXIT_THRESHOLD => "A threshold was missed.",
             State::Fail => "An invariant was violated.",
             State::Unknown => "There is not enough evidence for a verdict.",
-            State::Incomplete if any(State::Incomplete) => NOT_ENDED,
+            State::Incomplete if any_check_is(State::Incomplete) => NOT_FINISHED_REASON,
             State::Incomplete | State::Skipped => "The shop cannot run any part of this.",
             State::Untested => "A protection was not tested.",
         };
@@ -160,14 +168,17 @@ impl Conclusion {
     /// Attaches the explanation, and adds unserved buyers and untested cases to `reason`.
     pub(crate) fn with_explanation(self, mut explanation: Explanation, caveats: &Caveats) -> Self {
         // The explanation ignores thresholds, but must not read like a pass if one was missed.
-        let has_damage = self.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Damage);
+        let has_damage =
+            self.checks.iter().any(|check| check.kind == Kind::Audit && check.verdict == State::Damage);
         if self.exit_status == Some(EXIT_THRESHOLD) && !has_damage {
             explanation.happened += " But the run missed a threshold.";
         }
         Self { reason: self.reason_with_gaps(caveats), explanation: Some(explanation), ..self }
     }
 
-    fn reason_with_gaps(&self, Caveats { buyers, untested, .. }: &Caveats) -> String {
+    /// Returns `reason`, extended or replaced by sentences on unserved buyers and untested cases.
+    fn reason_with_gaps(&self, caveats: &Caveats) -> String {
+        let Caveats { buyers, untested, .. } = caveats;
         let mut sentences = Vec::new();
         if buyers.not_served() > 0 && !self.verdict.is_problem() {
             sentences.push(format!("Not served: {} of {} buyers.", buyers.not_served(), buyers.buyers()));
@@ -176,6 +187,7 @@ impl Conclusion {
         if !untested.is_empty() && !has_run_nothing {
             sentences.push(format!("Not tested: {}.", untested.join("; ")));
         }
+
         // For these verdicts the generic reason adds nothing, so it is only a fallback.
         let is_obvious = matches!(self.verdict, State::Pass | State::Untested | State::Unknown);
         if sentences.is_empty() || !is_obvious {
@@ -188,40 +200,47 @@ impl Conclusion {
     pub(crate) fn of_script(status: u8, checks: Vec<Check>) -> Self {
         // Search backwards: an interruption is the last check, and may be why thresholds were missed.
         let problem = checks.iter().rev().map(|check| check.verdict).find(|verdict| verdict.is_problem());
-        Self::new(problem.unwrap_or_else(|| best(&checks, Kind::Threshold)), Some(status), checks)
+        Self::new(problem.unwrap_or_else(|| best_verdict(&checks, Kind::Threshold)), Some(status), checks)
     }
 
     /// Concludes a run that failed without results, or is still in progress.
     pub(crate) fn incomplete(exit_status: Option<u8>, why: &str) -> Self {
         let conclusion = Self::new(State::Incomplete, exit_status, vec![Check::end(State::Incomplete, why)]);
-        Self { reason: NOT_ENDED.to_owned(), ..conclusion }
+        Self { reason: NOT_FINISHED_REASON.to_owned(), ..conclusion }
     }
 
     fn new(verdict: State, exit_status: Option<u8>, checks: Vec<Check>) -> Self {
         Self {
             verdict,
             exit_status,
-            reason: tally(&checks),
+            reason: summarize_checks(&checks),
             date: Utc::now().trunc_subsecs(0),
             checks,
             explanation: None,
         }
     }
 
+    /// Returns the exit status. A run that is still in progress counts as incomplete.
     pub(crate) fn status(&self) -> u8 {
         self.exit_status.unwrap_or(EXIT_INCOMPLETE)
     }
 }
 
-/// Returns the verdict on a run without problems. It passes only if a check of kind `main` passed.
-fn best(checks: &[Check], main: Kind) -> State {
-    let verdicts: Vec<_> = checks.iter().filter(|it| it.kind == main).map(|it| it.verdict).collect();
-    let found = [State::Pass, State::Damage].into_iter().find(|it| verdicts.contains(it));
-    found.unwrap_or(State::Untested)
+/// Returns the verdict on a run without problems. It passes only if a check of kind `deciding_kind` passed.
+fn best_verdict(checks: &[Check], deciding_kind: Kind) -> State {
+    let any_check_is =
+        |state| checks.iter().any(|check| check.kind == deciding_kind && check.verdict == state);
+    if any_check_is(State::Pass) {
+        State::Pass
+    } else if any_check_is(State::Damage) {
+        State::Damage
+    } else {
+        State::Untested
+    }
 }
 
 /// Counts the checks of a k6 script by their verdicts: "3 checks: 1 failed, 2 passed."
-fn tally(checks: &[Check]) -> String {
+fn summarize_checks(checks: &[Check]) -> String {
     if checks.is_empty() {
         return "The script has no thresholds.".to_owned();
     }

@@ -10,6 +10,7 @@ use ticketing_types::audit::Verdict;
 use super::caveats::Caveats;
 use super::suggested_command::SuggestedCommand;
 
+/// What happened in a run, why, and what to try next.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Explanation {
     /// For example: "Without a lock, the shop sold 571 tickets for 500 seats."
@@ -42,17 +43,18 @@ impl Explanation {
         }
     }
 
+    /// Returns the suggested follow-up command, if there is one.
     pub(crate) fn next(&self) -> Option<&SuggestedCommand> {
-        Some(&self.next).filter(|next| !next.command.is_empty())
+        if self.next.command.is_empty() { None } else { Some(&self.next) }
     }
 }
 
 /// Returns why a round lacks evidence. One problem can make many checks unknown, so this picks the check
 /// closest to the root cause.
 pub(crate) fn why_unknown(round: &RoundReport) -> Option<String> {
-    const CLOSEST_FIRST: [&str; 4] = [judge::RETRIES, judge::SERVED, judge::RACE, judge::ELECTION];
-    let closest = CLOSEST_FIRST.iter().filter_map(|name| round.checks.get(*name));
-    let check = closest.chain(round.checks.values()).find(|check| check.verdict == Verdict::Unknown)?;
+    const ROOT_CAUSES_FIRST: [&str; 4] = [judge::RETRIES, judge::SERVED, judge::RACE, judge::ELECTION];
+    let preferred = ROOT_CAUSES_FIRST.iter().filter_map(|name| round.checks.get(*name));
+    let check = preferred.chain(round.checks.values()).find(|check| check.verdict == Verdict::Unknown)?;
     Some(truncate_reason(&check.detail))
 }
 

@@ -6,19 +6,28 @@ use super::conclusion::{Check, State};
 
 /// Returns one check per threshold, followed by one for any failure that the thresholds do not explain.
 pub(crate) fn checks(outcome: &Outcome) -> Vec<Check> {
-    let thresholds = outcome.thresholds.iter().map(|it| {
-        let verdict = match (it.is_met, it.value) {
-            (false, _) => State::Fail,
-            (true, Some(_)) => State::Pass,
+    let mut checks = Vec::new();
+    for threshold in &outcome.thresholds {
+        let verdict = if !threshold.is_met {
+            State::Fail
+        } else if threshold.value.is_none() {
             // k6 passes a threshold without a measured value, but that proves nothing.
-            (true, None) => State::Untested,
+            State::Untested
+        } else {
+            State::Pass
         };
-        Check::threshold(it.rule.clone(), verdict, it.observed.clone(), it.value)
-    });
-    let end = outcome.failure.as_ref().and_then(|failure| match failure.exit {
-        Exit::Thresholds if outcome.thresholds.iter().any(|it| !it.is_met) => None,
-        Exit::Thresholds | Exit::MarkedFailed => Some(Check::end(State::Fail, &failure.message)),
-        _ => Some(Check::end(State::Incomplete, &failure.message)),
-    });
-    thresholds.chain(end).collect()
+        let observed = threshold.observed.clone();
+        checks.push(Check::threshold(threshold.rule.clone(), verdict, observed, threshold.value));
+    }
+
+    if let Some(failure) = &outcome.failure {
+        let has_missed_threshold = outcome.thresholds.iter().any(|threshold| !threshold.is_met);
+        match failure.exit {
+            // That threshold's check already reports the failure.
+            Exit::Thresholds if has_missed_threshold => {}
+            Exit::Thresholds | Exit::MarkedFailed => checks.push(Check::end(State::Fail, &failure.message)),
+            _ => checks.push(Check::end(State::Incomplete, &failure.message)),
+        }
+    }
+    checks
 }

@@ -17,15 +17,20 @@ use ticketing_types::audit::Verdict;
 use self::ticket_time::TicketTime;
 use super::conclusion::{Check, State};
 use crate::cli::parse;
-use crate::measurements::stats::{RunStats, rate};
+use crate::measurements::stats::{RunStats, STATUS_NO_RESPONSE, rate};
 
-/// An audit count that a threshold can use: its name and accessor.
-type Count = (&'static str, fn(&RoundReport) -> i64);
-const COUNTS: [Count; 4] = [
-    ("oversold", |report| report.oversold),
-    ("undersold", |report| report.undersold),
-    ("double_charged", |report| report.double_charged),
-    ("sold", |report| report.sold),
+/// A number that a threshold can use from the audit, which cross-checks the shop's databases after the sale.
+#[derive(Debug)]
+pub(crate) struct AuditCount {
+    name: &'static str,
+    read: fn(&RoundReport) -> i64,
+}
+
+const COUNTS: [AuditCount; 4] = [
+    AuditCount { name: "oversold", read: |report| report.oversold },
+    AuditCount { name: "undersold", read: |report| report.undersold },
+    AuditCount { name: "double_charged", read: |report| report.double_charged },
+    AuditCount { name: "sold", read: |report| report.sold },
 ];
 
 const NO_REQUEST: &str = "no such request was counted";
@@ -35,21 +40,21 @@ const NO_REQUEST: &str = "no such request was counted";
 #[serde(try_from = "String")]
 pub(crate) enum Threshold {
     /// A rule on an audit count.
-    Count(Count, Operator, i64),
+    Count { count: AuditCount, operator: Operator, limit: i64 },
     /// A rule on requests per second, overall or for one request. goose would measure only the steady-state
     /// period, and so evaluate a different rate than the reports show.
-    Rate { shown: String, operator: Operator, limit: f64, request: Option<String> },
+    Rate { label: String, operator: Operator, limit: f64, request: Option<String> },
     /// A rule on the latency of the responses with a ticket.
     TicketTime(TicketTime),
-    /// A latency or error rule that goose evaluates. `rule` is in goose's syntax; `shown` is for reports.
-    Goose { rule: String, shown: String },
+    /// A latency or error rule that goose evaluates. `rule` is in goose's syntax; `label` is for reports.
+    Goose { rule: String, label: String },
 }
 
 impl TryFrom<String> for Threshold {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
         Self::parse(&text).ok_or_else(|| {
-            let counts = COUNTS.map(|count| count.0).join(", ");
+            let counts = COUNTS.map(|count| count.name).join(", ");
             format!(
                 "`{text:.60}` is not a threshold: write `oversold == 0` (the counts are {counts}), \
                  `ticket_p99 < 500` (milliseconds to a ticket), `p99 < 500` (to any response), \
@@ -63,9 +68,9 @@ impl TryFrom<String> for Threshold {
 impl fmt::Display for Threshold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Count((name, _), operator, limit) => write!(f, "{name} {} {limit}", operator.symbol),
-            Self::TicketTime(threshold) => f.write_str(&threshold.shown),
-            Self::Rate { shown, .. } | Self::Goose { shown, .. } => f.write_str(shown),
+            Self::Count { count, operator, limit } => write!(f, "{} {} {limit}", count.name, operator.symbol),
+            Self::TicketTime(threshold) => f.write_str(&threshold.label),
+            Self::Rate { label, .. } | Self::Goose { label, .. } => f.write_str(label),
         }
     }
 }
@@ -75,17 +80,23 @@ impl Threshold {
         let (name, operator, value) = condition::parse(text)?;
         // k6 writes `p(95)`.
         let name = name.to_lowercase().replace(['(', ')'], "").replace(['-', ' '], "_");
-        if let Some(count) = COUNTS.into_iter().find(|count| count.0 == name) {
-            return Some(Self::Count(count, operator, value.parse().ok()?));
+        if let Some(count) = COUNTS.into_iter().find(|count| count.name == name) {
+            return Some(Self::Count { count, operator, limit: value.parse().ok()? });
         }
         if let Some(statistic) = name.strip_prefix("ticket_") {
             return TicketTime::parse(statistic_name(statistic), operator, value).map(Self::TicketTime);
         }
+        Self::parse_request_rule(text, &name, operator, value)
+    }
+
+    /// Parses a rule on request latency, errors or rate. The other arguments are the parts of `text`.
+    fn parse_request_rule(text: &str, name: &str, operator: Operator, value: &str) -> Option<Self> {
         // goose can limit a rule to one request: `p95 < 500 for POST /v1/purchases`.
         let (value, request) = value.split_at(value.find(" for ").unwrap_or(value.len()));
         let value = value.replace(' ', "");
         let is_zero = value.trim_end_matches('%').parse() == Ok(0.0);
-        let name = match name.as_str() {
+
+        let name = match name {
             "error_rate" | "errorrate" => "error-rate",
             // With any other limit, a reader could not tell a number of errors from a rate.
             "errors" if is_zero => "error-rate",
@@ -97,24 +108,27 @@ impl Threshold {
             "!=" if is_zero => ">",
             symbol => symbol,
         };
+
+        // Use the first spelling that goose accepts: as typed, normalized, or converted to milliseconds.
         let in_ms = parse::milliseconds(&value).map(|ms| format!("{name} {symbol} {ms}ms{request}"));
         let spellings = [text.trim().to_owned(), format!("{name} {symbol} {value}{request}")];
         let mut spellings = spellings.into_iter().chain(in_ms);
         let rule = spellings.find(|rule| rule.parse::<goose::threshold::Threshold>().is_ok())?;
-        let shown = if symbol == operator.symbol { rule.clone() } else { text.trim().to_owned() };
+        let label = if symbol == operator.symbol { rule.clone() } else { text.trim().to_owned() };
+
         if name == "rps" {
             let (_, operator, _) = condition::parse(&rule)?;
             let request = request.strip_prefix(" for ").map(|request| request.trim().to_owned());
-            return Some(Self::Rate { shown, operator, limit: value.parse().ok()?, request });
+            return Some(Self::Rate { label, operator, limit: value.parse().ok()?, request });
         }
-        Some(Self::Goose { rule, shown })
+        Some(Self::Goose { rule, label })
     }
 
     /// Returns the rule in goose's syntax, if goose evaluates it.
     pub(crate) fn goose_rule(&self) -> Option<String> {
         match self {
             Self::Goose { rule, .. } => Some(rule.clone()),
-            Self::Count(..) | Self::Rate { .. } | Self::TicketTime(_) => None,
+            Self::Count { .. } | Self::Rate { .. } | Self::TicketTime(_) => None,
         }
     }
 
@@ -125,65 +139,68 @@ impl Threshold {
         report: &RoundReport,
         stats: &RunStats,
     ) -> Check {
-        let verdict = |holds| if holds { State::Pass } else { State::Fail };
-        let unknown = |rule, why: &str| Check::threshold(rule, State::Unknown, why.to_owned(), None);
         match self {
-            Self::Count((name, of), operator, limit) => {
-                let rule = self.to_string();
-                let count = of(report) as f64;
-                if !is_counted(name, report) {
-                    return unknown(rule, "the audit could not count");
+            Self::Count { count, operator, limit } => {
+                if !is_counted(count.name, report) {
+                    return self.unknown("the audit could not count");
                 }
-                let holds = operator.holds(count, *limit as f64);
-                if let Some(why) = why_untested(name, stats)
+                let value = (count.read)(report) as f64;
+                let holds = operator.holds(value, *limit as f64);
+                if let Some(why) = why_untested(count.name, stats)
                     && holds
-                    && count == 0.0
+                    && value == 0.0
                 {
-                    return Check::threshold(rule, State::Untested, why.to_owned(), Some(count));
+                    return Check::threshold(self.to_string(), State::Untested, why.to_owned(), Some(value));
                 }
-                Check::threshold(rule, verdict(holds), count.to_string(), Some(count))
+                self.pass_or_fail(holds, value.to_string(), value)
             }
-            Self::Rate { shown, operator, limit, request } => {
-                let requests = match request {
-                    Some(key) => stats.kinds.iter().find(|it| format!("{} {}", it.method, it.name) == *key),
-                    None if stats.total.count > 0 => Some(&stats.total),
-                    None => None,
-                };
-                let Some(per_s) = requests.map(|requests| requests.per_s) else {
-                    return unknown(shown.clone(), NO_REQUEST);
+            Self::Rate { operator, limit, request, .. } => {
+                let Some(per_s) = request_rate(stats, request.as_deref()) else {
+                    return self.unknown(NO_REQUEST);
                 };
                 let observed = format!("{} per second", rate(per_s));
-                Check::threshold(shown.clone(), verdict(operator.holds(per_s, *limit)), observed, Some(per_s))
+                self.pass_or_fail(operator.holds(per_s, *limit), observed, per_s)
             }
             Self::TicketTime(threshold) => {
                 threshold.check(&stats.ticket_latencies_ms, report.completed_later() as usize)
             }
-            Self::Goose { rule, shown } => {
-                let Some(result) = goose_results.iter().find(|result| result.rule == *rule) else {
-                    return unknown(shown.clone(), "goose did not evaluate it");
-                };
-                if result.value.is_none() {
-                    return unknown(shown.clone(), NO_REQUEST);
-                }
-                if rule.starts_with("error") && stats.prevented > 0 && result.value > Some(0.0) {
-                    return unknown(shown.clone(), "--co-mitigation added requests that were not sent");
-                }
-                // goose rounds one error in 100,000 requests to 0%.
-                let is_rounded = result.observed == "0%" && result.value > Some(0.0);
-                let observed = if is_rounded { "above 0%" } else { &result.observed };
-                // State the scope, because the summary also shows separate latencies for tickets and "sold
-                // out".
-                let of_what = match stats.total.statuses.get(&0) {
-                    _ if rule.starts_with("error") => "of the requests".to_owned(),
-                    Some(failed) => {
-                        format!("for all requests, including {} without a response", failed.count)
-                    }
-                    None => "for all responses".to_owned(),
-                };
-                let observed = format!("{observed} {of_what}");
-                Check::threshold(shown.clone(), verdict(result.passed), observed, result.value)
-            }
+            Self::Goose { rule, .. } => match goose_results.iter().find(|result| result.rule == *rule) {
+                Some(result) => self.check_goose_result(result, stats),
+                None => self.unknown("goose did not evaluate it"),
+            },
         }
+    }
+
+    /// Converts goose's result for this threshold into a check.
+    fn check_goose_result(&self, result: &ThresholdResult, stats: &RunStats) -> Check {
+        let Some(value) = result.value else { return self.unknown(NO_REQUEST) };
+        let is_error_rate = result.rule.starts_with("error");
+        if is_error_rate && stats.prevented > 0 && value > 0.0 {
+            return self.unknown("--co-mitigation added requests that were not sent");
+        }
+
+        // goose rounds one error in 100,000 requests to 0%.
+        let is_rounded = result.observed == "0%" && value > 0.0;
+        let observed = if is_rounded { "above 0%" } else { &result.observed };
+
+        // State the scope, because the summary also shows separate latencies for tickets and "sold out".
+        let scope = if is_error_rate {
+            "of the requests".to_owned()
+        } else if let Some(failed) = stats.total.statuses.get(&STATUS_NO_RESPONSE) {
+            format!("for all requests, including {} without a response", failed.count)
+        } else {
+            "for all responses".to_owned()
+        };
+        self.pass_or_fail(result.passed, format!("{observed} {scope}"), value)
+    }
+
+    fn pass_or_fail(&self, holds: bool, observed: String, value: f64) -> Check {
+        let verdict = if holds { State::Pass } else { State::Fail };
+        Check::threshold(self.to_string(), verdict, observed, Some(value))
+    }
+
+    fn unknown(&self, why: &str) -> Check {
+        Check::threshold(self.to_string(), State::Unknown, why.to_owned(), None)
     }
 
     /// Adjusts a check for a sale that was stopped early. A pass or fail stands only if the rest of the sale
@@ -191,7 +208,7 @@ impl Threshold {
     pub(crate) fn when_cut_short(&self, check: Check) -> Check {
         let is_settled = match self {
             // Counts only grow, so one that exceeds its limit stays above it.
-            Self::Count(_, _, limit) => check.value > Some(*limit as f64),
+            Self::Count { limit, .. } => check.value > Some(*limit as f64),
             // The maximum latency also only grows, and an error rate never returns to zero.
             Self::Goose { rule, .. } => {
                 let rule = rule.replace(' ', "");
@@ -201,12 +218,23 @@ impl Threshold {
             Self::TicketTime(threshold) => check.verdict == State::Fail && threshold.limits_max(),
             Self::Rate { .. } => false,
         };
+
         if is_settled || !matches!(check.verdict, State::Pass | State::Fail) {
             return check;
         }
         let observed = format!("it was {} when the sale was stopped", check.observed);
         Check { verdict: State::Incomplete, observed, ..check }
     }
+}
+
+/// Returns the rate of one `request`, such as `POST /v1/purchases`, or else the total rate. Returns `None` if
+/// no such request was counted.
+fn request_rate(stats: &RunStats, request: Option<&str>) -> Option<f64> {
+    let Some(request) = request else {
+        return (stats.total.count > 0).then_some(stats.total.per_s);
+    };
+    let kind = stats.kinds.iter().find(|kind| format!("{} {}", kind.method, kind.name) == request)?;
+    Some(kind.per_s)
 }
 
 /// Replaces a synonym by goose's name for the statistic.
@@ -227,8 +255,8 @@ fn why_untested(name: &str, stats: &RunStats) -> Option<&'static str> {
     }
 }
 
-/// Whether the audit determined this count. `undersold` also depends on invariant I10, which needs more
-/// records than the others.
+/// Whether the audit determined this count. `undersold` also depends on invariant I10 (no "sold out" while
+/// seats stay free), which needs more records than the others.
 fn is_counted(name: &str, report: &RoundReport) -> bool {
     let knows_refusals = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
     report.is_counted() && (name != "undersold" || knows_refusals)
@@ -240,14 +268,19 @@ mod tests {
 
     #[test]
     fn a_threshold_is_read_as_people_type_it() {
-        assert!(matches!(
-            Threshold::parse("oversold==0"),
-            Some(Threshold::Count(("oversold", _), Operator { symbol: "==", .. }, 0))
-        ));
-        assert!(matches!(
-            Threshold::parse("Sold >=5"),
-            Some(Threshold::Count(("sold", _), Operator { symbol: ">=", .. }, 5))
-        ));
+        // Rules on audit counts.
+        for (typed, name, symbol, number) in
+            [("oversold==0", "oversold", "==", 0), ("Sold >=5", "sold", ">=", 5)]
+        {
+            let Some(Threshold::Count { count, operator, limit }) = Threshold::parse(typed) else {
+                panic!("{typed} is not a rule on a count");
+            };
+            assert_eq!(count.name, name);
+            assert_eq!(operator.symbol, symbol);
+            assert_eq!(limit, number);
+        }
+
+        // Rules that are translated to goose's syntax.
         for (typed, rule) in [
             ("p(95)<500", "p95 < 500"),
             ("max<1m30s", "max < 90000ms"),
@@ -261,9 +294,11 @@ mod tests {
         ] {
             assert_eq!(Threshold::parse(typed).expect(typed).goose_rule().expect(typed), rule);
         }
-        for wrong in ["sold <> 0", "sold == 1,000", "p95", "error-rate < 1s", "error-rate == 5", "errors < 5"]
+
+        for invalid in
+            ["sold <> 0", "sold == 1,000", "p95", "error-rate < 1s", "error-rate == 5", "errors < 5"]
         {
-            assert!(Threshold::parse(wrong).is_none(), "{wrong}");
+            assert!(Threshold::parse(invalid).is_none(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,7 @@
 //! The results of `loadtest compare`, as serialized in `report.json`.
+//!
+//! A [`Comparison`] consists of experiments. Each experiment has several variants, called *sides*, such as
+//! with and without a lock. Each side is measured in rounds.
 
 use buyers::failover::Failover;
 use buyers::{RoundReport, StrategyReport, judge};
@@ -63,7 +66,8 @@ impl ExperimentReport {
 
     /// Describes the leader election, if sales resumed after it.
     pub(crate) fn election(&self) -> Option<&str> {
-        let check = self.sides.first()?.result.rounds.first()?.checks.get(judge::ELECTION)?;
+        let first_round = self.sides.first()?.result.rounds.first()?;
+        let check = first_round.checks.get(judge::ELECTION)?;
         (check.verdict == Verdict::Pass).then_some(&check.detail)
     }
 
@@ -80,15 +84,16 @@ impl ExperimentReport {
         Some(pause.length_ms / 1000.0)
     }
 
+    /// Says in prose what differs between the sides, and what they share.
     pub(crate) fn description(&self) -> String {
         let text = format!("What differs: {}. The same on all sides: {}.", self.differs, self.same);
-        let has = |strategy: Strategy| self.sides.iter().any(|side| side.setting == strategy.name());
+        let has_side = |strategy: Strategy| self.sides.iter().any(|side| side.setting == strategy.name());
         match self.name {
-            Experiment::LastTickets if has(Strategy::RaftUnfenced) && has(Strategy::Raft) => {
+            Experiment::LastTickets if has_side(Strategy::RaftUnfenced) && has_side(Strategy::Raft) => {
                 text + " raft-unfenced is the lock alone; raft also checks the fencing token and the row's \
                         version."
             }
-            Experiment::LastTickets | Experiment::Traffic if has(Strategy::Raft) => {
+            Experiment::LastTickets | Experiment::Traffic if has_side(Strategy::Raft) => {
                 text + " raft is the lock and a check of the fencing token and the row's version."
             }
             Experiment::LeaderFails => format!(

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::target::Target;
 
@@ -26,8 +27,10 @@ pub struct Surroundings {
     pub(crate) is_own_shop: bool,
 }
 
+/// An active injected fault, as `GET /v1/faults` lists it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Fault {
+    /// Where in the shop it is injected, such as `gateway.after-charge`.
     pub(crate) point: String,
     pub(crate) rule: Rule,
 }
@@ -36,6 +39,7 @@ pub(crate) struct Fault {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Rule {
     pub(crate) effect: String,
+    /// The percentage of requests that it affects.
     pub(crate) percent: u8,
     /// Limits the fault to one event, purchase or payment.
     pub(crate) scope: Option<String>,
@@ -49,22 +53,32 @@ impl Surroundings {
             return;
         }
         self.url_if_unauthenticated = target.url_if_unauthenticated().map(str::to_owned);
+
         let shop = target.shop.without_retries();
-        let Ok(view) = shop.faults().await else { return };
+        let Ok(response) = shop.faults().await else { return };
         // Inactive fault points have no rule, so they fail to deserialize and are skipped.
-        let points = view["points"].as_array().into_iter().flatten();
+        let points = response["points"].as_array().into_iter().flatten();
         self.faults.extend(points.filter_map(|point| Fault::deserialize(point).ok()));
 
         // `unreachable` includes instances with fault injection disabled, so cross-check their health in the
         // topology.
-        let silent = Vec::<String>::deserialize(&view["unreachable"]).unwrap_or_default();
+        let unreachable_urls = Vec::<String>::deserialize(&response["unreachable"]).unwrap_or_default();
         let topology = shop.topology().await.unwrap_or_default();
-        let services = topology["services"].as_array().into_iter().flatten();
-        let services = services.map(|it| (it["name"].as_str().unwrap_or_default(), &it["instances"]));
-        for (name, instances) in services.chain([("a lock member", &topology["cluster"]["nodes"])]) {
-            let unhealthy = instances.as_array().into_iter().flatten().filter(|it| it["health"] != "up");
-            let urls = unhealthy.filter_map(|instance| silent.iter().find(|url| instance["url"] == **url));
-            self.unreachable.extend(urls.map(|url| format!("{name} at {url}")));
+        for service in topology["services"].as_array().into_iter().flatten() {
+            let name = service["name"].as_str().unwrap_or_default();
+            self.add_unreachable(name, &service["instances"], &unreachable_urls);
+        }
+        self.add_unreachable("a lock member", &topology["cluster"]["nodes"], &unreachable_urls);
+    }
+
+    /// Records the `instances` that are both unhealthy and among the `unreachable_urls`.
+    fn add_unreachable(&mut self, name: &str, instances: &Value, unreachable_urls: &[String]) {
+        for instance in instances.as_array().into_iter().flatten() {
+            if instance["health"] != "up"
+                && let Some(url) = unreachable_urls.iter().find(|url| instance["url"] == **url)
+            {
+                self.unreachable.insert(format!("{name} at {url}"));
+            }
         }
     }
 

@@ -1,4 +1,6 @@
 //! Records when each sale in a round read and wrote the stock, and which sales used a stale value.
+//!
+//! The HTML report of `loadtest compare` draws each sale as a line from its read to its write.
 
 use std::collections::BTreeMap;
 
@@ -28,34 +30,49 @@ pub struct Sale {
     pub collides: bool,
 }
 
+/// One sale's read and write, as the shop reported them. Sorts by read time first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct StockAccess<'a> {
+    read_at: DateTime<Utc>,
+    written_at: DateTime<Utc>,
+    event_id: &'a str,
+    /// The number of free seats that the sale read.
+    available: Option<i64>,
+}
+
+impl<'a> StockAccess<'a> {
+    /// Returns `None` if the response has no ticket or no timings.
+    fn from_record(record: &'a Record) -> Option<Self> {
+        let timings = record.answer.timings?;
+        let ticket = record.answer.tickets.first()?;
+        Some(Self {
+            read_at: timings.read_at?,
+            written_at: timings.written_at?,
+            event_id: ticket.event_id.as_str(),
+            available: timings.available_read,
+        })
+    }
+}
+
 impl Timeline {
     /// Builds the timeline from a burst's responses.
     pub fn of(strategy: Strategy, records: &[Record]) -> Self {
-        let mut sales: Vec<_> = records
-            .iter()
-            .filter_map(|Record { answer, .. }| {
-                let (timings, ticket) = answer.timings.zip(answer.tickets.first())?;
-                Some((
-                    timings.read_at?,
-                    timings.written_at?,
-                    ticket.event_id.as_str(),
-                    timings.available_read,
-                ))
-            })
-            .collect();
-        sales.sort();
-        let first = sales.first().map(|(read, ..)| *read).unwrap_or_default();
-        let ms = |time: DateTime<Utc>| (time - first).as_seconds_f64() * 1000.0;
+        let mut accesses: Vec<_> = records.iter().filter_map(StockAccess::from_record).collect();
+        accesses.sort();
+        let first_read = accesses.first().map(|access| access.read_at).unwrap_or_default();
+        let offset_ms = |time: DateTime<Utc>| (time - first_read).as_seconds_f64() * 1000.0;
+
+        // For each event and stock value, the latest write among the sales so far that read this value.
         let mut last_writes = BTreeMap::new();
-        let mut timeline = Self { strategy, sales: Vec::new() };
-        for (read, written, event, available) in sales {
-            let last_write = last_writes.entry((event, available)).or_insert(first);
+        let mut sales = Vec::new();
+        for StockAccess { read_at, written_at, event_id, available } in accesses {
+            let last_write = last_writes.entry((event_id, available)).or_insert(first_read);
             // A conditional update reports no stock value, because its write does not depend on the read.
-            let collides = available.is_some() && read < *last_write;
-            *last_write = written.max(*last_write);
-            timeline.sales.push(Sale { read_ms: ms(read), written_ms: ms(written), collides });
+            let collides = available.is_some() && read_at < *last_write;
+            *last_write = written_at.max(*last_write);
+            sales.push(Sale { read_ms: offset_ms(read_at), written_ms: offset_ms(written_at), collides });
         }
-        timeline
+        Self { strategy, sales }
     }
 }
 
@@ -71,10 +88,10 @@ mod tests {
     fn only_sales_that_use_the_same_number_of_one_event_at_the_same_time_collide() {
         let plan = Plan::new(RunId::named("test"), Strategy::None);
         let record = |(event, available, read, written): (&str, Option<i64>, i64, i64)| {
-            let at = |ms| DateTime::from_timestamp_millis(ms).expect("a time").to_rfc3339();
+            let timestamp = |ms| DateTime::from_timestamp_millis(ms).expect("a time").to_rfc3339();
             let body = serde_json::json!({ "tickets": [{"id": "t-1", "event_id": event}], "timings": {
                 "total_ms": 1.0, "lock_wait_ms": 0.0, "section_ms": 1.0, "payment_ms": 0.0,
-                "read_at": at(read), "written_at": at(written), "available_read": available,
+                "read_at": timestamp(read), "written_at": timestamp(written), "available_read": available,
             }});
             let answer = Answer::parse(201, false, None, body.to_string().as_bytes());
             Record::new(&plan.burst_order(0), 0, Duration::ZERO, Duration::ZERO, answer)
@@ -85,6 +102,8 @@ mod tests {
             assert_eq!(timeline.sales[0].read_ms, 0.0);
             timeline.sales.iter().map(|sale| sale.collides).collect::<Vec<_>>()
         };
+
+        // Each sale is (event, free seats that it read, read time in ms, write time in ms).
         let first = ("a", Some(9), 10, 20);
         assert_eq!(collisions(&[("a", Some(9), 15, 30), first]), [false, true]);
         assert_eq!(collisions(&[first, ("a", Some(9), 25, 30)]), [false, false], "a seat was released");

@@ -4,6 +4,7 @@ use console::{Style, Term};
 
 use crate::evaluation::conclusion::State;
 
+/// Whether text gets ANSI escape codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Colors {
     On,
@@ -22,7 +23,8 @@ impl Colors {
         self.apply(Style::new().bold(), text)
     }
 
-    /// Red is reserved for failures, so that expected damage does not look like one.
+    /// Colors `text` by its verdict. Red is reserved for failures, so that expected damage (such as
+    /// overselling without a lock) does not look like one.
     pub(super) fn verdict(self, verdict: State, text: &str) -> String {
         let style = match verdict {
             State::Pass => Style::new().green(),

@@ -11,6 +11,9 @@ use crate::evaluation::explanation::Explanation;
 /// The terminal height that a summary should fit in.
 const ROWS_MAX: usize = 30;
 
+/// The `table` argument for an explanation that is printed without one.
+const NO_TABLE: &str = "";
+
 /// The HTML banner with the result and verdict. For a run without statistics, it is the whole page.
 #[derive(Template)]
 #[template(path = "conclusion.html")]
@@ -22,9 +25,9 @@ struct Banner<'a> {
 impl Banner<'_> {
     /// Returns a check's observed value, without repeating audit counts that the explanation already gives.
     fn observed<'c>(&self, check: &'c Check) -> &'c str {
-        let is_told =
+        let is_explained =
             self.conclusion.explanation.is_some() && check.kind == Kind::Audit && !check.verdict.is_problem();
-        if is_told { "counted in the shop's records, as described above" } else { &check.observed }
+        if is_explained { "counted in the shop's records, as described above" } else { &check.observed }
     }
 }
 
@@ -48,18 +51,14 @@ impl Conclusion {
     /// Formats the explanation for a terminal. The suggested command is not wrapped, so that it can be
     /// copied.
     pub(crate) fn explanation_text(&self) -> String {
-        self.explanation
-            .as_ref()
-            .map(|explanation| explanation.text(explanation.why.len(), "", Colors::Off))
-            .unwrap_or_default()
+        let Some(explanation) = &self.explanation else { return String::new() };
+        explanation.text(explanation.why.len(), NO_TABLE, Colors::Off)
     }
 
     /// Formats as much of the explanation as fits on one screen with the `rest` of the summary.
     pub(crate) fn explanation_text_above(&self, rest: &str) -> String {
-        self.explanation
-            .as_ref()
-            .map(|explanation| explanation.text_above(rest, "", Colors::Off))
-            .unwrap_or_default()
+        let Some(explanation) = &self.explanation else { return String::new() };
+        explanation.text_above(rest, NO_TABLE, Colors::Off)
     }
 
     /// Returns the result in one line.
@@ -71,8 +70,8 @@ impl Conclusion {
     pub(crate) fn markdown(&self) -> String {
         let mut text = String::new();
         if let Some(Explanation { happened, warnings, why, .. }) = &self.explanation {
-            let rest = [warnings.as_slice(), why].concat().join(" ");
-            text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&rest));
+            let details = [warnings.as_slice(), why].concat().join(" ");
+            text += &format!("**{}** {}\n\n", markdown_cell(happened), markdown_cell(&details));
         }
         if let Some(next) = self.explanation.as_ref().and_then(Explanation::next) {
             // An indented block needs no escapes.
@@ -83,6 +82,7 @@ impl Conclusion {
             );
         }
         text += &format!("**Result: {}.** {} {}\n", self.headline(), self.reason, self.day_and_time());
+
         if !self.checks.is_empty() {
             text += "\n## Thresholds\n\n| Rule | Observed | Result |\n| ---- | -------: | ------ |\n";
         }
@@ -104,11 +104,12 @@ impl Conclusion {
     }
 
     /// Renders the result and the selected checks as an HTML fragment.
-    pub(crate) fn html(&self, is_wanted: fn(&Check) -> bool) -> String {
-        Banner { conclusion: self, checks: self.checks.iter().filter(|it| is_wanted(it)).collect() }
+    pub(crate) fn html(&self, is_selected: fn(&Check) -> bool) -> String {
+        Banner { conclusion: self, checks: self.checks.iter().filter(|check| is_selected(check)).collect() }
             .to_string()
     }
 
+    /// Returns a text such as "PASS, exit status 0".
     fn headline(&self) -> String {
         let status = self.exit_status.map(|status| format!(", exit status {status}"));
         format!("{}{}", self.verdict.word(), status.unwrap_or_default())
@@ -122,23 +123,29 @@ impl Conclusion {
 impl Explanation {
     /// Like [`Self::text`], with as many reasons as fit on one screen with the `rest` of the summary.
     pub(super) fn text_above(&self, rest: &str, table: &str, colors: Colors) -> String {
-        let text = |reasons| self.text(reasons, table, colors);
-        let fitting = (0..=self.why.len()).rev().map(text).find(|text| rows(text) + rows(rest) <= ROWS_MAX);
+        for reason_count in (0..=self.why.len()).rev() {
+            let text = self.text(reason_count, table, colors);
+            if rows(&text) + rows(rest) <= ROWS_MAX {
+                return text;
+            }
+        }
         // If the summary needs two screens anyway, hiding reasons gains nothing.
-        fitting.unwrap_or_else(|| text(self.why.len()))
+        self.text(self.why.len(), table, colors)
     }
 
-    /// Formats the explanation with its first `reasons` reasons. They follow the table, whose cells they
+    /// Formats the explanation with its first `reason_count` reasons. They follow the table, whose cells they
     /// explain.
-    pub(super) fn text(&self, reasons: usize, table: &str, colors: Colors) -> String {
-        let (shown, hidden) = self.why.split_at(reasons);
+    pub(super) fn text(&self, reason_count: usize, table: &str, colors: Colors) -> String {
+        let (shown, hidden) = self.why.split_at(reason_count);
         let mut text = colors.bold(wrap(&self.happened, 0).trim_end()) + "\n";
         text.extend(self.warnings.iter().map(|warning| wrap(warning, 0)));
+
         text += table;
         // On a full screen, a reason matters more than the blank line.
         if !table.is_empty() && hidden.is_empty() {
             text += "\n";
         }
+
         text.extend(shown.iter().map(|reason| wrap(reason, 0)));
         if !hidden.is_empty() {
             text +=
@@ -152,6 +159,7 @@ impl Explanation {
 }
 
 impl State {
+    /// Returns the verdict in capitals, as headlines and tables show it.
     fn word(self) -> String {
         self.name().to_uppercase()
     }

@@ -3,8 +3,8 @@
 use std::env;
 use std::path::{self, Path, PathBuf};
 
-/// Compose sets this to its bind mount, as `HOST_FOLDER:CONTAINER_FOLDER`.
-const MOUNT: &str = "LOADTEST_REPORT_MOUNT";
+/// Docker Compose sets this environment variable to its bind mount, as `HOST_FOLDER:CONTAINER_FOLDER`.
+const MOUNT_VARIABLE: &str = "LOADTEST_REPORT_MOUNT";
 
 /// Returns the path to print for a file. Outside the mount, that is the path itself.
 pub(crate) fn host_path(file: &Path) -> PathBuf {
@@ -12,7 +12,7 @@ pub(crate) fn host_path(file: &Path) -> PathBuf {
 }
 
 fn translate(file: &Path) -> Option<PathBuf> {
-    let mount = env::var(MOUNT).ok()?;
+    let mount = env::var(MOUNT_VARIABLE).ok()?;
     // Split at the last colon, because a Windows host path contains one too.
     let (on_host, in_container) = mount.rsplit_once(':')?;
     let file = path::absolute(file).ok()?;

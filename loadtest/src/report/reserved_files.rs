@@ -25,7 +25,8 @@ pub(crate) struct ReservedFiles {
     files: Vec<ReportFile>,
     /// The exit status after an error.
     error_status: u8,
-    is_settled: bool,
+    /// Whether the reports or an error have been recorded. A later error must not overwrite them.
+    is_finalized: bool,
 }
 
 /// A report's destination and format.
@@ -54,10 +55,10 @@ impl ReservedFiles {
     /// Replaces each file with a notice. Call this after validating the flags, so that a typo cannot destroy
     /// a report.
     pub(crate) fn reserve(files: Vec<ReportFile>, error_status: u8) -> anyhow::Result<Self> {
-        let mut reserved = Self { files, error_status, is_settled: false };
+        let mut reserved = Self { files, error_status, is_finalized: false };
         let why = "the run has not finished: it is still in progress, or was killed";
-        let begun = reserved.write_notices(&Conclusion::incomplete(None, why));
-        reserved.record_error(begun)?;
+        let result = reserved.write_notices(&Conclusion::incomplete(None, why));
+        reserved.record_error(result)?;
         Ok(reserved)
     }
 
@@ -68,7 +69,7 @@ impl ReservedFiles {
         reports: impl IntoIterator<Item = Option<String>>,
     ) -> anyhow::Result<()> {
         write(&self.files, conclusion, reports)?;
-        self.is_settled = true;
+        self.is_finalized = true;
         Ok(())
     }
 
@@ -76,19 +77,21 @@ impl ReservedFiles {
     /// file.
     pub(crate) fn record_error<T>(&mut self, result: anyhow::Result<T>) -> anyhow::Result<T> {
         if let Err(error) = &result {
-            self.give_up(&format!("{error:#}"));
+            self.mark_incomplete(&format!("{error:#}"));
         }
         result
     }
 
-    fn give_up(&mut self, why: &str) {
-        if !self.is_settled {
-            self.is_settled = true;
+    /// Records in each file why the run failed, unless the files are already final.
+    fn mark_incomplete(&mut self, why: &str) {
+        if !self.is_finalized {
+            self.is_finalized = true;
             // Ignore write errors, which would mask the original error.
             let _ = self.write_notices(&Conclusion::incomplete(Some(self.error_status), why));
         }
     }
 
+    /// Writes only the conclusion to each file, in place of a report.
     fn write_notices(&self, conclusion: &Conclusion) -> anyhow::Result<()> {
         // Skip streams: they hold no stale report, and their readers expect only one document.
         write(self.files.iter().filter(|file| !file.is_stream()), conclusion, iter::repeat(None))
@@ -98,7 +101,7 @@ impl ReservedFiles {
 impl Drop for ReservedFiles {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.give_up("interrupted");
+            self.mark_incomplete("interrupted");
         }
     }
 }
@@ -119,7 +122,8 @@ impl ReportFile {
     /// Describes a `--summary-export` file or a k6 dashboard export. The latter is gzipped if it ends in
     /// `.gz`.
     pub(crate) fn export(path: PathBuf, format: Format) -> Self {
-        let is_gzipped = format == Format::Html && path.extension().is_some_and(|end| end == "gz");
+        let is_gzipped =
+            format == Format::Html && path.extension().is_some_and(|extension| extension == "gz");
         Self { gzip: is_gzipped.then(Compression::default), is_export: true, ..Self::new(path, format) }
     }
 
@@ -150,21 +154,20 @@ impl ReportFile {
 
     /// Whether the path is stdout, stderr, a pipe or a device.
     pub(crate) fn is_stream(&self) -> bool {
-        self.stream.is_some() || fs::metadata(&self.path).is_ok_and(|it| !it.is_file() && !it.is_dir())
+        self.stream.is_some()
+            || fs::metadata(&self.path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
     }
 
     fn write(&self, text: &str) -> io::Result<()> {
-        match (self.gzip, self.stream) {
-            (Some(level), _) => {
-                let mut encoder = GzEncoder::new(File::create(&self.path)?, level);
-                encoder.write_all(text.as_bytes())?;
-                encoder.try_finish()
-            }
-            (None, Some(stream)) => {
-                stream.print(text);
-                Ok(())
-            }
-            (None, None) => fs::write(&self.path, text),
+        if let Some(level) = self.gzip {
+            let mut encoder = GzEncoder::new(File::create(&self.path)?, level);
+            encoder.write_all(text.as_bytes())?;
+            encoder.try_finish()
+        } else if let Some(stream) = self.stream {
+            stream.print(text);
+            Ok(())
+        } else {
+            fs::write(&self.path, text)
         }
     }
 }
@@ -182,6 +185,7 @@ pub(crate) fn write<'a>(
             Some(report) if !keeps_baseline => report,
             _ => file.notice(conclusion),
         };
+
         let Err(error) = file.write(&text) else { continue };
         if file.is_export {
             errln!("cannot write the summary to {}: {error}", file.path.display());
@@ -195,17 +199,19 @@ pub(crate) fn write<'a>(
 /// Adds the conclusion to a JSON report. In a goose report, also replaces the threshold list with our checks.
 /// That list only knows pass and fail, so it omits expected damage, and untested or skipped checks.
 pub(crate) fn with_result(mut report: Value, conclusion: &Conclusion) -> String {
-    let judged = conclusion.checks.iter().filter(|it| it.verdict == State::Pass || it.verdict.is_problem());
-    let thresholds = judged.map(|it| {
-        let passed = it.verdict == State::Pass;
+    let passed_or_failed =
+        conclusion.checks.iter().filter(|check| check.verdict == State::Pass || check.verdict.is_problem());
+    let thresholds = passed_or_failed.map(|check| {
+        let passed = check.verdict == State::Pass;
         json!({
-            "rule": it.rule,
-            "observed": it.observed,
-            "value": it.value,
+            "rule": check.rule,
+            "observed": check.observed,
+            "value": check.value,
             "passed": passed,
             "aborted": false
         })
     });
+
     if report["raw_metrics"].is_object() {
         report["raw_metrics"]["thresholds"] = thresholds.collect();
     }
@@ -216,7 +222,7 @@ pub(crate) fn with_result(mut report: Value, conclusion: &Conclusion) -> String 
 /// Reads a JSON report, decompressing it if its name ends in `.gz`.
 pub(crate) fn read_json(path: &Path) -> io::Result<Value> {
     let file = File::open(path)?;
-    let is_gzipped = path.extension().is_some_and(|end| end == "gz");
+    let is_gzipped = path.extension().is_some_and(|extension| extension == "gz");
     let reader: Box<dyn Read> = if is_gzipped { Box::new(MultiGzDecoder::new(file)) } else { Box::new(file) };
     Ok(serde_json::from_reader(BufReader::new(reader))?)
 }

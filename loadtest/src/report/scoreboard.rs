@@ -3,6 +3,8 @@
 //! A comparison has one [`Row`] for seats and one for card charges, each without and with protection. A sale
 //! shows seats and charges side by side. Each [`Card`] (a UI tile) agrees with the table, so it has a green 0
 //! only if the run tested the protection.
+//!
+//! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment.
 
 use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::plural;
@@ -13,12 +15,14 @@ use crate::evaluation::conclusion::{Conclusion, Kind, State};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 use crate::measurements::stats::TicketStats;
 
+/// One experiment's cards.
 pub(super) struct Row {
     pub(super) subject: &'static str,
     pub(super) scenario: String,
     pub(super) cards: Vec<Card>,
 }
 
+/// A tile with one large number.
 #[derive(Default)]
 pub(super) struct Card {
     pub(super) title: String,
@@ -29,68 +33,84 @@ pub(super) struct Card {
     pub(super) css_class: &'static str,
     /// Further counts, each on its own line.
     pub(super) lines: Vec<String>,
+    /// The pictogram.
     pub(super) marks: Option<Marks>,
-    /// See [`Marks::of`].
+    /// How many items the pictogram reserves space for. See [`Marks::of`].
     slots: i64,
 }
 
+/// Returns up to two rows: one experiment about seats, and one about card charges.
 pub(super) fn of_comparison(experiments: &[ExperimentReport]) -> Vec<Row> {
-    let row = |subject, is_about_seats| {
-        let candidates = experiments.iter().filter(|it| {
-            it.name.is_about_seats() == is_about_seats && it.traffic.is_none() && it.rounds().next().is_some()
-        });
+    let (about_seats, about_charges): (Vec<_>, Vec<_>) = experiments
+        .iter()
+        .filter(|report| report.traffic.is_none() && report.rounds().next().is_some())
+        .partition(|report| report.name.is_about_seats());
+
+    let mut rows = Vec::new();
+    for (subject, candidates) in [("Seats", about_seats), ("Cards", about_charges)] {
         // Prefer a failed experiment, so that another one's green 0 cannot hide it.
-        let shown = candidates.min_by_key(|it| (it.finding().outcome != State::Fail, it.name as u8))?;
-        Some(Row { subject, scenario: shown.scenario.clone(), cards: shown.cards() })
-    };
-    [row("Seats", true), row("Cards", false)].into_iter().flatten().collect()
+        let shown = candidates
+            .iter()
+            .min_by_key(|report| (report.finding().outcome != State::Fail, report.name as u8));
+        if let Some(report) = shown {
+            rows.push(Row { subject, scenario: report.scenario.clone(), cards: report.cards() });
+        }
+    }
+    rows
 }
 
 /// Returns a sale's two cards, or none if the audit could not count the tickets.
 pub(super) fn of_sale(tickets: &TicketStats, conclusion: &Conclusion) -> Vec<Card> {
     let (Some(sold), Some(oversold)) = (tickets.sold, tickets.oversold) else { return Vec::new() };
     let is_unknown =
-        conclusion.checks.iter().any(|it| it.kind == Kind::Audit && it.verdict == State::Unknown);
-    let is_gap = |name| {
+        conclusion.checks.iter().any(|check| check.kind == Kind::Audit && check.verdict == State::Unknown);
+    let is_untested = |name| {
         conclusion.explanation.iter().flat_map(|explanation| &explanation.untested).any(|gap| gap == name)
     };
-    let count = |damage: i64, chances: usize, name| match damage {
+    let format_damage = |damage: i64, races: usize, name| match damage {
         0 if is_unknown => State::Unknown.name().to_owned(),
-        // Also check `chances`, because older reports do not list untested cases.
-        0 if chances == 0 || is_gap(name) => State::Untested.name().to_owned(),
+        // Also check `races`, because older reports do not list untested cases.
+        0 if races == 0 || is_untested(name) => State::Untested.name().to_owned(),
         _ => damage.to_string(),
     };
+
     let offered = tickets.sold_but_offered;
-    let mut seats = match (oversold, offered) {
-        (0, 1..) => Card::new("Seats", offered.to_string(), "sold seat", " still on offer"),
-        _ => Card::new("Seats", count(oversold, tickets.contested, LAST_SEAT), "seat", " oversold"),
+    let mut seat_card = if oversold == 0 && offered > 0 {
+        Card::new("Seats", offered.to_string(), "sold seat", " still on offer")
+    } else {
+        Card::new("Seats", format_damage(oversold, tickets.contested, LAST_SEAT), "seat", " oversold")
     };
-    seats.draw_seats(tickets.seats, sold, oversold, offered);
+    seat_card.draw_seats(tickets.seats, sold, oversold, offered);
 
     let extra = tickets.double_charged.unwrap_or(0);
-    let mut cards =
-        Card::new("Cards", count(extra, tickets.double_clicks, DOUBLE_CHARGES), "extra charge", "");
-    cards.lines.push(format!("{} could be charged twice", plural(tickets.double_clicks, "double click")));
-    cards.draw_charges(tickets.double_clicks as i64, extra);
-    vec![seats, cards]
+    let mut charge_card =
+        Card::new("Cards", format_damage(extra, tickets.double_clicks, DOUBLE_CHARGES), "extra charge", "");
+    charge_card
+        .lines
+        .push(format!("{} could be charged twice", plural(tickets.double_clicks, "double click")));
+    charge_card.draw_charges(tickets.double_clicks as i64, extra);
+    vec![seat_card, charge_card]
 }
 
 impl ExperimentReport {
     /// Returns cards for the unprotected side and the most informative protected side.
     fn cards(&self) -> Vec<Card> {
-        let (without, with): (Vec<_>, Vec<_>) =
+        let (unprotected, protected): (Vec<_>, Vec<_>) =
             self.sides.iter().partition(|side| side.setting == self.name.unprotected());
         let rank = |side: &&SideReport| {
             let has_failed = side.result.verdict == StrategyVerdict::Fail;
             // The write check would prevent damage even with a broken lock, so the lock alone is stronger
             // evidence.
             let shows_lock = side.setting == "raft-unfenced" && self.cell(side) == "0";
+
+            // The lowest rank wins, and `false` sorts first.
             (!has_failed, !shows_lock, side.setting != "raft", !side.result.name.never_oversells())
         };
-        let shown = without.into_iter().chain(with.into_iter().min_by_key(rank));
+        let shown = unprotected.into_iter().chain(protected.into_iter().min_by_key(rank));
         shown.map(|side| self.card(side)).collect()
     }
 
+    /// Builds one side's card, whose pictogram shows its worst round.
     fn card(&self, side: &SideReport) -> Card {
         let title = match side.setting {
             "none" => "Without the lock".to_owned(),
@@ -107,6 +127,7 @@ impl ExperimentReport {
         if side.result.verdict == StrategyVerdict::Fail {
             card.title += ": an invariant was violated";
         }
+
         let rounds = &side.result.rounds;
         let worst = rounds.iter().filter(|round| round.is_counted()).max_by_key(|round| self.damage(round));
         if let Some(round) = worst.filter(|_| card.count != State::Unknown.name()) {
@@ -115,6 +136,7 @@ impl ExperimentReport {
                 card.lines.push(format!("in the worst of {} rounds", rounds.len()));
             }
         }
+
         if self.has_other_damage(side) {
             card.lines.push("but the shop's records are wrong".to_owned());
         }
@@ -125,15 +147,16 @@ impl ExperimentReport {
         card
     }
 
+    /// Adds a round's counts and pictogram to `card`.
     fn draw(&self, card: &mut Card, round: &RoundReport) {
         // Size both sides' pictograms for the worst round, so that they share a scale.
-        let most = self.rounds().map(|round| self.damage(round)).max().unwrap_or(0);
+        let damage_max = self.rounds().map(|round| self.damage(round)).max().unwrap_or(0);
         if self.name.is_about_seats() {
-            card.slots = round.capacity + most;
+            card.slots = round.capacity + damage_max;
             card.draw_seats(round.capacity, round.sold, round.oversold, 0);
         } else {
             let buyers = round.account.with_ticket;
-            card.slots = round.buyers + most;
+            card.slots = round.buyers + damage_max;
             card.lines.push(format!("{} got a ticket", plural(buyers, "buyer")));
             card.draw_charges(buyers.cast_signed(), round.double_charged);
         }
@@ -141,11 +164,11 @@ impl ExperimentReport {
 }
 
 impl Card {
-    /// Creates a card whose unit is `noun`, pluralized if needed, followed by `rest`.
-    fn new(title: &str, count: String, noun: &str, rest: &str) -> Self {
+    /// Creates a card whose unit is `noun`, pluralized if needed, followed by `suffix`.
+    fn new(title: &str, count: String, noun: &str, suffix: &str) -> Self {
         let unit = match count.as_str() {
-            "1" => format!("{noun}{rest}"),
-            count if count.starts_with(|c: char| c.is_ascii_digit()) => format!("{noun}s{rest}"),
+            "1" => format!("{noun}{suffix}"),
+            count if count.starts_with(|c: char| c.is_ascii_digit()) => format!("{noun}s{suffix}"),
             _ => String::new(),
         };
         Self {
@@ -169,11 +192,11 @@ impl Card {
         self.marks = Marks::of(Shape::Seat, self.slots, &groups);
     }
 
-    fn draw_charges(&mut self, first: i64, extra: i64) {
+    fn draw_charges(&mut self, first_charges: i64, extra: i64) {
         self.marks = Marks::of(
             Shape::Card,
             self.slots,
-            &[("good", "first charge", first), ("bad", "extra charge", extra)],
+            &[("good", "first charge", first_charges), ("bad", "extra charge", extra)],
         );
     }
 }

@@ -121,7 +121,12 @@ impl AuditedSale<'_> {
                 &self.apply_advice(&advice, line),
             )
         });
-        Explanation::new(self.describe_outcome(), caveats, reasons, caveats.next(smaller_sale, follow_up))
+        Explanation::new(
+            self.describe_outcome(),
+            caveats,
+            reasons,
+            caveats.choose_suggestion(smaller_sale, follow_up),
+        )
     }
 
     /// Returns the opening sentences, on the tickets sold and the cards charged.

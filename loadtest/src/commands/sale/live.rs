@@ -121,7 +121,7 @@ impl<'a> LiveView<'a> {
     fn snapshot(&mut self) -> Option<Snapshot> {
         let elapsed = self.sale.purchases.elapsed()?;
         let users = self.sale.users();
-        let sent = self.sale.purchases.so_far();
+        let sent = self.sale.purchases.lock_recorded();
         let Burst { records, sold_out, .. } = &*sent;
         for record in records.iter().skip(self.tally.responses) {
             self.tally.add(record);

@@ -57,7 +57,7 @@ use crate::drive_goose::{purchases, runner};
 use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::evaluation::threshold::Threshold;
 use crate::measurements::stats::{RunStats, TicketStats};
-use crate::report::goose_files::{GooseReports, Tables};
+use crate::report::goose_files::{GooseReports, TableCorrector};
 use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Profiles, Surroundings};
 use crate::target::Target;
@@ -240,7 +240,7 @@ async fn sell_and_audit(
     let mut stats = RunStats::default();
     let send_buyers = async || {
         metrics = live.show_during(run_goose(config, &sale)).await?;
-        stats = RunStats { options, series: sale.series(), ..RunStats::of_goose(&metrics, sale.seconds()) };
+        stats = RunStats { options, series: sale.series(), ..RunStats::from_goose(&metrics, sale.seconds()) };
         let burst = sale.purchases.finish();
         ensure!(burst.requests().next().is_some(), "no buyer received a response");
         Ok(burst)
@@ -333,7 +333,7 @@ fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
 async fn run_goose(config: GooseConfiguration, sale: &Arc<SaleState>) -> anyhow::Result<GooseMetrics> {
     let shows_tables = prints_tables_itself(&config);
     let sale_for_filter = Arc::clone(sale);
-    let mut tables = Tables::default();
+    let mut tables = TableCorrector::default();
     let _filter = OutputFilter::show_only(move |line| {
         if !shows_tables || line.contains("users launched") {
             return None;

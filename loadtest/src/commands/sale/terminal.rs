@@ -7,7 +7,7 @@ use super::{FinishedSale, prints_tables_itself};
 use crate::cli::SaleArgs;
 use crate::measurements::stats::{LABEL_WIDTH, RunStats, TicketStats};
 use crate::report;
-use crate::report::goose_files::{GooseReports, Tables};
+use crate::report::goose_files::{GooseReports, TableCorrector};
 
 /// Returns the text that precedes the report paths, thresholds and result. Without details, it is shortened
 /// so that the whole summary fits on one screen, if possible.
@@ -52,7 +52,7 @@ fn format_rows(lines: &[(&str, String)]) -> String {
 fn format_details(goose: &GooseConfiguration, finished: &FinishedSale) -> String {
     let FinishedSale { metrics, stats, audit, .. } = finished;
     let has_tables = !goose.no_metrics && !goose.no_print_metrics && !prints_tables_itself(goose);
-    let tables = if has_tables { Tables::of(metrics, stats.seconds) } else { String::new() };
+    let tables = if has_tables { TableCorrector::format_all(metrics, stats.seconds) } else { String::new() };
 
     let mut settings = stats.settings.clone();
     if let Some(TicketStats { contested, events, .. }) = stats.tickets {

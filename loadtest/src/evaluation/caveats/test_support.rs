@@ -20,39 +20,46 @@ const CAUSES: [(&str, &str); 5] = [
     ("503 database-busy", "\"503 database-busy\""),
 ];
 
+/// How many of the leading [`CAUSES`] indicate overload. The others indicate an outage.
+const OVERLOAD_CAUSES: usize = 2;
+
 /// Picks the error labels for a run. At least half of the runs have none.
-pub(crate) fn labels(random: &mut StdRng) -> Vec<&'static str> {
-    let chance = if random.random_bool(0.5) { 0.0 } else { 0.35 };
-    CAUSES.iter().map(|(label, _)| *label).filter(|_| random.random_bool(chance)).collect()
+pub(crate) fn labels(rng: &mut StdRng) -> Vec<&'static str> {
+    let chance = if rng.random_bool(0.5) { 0.0 } else { 0.35 };
+    CAUSES.iter().map(|(label, _)| *label).filter(|_| rng.random_bool(chance)).collect()
 }
 
-pub(crate) fn surroundings(random: &mut StdRng) -> Surroundings {
-    let mut seen = Surroundings::default();
-    if random.random_bool(0.2) {
-        let scope = random.random_bool(0.3).then(|| "gala".to_owned());
+/// Generates a shop's state, which sometimes has an active fault or an unreachable instance.
+pub(crate) fn surroundings(rng: &mut StdRng) -> Surroundings {
+    let mut surroundings = Surroundings::default();
+    if rng.random_bool(0.2) {
+        let scope = rng.random_bool(0.3).then(|| "gala".to_owned());
         let rule = Rule { effect: "drop-reply".to_owned(), percent: 30, scope };
-        seen.faults.insert(Fault { point: "gateway.after-charge".to_owned(), rule });
+        surroundings.faults.insert(Fault { point: "gateway.after-charge".to_owned(), rule });
     }
-    seen.unreachable.extend(random.random_bool(0.1).then(|| "http://billing-2:8300".to_owned()));
-    seen.url_if_unauthenticated = random.random_bool(0.5).then(|| "http://127.0.0.1:8080".to_owned());
-    seen
+    if rng.random_bool(0.1) {
+        surroundings.unreachable.insert("http://billing-2:8300".to_owned());
+    }
+    surroundings.url_if_unauthenticated = rng.random_bool(0.5).then(|| "http://127.0.0.1:8080".to_owned());
+    surroundings
 }
 
 /// Generates a passing round in which some buyers went unserved, with these error labels.
-pub(crate) fn round(random: &mut StdRng, buyers: u64, seats: u64, labels: &[&str]) -> RoundReport {
+pub(crate) fn round(rng: &mut StdRng, buyers: u64, seats: u64, labels: &[&str]) -> RoundReport {
     let mut account = Account::default();
     let mut served = buyers;
     for label in labels {
         if served > 1 {
-            let count = random.random_range(1..served);
+            let count = rng.random_range(1..served);
             account.unserved.insert(label.to_string(), count);
             served -= count;
         }
     }
     account.with_ticket = served.min(seats);
     account.sold_out = served - account.with_ticket;
+
     let times = json!({ "p50": 1.0, "p95": 1.0, "p99": 1.0, "max": 1.0 });
-    let kept = json!({ "verdict": "pass", "detail": "kept" });
+    let passed = json!({ "verdict": "pass", "detail": "kept" });
     let round = json!({
         "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable",
         "capacity": seats, "buyers": buyers, "unserved": buyers - served, "account": account,
@@ -60,21 +67,22 @@ pub(crate) fn round(random: &mut StdRng, buyers: u64, seats: u64, labels: &[&str
         "double_charged": 0, "charged_without_ticket": 0, "ticket_without_charge": 0, "outcomes": {},
         "wall_ms": 10_000.0, "purchases_per_s": 1.0, "latency_ms": times, "lock_wait_ms": times,
         "refused_writes": { "inventory": 0, "checkout": 0, "billing": 0 },
-        "lost_201": 0, "checks": { "I2": kept, "I4": kept }, "verdict": "pass", "reason": "a reason",
+        "lost_201": 0, "checks": { "I2": passed, "I4": passed }, "verdict": "pass", "reason": "a reason",
     });
     serde_json::from_value(round).expect("a round")
 }
 
 /// Marks some served buyers as having retried after responses with these labels.
-pub(crate) fn add_retries(random: &mut StdRng, round: &mut RoundReport, labels: &[&str]) {
+pub(crate) fn add_retries(rng: &mut StdRng, round: &mut RoundReport, labels: &[&str]) {
     for label in labels {
-        let others = round.account.served() - round.account.served_after_retry();
-        if others > 0 {
-            round.account.retried.insert(label.to_string(), random.random_range(1..=others));
+        let without_retry = round.account.served() - round.account.served_after_retry();
+        if without_retry > 0 {
+            round.account.retried.insert(label.to_string(), rng.random_range(1..=without_retry));
         }
     }
 }
 
+/// Wraps experiments in a comparison that ran on an undisturbed release build.
 pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
     static MACHINE: std::sync::LazyLock<service_kit::Machine> =
         std::sync::LazyLock::new(service_kit::Machine::describe);
@@ -108,58 +116,87 @@ pub(crate) fn count_before(text: &str, words: &str) -> u64 {
 }
 
 /// Asserts that a summary accounts for every buyer in `rounds`, and blames only causes that occurred.
-pub(crate) fn check_summary(conclusion: &Conclusion, rounds: &[&RoundReport], seen: &Surroundings) {
+pub(crate) fn check_summary(conclusion: &Conclusion, rounds: &[&RoundReport], surroundings: &Surroundings) {
     let explanation = conclusion.explanation.as_ref().expect("an explanation");
     let text = prose(explanation);
-    let buyers = rounds.iter().map(|it| it.buyers.unsigned_abs()).sum::<u64>();
-    let unserved = rounds.iter().map(|it| it.unserved.unsigned_abs()).sum::<u64>();
+    let buyers = rounds.iter().map(|round| round.buyers.unsigned_abs()).sum::<u64>();
+    let unserved = rounds.iter().map(|round| round.unserved.unsigned_abs()).sum::<u64>();
 
     // The buyers add up.
     let says_all_were_served = text.contains(&format!("All {buyers} buyers were served"));
-    let said_unserved = count_before(&text, " were not served") + count_before(&text, " was not served");
-    assert_eq!(said_unserved, unserved, "{text}");
+    let reported_unserved = count_before(&text, " were not served") + count_before(&text, " was not served");
+    assert_eq!(reported_unserved, unserved, "{text}");
     if says_all_were_served {
         assert_eq!(unserved, 0, "{text}");
     } else if buyers > 0 {
         let (_, account) = text.split_once(&format!("Of {buyers} buyer")).expect(&text);
         let served = count_before(account, " got a ticket") + count_before(account, " got \"sold out\"");
-        assert_eq!(served + said_unserved, buyers, "{text}");
+        assert_eq!(served + reported_unserved, buyers, "{text}");
     }
     let is_in_last_line = conclusion.reason.contains(&format!("Not served: {unserved} of {buyers} buyers"));
     assert_eq!(is_in_last_line, unserved > 0 && !conclusion.verdict.is_problem(), "{conclusion:?}");
 
     // Each cause is mentioned if and only if it occurred.
-    let has = |label| rounds.iter().any(|round| round.account.unserved.contains_key(label));
+    let has_unserved = |label| rounds.iter().any(|round| round.account.unserved.contains_key(label));
     let has_retried = |label| rounds.iter().any(|round| round.account.retried.contains_key(label));
     let causes_after = |words| {
         let warning = explanation.warnings.iter().find_map(|warning| warning.split_once(words));
         warning.map_or("", |(_, causes)| causes)
     };
     for (label, words) in CAUSES {
-        assert_eq!(causes_after(" not served, because ").contains(words), has(label), "{label}: {text}");
+        assert_eq!(
+            causes_after(" not served, because ").contains(words),
+            has_unserved(label),
+            "{label}: {text}"
+        );
         assert_eq!(causes_after(" retry, because ").contains(words), has_retried(label), "{label}: {text}");
     }
+
     let retried = rounds.iter().flat_map(|round| round.account.retried.values()).sum::<u64>();
     assert_eq!(count_before(&text, " had to retry"), retried, "{text}");
-    assert!(retried == 0 || count_before(&text, " served buyer") == buyers - unserved, "{text}");
-    assert_eq!(text.contains("gateway.after-charge=drop-reply for 30 %"), !seen.faults.is_empty(), "{text}");
-    assert_eq!(text.contains("billing-2"), !seen.unreachable.is_empty(), "{text}");
-    let has_fault = seen.faults.iter().any(|fault| fault.rule.scope.is_none());
-    let has_outage = !seen.unreachable.is_empty() || CAUSES[2..].iter().any(|(label, _)| has(label));
+    if retried > 0 {
+        assert_eq!(count_before(&text, " served buyer"), buyers - unserved, "{text}");
+    }
+
+    // Faults and outages are named. The machine is blamed only if there were none.
+    assert_eq!(
+        text.contains("gateway.after-charge=drop-reply for 30 %"),
+        !surroundings.faults.is_empty(),
+        "{text}"
+    );
+    assert_eq!(text.contains("billing-2"), !surroundings.unreachable.is_empty(), "{text}");
+    let has_fault = surroundings.faults.iter().any(|fault| fault.rule.scope.is_none());
+    let has_outage = !surroundings.unreachable.is_empty()
+        || CAUSES[OVERLOAD_CAUSES..].iter().any(|(label, _)| has_unserved(label));
     let was_too_slow = unserved > 0 && !has_fault && !has_outage;
     assert_eq!(text.matches("too slow").count(), usize::from(was_too_slow), "{text}");
 
-    // The suggested command addresses the disruption, and parses.
+    check_suggestion(explanation, surroundings, Diagnosis { has_fault, has_outage, was_too_slow });
+}
+
+/// What really disturbed a generated run.
+struct Diagnosis {
+    has_fault: bool,
+    has_outage: bool,
+    was_too_slow: bool,
+}
+
+/// Asserts that the suggested command addresses the disruption, and that its flags parse.
+fn check_suggestion(explanation: &Explanation, surroundings: &Surroundings, diagnosis: Diagnosis) {
+    let Diagnosis { has_fault, has_outage, was_too_slow } = diagnosis;
     let command = explanation.next().map_or("", |next| &next.command);
     assert_eq!(
         command.starts_with("curl -X DELETE"),
-        has_fault && seen.url_if_unauthenticated.is_some(),
+        has_fault && surroundings.url_if_unauthenticated.is_some(),
         "{command}"
     );
     if let Some(start) = command.rfind(" sale ").or(command.rfind(" compare ")) {
         assert!(!has_fault, "{command}");
         assert!(!has_outage, "{command}");
-        assert_eq!(explanation.next().is_some_and(|it| it.purpose.contains("fewer buyers")), was_too_slow);
+        assert_eq!(
+            explanation.next().is_some_and(|next| next.purpose.contains("fewer buyers")),
+            was_too_slow
+        );
         testkit::parse_flags::<Args>(shell_words(&command[start..]));
     }
 }
@@ -167,9 +204,9 @@ pub(crate) fn check_summary(conclusion: &Conclusion, rounds: &[&RoundReport], se
 /// Splits a command at its spaces, except within single quotes.
 fn shell_words(command: &str) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
-    let words = command.split(move |sign| {
-        is_quoted ^= sign == '\'';
-        sign == ' ' && !is_quoted
+    let words = command.split(move |character| {
+        is_quoted ^= character == '\'';
+        character == ' ' && !is_quoted
     });
     words.map(|word| word.trim_matches('\''))
 }

@@ -1,4 +1,5 @@
-//! Decides what damage to report for one side of an experiment: its *cell* in the summary table.
+//! Decides what *damage* (oversold seats or extra charges) to report for one *side* (variant) of an
+//! experiment. The result is that side's cell in the summary table.
 //!
 //! A 0 claims that the protection worked. So a side gets it only if the audit was conclusive, requests
 //! competed, and the unprotected side (if any) did have damage. Otherwise the cell has a word such as
@@ -12,6 +13,7 @@ use crate::experiment::Experiment;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 impl ExperimentReport {
+    /// Counts the round's damage of the kind that this experiment tests.
     pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
         if is_untested_hold(round) {
             // An oversold seat here does not prove that the lock is broken. The round's reason mentions it.
@@ -45,19 +47,22 @@ impl ExperimentReport {
 
     /// Returns the verdict that agrees with the cell of a side.
     pub(crate) fn verdict(&self, side: &SideReport) -> State {
-        let of_audit = State::from(side.result.verdict);
-        match (&self.traffic, of_audit) {
-            (Some(curve), State::Pass) if curve.has_missed_too_many() => State::Unknown,
-            (_, State::Pass) => self.without_result(side).unwrap_or(State::Pass),
-            _ => of_audit,
+        let audit_verdict = State::from(side.result.verdict);
+        if audit_verdict != State::Pass {
+            return audit_verdict;
         }
+        if self.traffic.as_ref().is_some_and(|curve| curve.has_missed_too_many()) {
+            return State::Unknown;
+        }
+        self.without_result(side).unwrap_or(State::Pass)
     }
 
     /// Formats a side's table cell: its range of damage over the rounds, or a word such as "untested".
     pub(crate) fn cell(&self, side: &SideReport) -> String {
         let StrategyReport { verdict, rounds, .. } = &side.result;
         if self.has_damage(side) {
-            let counted = rounds.iter().filter(|round| is_known(round) || self.damage(round) > 0);
+            // An inconclusive round's 0 must not become the lower end of the range.
+            let counted = rounds.iter().filter(|round| is_conclusive(round) || self.damage(round) > 0);
             let damage = range(counted.map(|round| self.damage(round)));
             return if *verdict == StrategyVerdict::Fail { format!("{damage} fail") } else { damage };
         }
@@ -77,7 +82,7 @@ impl ExperimentReport {
             StrategyVerdict::Fail => None,
             _ if self.has_damage(side) => None,
             _ if side.result.rounds.iter().any(is_untested_hold) => Some(State::Untested),
-            _ if !side.result.rounds.iter().all(is_known) => Some(State::Unknown),
+            _ if !side.result.rounds.iter().all(is_conclusive) => Some(State::Unknown),
             _ => self.why_untested(side).map(|_| State::Untested),
         }
     }
@@ -98,15 +103,17 @@ impl ExperimentReport {
         if side.result.rounds.iter().any(|round| self.has_only_retries(round)) {
             return Some("retries caused all its extra charges");
         }
-        let lacks_seats = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
-        if self.name.is_about_seats() && !side.result.rounds.iter().any(lacks_seats) {
+        let has_shortage = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
+        if self.name.is_about_seats() && !side.result.rounds.iter().any(has_shortage) {
             return Some("there were seats for all served buyers");
         }
+
+        // A protection has proved itself only if the same scenario did damage without it.
         let unprotected = self.sides.iter().find(|side| side.setting == self.name.unprotected())?;
         let rounds = &unprotected.result.rounds;
         if self.has_damage(unprotected) {
             None
-        } else if rounds.is_empty() || !rounds.iter().all(is_known) {
+        } else if rounds.is_empty() || !rounds.iter().all(is_conclusive) {
             Some("the side without the protection has no result to compare with")
         } else if self.name.is_about_seats() {
             Some("no seat was oversold without the protection either")
@@ -118,10 +125,9 @@ impl ExperimentReport {
 
 /// Formats the values as `min–max`, or as one number if they are all equal.
 pub(crate) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
-    match (values.clone().min().unwrap_or(0), values.max().unwrap_or(0)) {
-        (min, max) if min == max => min.to_string(),
-        (min, max) => format!("{min}–{max}"),
-    }
+    let min = values.clone().min().unwrap_or(0);
+    let max = values.max().unwrap_or(0);
+    if min == max { min.to_string() } else { format!("{min}–{max}") }
 }
 
 /// Whether a round held a lock across an election, and proved neither that it survived nor that it failed.
@@ -129,6 +135,7 @@ pub(super) fn is_untested_hold(round: &RoundReport) -> bool {
     round.checks.contains_key(judge::HELD_LOCK) && round.verdict == StrategyVerdict::RaceNotReproduced
 }
 
-fn is_known(round: &RoundReport) -> bool {
+/// Whether every check of the round had enough evidence for a verdict.
+fn is_conclusive(round: &RoundReport) -> bool {
     round.checks.values().all(|check| check.verdict != Verdict::Unknown)
 }

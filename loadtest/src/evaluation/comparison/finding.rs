@@ -2,16 +2,18 @@
 //!
 //! The answer states the experiment's lesson only if the run demonstrated it: damage without the protection,
 //! and none with it. Otherwise it just lists each side's result.
+//!
+//! A *side* is one variant of the experiment, and *damage* means oversold seats or extra charges.
 
 use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};
 
 use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
-use crate::measurements::comparison::ExperimentReport;
+use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 /// The wording for an experiment that did not pass, most important first.
-const OUTCOMES: [(State, &str); 3] = [
+const NOT_PASSED_SENTENCES: [(State, &str); 3] = [
     (State::Fail, "A protection that should work failed."),
     (State::Unknown, "This run cannot say."),
     (State::Untested, "This run did not test the protection."),
@@ -25,6 +27,12 @@ pub(crate) struct Finding {
     pub(crate) answer: String,
     /// A short form of `answer`, for the experiment's check in the conclusion.
     pub(crate) short: String,
+}
+
+/// What a passing experiment demonstrated. The fields become those of its [`Finding`].
+struct Lesson {
+    short: String,
+    answer: String,
 }
 
 impl Experiment {
@@ -80,6 +88,7 @@ impl Experiment {
 }
 
 impl ExperimentReport {
+    /// Combines the results of all sides into the experiment's result.
     pub(crate) fn finding(&self) -> Finding {
         if let Some(curve) = &self.traffic {
             return curve.finding(self);
@@ -89,109 +98,131 @@ impl ExperimentReport {
             let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
             return Finding { outcome: State::Skipped, answer, short: "the shop cannot run it".to_owned() };
         }
+
         // Check the verdicts too: a side can show damage from one round and still be unknown overall.
-        let has = |word: &str| {
+        let any_side_shows = |word: &str| {
             cells.iter().any(|cell| cell == word)
                 || self.sides.iter().any(|side| side.result.verdict.name() == word)
         };
-        let (outcome, sentence) = match OUTCOMES.into_iter().find(|(state, _)| has(state.name())) {
-            Some((State::Untested, _)) if has("0") => (State::Untested, "Not every side was tested."),
+        let not_passed = NOT_PASSED_SENTENCES.into_iter().find(|(state, _)| any_side_shows(state.name()));
+        let (outcome, sentence) = match not_passed {
+            Some((State::Untested, _)) if any_side_shows("0") => {
+                (State::Untested, "Not every side was tested.")
+            }
             Some(not_passed) => not_passed,
             None => {
-                if let Some((short, answer)) = self.lesson() {
+                if let Some(Lesson { short, answer }) = self.lesson() {
                     return Finding { outcome: State::Pass, answer, short };
                 }
-                let outcome = if has("0") { State::Pass } else { State::Damage };
+                let outcome = if any_side_shows("0") { State::Pass } else { State::Damage };
                 (outcome, "These settings do not answer the whole question.")
             }
         };
-        let sides: Vec<_> = self
-            .sides
-            .iter()
-            .zip(&cells)
-            .map(|(side, cell)| format!("{cell} with {}", side.name()))
-            .collect();
+
+        let short = self.list_results(&cells);
+        let first_word = if self.name.is_about_seats() { "Seats" } else { "The" };
+        Finding { outcome, answer: format!("{sentence} {first_word} {short}."), short }
+    }
+
+    /// Lists the sides' table `cells`, as in "oversold: 900 with no lock, 0 with lock alone".
+    fn list_results(&self, cells: &[String]) -> String {
+        let sides: Vec<_> =
+            self.sides.iter().zip(cells).map(|(side, cell)| format!("{cell} with {}", side.name())).collect();
         let damage = if self.name.is_about_seats() { "oversold" } else { "extra charges" };
-        let things = if self.name.is_about_seats() { "Seats" } else { "The" };
-        let mut short = format!("{damage}: {}", sides.join(", "));
+        let mut text = format!("{damage}: {}", sides.join(", "));
+
         if self.failover.is_some()
             && let Some(round) = self.sides[0].result.rounds.first()
         {
             if let Some(seconds) = self.longest_pause_s() {
-                short += &format!("; sales paused for {seconds:.1} s");
+                text += &format!("; sales paused for {seconds:.1} s");
             }
-            short += &format!("; {}", served(round));
+            text += &format!("; {}", describe_served(round));
         }
-        Finding { outcome, answer: format!("{sentence} {things} {short}."), short }
+        text
     }
 
     /// Describes how long sales paused, whether all buyers were served, and whether the held lock survived.
-    fn lesson_of_elections(&self) -> Option<(String, String)> {
+    fn failover_lesson(&self) -> Option<Lesson> {
         let seconds = self.longest_pause_s()?;
-        let served = served(self.sides.first()?.result.rounds.first()?);
+        let served = describe_served(self.sides.first()?.result.rounds.first()?);
         let short = format!("sales paused for {seconds:.1} s; {served}");
         let sale = format!("after a pause of {seconds:.1} seconds. The sale oversold no seat, and {served}.");
-        Some(match self.surviving_lock() {
-            Some(_) => (
-                format!("{short}; a held lock survived"),
-                format!("Yes, {sale} The held lock kept its holder and token, so the rival had to wait."),
-            ),
-            None => (short, format!("Sales resumed {sale} A held lock was not tested.")),
+        if self.surviving_lock().is_none() {
+            let answer = format!("Sales resumed {sale} A held lock was not tested.");
+            return Some(Lesson { short, answer });
+        }
+        Some(Lesson {
+            short: format!("{short}; a held lock survived"),
+            answer: format!("Yes, {sale} The held lock kept its holder and token, so the rival had to wait."),
         })
     }
 
     /// Returns the lesson in short and long form, if this run demonstrated it.
-    fn lesson(&self) -> Option<(String, String)> {
-        let side = |setting| self.sides.iter().find(|side| side.setting == setting);
+    fn lesson(&self) -> Option<Lesson> {
+        let has_no_damage = |setting| self.side(setting).is_some_and(|side| self.cell(side) == "0");
         let protection = if self.name == Experiment::LostReply {
             PaymentKey::Stable.name()
         } else {
             Strategy::Raft.name()
         };
-        side(protection).filter(|side| self.cell(side) == "0")?;
-        let damage = || {
-            let count = self.cell(side(self.name.unprotected()).filter(|side| self.has_damage(side))?);
-            let were = if count == "1" { " was" } else { "s were" };
-            Some(if self.name.is_about_seats() {
-                format!("{count} seat{were} oversold")
-            } else {
-                format!("{count} extra charge{were} made")
-            })
-        };
+        if !has_no_damage(protection) {
+            return None;
+        }
+
         // The write check prevents damage even if the lock is broken, so credit the lock only if it also
         // passed alone.
-        let is_lock_enough = side(Strategy::RaftUnfenced.name()).is_some_and(|side| self.cell(side) == "0");
+        let is_lock_enough = has_no_damage(Strategy::RaftUnfenced.name());
         let (lock, prevents) =
             if is_lock_enough { ("lock", "prevents") } else { ("lock and check", "prevent") };
-        let yes = |prevented: &str| {
+        let lock_helps = |prevented: &str| {
             let short = format!("{}'s {lock} {prevents} {prevented}", self.name.service());
-            Some((short, format!("Yes. Without the lock, {}. With the {lock}, none.", damage()?)))
+            let damage = self.describe_unprotected_damage()?;
+            let answer = format!("Yes. Without the lock, {damage}. With the {lock}, none.");
+            Some(Lesson { short, answer })
         };
+
         let (short, answer) = match self.name {
-            Experiment::LastTickets | Experiment::Traffic => return yes("overselling"),
-            Experiment::DoubleClick | Experiment::DeliveredTwice => return yes("the second charge"),
+            Experiment::LastTickets | Experiment::Traffic => return lock_helps("overselling"),
+            Experiment::DoubleClick | Experiment::DeliveredTwice => return lock_helps("the second charge"),
             Experiment::LostReply => (
                 "no lock helps here; a stable payment key does",
                 format!(
                     "A stable payment key. This is not a race, so no lock helps. With a new key for each \
                      attempt, {}. With the same key, none.",
-                    damage()?
+                    self.describe_unprotected_damage()?
                 ),
             ),
             Experiment::PausedHolder => (
                 "the lock alone is not enough; it needs the check",
                 format!(
                     "No. With the lock alone, {}. With the check, the database rejected the stale write.",
-                    damage()?
+                    self.describe_unprotected_damage()?
                 ),
             ),
-            Experiment::LeaderFails => return self.lesson_of_elections(),
+            Experiment::LeaderFails => return self.failover_lesson(),
         };
-        Some((short.to_owned(), answer))
+        Some(Lesson { short: short.to_owned(), answer })
+    }
+
+    /// Returns a clause such as "3 seats were oversold", if the unprotected side had damage.
+    fn describe_unprotected_damage(&self) -> Option<String> {
+        let unprotected = self.side(self.name.unprotected()).filter(|side| self.has_damage(side))?;
+        let count = self.cell(unprotected);
+        let (suffix, verb) = if count == "1" { ("", "was") } else { ("s", "were") };
+        if self.name.is_about_seats() {
+            Some(format!("{count} seat{suffix} {verb} oversold"))
+        } else {
+            Some(format!("{count} extra charge{suffix} {verb} made"))
+        }
+    }
+
+    fn side(&self, setting: &str) -> Option<&SideReport> {
+        self.sides.iter().find(|side| side.setting == setting)
     }
 }
 
-fn served(round: &RoundReport) -> String {
+fn describe_served(round: &RoundReport) -> String {
     match round.unserved {
         0 => format!("all {} were served", plural(round.buyers, "buyer")),
         1 => "1 buyer was not served".to_owned(),

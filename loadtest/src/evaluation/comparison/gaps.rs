@@ -1,4 +1,7 @@
 //! Explains why sides of a comparison failed or have no result, and lists what was not tested.
+//!
+//! A *side* is one variant of an experiment, such as "no lock". A *gap* is a part without a conclusive
+//! result.
 
 use buyers::{StrategyVerdict, judge};
 
@@ -9,48 +12,56 @@ use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 /// The verdicts that need a reason, most important first. `Damage` needs one only if the table does not show
 /// it.
-const EXPLAINED: [State; 5] = [State::Fail, State::Unknown, State::Skipped, State::Untested, State::Damage];
+const EXPLAINED_VERDICTS: [State; 5] =
+    [State::Fail, State::Unknown, State::Skipped, State::Untested, State::Damage];
 
 /// Returns one sentence per distinct reason, listing the affected experiments and sides.
 pub(crate) fn reasons(experiments: &[&ExperimentReport]) -> Vec<String> {
     let mut sentences = Vec::new();
-    for state in EXPLAINED {
-        let sides = experiments.iter().flat_map(|it| it.sides.iter().map(|side| it.reason(side, state)));
-        let mut seen = Vec::new();
-        for reason in sides.flatten() {
-            if seen.contains(&reason) {
-                continue;
+    for state in EXPLAINED_VERDICTS {
+        for reason in distinct_reasons(experiments, state) {
+            let mut affected = Vec::new();
+            for experiment in experiments {
+                let has_reason = |side: &SideReport| experiment.reason(side, state).as_ref() == Some(&reason);
+                affected.extend(experiment.name_of_sides(has_reason));
             }
-            let places = experiments
-                .iter()
-                .filter_map(|it| it.name_of_sides(|side| it.reason(side, state).as_ref() == Some(&reason)));
-            sentences.push(format!(
-                "{} ({}): {reason}.",
-                state.name(),
-                places.collect::<Vec<_>>().join("; ")
-            ));
-            seen.push(reason);
+            sentences.push(format!("{} ({}): {reason}.", state.name(), affected.join("; ")));
         }
     }
     sentences
 }
 
+/// Returns the reasons why sides have the verdict `state`, in order of first appearance.
+fn distinct_reasons(experiments: &[&ExperimentReport], state: State) -> Vec<String> {
+    let mut reasons = Vec::new();
+    for experiment in experiments {
+        for side in &experiment.sides {
+            if let Some(reason) = experiment.reason(side, state)
+                && !reasons.contains(&reason)
+            {
+                reasons.push(reason);
+            }
+        }
+    }
+    reasons
+}
+
 impl ExperimentReport {
     /// Names the part of this experiment that has no result.
     pub(crate) fn gap(&self) -> Option<String> {
-        let outcome = self.finding().outcome;
-        match &self.traffic {
-            Some(_) if matches!(outcome, State::Unknown | State::Untested) => {
-                Some("everyday traffic".to_owned())
-            }
-            Some(curve) => curve.gap(),
-            None => {
-                let lacks_result = |side: &SideReport| self.without_result(side).is_some();
-                let mut protected = self.sides.iter().filter(|side| side.setting != self.name.unprotected());
-                let gap = self.name_of_sides(lacks_result)?;
-                Some(if protected.all(lacks_result) { self.scenario.clone() } else { gap })
-            }
+        if let Some(curve) = &self.traffic {
+            return match self.finding().outcome {
+                State::Unknown | State::Untested => Some("everyday traffic".to_owned()),
+                _ => curve.gap(),
+            };
         }
+
+        let lacks_result = |side: &SideReport| self.without_result(side).is_some();
+        let gap = self.name_of_sides(lacks_result)?;
+
+        // If no protected side has a result, the whole scenario counts as untested.
+        let mut protected = self.sides.iter().filter(|side| side.setting != self.name.unprotected());
+        Some(if protected.all(lacks_result) { self.scenario.clone() } else { gap })
     }
 
     /// Returns the scenario, followed by the matching sides unless all match. Returns `None` if none does.
@@ -74,7 +85,9 @@ impl ExperimentReport {
                 .then(|| "the shop's records are wrong in a way that the table does not count".to_owned()),
             _ if self.without_result(side) != Some(state) => None,
             // A warning already gives this reason, with the total over all sides.
-            State::Unknown if result.rounds.iter().any(|it| it.checks.contains_key(judge::RETRIES)) => None,
+            State::Unknown if result.rounds.iter().any(|round| round.checks.contains_key(judge::RETRIES)) => {
+                None
+            }
             State::Untested => self.why_untested(side).map(str::to_owned),
             _ => Some(
                 result.rounds.iter().find_map(why_unknown).unwrap_or_else(|| truncate_reason(&result.reason)),

@@ -1,4 +1,6 @@
 //! Evaluates a comparison: one check per experiment, and one per side that `--max-p99-ms` applies to.
+//!
+//! A comparison is a run of `loadtest compare`. Each of its experiments has several variants, called *sides*.
 
 pub(crate) mod damage;
 mod explanation;
@@ -14,30 +16,37 @@ use crate::experiment::Experiment;
 use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
 
 impl Comparison {
-    /// Builds the conclusion. `line` is this run's command line, from which a follow-up is suggested.
-    pub(crate) fn conclude(&self, max_p99_ms: Option<f64>, line: &CommandLine) -> Conclusion {
-        let mut checks = max_p99_ms.map(|max_ms| self.latencies(max_ms)).unwrap_or_default();
-        checks.extend(self.experiments.iter().map(|experiment| {
+    /// Builds the conclusion. The suggested follow-up is derived from this run's `command_line`.
+    pub(crate) fn conclude(&self, max_p99_ms: Option<f64>, command_line: &CommandLine) -> Conclusion {
+        let mut checks = max_p99_ms.map(|max_ms| self.check_latencies(max_ms)).unwrap_or_default();
+        for experiment in &self.experiments {
             let finding = experiment.finding();
-            Check::audit(experiment.name.name(), finding.outcome, finding.short)
-        }));
+            checks.push(Check::audit(experiment.name.name(), finding.outcome, finding.short));
+        }
+
         let sides = self.experiments.iter().flat_map(|experiment| &experiment.sides);
         let sides: Vec<_> = sides.map(|side| side.result.clone()).collect();
         let caveats = self.caveats();
-        Conclusion::of_shop(&sides, checks).with_explanation(self.explanation(&caveats, line), &caveats)
+        Conclusion::of_shop(&sides, checks)
+            .with_explanation(self.explanation(&caveats, command_line), &caveats)
     }
 
-    fn latencies(&self, max_ms: f64) -> Vec<Check> {
+    /// Applies `--max-p99-ms`. Returns a single "untested" check if it applies to no side.
+    fn check_latencies(&self, max_ms: f64) -> Vec<Check> {
         // The other experiments cause retries on purpose, so their latency counts only if `last-tickets` did
         // not run.
-        let is_timed = |it: &&ExperimentReport| {
-            it.name == Experiment::LastTickets || (self.strategies.is_empty() && !it.name.is_staged())
+        let has_last_tickets = !self.strategies.is_empty();
+        let is_timed = |experiment: &&ExperimentReport| {
+            experiment.name == Experiment::LastTickets || (!has_last_tickets && !experiment.name.is_staged())
         };
-        let sides = self.experiments.iter().filter(is_timed).flat_map(|experiment| {
-            let ran = experiment.sides.iter().filter(|side| !side.result.rounds.is_empty());
-            ran.map(|side| latency(experiment.name, side, max_ms))
-        });
-        let checks: Vec<_> = sides.collect();
+
+        let mut checks = Vec::new();
+        for experiment in self.experiments.iter().filter(is_timed) {
+            for side in experiment.sides.iter().filter(|side| !side.result.rounds.is_empty()) {
+                checks.push(check_latency(experiment.name, side, max_ms));
+            }
+        }
+
         if checks.is_empty() {
             let why = "this limit applies to none of the sides that ran".to_owned();
             return vec![Check::threshold(format!("p99 <= {max_ms} ms"), State::Untested, why, None)];
@@ -47,7 +56,7 @@ impl Comparison {
 }
 
 /// Checks a side's p99 time to serve a buyer (the median over its rounds) against `max_ms`.
-fn latency(experiment: Experiment, side: &SideReport, max_ms: f64) -> Check {
+fn check_latency(experiment: Experiment, side: &SideReport, max_ms: f64) -> Check {
     let p99 = side.result.medians.served_within_ms.p99;
     let (verdict, observed) = match p99 {
         Some(ms) if ms <= max_ms => (State::Pass, format!("{ms:.1} ms")),

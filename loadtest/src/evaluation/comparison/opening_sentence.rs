@@ -1,4 +1,6 @@
 //! Writes the opening sentence for a comparison with expected damage: the counts without and with protection.
+//!
+//! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment.
 
 use buyers::RoundReport;
 use ticketing_types::plural;
@@ -10,9 +12,13 @@ use crate::measurements::comparison::{ExperimentReport, SideReport};
 /// Describes the most basic experiment that has damage, for example: "Without a lock, the shop sold 1000
 /// tickets for 100 seats; with the lock, 100."
 pub(super) fn damage_in_numbers(experiments: &[&ExperimentReport]) -> Option<String> {
-    let damaged = experiments.iter().flat_map(|it| it.damaged_sides().map(move |side| (it, side)));
-    let (experiment, damaged) =
-        damaged.min_by_key(|(it, side)| (it.name as u8, side.setting != it.name.unprotected()))?;
+    let damaged =
+        experiments.iter().flat_map(|report| report.damaged_sides().map(move |side| (report, side)));
+
+    // `Experiment` lists the most basic one first. Within an experiment, prefer the unprotected side.
+    let (experiment, damaged) = damaged
+        .min_by_key(|(report, side)| (report.name as u8, side.setting != report.name.unprotected()))?;
+
     let mut text = match experiment.name {
         Experiment::LastTickets => format!("{}.", experiment.contrast(damaged)),
         _ => format!("{}: {}.", experiment.scenario, experiment.contrast(damaged)),
@@ -24,20 +30,26 @@ pub(super) fn damage_in_numbers(experiments: &[&ExperimentReport]) -> Option<Str
 }
 
 impl ExperimentReport {
+    /// Describes the `damaged` side and then a protected one, without a capital letter or a full stop.
     fn contrast(&self, damaged: &SideReport) -> String {
         let rounds = &damaged.result.rounds;
         let counts_tickets = self.name.is_about_seats() && rounds.iter().all(tickets_show_damage);
         let damage = if counts_tickets {
-            format!("sold {} for {}", plural(sold(damaged), "ticket"), plural(rounds[0].capacity, "seat"))
+            format!(
+                "sold {} for {}",
+                plural(tickets_sold(damaged), "ticket"),
+                plural(rounds[0].capacity, "seat")
+            )
         } else if self.name.is_about_seats() {
             format!("oversold {}", plural(self.cell(damaged), "seat"))
         } else {
             format!("made {}", plural(self.cell(damaged), "extra charge"))
         };
-        let mut text = format!("{}, the shop {damage}", self.condition(damaged));
+
+        let mut text = format!("{}, the shop {damage}", self.describe_protection(damaged));
         if let Some(protected) = self.protected_side() {
-            let count = if counts_tickets { sold(protected) } else { "none".to_owned() };
-            text += &format!("; {}, {count}", self.condition(protected));
+            let count = if counts_tickets { tickets_sold(protected) } else { "none".to_owned() };
+            text += &format!("; {}, {count}", self.describe_protection(protected));
         }
         text
     }
@@ -46,11 +58,13 @@ impl ExperimentReport {
     /// prevent the damage even with a broken lock.
     fn protected_side(&self) -> Option<&SideReport> {
         self.sides.iter().filter(|side| self.cell(side) == "0").min_by_key(|side| {
+            // `false` sorts first, so this prefers the lock alone, then `raft`, then any safe strategy.
             (side.setting != "raft-unfenced", side.setting != "raft", !side.result.name.never_oversells())
         })
     }
 
-    fn condition(&self, side: &SideReport) -> String {
+    /// Names a side in a phrase such as "without a lock".
+    fn describe_protection(&self, side: &SideReport) -> String {
         match side.setting {
             "none" => "without a lock".to_owned(),
             "raft-unfenced" if self.has_damage(side) => "with the lock alone".to_owned(),
@@ -67,6 +81,7 @@ fn tickets_show_damage(round: &RoundReport) -> bool {
     round.is_counted() && round.oversold == (round.sold - round.capacity).max(0)
 }
 
-fn sold(side: &SideReport) -> String {
+/// Formats the range of sold tickets over a side's rounds.
+fn tickets_sold(side: &SideReport) -> String {
     range(side.result.rounds.iter().map(|round| round.sold))
 }

@@ -16,9 +16,10 @@ use crate::experiment::Experiment;
 use crate::measurements::comparison::Comparison;
 
 /// The flags that can make an experiment too small for its race.
-const SIZES: [&str; 3] = ["buyers", "capacity", "events"];
+const SIZE_FLAGS: [&str; 3] = ["buyers", "capacity", "events"];
 /// With fewer buyers, a race is unlikely.
 const BUYERS_MIN: u64 = 10;
+/// Sets the capacity in a suggested run with fewer buyers, so that seats stay scarce.
 const BUYERS_PER_SEAT: u64 = 10;
 /// The `--widen-ms` value suggested after `traffic`.
 const DELAY_MS: u32 = 20;
@@ -26,65 +27,75 @@ const DELAY_MS: u32 = 20;
 impl Comparison {
     /// Returns the follow-up command, if any. `line` is this run's command line.
     pub(super) fn suggestion(&self, caveats: &Caveats, line: &CommandLine) -> Option<SuggestedCommand> {
-        caveats.next(self.with_fewer_buyers(line), self.after_undisturbed_run(line))
+        caveats.choose_suggestion(self.with_fewer_buyers(line), self.after_undisturbed_run(line))
     }
 
     /// Suggests about half as many buyers as the worst overloaded round served.
     fn with_fewer_buyers(&self, line: &CommandLine) -> Option<SuggestedCommand> {
         // The other experiments have a fixed number of buyers.
-        let bursts = self.experiments.iter().filter(|it| !it.name.is_staged() && it.traffic.is_none());
-        let overloaded = bursts.flat_map(|it| it.rounds()).filter(|round| round.unserved > 0);
+        let bursts =
+            self.experiments.iter().filter(|report| !report.name.is_staged() && report.traffic.is_none());
+        let overloaded = bursts.flat_map(|report| report.rounds()).filter(|round| round.unserved > 0);
         let served = overloaded.map(|round| round.account.served()).min()?;
+
+        // Round down to a multiple of the minimum.
         let buyers = served / 2 / BUYERS_MIN * BUYERS_MIN;
         if buyers == 0 {
             return None;
         }
+
         let mut line = line.clone().with("buyers", buyers);
-        if self.experiments.iter().any(|it| it.name == Experiment::LastTickets) {
+        if self.experiments.iter().any(|report| report.name == Experiment::LastTickets) {
             line = line.without(&["events"]).with("capacity", buyers / BUYERS_PER_SEAT);
         }
         Some(SuggestedCommand::new("To repeat the run with fewer buyers", &line.in_new_folder("fewer")))
     }
 
+    /// Chooses the follow-up for a run without faults, outages or overload.
     fn after_undisturbed_run(&self, line: &CommandLine) -> Option<SuggestedCommand> {
-        let outcomes: Vec<_> = self.experiments.iter().map(|it| it.finding().outcome).collect();
+        let outcomes: Vec<_> = self.experiments.iter().map(|report| report.finding().outcome).collect();
+        let rounds = || self.experiments.iter().flat_map(|report| report.rounds());
+
+        if rounds().any(is_untested_hold) || outcomes.iter().any(|outcome| outcome.is_problem()) {
+            // The report already has all the reasons, so another run would add nothing.
+            return None;
+        }
+        if outcomes.iter().all(|outcome| *outcome == State::Skipped) {
+            return self.on_new_shop(line);
+        }
+        if let Some(curve) = self.experiments.iter().find_map(|report| report.traffic.as_ref()) {
+            let delay_matters = curve.known().any(|point| !point.is_saturated());
+            return delay_matters.then(|| with_other_delay(line));
+        }
+        if outcomes.contains(&State::Untested) {
+            let has_custom_size = SIZE_FLAGS.iter().any(|flag| line.has(flag));
+            let usual = line.clone().without(&SIZE_FLAGS).in_new_folder("usual");
+            return has_custom_size.then(|| SuggestedCommand::new("To run it at its usual size", &usual));
+        }
+
         let has_passed_with_cluster =
             |round: &RoundReport| round.strategy == Strategy::Raft && round.verdict == StrategyVerdict::Pass;
-        let has_untested_hold = self.experiments.iter().flat_map(|it| it.rounds()).any(is_untested_hold);
-        if has_untested_hold || outcomes.iter().any(|outcome| outcome.is_problem()) {
-            // The report already has all the reasons, so another run would add nothing.
-            None
-        } else if outcomes.iter().all(|outcome| *outcome == State::Skipped) {
-            self.on_new_shop(line)
-        } else if let Some(curve) = self.experiments.iter().find_map(|it| it.traffic.as_ref()) {
-            curve.known().any(|point| !point.is_saturated()).then(|| with_other_delay(line))
-        } else if outcomes.contains(&State::Untested) {
-            let usual = line.clone().without(&SIZES).in_new_folder("usual");
-            SIZES
-                .iter()
-                .any(|flag| line.has(flag))
-                .then(|| SuggestedCommand::new("To run it at its usual size", &usual))
-        } else if self.experiments.iter().flat_map(|it| it.rounds()).any(has_passed_with_cluster) {
-            let line = line.clone().for_same_shop().with("experiments", "traffic");
-            Some(SuggestedCommand::new(
-                "To see how few buyers are enough for a race",
-                &line.in_new_folder("traffic"),
-            ))
-        } else {
-            None
+        if !rounds().any(has_passed_with_cluster) {
+            return None;
         }
+        let traffic = line.clone().for_same_shop().with("experiments", "traffic").in_new_folder("traffic");
+        Some(SuggestedCommand::new("To see how few buyers are enough for a race", &traffic))
     }
 
     /// Suggests a temporary shop if that would help: it has the lock cluster and allows faults, but has no
     /// external servers.
     fn on_new_shop(&self, line: &CommandLine) -> Option<SuggestedCommand> {
-        let mut strategies = self.experiments.iter().flat_map(|it| &it.sides).map(|side| side.result.name);
-        let can_run = strategies.all(|it| matches!(it.server(), None | Some(Server::LockCluster)));
+        let mut strategies =
+            self.experiments.iter().flat_map(|report| &report.sides).map(|side| side.result.name);
+        let can_run =
+            strategies.all(|strategy| matches!(strategy.server(), None | Some(Server::LockCluster)));
         let line = line.clone().for_own_shop()?.in_new_folder("new-shop");
         can_run.then(|| SuggestedCommand::new("To run them on a new shop", &line))
     }
 }
 
+/// Suggests `traffic` again with `--widen-ms` toggled. That flag delays each sale between its read and its
+/// write.
 fn with_other_delay(line: &CommandLine) -> SuggestedCommand {
     let traffic =
         line.clone().for_same_shop_with(&["quick", "rates", "capacity"]).with("experiments", "traffic");
@@ -104,12 +115,15 @@ mod tests {
     /// An end-to-end test would be flaky, because a busy machine does not get this suggestion.
     #[test]
     fn traffic_suggests_itself_with_the_other_delay_and_only_with_flags_that_it_accepts() {
-        let mut words = "compare --experiments all,traffic --buyers 9 --rates 5 --out here".to_owned();
+        let mut command = "compare --experiments all,traffic --buyers 9 --rates 5 --out here".to_owned();
+
+        // Follow the suggestion twice: the first adds the delay, and the second removes it.
         for (delay_ms, folder) in [(20, "here/slow"), (0, "here/slow/fast")] {
-            let args = testkit::parse_flags::<CompareArgs>(words.split(' '));
+            let args = testkit::parse_flags::<CompareArgs>(command.split(' '));
             let next = with_other_delay(&args.command_line().with_reports_in(&args.out));
-            words = next.command[next.command.rfind("compare ").unwrap()..].to_owned();
-            let next = testkit::parse_flags::<CompareArgs>(words.split(' '));
+            command = next.command[next.command.rfind("compare ").unwrap()..].to_owned();
+
+            let next = testkit::parse_flags::<CompareArgs>(command.split(' '));
             assert_eq!(next.check_unused_flags().unwrap(), [""; 0]);
             assert_eq!(next.experiments, [Experiment::Traffic]);
             assert_eq!(next.rates, [5]);

@@ -1,4 +1,7 @@
 //! Evaluates and explains the `traffic` experiment.
+//!
+//! The experiment sends buyers at several arrival rates, with and without the lock. Its [`Curve`] has one
+//! [`Point`] per rate. It passes if the shop oversold without the lock (*damage*), but never with it.
 
 use buyers::StrategyVerdict;
 use ticketing_types::plural;
@@ -9,33 +12,33 @@ use crate::evaluation::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
 
-const RULE: &str = "oversold tickets ≈ seats × buyers per second × time from read to write";
+const FORMULA: &str = "oversold tickets ≈ seats × buyers per second × time from read to write";
 
-const WHERE_IT_HOLDS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A \
+const FORMULA_LIMITS: &str = "The rule is for a write that overwrites the stock, as in \"set free = 41\". A \
     shop that checks and then subtracts (\"free - 1\"), or counts and then inserts, races only at the last \
     seats.";
 
 impl Curve {
     /// Returns the experiment's overall result. `report` is the report that contains this curve.
     pub(crate) fn finding(&self, report: &ExperimentReport) -> Finding {
-        let has = |verdict| report.sides.iter().any(|side| side.result.verdict == verdict);
-        let known = self.known().count();
-        let (outcome, mut short) = match self.first_damage() {
-            _ if has(StrategyVerdict::Fail) => {
-                (State::Fail, "the lock and check violated an invariant".to_owned())
-            }
-            _ if has(StrategyVerdict::Unknown) => {
-                (State::Unknown, "records or responses are missing".to_owned())
-            }
-            _ if self.has_missed_too_many() => (State::Unknown, "too few rates were measured".to_owned()),
-            None => (State::Untested, "nothing was oversold without the lock either".to_owned()),
-            Some((point, _)) => (State::Pass, point.describe()),
+        let any_side_is = |verdict| report.sides.iter().any(|side| side.result.verdict == verdict);
+        let (outcome, mut short) = if any_side_is(StrategyVerdict::Fail) {
+            (State::Fail, "the lock and check violated an invariant".to_owned())
+        } else if any_side_is(StrategyVerdict::Unknown) {
+            (State::Unknown, "records or responses are missing".to_owned())
+        } else if self.has_missed_too_many() {
+            (State::Unknown, "too few rates were measured".to_owned())
+        } else if let Some((point, _)) = self.first_damage() {
+            (State::Pass, point.describe())
+        } else {
+            (State::Untested, "nothing was oversold without the lock either".to_owned())
         };
+
         let answer = match outcome {
             State::Pass => format!("It can: {short}."),
             _ => format!("This run cannot answer the question: {short}."),
         };
-        let unknown = self.points.len() - known;
+        let unknown = self.points.len() - self.known().count();
         if unknown > 0 {
             short += &format!("; {} unknown", plural(unknown, "rate"));
         }
@@ -43,10 +46,10 @@ impl Curve {
     }
 
     /// Summarizes the result of an experiment that did not fail.
-    pub(super) fn happened(&self, report: &ExperimentReport) -> String {
+    pub(super) fn describe_outcome(&self, report: &ExperimentReport) -> String {
         let Finding { outcome, short, .. } = self.finding(report);
         match (outcome, self.first_damage()) {
-            (State::Pass, Some((point, in_hall))) => self.describe_damage(point, in_hall),
+            (State::Pass, Some((point, venue_estimate))) => self.describe_damage(point, venue_estimate),
             (State::Untested, _) => {
                 "At the measured rates, the shop oversold nothing, with the lock or without it.".to_owned()
             }
@@ -54,10 +57,10 @@ impl Curve {
         }
     }
 
-    /// Explains [`Self::happened`].
-    pub(super) fn why(&self, report: &ExperimentReport, caveats: &Caveats) -> Vec<String> {
+    /// Explains [`Self::describe_outcome`].
+    pub(super) fn explain_outcome(&self, report: &ExperimentReport, caveats: &Caveats) -> Vec<String> {
         match (self.finding(report).outcome, self.first_damage()) {
-            (State::Pass, Some((point, _))) => self.rule(point, caveats.is_debug_build),
+            (State::Pass, Some((point, _))) => self.explain_formula(point, caveats.is_debug_build),
             (State::Untested, _) => {
                 vec![
                     "That does not make it safe without a lock: its races were too rare for this run."
@@ -68,7 +71,7 @@ impl Curve {
                 super::gaps::reasons(&[report])
             }
             // With complete records, a rate is unknown only if its buyers were late or slow.
-            _ if caveats.disruption().is_none() => vec![caveats.too_slow()],
+            _ if caveats.disruption().is_none() => vec![caveats.overload_advice()],
             _ => Vec::new(),
         }
     }
@@ -76,7 +79,8 @@ impl Curve {
     /// Names the rates that were not measured.
     pub(super) fn gap(&self) -> Option<String> {
         let unknown = self.points.iter().filter(|point| !point.is_known()).map(|point| point.rate);
-        let rates: Vec<_> = self.not_run.iter().copied().chain(unknown).map(|it| it.to_string()).collect();
+        let rates: Vec<_> =
+            self.not_run.iter().copied().chain(unknown).map(|rate| rate.to_string()).collect();
         (!rates.is_empty()).then(|| format!("a rate of {} per second", rates.join(" or ")))
     }
 
@@ -87,37 +91,40 @@ impl Curve {
         2 * missed >= self.points.len() + self.not_run.len()
     }
 
-    fn describe_damage(&self, point: &Point, in_hall: Estimate) -> String {
-        let [from, to] = in_hall.between.map(amount);
+    fn describe_damage(&self, point: &Point, venue_estimate: Estimate) -> String {
+        let [from, to] = venue_estimate.between.map(amount);
         format!(
             "Without a lock, the shop sold too many tickets at {} per second. If that rate lasts, a venue \
              with {} would sell about {} too many. This is an estimate, between {from} and {to}. With the \
              lock and check, it oversold nothing.",
             plural(point.rate, "buyer"),
-            plural(grouped(self.hall_seats.into()), "seat"),
-            amount(in_hall.mean)
+            plural(with_separators(self.hall_seats.into()), "seat"),
+            amount(venue_estimate.mean)
         )
     }
 
     /// Explains the oversell formula using `point`, the lowest rate with damage.
-    fn rule(&self, point: &Point, is_debug_shop: bool) -> Vec<String> {
-        let time = point.none.race_ms.map(|ms| {
-            if point.is_saturated() {
-                return "At this rate most sales overlap, so that time is unknown, and the estimate is rough. "
-                    .to_owned();
+    fn explain_formula(&self, point: &Point, is_debug_shop: bool) -> Vec<String> {
+        let race_window = match point.none.race_ms {
+            None => String::new(),
+            Some(_) if point.is_saturated() => {
+                "At this rate most sales overlap, so that time is unknown, and the estimate is rough. "
+                    .to_owned()
             }
-            let build = if is_debug_shop { " in this slow debug build" } else { "" };
-            format!("That time was about {:.4} s{build}. ", ms / 1000.0)
-        });
-        let mut why = vec![
+            Some(ms) => {
+                let build = if is_debug_shop { " in this slow debug build" } else { "" };
+                format!("That time was about {:.4} s{build}. ", ms / 1000.0)
+            }
+        };
+        let mut lines = vec![
             "If two sales overlap without a lock, one overwrites the other's count. So:".to_owned(),
-            format!("  {RULE}"),
-            time.unwrap_or_default() + WHERE_IT_HOLDS,
+            format!("  {FORMULA}"),
+            race_window + FORMULA_LIMITS,
         ];
         if self.known().any(|lower| lower.rate < point.rate) {
-            why.push("A lower rate is not safe: its races were only too rare for this run.".to_owned());
+            lines.push("A lower rate is not safe: its races were only too rare for this run.".to_owned());
         }
-        why
+        lines
     }
 
     /// Returns the rates at which both sides were measured.
@@ -128,7 +135,7 @@ impl Curve {
     /// Returns the lowest rate with damage, and its oversell estimate for the venue.
     fn first_damage(&self) -> Option<(&Point, Estimate)> {
         let estimates = self.known().filter_map(|point| Some((point, point.none.too_many_in_hall?)));
-        estimates.into_iter().find(|(_, in_hall)| in_hall.mean > 0.0)
+        estimates.into_iter().find(|(_, venue_estimate)| venue_estimate.mean > 0.0)
     }
 }
 
@@ -144,7 +151,7 @@ impl Point {
     }
 
     fn describe(&self) -> String {
-        let too_many = self.none.too_many_per_1000.map_or(0.0, |it| it.mean);
+        let too_many = self.none.too_many_per_1000.map_or(0.0, |estimate| estimate.mean);
         format!(
             "at {} per second, the shop would oversell {} tickets per 1,000 seats without the lock, and none \
              with it",
@@ -158,14 +165,15 @@ impl Point {
 pub(crate) fn amount(tickets: f64) -> String {
     match tickets {
         0.0 => "0".to_owned(),
+        // One decimal would give "0.0", so use as many as the first significant digit needs.
         ..0.05 => format!("{tickets:.*}", -tickets.log10().floor() as usize),
         ..10.0 => format!("{tickets:.1}"),
-        _ => grouped(tickets.round() as u64),
+        _ => with_separators(tickets.round() as u64),
     }
 }
 
 /// Formats 2000 as `2,000`.
-fn grouped(number: u64) -> String {
+fn with_separators(number: u64) -> String {
     indicatif::HumanCount(number).to_string()
 }
 
@@ -189,16 +197,16 @@ mod tests {
         Measured { race_ms: Some(1.6), ..Measured::of(&events, oversold, purchase_ms, 2000) }
     }
 
+    /// Wraps a curve in a report whose only side, `raft`, has this verdict.
     fn report(verdict: StrategyVerdict, curve: &Curve) -> ExperimentReport {
         let result = StrategyReport { verdict, ..StrategyReport::skipped(Strategy::Raft, "") };
         let sides = vec![SideReport { setting: "raft", result }];
-        let (scenario, same) = Default::default();
         let traffic = Some(curve.clone());
         ExperimentReport {
             name: Experiment::Traffic,
-            scenario,
+            scenario: String::new(),
             differs: "",
-            same,
+            same: String::new(),
             sides,
             failover: None,
             traffic,
@@ -207,51 +215,64 @@ mod tests {
 
     #[test]
     fn the_explanation_gives_the_estimate_and_formula_and_calls_no_rate_safe() {
+        // (buyers per second, oversold events without the lock)
         let points = [(1, 0), (3, 9), (10, 30), (30, 60), (100, 90), (1000, 100)];
-        let points = points.map(|(rate, n)| Point {
+        let points = points.map(|(rate, oversold_events)| Point {
             rate,
             events: 100,
-            none: measured(n, 7.0),
+            none: measured(oversold_events, 7.0),
             raft: measured(0, 9.0),
         });
         let curve =
             Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into(), not_run: Vec::new() };
+
         let explanation = explanation_of(&[report(StrategyVerdict::Pass, &curve)]);
-        let hall = "at 3 buyers per second. If that rate lasts, a venue with 2,000 seats would sell about \
-            9.0 too many. This is an estimate, between 4.1 and 17.";
-        assert!(explanation.happened.contains(hall), "{}", explanation.happened);
+        let estimate = "at 3 buyers per second. If that rate lasts, a venue with 2,000 seats would sell \
+            about 9.0 too many. This is an estimate, between 4.1 and 17.";
+        assert!(explanation.happened.contains(estimate), "{}", explanation.happened);
         let why = explanation.why.join(" ");
-        for words in
-            [RULE, "0.0016 s", "overwrites the stock", "only at the last seats", "A lower rate is not safe"]
-        {
-            assert!(why.contains(words), "{words}: {why}");
+        for phrase in [
+            FORMULA,
+            "0.0016 s",
+            "overwrites the stock",
+            "only at the last seats",
+            "A lower rate is not safe",
+        ] {
+            assert!(why.contains(phrase), "{phrase}: {why}");
         }
-        let rush = Curve { points: curve.points[5..].into(), ..curve.clone() };
-        let rush = explanation_of(&[report(StrategyVerdict::Pass, &rush)]);
-        assert!(rush.why.join(" ").contains("that time is unknown"), "{rush:?}");
-        assert!(rush.next().is_none(), "{rush:?}");
+
+        // At 1000 buyers per second, the gap between arrivals is shorter than the race window of 1.6 ms.
+        let saturated = Curve { points: curve.points[5..].into(), ..curve.clone() };
+        let saturated = explanation_of(&[report(StrategyVerdict::Pass, &saturated)]);
+        assert!(saturated.why.join(" ").contains("that time is unknown"), "{saturated:?}");
+        assert!(saturated.next().is_none(), "{saturated:?}");
         assert!(explanation.next().is_some());
+
+        // A rate without damage still has a confidence interval, and small amounts are not rounded to 0.
         assert_eq!(curve.points[0].cells()[..4], ["1", "0", "0–1.8", "0"]);
         assert_eq!([0.0, 0.0016, 0.04, 0.06, 1234.5].map(amount), ["0", "0.002", "0.04", "0.1", "1,235"]);
     }
 
     #[test]
     fn the_lock_passes_only_with_damage_on_the_other_side_and_most_rates_measured() {
-        let mut seen = Vec::new();
+        let mut seen_outcomes = Vec::new();
         for seed in 0..400 {
-            let mut random = StdRng::seed_from_u64(seed);
-            let (missed, has_damage) = (random.random_range(0..=6), random.random_bool(0.7));
+            let mut rng = StdRng::seed_from_u64(seed);
+            // The first `missed` of the six rates are unknown.
+            let missed = rng.random_range(0..=6);
+            let has_damage = rng.random_bool(0.7);
+            // Three of five verdicts are a pass.
             let verdicts = [StrategyVerdict::Fail, StrategyVerdict::Unknown, StrategyVerdict::Pass];
-            let verdict = verdicts[random.random_range(0..5).min(2)];
-            let points = (0..6).map(|n| {
+            let verdict = verdicts[rng.random_range(0..5).min(2)];
+            let points = (0..6).map(|index| {
                 // Damage at an unknown rate proves nothing about the lock.
-                let oversold = if has_damage || n < missed { random.random_range(1..=100) } else { 0 };
+                let oversold = if has_damage || index < missed { rng.random_range(1..=100) } else { 0 };
                 let mut sides = [measured(oversold, 1234.56), measured(0, 1300.0)];
-                if n < missed {
-                    sides[random.random_range(0..2)] = Measured::unknown("it could not keep up".to_owned());
+                if index < missed {
+                    sides[rng.random_range(0..2)] = Measured::unknown("it could not keep up".to_owned());
                 }
                 let [none, raft] = sides;
-                Point { rate: 1000 - 6 + n, events: 100, none, raft }
+                Point { rate: 1000 - 6 + index, events: 100, none, raft }
             });
             let curve = Curve {
                 load: 1000,
@@ -261,6 +282,7 @@ mod tests {
                 not_run: Vec::new(),
             };
             let report = report(verdict, &curve);
+
             let expected = match verdict {
                 StrategyVerdict::Fail => State::Fail,
                 _ if verdict == StrategyVerdict::Unknown || missed >= 3 => State::Unknown,
@@ -268,6 +290,7 @@ mod tests {
                 _ => State::Untested,
             };
             assert_eq!(curve.finding(&report).outcome, expected, "seed {seed}");
+
             let explanation = explanation_of(&[report]);
             assert_eq!(
                 explanation.happened.contains("would sell about"),
@@ -283,10 +306,10 @@ mod tests {
             assert_eq!(curve.text().matches("could not keep up").count(), usize::from(missed > 0));
             assert_eq!(curve.gap().is_some(), missed > 0);
             assert!(curve.text().lines().all(|line| line.chars().count() <= WIDTH), "{}", curve.text());
-            seen.push(expected);
+            seen_outcomes.push(expected);
         }
-        assert!(
-            [State::Fail, State::Unknown, State::Pass, State::Untested].iter().all(|it| seen.contains(it))
-        );
+        for outcome in [State::Fail, State::Unknown, State::Pass, State::Untested] {
+            assert!(seen_outcomes.contains(&outcome), "no seed gave {outcome:?}");
+        }
     }
 }

@@ -11,9 +11,11 @@ use crate::cli::parse;
 use crate::evaluation::conclusion::{Check, State};
 use crate::measurements::stats::{PercentileMethod, time};
 
+/// A limit on one statistic of the latencies of successful purchases.
 #[derive(Debug)]
 pub(crate) struct TicketTime {
-    pub(super) shown: String,
+    /// The normalized rule, as reports show it.
+    pub(super) label: String,
     statistic: Statistic,
     operator: Operator,
     limit_ms: f64,
@@ -28,7 +30,7 @@ enum Statistic {
 const MAX: Statistic = Statistic::Percentile(100.0);
 
 impl TicketTime {
-    /// `name` is the part after `ticket_`.
+    /// Parses the parts of a rule. `name` is the part after `ticket_`, such as `p95`.
     pub(super) fn parse(name: &str, operator: Operator, limit: &str) -> Option<Self> {
         let statistic = match name {
             "avg" => Statistic::Mean,
@@ -42,33 +44,35 @@ impl TicketTime {
         if !operator.symbol.starts_with(['<', '>']) {
             return None;
         }
+
         let limit = limit.replace(' ', "");
         let limit_ms = parse::milliseconds(&limit).ok()?;
-        let shown = format!("ticket_{name} {} {limit}", operator.symbol);
-        Some(Self { shown, statistic, operator, limit_ms })
+        let label = format!("ticket_{name} {} {limit}", operator.symbol);
+        Some(Self { label, statistic, operator, limit_ms })
     }
 
-    /// `unseen` counts the tickets that the shop sold after their buyers had stopped waiting.
-    pub(super) fn check(&self, latencies_ms: &[f64], unseen: usize) -> Check {
-        let unknown = |why, value| Check::threshold(self.shown.clone(), State::Unknown, why, value);
+    /// Evaluates the threshold. `undelivered` counts the tickets that the shop sold after their buyers had
+    /// stopped waiting. The verdict is unknown if their latencies could change it.
+    pub(super) fn check(&self, latencies_ms: &[f64], undelivered: usize) -> Check {
+        let unknown = |why, value| Check::threshold(self.label.clone(), State::Unknown, why, value);
         let mut latencies_ms = latencies_ms.to_vec();
-        let Some(ms) = self.statistic.of(&mut latencies_ms) else {
+        let Some(ms) = self.statistic.compute(&mut latencies_ms) else {
             return unknown("no buyer received a ticket".to_owned(), None);
         };
         let holds = self.operator.holds(ms, self.limit_ms);
         let observed = format!("{} ms for {}", time(ms), plural(latencies_ms.len(), "ticket"));
 
-        // The unseen tickets are the slowest ones. Without them, a short `--timeout` would pass any limit.
-        latencies_ms.extend(std::iter::repeat_n(f64::INFINITY, unseen));
-        let worst_ms = self.statistic.of(&mut latencies_ms).unwrap_or(ms);
+        // Undelivered tickets are the slowest ones. Without them, a short `--timeout` would pass any limit.
+        latencies_ms.extend(std::iter::repeat_n(f64::INFINITY, undelivered));
+        let worst_ms = self.statistic.compute(&mut latencies_ms).unwrap_or(ms);
         if self.operator.holds(worst_ms, self.limit_ms) != holds {
             return unknown(
-                format!("it was {observed}, but {unseen} more never reached their buyer"),
+                format!("it was {observed}, but {undelivered} more never reached their buyer"),
                 Some(ms),
             );
         }
         let verdict = if holds { State::Pass } else { State::Fail };
-        Check::threshold(self.shown.clone(), verdict, observed, Some(ms))
+        Check::threshold(self.label.clone(), verdict, observed, Some(ms))
     }
 
     /// Whether this is an upper bound on the maximum latency, which can only grow.
@@ -78,10 +82,10 @@ impl TicketTime {
 }
 
 impl Statistic {
-    fn of(self, times: &mut [f64]) -> Option<f64> {
+    fn compute(self, times: &mut [f64]) -> Option<f64> {
         match self {
             Self::Mean => mean(times),
-            Self::Percentile(percent) => PercentileMethod::NearestRank.of(times, percent),
+            Self::Percentile(percent) => PercentileMethod::NearestRank.percentile(times, percent),
         }
     }
 }
@@ -103,7 +107,7 @@ mod tests {
 
     #[test]
     fn a_ticket_threshold_is_read_as_people_type_it() {
-        for (typed, shown, value) in [
+        for (typed, label, value) in [
             ("ticket_p50<500", "ticket_p50 < 500", 1237.0),
             ("Ticket median <= 1.5 s", "ticket_p50 <= 1.5s", 1237.0),
             ("ticket-p(99.9)>1m", "ticket_p99.9 > 1m", 2000.0),
@@ -111,12 +115,12 @@ mod tests {
             ("ticket_max < 2s", "ticket_max < 2s", 2000.0),
         ] {
             let check = parsed(typed).check(&[2000.0, 890.0, 1873.0, 1237.0], 0);
-            assert_eq!(check.rule, shown);
+            assert_eq!(check.rule, label);
             assert_eq!(check.value, Some(value), "{typed}");
-            assert_eq!(parsed(shown).shown, shown, "a suggested command repeats it");
+            assert_eq!(parsed(label).label, label, "a suggested command repeats it");
         }
-        for wrong in ["ticket_p0<5", "ticket_p101<5", "ticket_p95<fast", "ticket_p95==5", "ticket_rps<5"] {
-            assert!(Threshold::parse(wrong).is_none(), "{wrong}");
+        for invalid in ["ticket_p0<5", "ticket_p101<5", "ticket_p95<fast", "ticket_p95==5", "ticket_rps<5"] {
+            assert!(Threshold::parse(invalid).is_none(), "{invalid}");
         }
     }
 
@@ -124,17 +128,20 @@ mod tests {
     fn a_percentile_passes_only_if_that_share_of_all_sold_tickets_was_fast_enough() {
         let mut verdicts = Vec::new();
         for seed in 0..500 {
-            let mut random = StdRng::seed_from_u64(seed);
-            let percent = random.random_range(1..=100);
-            let [fast, slow, unseen] = [9, 4, 3].map(|count_max| random.random_range(0..count_max));
+            let mut rng = StdRng::seed_from_u64(seed);
+            let percent = rng.random_range(1..=100);
+            let [fast, slow, undelivered] = [9, 4, 3].map(|count_max| rng.random_range(0..count_max));
+
+            // Fast tickets just meet the limit of 500 ms, and slow ones just miss it.
             let latencies_ms = [vec![499.0; fast], vec![500.0; slow]].concat();
             let expected = match fast + slow {
                 0 => State::Unknown,
-                seen if fast * 100 >= percent * (seen + unseen) => State::Pass,
-                seen if fast * 100 >= percent * seen => State::Unknown,
+                delivered if fast * 100 >= percent * (delivered + undelivered) => State::Pass,
+                delivered if fast * 100 >= percent * delivered => State::Unknown,
                 _ => State::Fail,
             };
-            let check = parsed(&format!("ticket_p{percent} < 500")).check(&latencies_ms, unseen);
+
+            let check = parsed(&format!("ticket_p{percent} < 500")).check(&latencies_ms, undelivered);
             assert_eq!(check.verdict, expected, "seed {seed}: {check:?}");
             verdicts.push(expected);
         }

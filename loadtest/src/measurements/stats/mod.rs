@@ -21,6 +21,10 @@ pub(crate) use self::percentile::PercentileMethod;
 pub(crate) use self::text::{Column, LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, count, rate, time};
 pub(crate) use self::time_series::{Interval, Sample, TimeSeries};
 
+/// The key in [`RequestStats::statuses`] for requests that got no response.
+pub(crate) const STATUS_NO_RESPONSE: u16 = 0;
+
+/// Everything that one run measured, and the settings that it ran with.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct RunStats {
     pub(crate) title: String,
@@ -84,8 +88,9 @@ pub(crate) struct RequestStats {
     pub(crate) count: u64,
     pub(crate) errors: u64,
     pub(crate) per_s: f64,
+    /// The latencies, if they are known.
     pub(crate) ms: Option<Latencies>,
-    /// The status 0 means that there was no response.
+    /// Statistics by HTTP status, or under [`STATUS_NO_RESPONSE`].
     pub(crate) statuses: BTreeMap<u16, StatusStats>,
     /// Error counts by message.
     pub(crate) causes: BTreeMap<String, u64>,
@@ -117,68 +122,84 @@ pub(crate) struct Latencies {
 
 impl RunStats {
     /// Converts goose's metrics, computing rates over `seconds`.
-    pub(crate) fn of_goose(metrics: &GooseMetrics, seconds: f64) -> Self {
-        let kinds = metrics.requests.values().map(|request| RequestStats::of_goose(request, metrics));
+    pub(crate) fn from_goose(metrics: &GooseMetrics, seconds: f64) -> Self {
+        let kinds = metrics.requests.values().map(|request| RequestStats::from_goose(request, metrics));
         let kinds: Vec<_> = kinds.collect();
         // goose cannot merge latencies across request kinds, but a sale has only one kind.
-        let times = if kinds.len() == 1 { kinds[0].ms } else { None };
-        let stats = Self::of_kinds(kinds, times, seconds);
-        let of_goose: usize = metrics.requests.values().map(|it| it.success_count + it.fail_count).sum();
-        Self { prevented: (of_goose as u64).saturating_sub(stats.total.count), ..stats }
+        let total_latencies = if kinds.len() == 1 { kinds[0].ms } else { None };
+        let stats = Self::from_kinds(kinds, total_latencies, seconds);
+
+        // These counters include the synthetic requests of `--co-mitigation`, and our total does not.
+        let goose_total: usize =
+            metrics.requests.values().map(|kind| kind.success_count + kind.fail_count).sum();
+        Self { prevented: (goose_total as u64).saturating_sub(stats.total.count), ..stats }
     }
 
     /// Aggregates the requests that a k6 script recorded.
-    pub(crate) fn of_script(recording: &Recording) -> Self {
+    pub(crate) fn from_script(recording: &Recording) -> Self {
         let method = PercentileMethod::Interpolated;
+
+        // The recording groups requests by method, name, status and error. Collect each group's latencies.
         let groups: Vec<_> = recording.groups().collect();
-        let mut times = vec![Vec::new(); groups.len()];
+        let mut latencies_ms = vec![Vec::new(); groups.len()];
         for request in &recording.requests {
-            times[request.group as usize].push(request.ms);
+            latencies_ms[request.group as usize].push(request.ms);
         }
+
+        // Merge the groups that share a method and a name.
         let mut kinds: BTreeMap<_, (RequestStats, Vec<f64>)> = BTreeMap::new();
-        for (group, times) in groups.iter().zip(times) {
-            let (kind, times_of_kind) = kinds.entry((&group.method, &group.name)).or_default();
-            let count = times.len() as u64;
+        for (group, latencies_ms) in groups.iter().zip(latencies_ms) {
+            let (kind, kind_latencies_ms) = kinds.entry((&group.method, &group.name)).or_default();
+            let count = latencies_ms.len() as u64;
             kind.add(&RequestStats {
                 count,
                 errors: if group.error.is_some() { count } else { 0 },
-                statuses: [(group.status, StatusStats::of(&times))].into(),
+                statuses: [(group.status, StatusStats::of(&latencies_ms))].into(),
                 causes: group.error.iter().map(|error| (error.clone(), count)).collect(),
                 ..RequestStats::default()
             });
-            times_of_kind.extend(times);
+            kind_latencies_ms.extend(latencies_ms);
         }
-        let kinds = kinds.into_iter().map(|((http_method, name), (kind, times))| RequestStats {
+        let kinds = kinds.into_iter().map(|((http_method, name), (kind, latencies_ms))| RequestStats {
             method: http_method.clone(),
             name: name.clone(),
-            ms: Latencies::of(times, method),
+            ms: Latencies::of(latencies_ms, method),
             ..kind
         });
+
+        // The time series and the overall latencies cover all requests.
         let samples = recording.requests.iter().map(|request| Sample {
             at_s: request.at_s.into(),
             ms: request.ms,
             is_error: groups[request.group as usize].error.is_some(),
         });
         let seconds = recording.took.as_secs_f64();
-        let all = Latencies::of(recording.requests.iter().map(|request| request.ms).collect(), method);
+        let total_latencies =
+            Latencies::of(recording.requests.iter().map(|request| request.ms).collect(), method);
         let series = TimeSeries::of(seconds, samples, &recording.vus, method);
-        Self { series, hosts: recording.hosts(), ..Self::of_kinds(kinds.collect(), all, seconds) }
+        Self {
+            series,
+            hosts: recording.hosts(),
+            ..Self::from_kinds(kinds.collect(), total_latencies, seconds)
+        }
     }
 
     /// Reads the statistics from a JSON report. Older reports have only goose's metrics, and no time series.
-    pub(crate) fn of_report(report: &Value) -> Option<Self> {
+    pub(crate) fn from_report(report: &Value) -> Option<Self> {
         if let Ok(stats) = Self::deserialize(&report["figures"]) {
             return Some(stats);
         }
+
         let metrics = GooseMetrics::deserialize(&report["raw_metrics"]).ok()?;
         let title = "A load test with goose".to_owned();
-        let stats = Self::of_goose(&metrics, metrics.duration as f64);
+        let stats = Self::from_goose(&metrics, metrics.duration as f64);
+
         // An older report may already have corrected rates, so derive the duration from its total request
         // rate.
         let total = report["raw_request_metrics"].as_array().and_then(|rows| rows.last());
         let per_s = total.and_then(|row| row["requests_per_second"].as_f64()).filter(|per_s| *per_s > 0.0);
         let seconds = per_s.map_or(stats.seconds, |per_s| stats.total.count as f64 / per_s);
-        Some(Self { title, ..Self::of_goose(&metrics, seconds) })
+        Some(Self { title, ..Self::from_goose(&metrics, seconds) })
     }
 
     /// Whether the rates are exact enough to compare. Older reports, which have no time series, divided by
@@ -187,9 +208,11 @@ impl RunStats {
         !self.series.intervals.is_empty()
     }
 
-    fn of_kinds(mut kinds: Vec<RequestStats>, times: Option<Latencies>, seconds: f64) -> Self {
+    /// Sums up the request kinds, and computes all rates. Percentiles cannot be summed, so the caller
+    /// provides `total_latencies`.
+    fn from_kinds(mut kinds: Vec<RequestStats>, total_latencies: Option<Latencies>, seconds: f64) -> Self {
         kinds.sort_by(|a, b| (&a.name, &a.method).cmp(&(&b.name, &b.method)));
-        let mut total = RequestStats { ms: times, ..RequestStats::default() };
+        let mut total = RequestStats { ms: total_latencies, ..RequestStats::default() };
         for kind in &kinds {
             total.add(kind);
         }
@@ -210,20 +233,25 @@ impl RunStats {
 }
 
 impl RequestStats {
-    fn of_goose(request: &GooseRequestMetricAggregate, metrics: &GooseMetrics) -> Self {
+    /// Converts one request kind. [`RunStats::from_kinds`] fills in the rate.
+    fn from_goose(request: &GooseRequestMetricAggregate, metrics: &GooseMetrics) -> Self {
         let method = request.method_label();
-        let data = &request.raw_data;
-        let causes =
-            metrics.errors.values().filter(|it| it.method_label() == method && it.name == request.path);
-        let mut causes: BTreeMap<_, _> = causes.map(|it| (it.error.clone(), it.occurrences as u64)).collect();
+        let timings = &request.raw_data;
+        let causes = metrics
+            .errors
+            .values()
+            .filter(|error| error.method_label() == method && error.name == request.path);
+        let mut causes: BTreeMap<_, _> =
+            causes.map(|error| (error.error.clone(), error.occurrences as u64)).collect();
         // Older reports also list expected responses as errors, so discard a list that does not add up.
         if causes.values().sum::<u64>() != request.fail_count as u64 {
             causes.clear();
         }
+
         let ms = |us: u64| us as f64 / 1000.0;
         let percentile = |percent: f64| match percent {
-            0.0 => ms(data.minimum_time_us),
-            percent => ms(data.percentile_us((percent / 100.0) as f32)),
+            0.0 => ms(timings.minimum_time_us),
+            percent => ms(timings.percentile_us((percent / 100.0) as f32)),
         };
         let mut statuses = BTreeMap::new();
         for (&code, timing) in &request.status_code_timings {
@@ -235,37 +263,39 @@ impl RequestStats {
             };
             statuses.insert(code, status);
         }
+
         Self {
             method: method.to_owned(),
             name: request.path.clone(),
-            count: data.counter as u64,
+            count: timings.counter as u64,
             errors: request.fail_count as u64,
             per_s: 0.0,
-            ms: (data.counter > 0).then(|| Latencies::new(data.average_ms(), percentile)),
+            ms: (timings.counter > 0).then(|| Latencies::new(timings.average_ms(), percentile)),
             statuses,
             causes,
         }
     }
 
+    /// Adds the counts of `other`, leaving `per_s` and `ms` unchanged.
     fn add(&mut self, other: &Self) {
         self.count += other.count;
         self.errors += other.errors;
         for (&status, other) in &other.statuses {
-            self.statuses.entry(status).and_modify(|it| it.add(other)).or_insert(*other);
+            self.statuses.entry(status).and_modify(|stats| stats.add(other)).or_insert(*other);
         }
-        for (cause, n) in &other.causes {
-            *self.causes.entry(cause.clone()).or_default() += n;
+        for (cause, count) in &other.causes {
+            *self.causes.entry(cause.clone()).or_default() += count;
         }
     }
 }
 
 impl StatusStats {
-    fn of(times: &[f64]) -> Self {
+    fn of(latencies_ms: &[f64]) -> Self {
         Self {
-            count: times.len() as u64,
-            avg_ms: times.iter().sum::<f64>() / times.len() as f64,
-            min_ms: times.iter().copied().fold(f64::INFINITY, f64::min),
-            max_ms: times.iter().copied().fold(0.0, f64::max),
+            count: latencies_ms.len() as u64,
+            avg_ms: latencies_ms.iter().sum::<f64>() / latencies_ms.len() as f64,
+            min_ms: latencies_ms.iter().copied().fold(f64::INFINITY, f64::min),
+            max_ms: latencies_ms.iter().copied().fold(0.0, f64::max),
         }
     }
 
@@ -279,9 +309,10 @@ impl StatusStats {
 }
 
 impl Latencies {
-    pub(crate) fn of(mut times: Vec<f64>, method: PercentileMethod) -> Option<Self> {
-        let avg = mean(&times)?;
-        Some(Self::new(avg, |percent| method.of(&mut times, percent).unwrap_or_default()))
+    /// Summarizes the samples, or returns `None` if there are none.
+    pub(crate) fn of(mut latencies_ms: Vec<f64>, method: PercentileMethod) -> Option<Self> {
+        let avg = mean(&latencies_ms)?;
+        Some(Self::new(avg, |percent| method.percentile(&mut latencies_ms, percent).unwrap_or_default()))
     }
 
     fn new(avg: f64, mut percentile: impl FnMut(f64) -> f64) -> Self {

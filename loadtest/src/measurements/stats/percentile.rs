@@ -11,14 +11,14 @@ pub(crate) enum PercentileMethod {
 }
 
 impl PercentileMethod {
-    /// Returns the percentile for `percent` (0 to 100), or `None` if `times` is empty. Reorders `times`.
-    pub(crate) fn of(self, times: &mut [f64], percent: f64) -> Option<f64> {
+    /// Returns the percentile for `percent` (0 to 100), or `None` if `samples` is empty. Reorders `samples`.
+    pub(crate) fn percentile(self, samples: &mut [f64], percent: f64) -> Option<f64> {
         match self {
             Self::NearestRank => {
-                times.sort_unstable_by(f64::total_cmp);
-                nearest_rank(times, percent)
+                samples.sort_unstable_by(f64::total_cmp);
+                nearest_rank(samples, percent)
             }
-            Self::Interpolated => goose_k6::percentile(times, percent),
+            Self::Interpolated => goose_k6::percentile(samples, percent),
         }
     }
 }

@@ -9,9 +9,13 @@ pub(crate) const TIME_TO_SOLD_OUT: &str = "time to \"sold out\"";
 /// The width of the label column in a terminal.
 pub(crate) const LABEL_WIDTH: usize = TIME_TO_SOLD_OUT.len() + 2;
 
+/// Longer error messages are truncated.
+const CAUSE_WIDTH_MAX: usize = 100;
+
 /// A column in a request table: its header, accessor and formatter.
 pub(crate) type Column = (&'static str, fn(&RequestStats) -> Option<f64>, fn(f64) -> String);
 
+/// Formats a count. It takes an `f64` to fit the formatter type of a [`Column`].
 pub(crate) fn count(count: f64) -> String {
     count.to_string()
 }
@@ -39,28 +43,25 @@ impl RunStats {
         if total.count == 0 && self.tickets.is_some() {
             return lines;
         }
+
         let seconds = if self.seconds < 1.0 { format!("{:.3}", self.seconds) } else { time(self.seconds) };
         let requests = format!("{} in {seconds} s, {} per second", total.count, rate(total.per_s));
         lines.push(("requests", requests));
+
         // A combined latency would flatter the lock, which leads to more fast "sold out" responses.
-        let times = match self.tickets {
+        let latencies = match self.tickets {
             Some(TicketStats { ticket_ms, sold_out_ms, .. }) if ticket_ms.or(sold_out_ms).is_some() => {
                 vec![(TIME_TO_TICKET, ticket_ms), (TIME_TO_SOLD_OUT, sold_out_ms)]
             }
             _ => vec![("response time", total.ms)],
         };
-        for (name, ms) in times {
+        for (name, ms) in latencies {
             let Some(ms) = ms else { continue };
             let [p50, p95, p99, max] = [ms.p50, ms.p95, ms.p99, ms.max].map(time);
             lines.push((name, format!("median {p50} ms, p95 {p95} ms, p99 {p99} ms, max {max} ms")));
         }
-        let usual = total.causes.iter().max_by_key(|(_, count)| **count);
-        let usual = match usual.map(|(cause, count)| (console::truncate_str(cause, 100, "…"), count)) {
-            None => String::new(),
-            Some((cause, count)) if *count == total.errors => format!(" ({cause})"),
-            Some((cause, count)) => format!(" ({count} of them: {cause})"),
-        };
-        lines.push(("errors", format!("{}{usual}", total.errors)));
+
+        lines.push(("errors", describe_errors(total)));
         if self.prevented > 0 {
             let text =
                 format!("{} were not sent during stalls; only goose's tables count them", self.prevented);
@@ -70,7 +71,22 @@ impl RunStats {
     }
 }
 
+/// Formats the error count, followed by the most frequent cause.
+fn describe_errors(requests: &RequestStats) -> String {
+    let errors = requests.errors;
+    let Some((cause, &count)) = requests.causes.iter().max_by_key(|(_, count)| **count) else {
+        return errors.to_string();
+    };
+    let cause = console::truncate_str(cause, CAUSE_WIDTH_MAX, "…");
+    if count == errors {
+        format!("{errors} ({cause})")
+    } else {
+        format!("{errors} ({count} of them: {cause})")
+    }
+}
+
 impl TicketStats {
+    /// Formats the sold tickets against the seats, for a line labelled "tickets".
     pub(crate) fn describe(&self) -> String {
         let seats = plural(self.seats, "seat");
         match self.sold.zip(self.oversold) {

@@ -56,30 +56,37 @@ impl TimeSeries {
         let count = count.min(INTERVALS_MAX);
         let mut series =
             Self { interval_s: seconds / count, intervals: vec![Interval::default(); count as usize] };
-        let mut times = vec![Vec::new(); series.intervals.len()];
+
+        let mut latencies_ms = vec![Vec::new(); series.intervals.len()];
         for request in requests {
-            let at = series.position(request.at_s);
-            series.intervals[at].requests += 1;
+            let index = series.position(request.at_s);
+            series.intervals[index].requests += 1;
             if request.is_error {
-                series.intervals[at].errors += 1;
+                series.intervals[index].errors += 1;
             }
-            times[at].push(request.ms);
+            latencies_ms[index].push(request.ms);
         }
-        for (interval, mut times) in series.intervals.iter_mut().zip(times) {
-            interval.p50_ms = method.of(&mut times, 50.0);
-            interval.p95_ms = method.of(&mut times, 95.0);
+        for (interval, mut latencies_ms) in series.intervals.iter_mut().zip(latencies_ms) {
+            interval.p50_ms = method.percentile(&mut latencies_ms, 50.0);
+            interval.p95_ms = method.percentile(&mut latencies_ms, 95.0);
         }
-        for (at, &(from_s, count)) in users.iter().enumerate() {
-            let until_s = users.get(at + 1).map_or(seconds, |next| next.0).max(from_s);
-            for n in series.position(from_s)..=series.position(until_s) {
-                // Positions relative to interval `n`, which spans 0 to 1.
-                let from = from_s / series.interval_s - n as f64;
-                let until = until_s / series.interval_s - n as f64;
-                let share_of_interval = (until.min(1.0) - from.max(0.0)).max(0.0);
-                series.intervals[n].users += count as f64 * share_of_interval;
-            }
+
+        for (index, &(from_s, user_count)) in users.iter().enumerate() {
+            let next_change_s = users.get(index + 1).map_or(seconds, |&(at_s, _)| at_s);
+            series.add_users(user_count, from_s, next_change_s.max(from_s));
         }
         series
+    }
+
+    /// Adds `count` users to each interval's mean, weighted by how much of it lies between the two times.
+    fn add_users(&mut self, count: usize, from_s: f64, until_s: f64) {
+        for index in self.position(from_s)..=self.position(until_s) {
+            // These positions are relative to the interval, which spans 0 to 1.
+            let from = from_s / self.interval_s - index as f64;
+            let until = until_s / self.interval_s - index as f64;
+            let share_of_interval = (until.min(1.0) - from.max(0.0)).max(0.0);
+            self.intervals[index].users += count as f64 * share_of_interval;
+        }
     }
 
     /// Adds the median latencies for tickets and "sold out". Each item is `(at_s, latency_ms)`, as in
@@ -96,12 +103,16 @@ impl TimeSeries {
         }
     }
 
-    fn medians(&self, answers: impl Iterator<Item = (f64, f64)>) -> Vec<Option<f64>> {
-        let mut times = vec![Vec::new(); self.intervals.len()];
-        for (at_s, ms) in answers {
-            times[self.position(at_s)].push(ms);
+    /// Returns each interval's median latency, or `None` for an interval without samples.
+    fn medians(&self, samples: impl Iterator<Item = (f64, f64)>) -> Vec<Option<f64>> {
+        let mut latencies_ms = vec![Vec::new(); self.intervals.len()];
+        for (at_s, ms) in samples {
+            latencies_ms[self.position(at_s)].push(ms);
         }
-        times.iter_mut().map(|times| PercentileMethod::NearestRank.of(times, 50.0)).collect()
+        latencies_ms
+            .iter_mut()
+            .map(|latencies_ms| PercentileMethod::NearestRank.percentile(latencies_ms, 50.0))
+            .collect()
     }
 
     /// Returns the index of the interval that contains `at_s`. The end of the run belongs to the last one.
@@ -117,21 +128,24 @@ mod tests {
     #[test]
     fn each_request_is_in_one_interval_however_long_the_run_is() {
         for (seconds, intervals) in [(0.0, 10), (0.003, 10), (35.4, 35), (354.0, 120), (2_592_000.0, 120)] {
+            // 1001 requests are spread from the start to the very end. Every tenth one fails.
             let sample = |n| Sample { at_s: seconds * f64::from(n) / 1000.0, ms: 1.0, is_error: n % 10 == 0 };
             let series = TimeSeries::of(seconds, (0..=1000).map(sample), &[], PercentileMethod::NearestRank);
-            let sum = |of: fn(&Interval) -> u64| series.intervals.iter().map(of).sum::<u64>();
+
+            let sum = |field: fn(&Interval) -> u64| series.intervals.iter().map(field).sum::<u64>();
             assert_eq!(series.intervals.len(), intervals);
-            assert_eq!(sum(|it| it.requests), 1001);
-            assert_eq!(sum(|it| it.errors), 101);
+            assert_eq!(sum(|interval| interval.requests), 1001);
+            assert_eq!(sum(|interval| interval.errors), 101);
         }
     }
 
     #[test]
     fn an_interval_has_the_mean_number_of_its_users() {
+        // The third second has 2, 9 and then 1 user: 0.25 × 2 + 0.25 × 9 + 0.5 × 1 = 3.25.
         let users = [(0.5, 2), (2.25, 9), (2.5, 1), (4.5, 0)];
         let series = TimeSeries::of(6.0, std::iter::empty(), &users, PercentileMethod::NearestRank);
         assert_eq!(
-            series.intervals.iter().map(|it| it.users).collect::<Vec<_>>(),
+            series.intervals.iter().map(|interval| interval.users).collect::<Vec<_>>(),
             [1.0, 2.0, 3.25, 1.0, 0.5, 0.0]
         );
     }

@@ -6,6 +6,8 @@
 //!
 //! The events are small, so that they sell out within a round even at a low rate. `estimate` extrapolates
 //! their damage to a large venue, and `race_window` measures the window that explains it.
+//!
+//! Each rate is measured on two *sides*: one without a lock, and one with the lock and its write check.
 
 mod estimate;
 mod race_window;
@@ -22,8 +24,9 @@ use ticketing_types::Strategy;
 pub use self::estimate::Estimate;
 pub(crate) use self::estimate::Stock;
 
-/// Seats and buyers per event.
+/// Seats per event.
 pub(crate) const SEATS: u32 = 20;
+/// Buyers per event.
 pub(crate) const BUYERS: u32 = 25;
 
 /// The venue size for the estimate, unless `--capacity` overrides it.
@@ -38,13 +41,14 @@ const TARGET_UTILIZATION: f64 = 1.0 / 3.0;
 /// Maximum p95 send lag. A lagging generator sends in bursts, causing more races than the nominal rate would.
 const SEND_LAG_MAX_MS: f64 = 10.0;
 /// The shop counts as overloaded if its p95 latency exceeds both this and ten times the calibration median.
-const QUEUED_MS: f64 = 500.0;
+const OVERLOAD_LATENCY_MIN_MS: f64 = 500.0;
 
 /// The total load, which is the same at every rate.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) buyers_per_s: u32,
-    slow_ms: f64,
+    /// Above this p95 latency, the shop counts as overloaded.
+    latency_max_ms: f64,
 }
 
 /// The results of the `traffic` experiment at each arrival rate, as serialized in `report.json`.
@@ -100,10 +104,14 @@ pub struct Measured {
 
 impl Load {
     /// Chooses the load from a calibration run at peak throughput, given its purchase latencies and duration.
-    pub(crate) fn of(purchases_ms: Vec<f64>, time: Duration) -> Self {
-        let load = (purchases_ms.len() as f64 / time.as_secs_f64() * TARGET_UTILIZATION) as u32;
-        let buyers_per_s = (load - load % LOAD_MIN).clamp(LOAD_MIN, LOAD_MAX);
-        Self { buyers_per_s, slow_ms: QUEUED_MS.max(10.0 * median(purchases_ms)) }
+    pub(crate) fn of(purchases_ms: Vec<f64>, duration: Duration) -> Self {
+        let peak_per_s = purchases_ms.len() as f64 / duration.as_secs_f64();
+        let target_per_s = (peak_per_s * TARGET_UTILIZATION) as u32;
+        let rounded_down = target_per_s - target_per_s % LOAD_MIN;
+        Self {
+            buyers_per_s: rounded_down.clamp(LOAD_MIN, LOAD_MAX),
+            latency_max_ms: OVERLOAD_LATENCY_MIN_MS.max(10.0 * median(purchases_ms)),
+        }
     }
 
     /// Returns each side's arrival times for a round of about `seconds`. Buyer `n` wants event
@@ -115,13 +123,17 @@ impl Load {
     pub(crate) fn arrivals(self, rate: u32, seconds: u32, seed: u64) -> [Vec<Duration>; 2] {
         // Each buyer can race with `BUYERS - 1` others, so those must arrive at `rate`.
         let on_sale_s = f64::from(BUYERS - 1) / f64::from(rate);
+
+        // The two sides share the load, so each gets half of the events.
         let events = (self.buyers_per_s * seconds / BUYERS / 2).max(1);
         let round_s = (f64::from(2 * events * BUYERS) / f64::from(self.buyers_per_s)).max(on_sale_s);
-        [0.0, 0.5].map(|turn| {
-            let mut random = StdRng::seed_from_u64(seed ^ (u64::from(rate) << 32));
+
+        // The second side's events open halfway between those of the first.
+        [0.0, 0.5].map(|phase| {
+            let mut rng = StdRng::seed_from_u64(seed ^ (u64::from(rate) << 32));
             let arrivals = (0..events * BUYERS).map(|buyer| {
-                let opens_s = round_s * (f64::from(buyer % events) + turn) / f64::from(events);
-                Duration::from_secs_f64((opens_s + random.random_range(0.0..on_sale_s)) % round_s)
+                let opens_s = round_s * (f64::from(buyer % events) + phase) / f64::from(events);
+                Duration::from_secs_f64((opens_s + rng.random_range(0.0..on_sale_s)) % round_s)
             });
             arrivals.collect()
         })
@@ -131,18 +143,20 @@ impl Load {
     fn why_behind(self, arrivals: &[Duration], records: &[Record]) -> Option<String> {
         let unserved = arrivals.len() - records.iter().filter(|record| record.answer.is_final()).count();
         let planned_ms = |record: &Record| arrivals[record.index as usize].as_secs_f64() * 1000.0;
-        let late_ms = Percentiles::of(records.iter().map(|record| record.sent_ms - planned_ms(record))).p95;
-        let took_ms = Percentiles::of(records.iter().map(|record| record.latency_ms)).p95;
+        let send_lag_ms =
+            Percentiles::of(records.iter().map(|record| record.sent_ms - planned_ms(record))).p95;
+        let latency_ms = Percentiles::of(records.iter().map(|record| record.latency_ms)).p95;
+
         if unserved > 0 {
             Some(format!(
                 "the shop could not keep up: it did not serve {unserved} of {} buyers",
                 arrivals.len()
             ))
-        } else if took_ms > self.slow_ms {
-            Some(format!("the shop could not keep up: its p95 latency was {took_ms:.0} ms"))
-        } else if late_ms > SEND_LAG_MAX_MS {
+        } else if latency_ms > self.latency_max_ms {
+            Some(format!("the shop could not keep up: its p95 latency was {latency_ms:.0} ms"))
+        } else if send_lag_ms > SEND_LAG_MAX_MS {
             Some(format!(
-                "the load test could not keep up: 5 % of its buyers were at least {late_ms:.0} ms late"
+                "the load test could not keep up: 5 % of its buyers were at least {send_lag_ms:.0} ms late"
             ))
         } else {
             None
@@ -165,16 +179,21 @@ impl Load {
         if let Some(why) = self.why_behind(arrivals, records) {
             return Measured::unknown(why);
         }
-        let sales: Vec<_> =
-            records.iter().filter(|it| it.answer.is_completed()).map(|it| it.latency_ms).collect();
+
+        let sale_latencies_ms: Vec<_> = records
+            .iter()
+            .filter(|record| record.answer.is_completed())
+            .map(|record| record.latency_ms)
+            .collect();
         let events: Vec<_> = audits.iter().map(Stock::of).collect();
-        if sales.is_empty() || events.iter().all(|event| event.taken <= 0) {
+        if sale_latencies_ms.is_empty() || events.iter().all(|event| event.taken <= 0) {
             return Measured::unknown("no buyer got a ticket".to_owned());
         }
+
         let oversold = audits.iter().filter(|audit| audit.oversold > 0).count() as u32;
         let race_ms =
             if evidence.plan.strategy == Strategy::None { race_ms(arrivals, records) } else { None };
-        Measured { race_ms, ..Measured::of(&events, oversold, median(sales), hall_seats) }
+        Measured { race_ms, ..Measured::of(&events, oversold, median(sale_latencies_ms), hall_seats) }
     }
 }
 
@@ -186,6 +205,7 @@ pub(crate) fn seconds(rate: u32, is_quick: bool) -> u32 {
     (seconds as u32).max(shortest)
 }
 
+/// Estimates [`Measured::race_ms`] from the timings in the shop's responses.
 fn race_ms(arrivals: &[Duration], records: &[Record]) -> Option<f64> {
     let sale = |record: &Record| {
         let timings = record.answer.timings?;
@@ -201,7 +221,7 @@ impl Measured {
         Self {
             unknown: None,
             oversold_events: Some(oversold_events),
-            share_between: Some(estimate::wilson(oversold_events.into(), events.len() as f64)),
+            share_between: Some(estimate::wilson_interval(oversold_events.into(), events.len() as f64)),
             purchase_ms: Some(purchase_ms),
             too_many_per_1000: Some(Estimate::of(events, 1000)),
             too_many_in_hall: Some(Estimate::of(events, hall_seats)),
@@ -220,13 +240,27 @@ mod tests {
 
     use super::*;
 
+    /// Returns the load for a shop with this peak throughput.
     fn load(sales_per_s: usize) -> Load {
         Load::of(vec![10.0; sales_per_s], Duration::from_secs(1))
     }
 
+    /// What goes wrong for some buyers of a generated round.
+    #[derive(Clone, Copy, PartialEq)]
+    enum Fault {
+        None,
+        Late,
+        Slow,
+        Unserved,
+    }
+
+    const FAULTS: [Fault; 4] = [Fault::None, Fault::Late, Fault::Slow, Fault::Unserved];
+
     #[test]
     fn the_load_is_a_third_of_the_full_speed_within_its_limits() {
-        assert_eq!([0, 29, 100, 299, 5000].map(|speed| load(speed).buyers_per_s), [10, 10, 30, 90, 100]);
+        for (peak_per_s, expected) in [(0, 10), (29, 10), (100, 30), (299, 90), (5000, 100)] {
+            assert_eq!(load(peak_per_s).buyers_per_s, expected, "peak {peak_per_s}");
+        }
     }
 
     #[test]
@@ -235,26 +269,33 @@ mod tests {
             let sides = load(300).arrivals(rate, run_s as u32, 7);
             let [arrivals, others] =
                 sides.map(|side| side.iter().map(Duration::as_secs_f64).collect::<Vec<_>>());
+
+            // Each side gets 50 buyers per second. That is an event every 0.5 s, so the sides are 0.25 s
+            // apart.
             assert_eq!([arrivals.len(), others.len()], [50 * run_s; 2], "rate {rate}");
-            let is_same =
+            let is_shifted_copy =
                 |(at, other): (&f64, &f64)| ((other - at).rem_euclid(run_s as f64) - 0.25).abs() < 1e-6;
-            assert!(arrivals.iter().zip(&others).all(is_same), "both sides get the same buyers");
+            assert!(arrivals.iter().zip(&others).all(is_shifted_copy), "both sides get the same buyers");
+
+            // Every second has roughly the total load of 100 buyers.
             for second in 0..run_s {
                 let count = arrivals.iter().chain(&others).filter(|at| **at as usize == second).count();
                 assert!((60..=140).contains(&count), "rate {rate}: {count} buyers in second {second}");
             }
+
             // 25 uniform samples in a window of 24/rate seconds are on average 24/26/rate apart.
-            let (events, mut gaps) = (arrivals.len() / 25, Vec::new());
+            let events = arrivals.len() / BUYERS as usize;
+            let mut gaps = Vec::new();
             for event in 0..events {
                 let opens = (event * run_s) as f64 / events as f64;
-                let since = arrivals
+                let since_opening = arrivals
                     .iter()
                     .skip(event)
                     .step_by(events)
                     .map(|at| (at - opens + 1e-6).rem_euclid(run_s as f64));
-                let mut since: Vec<_> = since.collect();
-                since.sort_by(f64::total_cmp);
-                gaps.extend(since.windows(2).map(|pair| (pair[1] - pair[0]) * f64::from(rate)));
+                let mut since_opening: Vec<_> = since_opening.collect();
+                since_opening.sort_by(f64::total_cmp);
+                gaps.extend(since_opening.windows(2).map(|pair| (pair[1] - pair[0]) * f64::from(rate)));
             }
             let mean = gaps.iter().sum::<f64>() / gaps.len() as f64;
             assert!((0.85..0.97).contains(&mean), "rate {rate}: {mean}");
@@ -265,25 +306,30 @@ mod tests {
 
     #[test]
     fn a_rate_is_unknown_exactly_if_the_sender_or_the_shop_has_not_kept_up() {
-        let (load, plan) = (load(300), Plan::new(RunId::named("a"), Strategy::Raft));
+        let load = load(300);
+        let plan = Plan::new(RunId::named("a"), Strategy::Raft);
         for seed in 0..200 {
-            let mut random = StdRng::seed_from_u64(seed);
-            let [arrivals, _] = load.arrivals(random.random_range(10..=1000), 4, seed);
-            // Up to 10 of 200 buyers may be late or slow.
-            let (fault, affected) = (seed % 4, random.random_range(1..40));
+            let mut rng = StdRng::seed_from_u64(seed);
+            let [arrivals, _] = load.arrivals(rng.random_range(10..=1000), 4, seed);
+            let fault = FAULTS[seed as usize % FAULTS.len()];
+            let affected = rng.random_range(1..40);
             let records = (0..).zip(&arrivals).map(|(buyer, at)| {
                 let has = |kind| fault == kind && buyer < affected;
-                let late = if has(1) { random.random_range(11..200) } else { random.random_range(0..9) };
-                let took = if has(2) { random.random_range(501..5000) } else { random.random_range(1..500) };
-                let answer = Answer::parse(if has(3) { 503 } else { 201 }, false, Some(1), b"{}");
-                let [late, took] = [late, took].map(Duration::from_millis);
-                Record::new(&plan.burst_order(buyer), 0, *at + late, took, answer)
+                let lag = if has(Fault::Late) { rng.random_range(11..200) } else { rng.random_range(0..9) };
+                let latency =
+                    if has(Fault::Slow) { rng.random_range(501..5000) } else { rng.random_range(1..500) };
+                let status = if has(Fault::Unserved) { 503 } else { 201 };
+                let answer = Answer::parse(status, false, Some(1), b"{}");
+                let [lag, latency] = [lag, latency].map(Duration::from_millis);
+                Record::new(&plan.burst_order(buyer), 0, *at + lag, latency, answer)
             });
             let why = load.why_behind(&arrivals, &records.collect::<Vec<_>>());
+
+            // The limits apply to the p95, so up to 10 of 200 buyers may be late or slow.
             let expected = match fault {
-                1 if affected > 10 => Some("the load test could not keep up"),
-                2 if affected > 10 => Some("the shop could not keep up"),
-                3 => Some("the shop could not keep up"),
+                Fault::Late if affected > 10 => Some("the load test could not keep up"),
+                Fault::Slow if affected > 10 => Some("the shop could not keep up"),
+                Fault::Unserved => Some("the shop could not keep up"),
                 _ => None,
             };
             assert_eq!(why.as_deref().and_then(|why| why.split(':').next()), expected, "seed {seed}");
@@ -294,8 +340,10 @@ mod tests {
     fn the_low_rates_get_most_of_the_sales() {
         let [arrivals, _] = load(300).arrivals(1, seconds(1, false), 1);
         assert!(arrivals.len() as u32 / BUYERS * SEATS >= 2500);
-        let rounds = |is_quick| [1, 3, 10, 30, 100, 1000].map(|rate| seconds(rate, is_quick));
-        assert_eq!([rounds(false), rounds(true)], [[64, 36, 20, 11, 6, 5], [28, 16, 8, 5, 4, 4]]);
+        let [full_s, quick_s] =
+            [false, true].map(|is_quick| [1, 3, 10, 30, 100, 1000].map(|rate| seconds(rate, is_quick)));
+        assert_eq!(full_s, [64, 36, 20, 11, 6, 5]);
+        assert_eq!(quick_s, [28, 16, 8, 5, 4, 4]);
         assert_eq!(load(0).arrivals(1000, 4, 1)[0].len() as u32, BUYERS, "a slow shop still gets an event");
     }
 }

@@ -10,10 +10,16 @@
 /// With fewer overlaps, the estimate would be mostly noise.
 const OVERLAPS_MIN: usize = 10;
 
+/// The bisection stops at this precision.
+const PRECISION_MS: f64 = 0.001;
+
 /// One sale without a lock. Times are in milliseconds; `arrived` may use a different clock than the others.
 pub(super) struct Sale {
+    /// When the buyer was scheduled to send the request.
     pub(super) arrived: f64,
+    /// When the request entered the critical section.
     pub(super) entered: f64,
+    /// When it wrote the stock.
     pub(super) written: f64,
 }
 
@@ -21,15 +27,17 @@ pub(super) struct Sale {
 /// sections.
 pub(super) fn race_ms(sales: &[Sale]) -> Option<f64> {
     let entries = sorted(sales.iter().map(|sale| sale.entered));
-    let overlaps: usize = sales.iter().map(|sale| between(&entries, sale.entered, sale.written)).sum();
+    let overlaps: usize = sales.iter().map(|sale| count_between(&entries, sale.entered, sale.written)).sum();
     if overlaps < OVERLAPS_MIN {
         return None;
     }
+
     let arrivals = sorted(sales.iter().map(|sale| sale.arrived));
-    let pairs_within = |ms: f64| arrivals.iter().map(|&at| between(&arrivals, at, at + ms)).sum::<usize>();
+    let pairs_within =
+        |ms: f64| arrivals.iter().map(|&at| count_between(&arrivals, at, at + ms)).sum::<usize>();
     let mut too_short = 0.0;
     let mut long_enough = arrivals.last()? - arrivals.first()?;
-    while long_enough - too_short > 0.001 {
+    while long_enough - too_short > PRECISION_MS {
         let middle = f64::midpoint(too_short, long_enough);
         if pairs_within(middle) < overlaps {
             too_short = middle;
@@ -47,7 +55,7 @@ fn sorted(times: impl Iterator<Item = f64>) -> Vec<f64> {
 }
 
 /// Counts the values in `(from, to]`. `times` must be sorted.
-fn between(times: &[f64], from: f64, to: f64) -> usize {
+fn count_between(times: &[f64], from: f64, to: f64) -> usize {
     times.partition_point(|&at| at <= to).saturating_sub(times.partition_point(|&at| at <= from))
 }
 
@@ -61,9 +69,10 @@ mod tests {
     /// Returns the sales of one event, with 50 buyers per second. A queue lets them enter only at multiples
     /// of `queue_ms`.
     fn sales(section_ms: f64, queue_ms: f64) -> Vec<Sale> {
-        let mut random = StdRng::seed_from_u64(1);
-        let arrivals = sorted((0..5000).map(|_| random.random_range(0.0..100_000.0)));
+        let mut rng = StdRng::seed_from_u64(1);
+        let arrivals = sorted((0..5000).map(|_| rng.random_range(0.0..100_000.0)));
         let sale = |arrived: f64| {
+            // The tiny last term keeps the buyers of one batch in distinct, ascending order.
             let entered = (arrived / queue_ms).ceil() * queue_ms + arrived * 1e-9;
             Sale { arrived, entered, written: entered + section_ms }
         };
@@ -72,6 +81,8 @@ mod tests {
 
     /// Simulates unprotected read-modify-write sales. Returns the oversold tickets per seat.
     fn damage(sales: &[Sale]) -> f64 {
+        // Each sale writes the number of taken seats: one more than the last finished write that it could
+        // read.
         let mut taken: Vec<f64> = Vec::new();
         for sale in sales {
             let writes = sales.partition_point(|earlier| earlier.written <= sale.entered);
@@ -86,9 +97,11 @@ mod tests {
             let sales = sales(section_ms, queue_ms);
             let ms = race_ms(&sales).unwrap();
             assert!((ms / expected_ms - 1.0).abs() < 0.1, "{ms} ms, not {expected_ms}");
-            let by_rule = 50.0 * ms / 1000.0;
-            assert!((by_rule / damage(&sales) - 1.0).abs() < 0.1, "{by_rule}, not {}", damage(&sales));
+            let predicted = 50.0 * ms / 1000.0;
+            assert!((predicted / damage(&sales) - 1.0).abs() < 0.1, "{predicted}, not {}", damage(&sales));
         }
+
+        // Such short sections overlap too rarely for an estimate.
         assert_eq!(race_ms(&sales(0.001, 0.001)), None);
     }
 }

@@ -1,12 +1,18 @@
 //! Chart axes: their scales and ticks. Most start at 0 and end at a round number.
 
-/// More labels would touch each other on a phone.
+/// Maximum steps between the ticks of a linear axis. More labels would touch each other on a phone.
 const STEPS_MAX: f64 = 6.0;
 
+/// The smallest step on an axis with decimals, and its power of ten.
+const FRACTION_MIN: f64 = 0.001;
+const FRACTION_MIN_POWER: i32 = -3;
+
+/// Maps values to positions along one edge of a chart.
 pub(crate) struct Axis {
     /// What is measured, with its unit.
     pub(crate) label: &'static str,
     ticks: Vec<f64>,
+    /// The value at 100 % of the axis.
     end: f64,
     scale: Scale,
 }
@@ -28,13 +34,13 @@ impl Axis {
 
     /// Like [`Axis::new`], but small values get ticks with decimals.
     pub(crate) fn with_fractions(label: &'static str, values: impl IntoIterator<Item = f64>) -> Self {
-        Self::rounded(label, values.into_iter().fold(0.001, f64::max), -3)
+        Self::rounded(label, values.into_iter().fold(FRACTION_MIN, f64::max), FRACTION_MIN_POWER)
     }
 
     /// Returns an axis that ends at this value, and not at a tick.
     pub(crate) fn until(label: &'static str, end: f64) -> Self {
         let mut axis = Self::with_fractions(label, [end]);
-        let end = end.max(0.001);
+        let end = end.max(FRACTION_MIN);
         axis.ticks.retain(|tick| *tick <= end);
         Self { end, ..axis }
     }
@@ -52,17 +58,20 @@ impl Axis {
         Self { label, ticks, end: 10_f64.powi(last_power), scale: Scale::LogarithmicFromZero }
     }
 
+    /// Returns a linear axis that reaches `highest` in at most [`STEPS_MAX`] steps. It uses the smallest such
+    /// step of 1, 2 or 5 times a power of ten, from `10^lowest_power` upwards.
     fn rounded(label: &'static str, highest: f64, lowest_power: i32) -> Self {
         let mut steps =
             (lowest_power..12).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
         let step = steps.find(|step| highest / step <= STEPS_MAX).unwrap_or(highest);
+
         // Round, or 3 × 0.1 would be printed with 17 digits.
         let tick = |n| (f64::from(n) * step * 1000.0).round() / 1000.0;
         let last = (highest / step).ceil() as u32;
         Self { label, ticks: (0..=last).map(tick).collect(), end: tick(last), scale: Scale::Linear }
     }
 
-    /// Returns the position of a value, in percent of the axis.
+    /// Returns the position of a value, in percent of the axis, rounded to two decimals.
     pub(crate) fn percent(&self, value: f64) -> f64 {
         let share = match self.scale {
             Scale::Linear => value / self.end,
@@ -91,6 +100,7 @@ mod tests {
 
     #[test]
     fn the_axis_of_a_short_run_has_decimals_and_ends_with_the_run() {
+        // A tick is (value, position in percent).
         assert_eq!(Axis::until("", 0.4).ticks()[3], (0.3, 75.0));
         assert_eq!(Axis::until("", 35.0).ticks().last(), Some(&(30.0, 85.71)));
     }

@@ -7,10 +7,12 @@ use ticketing_types::{Strategy, plural};
 
 use super::axis::Axis;
 
+/// A chart of stacked bars, which `templates/charts.html` renders.
 pub(crate) struct Chart {
     pub(crate) title: &'static str,
+    /// Tells the reader what the chart includes and omits.
     pub(crate) note: String,
-    /// The names of the parts of a bar.
+    /// The name of each segment of a bar.
     pub(crate) legend: &'static [&'static str],
     pub(crate) axis: Axis,
     pub(crate) bars: Vec<Bar>,
@@ -19,25 +21,17 @@ pub(crate) struct Chart {
 /// A stacked bar: its name, segment values and caption.
 pub(crate) struct Bar {
     pub(crate) name: &'static str,
-    parts: Vec<f64>,
+    segments: Vec<f64>,
+    /// The caption.
     pub(crate) words: String,
     /// Whether the bar ends in an unbounded segment, for buyers who were never served.
     pub(crate) is_endless: bool,
 }
 
 impl Chart {
+    /// Charts how many tickets each strategy sold and oversold.
     pub(crate) fn sold(strategies: &[&StrategyReport]) -> Self {
-        let sold = |strategy: &&StrategyReport| {
-            let round = strategy.rounds.iter().max_by_key(|round| round.oversold)?;
-            let seats = plural(round.capacity, "seat");
-            let words = match round.oversold {
-                0 if strategy.verdict == StrategyVerdict::Unknown => "unknown".to_owned(),
-                0 => format!("{} of {seats}", round.sold),
-                over => format!("{} for {seats}: {over} too many", round.sold),
-            };
-            Some(bar(strategy, vec![(round.sold - round.oversold) as f64, round.oversold as f64], words))
-        };
-        let bars: Vec<_> = strategies.iter().filter_map(sold).collect();
+        let bars: Vec<_> = strategies.iter().copied().filter_map(sold_bar).collect();
         Self {
             title: "The last tickets: how many were sold",
             note: format!(
@@ -51,12 +45,15 @@ impl Chart {
         }
     }
 
+    /// Charts the time that a request spends queueing and locking. Has no bars if no shown strategy takes a
+    /// lock.
     pub(crate) fn lock_price(strategies: &[&StrategyReport]) -> Self {
-        let is_protected =
-            |it: &&StrategyReport| (it.name.takes_lock() || it.name.never_oversells()) && !has_oversold(it);
+        let is_protected = |strategy: &&StrategyReport| {
+            (strategy.name.takes_lock() || strategy.name.never_oversells()) && !has_oversold(strategy)
+        };
         let shown = strategies.iter().copied().filter(is_protected);
         let has_lock = shown.clone().any(|strategy| strategy.name.takes_lock());
-        let bars = if has_lock { shown.map(price).collect() } else { Vec::new() };
+        let bars = if has_lock { shown.map(lock_price_bar).collect() } else { Vec::new() };
         Self {
             title: "The cost of inventory's lock",
             note: "A purchase first waits in checkout's admission queue, with or without a lock. That wait \
@@ -75,6 +72,7 @@ impl Chart {
         let (shown, others): (Vec<&StrategyReport>, Vec<_>) = strategies
             .iter()
             .partition(|strategy| strategy.name.never_oversells() && !has_oversold(strategy));
+
         let mut note =
             "All buyers send at the same moment, so this includes their time in queues, and their retries."
                 .to_owned();
@@ -86,15 +84,19 @@ impl Chart {
                 names.join(", ")
             );
         }
-        if shown.iter().any(|it| it.name.is_optimistic()) {
-            let names: Vec<_> =
-                Strategy::ALL.iter().filter(|it| it.is_optimistic()).map(|it| it.name()).collect();
+        if shown.iter().any(|strategy| strategy.name.is_optimistic()) {
+            let names: Vec<_> = Strategy::ALL
+                .iter()
+                .filter(|strategy| strategy.is_optimistic())
+                .map(|strategy| strategy.name())
+                .collect();
             note += &format!(
                 " {} wait for no lock, but lose time when they retry a rejected write.",
                 names.join(" and ")
             );
         }
-        let bars: Vec<_> = shown.into_iter().map(latency).collect();
+
+        let bars: Vec<_> = shown.into_iter().map(latency_bar).collect();
         Self {
             title: "Time until a ticket or a rejection",
             note,
@@ -104,9 +106,9 @@ impl Chart {
         }
     }
 
-    /// Returns the width of each part, in percent.
+    /// Returns the width of each segment, in percent.
     pub(crate) fn widths(&self, bar: &Bar) -> Vec<f64> {
-        bar.parts.iter().map(|&part| self.axis.percent(part)).collect()
+        bar.segments.iter().map(|&segment| self.axis.percent(segment)).collect()
     }
 
     pub(crate) fn has_endless_bar(&self) -> bool {
@@ -120,45 +122,61 @@ fn has_oversold(strategy: &StrategyReport) -> bool {
 
 fn axis(label: &'static str, bars: &[Bar]) -> Axis {
     // An endless bar must look longer than all others.
-    let room = if bars.iter().any(|bar| bar.is_endless) { 1.2 } else { 1.0 };
-    Axis::new(label, bars.iter().map(|bar| bar.parts.iter().sum::<f64>() * room))
+    let headroom = if bars.iter().any(|bar| bar.is_endless) { 1.2 } else { 1.0 };
+    Axis::new(label, bars.iter().map(|bar| bar.segments.iter().sum::<f64>() * headroom))
 }
 
-fn bar(strategy: &StrategyReport, parts: Vec<f64>, words: String) -> Bar {
-    Bar { name: strategy.name.name(), parts, words, is_endless: false }
+fn bar(strategy: &StrategyReport, segments: Vec<f64>, caption: String) -> Bar {
+    Bar { name: strategy.name.name(), segments, words: caption, is_endless: false }
+}
+
+/// Builds a bar from the tickets with and without a seat in the worst round. `None` if no round ran.
+fn sold_bar(strategy: &StrategyReport) -> Option<Bar> {
+    let round = strategy.rounds.iter().max_by_key(|round| round.oversold)?;
+    let seats = plural(round.capacity, "seat");
+    let caption = match round.oversold {
+        0 if strategy.verdict == StrategyVerdict::Unknown => "unknown".to_owned(),
+        0 => format!("{} of {seats}", round.sold),
+        oversold => format!("{} for {seats}: {oversold} too many", round.sold),
+    };
+    let with_seat = round.sold - round.oversold;
+    Some(bar(strategy, vec![with_seat as f64, round.oversold as f64], caption))
 }
 
 /// Builds a bar from the admission wait, followed by the lock's wait, hold and release times.
-fn price(strategy: &StrategyReport) -> Bar {
+fn lock_price_bar(strategy: &StrategyReport) -> Bar {
     let queued_ms = strategy.medians.admission_wait_ms;
     let queued = queued_ms.map_or("unknown".to_owned(), |ms| format!("{ms:.1}"));
-    let mut parts = vec![queued_ms.unwrap_or(0.0)];
-    let words = match strategy.medians.lock_price {
+    let mut segments = vec![queued_ms.unwrap_or(0.0)];
+    let caption = match strategy.medians.lock_price {
         Some(LockPrice { waiting, holding, releasing }) => {
-            parts.extend([waiting, holding, releasing]);
+            segments.extend([waiting, holding, releasing]);
             format!("{queued} + {waiting:.1} + {holding:.1} + {releasing:.1} ms")
         }
         None if strategy.name.takes_lock() => format!("{queued} ms; the lock's part is unknown"),
         None => format!("{queued} ms; takes no lock"),
     };
-    bar(strategy, parts, words)
+    bar(strategy, segments, caption)
 }
 
 /// Builds a bar from latency percentiles over all buyers. Counting only served buyers would flatter a shop
 /// that rejects most of them.
-fn latency(strategy: &StrategyReport) -> Bar {
+fn latency_bar(strategy: &StrategyReport) -> Bar {
     let ServedWithin { p50, p95, p99 } = strategy.medians.served_within_ms;
-    let times = [p50, p95, p99];
-    let mut words = times.map(|time| time.map_or("never".to_owned(), |ms| format!("{ms:.0} ms"))).join(", ");
+    let percentiles = [p50, p95, p99];
+    let mut caption =
+        percentiles.map(|time| time.map_or("never".to_owned(), |ms| format!("{ms:.0} ms"))).join(", ");
     let unserved: i64 = strategy.rounds.iter().map(|round| round.unserved).sum();
     if unserved > 0 {
         let buyers: i64 = strategy.rounds.iter().map(|round| round.buyers).sum();
         let rounds = plural(strategy.rounds.len(), "round");
-        words += &format!("; {unserved} of {} not served in {rounds}", plural(buyers, "buyer"));
+        caption += &format!("; {unserved} of {} not served in {rounds}", plural(buyers, "buyer"));
     }
-    let ends: Vec<f64> = [0.0].into_iter().chain(times.into_iter().flatten()).collect();
-    let parts = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    Bar { is_endless: p99.is_none(), ..bar(strategy, parts, words) }
+
+    // Each segment spans from the previous percentile to its own.
+    let ends: Vec<f64> = [0.0].into_iter().chain(percentiles.into_iter().flatten()).collect();
+    let segments = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    Bar { is_endless: p99.is_none(), ..bar(strategy, segments, caption) }
 }
 
 #[cfg(test)]
@@ -170,16 +188,16 @@ mod tests {
     #[test]
     fn the_price_of_a_lock_begins_with_the_admission_queue() {
         let lock_price = Some(LockPrice { waiting: 2400.0, holding: 22.0, releasing: 1.5 });
-        for (name, admission_wait_ms, lock_price, total_ms, words) in [
+        for (name, admission_wait_ms, lock_price, total_ms, caption) in [
             (Strategy::Raft, Some(9000.0), lock_price, 11_423.5, "9000.0 + 2400.0 + 22.0 + 1.5 ms"),
             (Strategy::Raft, None, lock_price, 2423.5, "unknown + 2400.0 + 22.0 + 1.5 ms"),
             (Strategy::Raft, Some(300.0), None, 300.0, "300.0 ms; the lock's part is unknown"),
             (Strategy::Atomic, Some(300.0), None, 300.0, "300.0 ms; takes no lock"),
         ] {
             let medians = Medians { admission_wait_ms, lock_price, ..Medians::default() };
-            let bar = price(&StrategyReport { medians, ..StrategyReport::skipped(name, "") });
-            assert_eq!(bar.words, words);
-            assert_eq!(bar.parts.iter().sum::<f64>(), total_ms, "{words}");
+            let bar = lock_price_bar(&StrategyReport { medians, ..StrategyReport::skipped(name, "") });
+            assert_eq!(bar.words, caption);
+            assert_eq!(bar.segments.iter().sum::<f64>(), total_ms, "{caption}");
         }
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! Coordinates are percentages from the bottom left, so the page can stretch the lines without scaling the
 //! labels.
+//!
+//! In the SVG paths, `M` moves to a point, `L` draws a line to one, `H` and `V` draw horizontally and
+//! vertically, and `Z` closes an area.
 
 use buyers::failover::{Failover, SEATS};
 use ticketing_types::strategy::{Check, Isolation, Lock};
@@ -13,6 +16,7 @@ use crate::measurements::traffic::{Curve, Point};
 /// Maximum sales in a timeline chart. More would be too thin to see.
 pub(crate) const SALES_SHOWN: usize = 30;
 
+/// A line chart, which `templates/charts.html` renders.
 pub(crate) struct Plot {
     pub(crate) x: Axis,
     pub(crate) y: Axis,
@@ -23,67 +27,90 @@ pub(crate) struct Plot {
 }
 
 impl Plot {
-    pub(crate) fn of_failover(seen: &Failover) -> Self {
-        let moments =
-            [("cut", seen.cut, "leader partitioned"), ("elected", seen.elected, "new leader elected")];
-        let moments =
-            moments.into_iter().filter_map(|(class, leader, label)| Some((class, leader?.at_ms, label)));
-        let times =
-            seen.arrivals_ms.iter().chain(&seen.sales_ms).copied().chain(moments.clone().map(|it| it.1));
-        let x = Axis::new("seconds since the first buyer", times.map(|ms| ms / 1000.0));
-        let y = Axis::new("buyers and tickets so far", [seen.arrivals_ms.len() as f64]);
-        let at = |ms: f64| x.percent(ms / 1000.0);
-        let stairs = |times: &[f64]| {
-            let steps = times.iter().zip(1..).map(|(&ms, n)| format!("H{}V{}", at(ms), y.percent(n.into())));
-            format!("M0 0{}H100", steps.collect::<String>())
+    /// Plots cumulative arrivals and sales during a leader election, and shades the longest pause in sales.
+    pub(crate) fn of_failover(failover: &Failover) -> Self {
+        let mut marks_ms = Vec::new();
+        if let Some(cut) = failover.cut {
+            marks_ms.push(("cut", cut.at_ms, "leader partitioned"));
+        }
+        if let Some(elected) = failover.elected {
+            marks_ms.push(("elected", elected.at_ms, "new leader elected"));
+        }
+
+        let mark_times_ms = marks_ms.iter().map(|(_, at_ms, _)| at_ms);
+        let times_ms = failover.arrivals_ms.iter().chain(&failover.sales_ms).chain(mark_times_ms);
+        let x = Axis::new("seconds since the first buyer", times_ms.map(|ms| ms / 1000.0));
+        let y = Axis::new("buyers and tickets so far", [failover.arrivals_ms.len() as f64]);
+        let x_at = |ms: f64| x.percent(ms / 1000.0);
+        // Draws a line that rises by one at each of these times.
+        let step_line = |times_ms: &[f64]| {
+            let mut path = "M0 0".to_owned();
+            for (&ms, count) in times_ms.iter().zip(1..) {
+                path += &format!("H{}V{}", x_at(ms), y.percent(count.into()));
+            }
+            path + "H100"
         };
-        let pause = seen.longest_pause.map(|pause| {
-            ("pause", format!("M{} 0V100H{}V0Z", at(pause.from_ms), at(pause.from_ms + pause.length_ms)))
-        });
-        let seats = format!("M0 {}H100", y.percent(SEATS.into()));
-        let lines =
-            [("seats", seats), ("arrived", stairs(&seen.arrivals_ms)), ("good", stairs(&seen.sales_ms))];
-        let marks = moments.map(|(class, ms, label)| (class, at(ms), label)).collect();
-        Self { paths: pause.into_iter().chain(lines).collect(), marks, x, y }
+
+        let mut paths = Vec::new();
+        if let Some(pause) = failover.longest_pause {
+            let left = x_at(pause.from_ms);
+            let right = x_at(pause.from_ms + pause.length_ms);
+            paths.push(("pause", format!("M{left} 0V100H{right}V0Z")));
+        }
+        paths.push(("seats", format!("M0 {}H100", y.percent(SEATS.into()))));
+        paths.push(("arrived", step_line(&failover.arrivals_ms)));
+        paths.push(("good", step_line(&failover.sales_ms)));
+
+        let marks = marks_ms.into_iter().map(|(class, ms, label)| (class, x_at(ms), label)).collect();
+        Self { paths, marks, x, y }
     }
 
+    /// Plots each of the first sales as a horizontal line from its read of the stock to its write.
     pub(crate) fn of_timeline(timeline: &Timeline) -> Self {
         let sales = &timeline.sales[..timeline.sales.len().min(SALES_SHOWN)];
         let x = Axis::new("milliseconds since the first read", sales.iter().map(|sale| sale.written_ms));
         let y = Axis::new("number of the sale", [sales.len() as f64]);
-        let lines = sales.iter().zip(1..).map(|(sale, n)| {
-            let path = format!(
-                "M{} {}H{}",
-                x.percent(sale.read_ms),
-                y.percent(n.into()),
-                x.percent(sale.written_ms)
-            );
-            (if sale.collides { "bad" } else { "good" }, path)
-        });
-        Self { paths: lines.collect(), marks: Vec::new(), x, y }
+
+        let mut paths = Vec::new();
+        for (sale, number) in sales.iter().zip(1..) {
+            let left = x.percent(sale.read_ms);
+            let right = x.percent(sale.written_ms);
+            let height = y.percent(number.into());
+            let class = if sale.collides { "bad" } else { "good" };
+            paths.push((class, format!("M{left} {height}H{right}")));
+        }
+        Self { paths, marks: Vec::new(), x, y }
     }
 
+    /// Plots oversold tickets against the arrival rate, with and without the lock.
     pub(crate) fn of_traffic(curve: &Curve) -> Self {
         let x = Axis::logarithmic(
             "buyers per second for one event",
             &[1.0, 3.0, 10.0, 30.0, 100.0, 300.0, 1000.0],
         );
         let sides = curve.points.iter().flat_map(|point| [&point.none, &point.raft]);
-        let highest = sides.filter_map(|side| Some(side.too_many_per_1000?.between[1]));
-        let y = Axis::powers_of_ten("oversold tickets per 1,000 seats", highest);
-        let at = |point: &Point, too_many: f64| (x.percent(point.rate.into()), y.percent(too_many));
-        let ranges = curve.points.iter().flat_map(|point| {
-            let end = |n: usize| point.none.too_many_per_1000.map(|it| at(point, it.between[n]));
-            [end(0), end(1), None]
+        let upper_bounds = sides.filter_map(|side| Some(side.too_many_per_1000?.between[1]));
+        let y = Axis::powers_of_ten("oversold tickets per 1,000 seats", upper_bounds);
+        let locate = |point: &Point, too_many: f64| (x.percent(point.rate.into()), y.percent(too_many));
+
+        // Without the lock, each rate gets a vertical line that spans its confidence interval.
+        let error_bars = curve.points.iter().flat_map(|point| {
+            let bound = |index: usize| {
+                point.none.too_many_per_1000.map(|estimate| locate(point, estimate.between[index]))
+            };
+            [bound(0), bound(1), None]
         });
-        let mut paths = vec![("bad range", line(ranges))];
-        let (none, raft): (Vec<_>, Vec<_>) = curve.points.iter().map(|it| (&it.none, &it.raft)).unzip();
+        let mut paths = vec![("bad range", line(error_bars))];
+
+        // Each side gets a line through its estimates, and a dot on each of them.
+        let (none, raft): (Vec<_>, Vec<_>) =
+            curve.points.iter().map(|point| (&point.none, &point.raft)).unzip();
         for (class, class_of_dots, side) in [("good", "good dots", raft), ("bad", "bad dots", none)] {
             let positions = curve
                 .points
                 .iter()
                 .zip(side)
-                .map(|(point, side)| side.too_many_per_1000.map(|it| at(point, it.mean)));
+                .map(|(point, side)| side.too_many_per_1000.map(|estimate| locate(point, estimate.mean)));
             let dots = positions.clone().flat_map(|position| [position, None]);
             paths.extend([(class, line(positions)), (class_of_dots, line(dots))]);
         }
@@ -128,6 +155,7 @@ impl Timeline {
         }
     }
 
+    /// Counts the sales that used a stale stock value.
     pub(crate) fn collisions(&self) -> usize {
         self.sales.iter().filter(|sale| sale.collides).count()
     }

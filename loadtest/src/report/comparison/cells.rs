@@ -1,4 +1,6 @@
 //! Table cells shared by the details and the summary.
+//!
+//! A *side* is one variant of an experiment, such as one strategy.
 
 use buyers::StrategyReport;
 
@@ -7,8 +9,8 @@ use crate::evaluation::comparison::damage::range;
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";
 
-/// Formats the range of a service's rejected writes over a side's rounds.
-pub(super) fn refused(side: &StrategyReport, service: &str) -> String {
+/// Formats how many writes a service's write check refused, as a range over a side's rounds.
+pub(super) fn refused_writes(side: &StrategyReport, service: &str) -> String {
     // `None` if any round has no count for this service.
     let counts: Option<Vec<_>> = side.rounds.iter().map(|round| round.refused_writes.get(service)).collect();
     match counts {

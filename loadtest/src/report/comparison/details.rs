@@ -1,32 +1,38 @@
 //! Formats an experiment's detailed results for an 80-column terminal.
+//!
+//! Each table has one row per *side*: a variant of the experiment, such as one strategy.
 
 use buyers::stats::median;
 use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
 use service_kit::table_of_numbers;
 use ticketing_types::Strategy;
 
-use super::cells::refused;
+use super::cells::refused_writes;
 use crate::evaluation::comparison::damage::range;
 use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::ExperimentReport;
 use crate::report::wrap::wrap;
 
-/// A count column: its header and accessor.
-type Count = (&'static str, fn(&RoundReport) -> i64);
+/// A numeric column in the table of counts.
+struct CountColumn {
+    header: &'static str,
+    /// Whether the count comes from the audit of the shop's databases, and so can be unknown.
+    is_audited: bool,
+    read: fn(&RoundReport) -> i64,
+}
 
-/// How many of the leading `COUNTS` come from the audit.
-const AUDITED: usize = 3;
-
-const COUNTS: [Count; 6] = [
-    ("sold", |round| round.sold),
-    ("oversold", |round| round.oversold),
-    ("extra\ncharges", |round| {
-        round.double_charged + round.storm.as_ref().map_or(0, |storm| storm.double_charged)
-    }),
-    ("\"sold\nout\"", |round| round.sold_out),
-    ("503", |round| round.unavailable),
-    ("not\nserved", |round| round.unserved),
+const COUNT_COLUMNS: [CountColumn; 6] = [
+    CountColumn { header: "sold", is_audited: true, read: |round| round.sold },
+    CountColumn { header: "oversold", is_audited: true, read: |round| round.oversold },
+    CountColumn {
+        header: "extra\ncharges",
+        is_audited: true,
+        read: |round| round.double_charged + round.storm.as_ref().map_or(0, |storm| storm.double_charged),
+    },
+    CountColumn { header: "\"sold\nout\"", is_audited: false, read: |round| round.sold_out },
+    CountColumn { header: "503", is_audited: false, read: |round| round.unavailable },
+    CountColumn { header: "not\nserved", is_audited: false, read: |round| round.unserved },
 ];
 
 /// Returns the title of an experiment, what differs between its sides, and their results.
@@ -36,8 +42,8 @@ pub fn experiment(report: &ExperimentReport) -> String {
         Experiment::LastTickets => {
             table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
         }
-        Experiment::LostReply => counts("payment key", &sides),
-        _ => counts("lock", &sides),
+        Experiment::LostReply => counts_table("payment key", &sides),
+        _ => counts_table("lock", &sides),
     };
     if let Some((seconds, election)) = report.longest_pause_s().zip(report.election()) {
         results += &wrap(&format!("longest pause: {seconds:.1} s; {election}"), 2);
@@ -51,27 +57,46 @@ pub fn experiment(report: &ExperimentReport) -> String {
 /// Formats each strategy's counts, verdict reasons, throughput and timings.
 pub fn table(strategies: &[StrategyReport]) -> String {
     let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
-    format!("{}\n{}{}", counts("strategy", &sides), speeds(strategies), ratios(strategies))
+    format!(
+        "{}\n{}{}",
+        counts_table("strategy", &sides),
+        speed_table(strategies),
+        throughput_ratios(strategies)
+    )
 }
 
 /// Formats a sale's counts, throughput and timings.
 pub(crate) fn audit_of_sale(audit: &StrategyReport) -> String {
-    format!("{}\n{}", counts("strategy", &[(audit.name.name(), audit)]), speeds(std::slice::from_ref(audit)))
+    format!(
+        "{}\n{}",
+        counts_table("strategy", &[(audit.name.name(), audit)]),
+        speed_table(std::slice::from_ref(audit))
+    )
 }
 
-fn counts(setting: &str, sides: &[(&str, &StrategyReport)]) -> String {
-    let headers = ["verdict", setting].into_iter().chain(COUNTS.map(|(header, _)| header)).map(two_lines);
-    let mut table = table_of_numbers(headers, 2);
+/// Formats each named side's verdict and counts. Below the table follow the reasons of the sides that did not
+/// pass or left buyers unserved.
+fn counts_table(setting_header: &str, sides: &[(&str, &StrategyReport)]) -> String {
+    let text_headers = ["verdict", setting_header];
+    let count_headers = COUNT_COLUMNS.map(|column| column.header);
+    let headers = text_headers.into_iter().chain(count_headers).map(two_lines);
+    let mut table = table_of_numbers(headers, text_headers.len());
+
     let mut reasons = String::new();
     for (name, report) in sides {
         let mut row = vec![State::from(report.verdict).name().to_owned(), name.to_string()];
         if report.verdict != StrategyVerdict::Skipped {
             let is_counted = report.rounds.iter().all(RoundReport::is_counted);
-            row.extend(COUNTS.iter().enumerate().map(|(at, (_, of))| {
-                if at < AUDITED && !is_counted { "?".to_owned() } else { range(report.rounds.iter().map(of)) }
-            }));
+            for column in COUNT_COLUMNS {
+                if column.is_audited && !is_counted {
+                    row.push("?".to_owned());
+                } else {
+                    row.push(range(report.rounds.iter().map(column.read)));
+                }
+            }
         }
         table.add_row(row);
+
         if report.verdict != StrategyVerdict::Pass || report.rounds.iter().any(|round| round.unserved > 0) {
             reasons += &wrap(&format!("{name}: {}", report.reason), 2);
         }
@@ -84,7 +109,8 @@ fn two_lines(header: &str) -> String {
     if header.contains('\n') { header.to_owned() } else { format!("\n{header}") }
 }
 
-fn speeds(strategies: &[StrategyReport]) -> String {
+/// Formats each strategy's throughput and lock timings. "?" marks a lock timing that is unknown.
+fn speed_table(strategies: &[StrategyReport]) -> String {
     let headers = [
         "inventory's\nstrategy",
         "buyers\nserved/s",
@@ -97,9 +123,9 @@ fn speeds(strategies: &[StrategyReport]) -> String {
     ];
     let mut table = table_of_numbers(headers, 1);
     for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
-        let price = |of: fn(&LockPrice) -> f64| match &report.medians.lock_price {
+        let price = |part: fn(&LockPrice) -> f64| match &report.medians.lock_price {
             None if report.name.takes_lock() => "?".to_owned(),
-            price => milliseconds(price.as_ref().map(of)),
+            price => milliseconds(price.as_ref().map(part)),
         };
         let grants = report.rounds.iter().filter_map(|round| round.grants_per_sale.get("inventory"));
         let grants: Vec<f64> = grants.copied().collect();
@@ -107,7 +133,7 @@ fn speeds(strategies: &[StrategyReport]) -> String {
         table.add_row([
             report.name.name(),
             &format!("{:.0}", report.medians.purchases_per_s),
-            &refused(report, "inventory"),
+            &refused_writes(report, "inventory"),
             &grants,
             &milliseconds(report.medians.admission_wait_ms),
             &price(|price| price.waiting),
@@ -127,14 +153,18 @@ fn milliseconds(time: Option<f64>) -> String {
 }
 
 /// Compares `raft`'s throughput with the other strategies that never oversell.
-fn ratios(strategies: &[StrategyReport]) -> String {
+fn throughput_ratios(strategies: &[StrategyReport]) -> String {
     let speed = |report: &StrategyReport| report.medians.purchases_per_s;
-    let Some(raft) = strategies.iter().find(|r| r.name == Strategy::Raft && speed(r) > 0.0) else {
+    let Some(raft) = strategies.iter().find(|report| report.name == Strategy::Raft && speed(report) > 0.0)
+    else {
         return String::new();
     };
-    let others =
-        strategies.iter().filter(|r| r.name != raft.name && r.name.never_oversells() && speed(r) > 0.0);
-    let ratios: Vec<_> = others.map(|r| format!("{:.2} × {}", speed(raft) / speed(r), r.name)).collect();
+
+    let others = strategies
+        .iter()
+        .filter(|report| report.name != raft.name && report.name.never_oversells() && speed(report) > 0.0);
+    let ratios: Vec<_> =
+        others.map(|report| format!("{:.2} × {}", speed(raft) / speed(report), report.name)).collect();
     if ratios.is_empty() {
         return String::new();
     }
@@ -146,6 +176,7 @@ mod tests {
     use super::*;
     use crate::report::wrap::WIDTH;
 
+    /// Returns an untested strategy with wide numbers and a reason that needs wrapping.
     fn report(name: Strategy, purchases_per_s: f64) -> StrategyReport {
         let reason =
             "oversold in 10 of 10 rounds (median 900), and some more words that do not fit one line of text";
@@ -165,6 +196,7 @@ mod tests {
             it out";
         let strategies =
             [report(Strategy::RaftUnfenced, 12345.0), StrategyReport::skipped(Strategy::Raft, why)];
+
         let table = table(&strategies);
         assert!(table.lines().all(|line| line.chars().count() <= WIDTH), "{table}");
         assert!(table.contains("\nuntested  raft-unfenced     0 "), "{table}");

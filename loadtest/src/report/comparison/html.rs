@@ -15,12 +15,14 @@ use crate::report::charts::lines::{Plot, SALES_SHOWN};
 use crate::report::scoreboard::{self, Row};
 use crate::report::style::{class_of, sheet};
 
+/// The values that `templates/report.html` uses. The template also relies on this module's imports.
 #[derive(Template)]
 #[template(path = "report.html")]
 struct Page<'a> {
     comparison: &'a Comparison,
     conclusion: &'a Conclusion,
     scoreboard: Vec<Row>,
+    /// The verdict, already rendered as HTML.
     banner: String,
     /// In the order of the table.
     experiments: Vec<&'a ExperimentReport>,
@@ -31,10 +33,15 @@ struct Page<'a> {
     timelines: Vec<&'a Timeline>,
 }
 
+/// Renders the whole page.
 pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
-    let ran: Vec<_> = comparison.strategies.iter().filter(|strategy| !strategy.rounds.is_empty()).collect();
+    let measured_strategies: Vec<_> =
+        comparison.strategies.iter().filter(|strategy| !strategy.rounds.is_empty()).collect();
+
+    // Experiments about seats come first, then those about charges, and `traffic` last.
     let mut experiments: Vec<_> = comparison.experiments.iter().collect();
-    experiments.sort_by_key(|it| (it.name == Experiment::Traffic, !it.name.is_about_seats()));
+    experiments.sort_by_key(|report| (report.name == Experiment::Traffic, !report.name.is_about_seats()));
+
     let page = Page {
         comparison,
         conclusion,
@@ -43,9 +50,9 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
         // Each experiment has its own section, so the banner names only those that prevent a pass.
         banner: conclusion.html(|check| check.kind != Kind::Audit || check.verdict.is_problem()),
         summary: Summary::of(&comparison.experiments),
-        sold: Chart::sold(&ran),
-        lock_price: Chart::lock_price(&ran),
-        waiting: Chart::waiting(&ran),
+        sold: Chart::sold(&measured_strategies),
+        lock_price: Chart::lock_price(&measured_strategies),
+        waiting: Chart::waiting(&measured_strategies),
         timelines: comparison.timelines.iter().filter(|timeline| !timeline.sales.is_empty()).collect(),
     };
     page.to_string()
@@ -73,8 +80,11 @@ mod tests {
             strategies: Vec::new(),
             timelines: Vec::new(),
         };
+
         let page = page(&comparison, &Conclusion::incomplete(None, "<script>"));
         assert_eq!(page.matches("<script").count(), 0);
+
+        // The version, the settings and the reason each appear once.
         assert_eq!(page.matches("&#60;script").count(), 3);
     }
 }

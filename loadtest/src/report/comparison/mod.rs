@@ -42,22 +42,25 @@ pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
 /// possible.
 pub(crate) fn terminal_summary(
     comparison: &Comparison,
-    result: &Conclusion,
+    conclusion: &Conclusion,
     folder: &Path,
     has_details: bool,
     colors: Colors,
 ) -> String {
-    let [_, page] = files(folder);
+    let [_, html_file] = files(folder);
     let table = summary::colored_summary(&comparison.experiments, colors);
-    let rest = format!("Charts: {}\n{}", host_path(&page.path).display(), result.colored_text(colors));
-    let explanation = match &result.explanation {
+    let footer =
+        format!("Charts: {}\n{}", host_path(&html_file.path).display(), conclusion.colored_text(colors));
+
+    let explanation = match &conclusion.explanation {
         Some(explanation) if has_details => explanation.text(explanation.why.len(), &table, colors),
-        Some(explanation) => explanation.text_above(&rest, &table, colors),
+        Some(explanation) => explanation.text_above(&footer, &table, colors),
         None => table,
     };
-    explanation + &rest
+    explanation + &footer
 }
 
+/// Returns the JSON and the HTML report file in `folder`.
 pub(crate) fn files(folder: &Path) -> [ReportFile; 2] {
     let json = ReportFile::new(folder.join("report.json"), Format::Json);
     let page = ReportFile::new(folder.join("report.html"), Format::Html);
@@ -65,9 +68,10 @@ pub(crate) fn files(folder: &Path) -> [ReportFile; 2] {
 }
 
 /// Renders the contents of [`files`], in the same order.
-pub(crate) fn contents(comparison: &Comparison, result: &Conclusion) -> anyhow::Result<[String; 2]> {
-    let json = serde_json::to_string_pretty(&Report { result, comparison });
-    Ok([json.context("cannot write the report as JSON")?, html::page(comparison, result)])
+pub(crate) fn contents(comparison: &Comparison, conclusion: &Conclusion) -> anyhow::Result<[String; 2]> {
+    let report = Report { result: conclusion, comparison };
+    let json = serde_json::to_string_pretty(&report).context("cannot write the report as JSON")?;
+    Ok([json, html::page(comparison, conclusion)])
 }
 
 #[cfg(test)]

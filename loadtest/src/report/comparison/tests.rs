@@ -19,27 +19,31 @@ struct Problems {
     /// Response labels for unserved buyers.
     labels: Vec<&'static str>,
     /// Response labels that made served buyers retry.
-    retried: Vec<&'static str>,
+    retry_labels: Vec<&'static str>,
     /// The probability of each abnormal verdict, per side.
     chance: f64,
 }
 
-fn rounds(
-    random: &mut StdRng,
+/// Generates the only round of one side (variant) of an experiment, or none if that side is skipped.
+fn random_rounds(
+    rng: &mut StdRng,
     name: Experiment,
     setting: &str,
     plan: &Plan,
     problems: &Problems,
 ) -> Vec<RoundReport> {
-    let labels = if random.random_bool(0.25) { problems.labels.as_slice() } else { &[] };
-    let mut round = test_support::round(random, plan.buyers.into(), plan.capacity.into(), labels);
-    if random.random_bool(0.25) {
-        test_support::add_retries(random, &mut round, &problems.retried);
+    let labels = if rng.random_bool(0.25) { problems.labels.as_slice() } else { &[] };
+    let mut round = test_support::round(rng, plan.buyers.into(), plan.capacity.into(), labels);
+    if rng.random_bool(0.25) {
+        test_support::add_retries(rng, &mut round, &problems.retry_labels);
     }
     let check = |verdict| Invariant { verdict, detail: "3 purchases pending".to_owned() };
     round.checks.insert(judge::ELECTION.to_owned(), check(Verdict::Pass));
-    let [is_skipped, is_unknown, has_retries, is_broken] =
-        [(); 4].map(|()| random.random_bool(problems.chance));
+
+    let is_skipped = rng.random_bool(problems.chance);
+    let is_unknown = rng.random_bool(problems.chance);
+    let has_retries = rng.random_bool(problems.chance);
+    let is_broken = rng.random_bool(problems.chance);
     let is_unprotected = setting == name.unprotected();
     if is_skipped {
         return Vec::new();
@@ -48,17 +52,18 @@ fn rounds(
         round.verdict = StrategyVerdict::Unknown;
     } else if has_retries && name == Experiment::DeliveredTwice {
         round.checks.insert(judge::RETRIES.to_owned(), check(Verdict::Unknown));
-        (round.double_charged, round.charged_by_retries) = (6, 6);
+        round.double_charged = 6;
+        round.charged_by_retries = 6;
         round.verdict = StrategyVerdict::Unknown;
     } else if is_unprotected || is_broken {
         let damage = if name.is_about_seats() { &mut round.oversold } else { &mut round.double_charged };
-        *damage = random.random_range(1..plan.buyers).into();
+        *damage = rng.random_range(1..plan.buyers).into();
         round.verdict = if is_unprotected { StrategyVerdict::RaceReproduced } else { StrategyVerdict::Fail };
     }
     vec![round]
 }
 
-/// The round that holds a lock across an election. It has its own verdicts.
+/// Generates the round that holds a lock across an election. Of 25 seeds, one fails and one is inconclusive.
 fn held_lock_round(seed: u64) -> RoundReport {
     let (check, verdict, oversold) = match seed % 25 {
         0 => (Verdict::Fail, StrategyVerdict::Fail, 1),
@@ -70,19 +75,20 @@ fn held_lock_round(seed: u64) -> RoundReport {
     RoundReport { verdict, oversold, ..round }
 }
 
-fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
-    let random = &mut StdRng::seed_from_u64(seed);
+/// Generates results for the experiments that `args` selects.
+fn random_comparison(seed: u64, args: &CompareArgs) -> Comparison {
+    let rng = &mut StdRng::seed_from_u64(seed);
     let problems = Problems {
-        labels: test_support::labels(random),
-        retried: test_support::labels(random),
-        chance: [0.0, 0.04][random.random_range(0..2)],
+        labels: test_support::labels(rng),
+        retry_labels: test_support::labels(rng),
+        chance: [0.0, 0.04][rng.random_range(0..2)],
     };
     let mut experiments = Vec::new();
     for &name in &args.experiments {
         let sides = round_plans::sides(name, args).into_iter().map(|(setting, plan)| {
             let rounds = match (name, setting) {
                 (Experiment::LeaderFails, "raft-unfenced") => vec![held_lock_round(seed)],
-                _ => rounds(random, name, setting, &plan, &problems),
+                _ => random_rounds(rng, name, setting, &plan, &problems),
             };
             SideReport { setting, result: judge::strategy(plan.strategy, rounds) }
         });
@@ -98,39 +104,50 @@ fn comparison(seed: u64, args: &CompareArgs) -> Comparison {
             traffic: None,
         });
     }
-    Comparison { surroundings: test_support::surroundings(random), ..test_support::comparison(&experiments) }
+    Comparison { surroundings: test_support::surroundings(rng), ..test_support::comparison(&experiments) }
+}
+
+/// Sums the numbers in parentheses in a summary's "(buyers not served)" rows.
+fn unserved_in_table(summary: &str) -> i64 {
+    let rows = summary.lines().filter(|line| line.contains("(buyers not served)"));
+    let cells = rows.flat_map(|row| row.split(['(', ')']));
+    cells.filter_map(|cell| cell.parse::<i64>().ok()).sum()
 }
 
 #[test]
 fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
     let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
     let line = args.command_line().with_reports_in(&args.out);
-    let (mut smooth, mut shortened) = (0, 0);
+    let mut smooth = 0;
+    let mut shortened = 0;
     for seed in 0..300 {
-        let comparison = comparison(seed, &args);
+        let comparison = random_comparison(seed, &args);
         let conclusion = comparison.conclude(None, &line);
         let explanation = conclusion.explanation.as_ref().unwrap();
         let rounds: Vec<_> = comparison.experiments.iter().flat_map(ExperimentReport::rounds).collect();
         check_summary(&conclusion, &rounds, &comparison.surroundings);
-        let text = terminal_summary(&comparison, &conclusion, &args.out, false, Colors::Off);
-        let colored = terminal_summary(&comparison, &conclusion, &args.out, false, Colors::On);
+
+        // Colors change nothing but the escape codes.
+        let has_details = false;
+        let text = terminal_summary(&comparison, &conclusion, &args.out, has_details, Colors::Off);
+        let colored = terminal_summary(&comparison, &conclusion, &args.out, has_details, Colors::On);
         assert_eq!(console::strip_ansi_codes(&colored), text);
 
         // The table has the unserved buyers of each side.
-        let table_rows = text.lines().filter(|line| line.contains("(buyers not served)"));
-        let in_table =
-            table_rows.flat_map(|line| line.split(['(', ')'])).filter_map(|it| it.parse::<i64>().ok());
-        assert_eq!(in_table.sum::<i64>(), rounds.iter().map(|it| it.unserved).sum::<i64>(), "{text}");
+        let unserved: i64 = rounds.iter().map(|round| round.unserved).sum();
+        assert_eq!(unserved_in_table(&text), unserved, "{text}");
 
+        // The prose names failures, charges by retries, and experiments without a result.
         let has_failed = rounds.iter().any(|round| round.verdict == StrategyVerdict::Fail);
         assert_eq!(explanation.happened.contains("violated an invariant"), has_failed, "{text}");
-        let by_retries: i64 = rounds.iter().map(|it| it.charged_by_retries).sum();
+        let by_retries: i64 = rounds.iter().map(|round| round.charged_by_retries).sum();
         assert_eq!(
             count_before(&prose(explanation), " extra charges, which no lock"),
             by_retries.unsigned_abs()
         );
         for experiment in &comparison.experiments {
-            let lacks_result = |side| ["unknown", "untested", "skipped"].contains(&&*experiment.cell(side));
+            let lacks_result =
+                |side| ["unknown", "untested", "skipped"].contains(&experiment.cell(side).as_str());
             let has_gap = experiment.sides.iter().any(lacks_result);
             assert_eq!(conclusion.reason.contains(&experiment.scenario), has_gap, "{text}");
         }
@@ -140,16 +157,27 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
 
         // The scoreboard never hides a failure.
         let mut cards =
-            scoreboard::of_comparison(&comparison.experiments).into_iter().flat_map(|it| it.cards);
+            scoreboard::of_comparison(&comparison.experiments).into_iter().flat_map(|row| row.cards);
         assert_eq!(cards.any(|card| card.title.contains("invariant was violated")), has_failed, "{text}");
 
+        // The summary fits one screen, but never at the cost of a warning.
         let is_smooth =
             explanation.warnings.is_empty() && !has_failed && !conclusion.reason.contains("Not tested");
-        assert!(rows(&text) <= if is_smooth { 24 } else { 30 }, "seed {seed}:\n{text}");
-        assert!(explanation.warnings.iter().all(|it| text.contains(&crate::report::wrap(it, 0))), "{text}");
-        smooth += u32::from(is_smooth);
-        shortened += u32::from(text.contains("more note"));
+        let rows_max = if is_smooth { 24 } else { 30 };
+        assert!(rows(&text) <= rows_max, "seed {seed}:\n{text}");
+        assert!(
+            explanation.warnings.iter().all(|warning| text.contains(&crate::report::wrap(warning, 0))),
+            "{text}"
+        );
+        if is_smooth {
+            smooth += 1;
+        }
+        if text.contains("more note") {
+            shortened += 1;
+        }
     }
+
+    // The seeds cover both runs without problems and summaries that had to be shortened.
     assert!(smooth > 20, "{smooth} smooth, {shortened} shortened");
     assert!(shortened > 5, "{smooth} smooth, {shortened} shortened");
 }

@@ -1,4 +1,7 @@
 //! Formats the `traffic` experiment's table, with one row per rate, and its notes.
+//!
+//! The experiment measures overselling at several arrival rates, without a lock (`none`) and with the lock
+//! and its write check (`raft`).
 
 use service_kit::table_of_numbers;
 use ticketing_types::plural;
@@ -7,6 +10,8 @@ use crate::evaluation::caveats::list;
 use crate::evaluation::comparison::traffic_curve::amount;
 use crate::measurements::traffic::{BUYERS, Curve, Measured, Point};
 use crate::report::wrap::wrap;
+
+const NO_VALUE: &str = "–";
 
 impl Curve {
     /// Returns the table with its title, for a screen of 80 columns.
@@ -25,6 +30,7 @@ impl Curve {
         for point in &self.points {
             table.add_row(point.cells());
         }
+
         // Show only the first reason, because the others usually differ only in their numbers.
         let reason = match &self.reasons()[..] {
             [] => None,
@@ -37,6 +43,7 @@ impl Curve {
         format!("\n{TITLE}\n{}\n{notes}", table.trim_fmt())
     }
 
+    /// Describes how the experiment measures, for the HTML report.
     pub(crate) fn method(&self) -> String {
         format!(
             "Each event has {} seats, and {BUYERS} buyers who arrive at random times. All events together \
@@ -49,14 +56,15 @@ impl Curve {
 
     /// Says why cells are unknown.
     pub(crate) fn reasons(&self) -> Vec<String> {
-        let sides = self
-            .points
-            .iter()
-            .flat_map(|it| [(it.rate, "no lock", &it.none), (it.rate, "lock + check", &it.raft)]);
-        let note = |(rate, name, side): (_, _, &Measured)| {
-            side.unknown.as_ref().map(|why| format!("unknown ({rate} per second, {name}): {why}."))
-        };
-        sides.filter_map(note).collect()
+        let mut reasons = Vec::new();
+        for Point { rate, none, raft, .. } in &self.points {
+            for (name, side) in [("no lock", none), ("lock + check", raft)] {
+                if let Some(why) = &side.unknown {
+                    reasons.push(format!("unknown ({rate} per second, {name}): {why}."));
+                }
+            }
+        }
+        reasons
     }
 
     /// Says which rows are missing, and which ones understate the damage.
@@ -83,21 +91,38 @@ impl Point {
     /// Returns the row of the table.
     pub(crate) fn cells(&self) -> [String; 7] {
         let Self { rate, none, raft, .. } = self;
-        let too_many =
-            |side: &Measured| side.too_many_per_1000.map_or("unknown".to_owned(), |it| amount(it.mean));
-        let range = none.too_many_per_1000.map_or("–".to_owned(), |it| it.between.map(amount).join("–"));
-        let time =
-            |side: &Measured| if side.purchase_ms.is_some() { side.time() + " ms" } else { "–".to_owned() };
+        let confidence_interval = match none.too_many_per_1000 {
+            Some(estimate) => estimate.between.map(amount).join("–"),
+            None => NO_VALUE.to_owned(),
+        };
         // Subtract the rounded times, so that the difference matches the displayed values.
-        let tenths = |side: &Measured| side.time().parse::<f64>().ok();
-        let added =
-            tenths(raft).zip(tenths(none)).map_or("–".to_owned(), |(a, b)| format!("{:.1} ms", a - b));
-        [rate.to_string(), too_many(none), range, too_many(raft), time(none), time(raft), added]
+        let lock_overhead = match (raft.displayed_ms(), none.displayed_ms()) {
+            (Some(with_lock), Some(without_lock)) => format!("{:.1} ms", with_lock - without_lock),
+            _ => NO_VALUE.to_owned(),
+        };
+        [
+            rate.to_string(),
+            none.oversold_cell(),
+            confidence_interval,
+            raft.oversold_cell(),
+            none.latency_cell(),
+            raft.latency_cell(),
+            lock_overhead,
+        ]
     }
 }
 
 impl Measured {
-    fn time(&self) -> String {
-        self.purchase_ms.map(|ms| format!("{ms:.1}")).unwrap_or_default()
+    fn oversold_cell(&self) -> String {
+        self.too_many_per_1000.map_or("unknown".to_owned(), |estimate| amount(estimate.mean))
+    }
+
+    fn latency_cell(&self) -> String {
+        self.purchase_ms.map_or(NO_VALUE.to_owned(), |ms| format!("{ms:.1} ms"))
+    }
+
+    /// Returns the purchase latency, rounded exactly as in [`Self::latency_cell`].
+    fn displayed_ms(&self) -> Option<f64> {
+        format!("{:.1}", self.purchase_ms?).parse().ok()
     }
 }

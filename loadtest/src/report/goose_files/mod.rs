@@ -19,13 +19,14 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-pub(crate) use self::rates::Tables;
+pub(crate) use self::rates::TableCorrector;
 use super::reserved_files::{self, Format, ReportFile};
 use super::single_run::RunReport;
 use crate::drive_goose::runner;
 use crate::evaluation::conclusion::Conclusion;
 use crate::measurements::stats::RunStats;
 
+/// The name of goose's own JSON report in the temporary folder.
 const GOOSE_REPORT: &str = "goose.json";
 
 /// The reports that goose's options request.
@@ -34,6 +35,7 @@ pub(crate) struct GooseReports {
     pub(crate) files: Vec<ReportFile>,
     /// The temporary folder for goose's own files, if it writes any.
     folder: Option<TempDir>,
+    /// The statistics of the earlier run that `--baseline-file` names.
     pub(crate) baseline: Option<RunStats>,
 }
 
@@ -41,20 +43,24 @@ impl GooseReports {
     /// Validates the options, and redirects goose's reports to a temporary folder. Leaves existing reports
     /// untouched.
     pub(crate) async fn take_over(config: &mut GooseConfiguration) -> anyhow::Result<Self> {
-        let mut files = files(config)?;
+        let mut files = requested_files(config)?;
         let has_run_folder = run_folder::is_wanted(config);
         let saves_dashboard = config.dashboard && !config.no_metrics;
-        let baseline_file = config.baseline_file.as_deref().map(json_report);
+        let baseline_file = config.baseline_file.as_deref().map(resolve_baseline_path);
         let baseline = baseline_file
             .as_ref()
-            .and_then(|path| RunStats::of_report(&reserved_files::read_json(path).ok()?));
+            .and_then(|path| RunStats::from_report(&reserved_files::read_json(path).ok()?));
+
         if files.is_empty() && !has_run_folder && !saves_dashboard {
             // goose validates the baseline only when it writes a report, so do it here.
-            if let (Some(path), None) = (baseline_file, &baseline) {
+            if let Some(path) = baseline_file
+                && baseline.is_none()
+            {
                 bail!("--baseline-file {}: this is not the JSON report of a finished run", path.display());
             }
             return Ok(Self { baseline, ..Self::default() });
         }
+
         // In a container, the working directory (the report folder) may be the only writable one.
         let folder = tempfile::tempdir()
             .or_else(|_| tempfile::tempdir_in("."))
@@ -64,13 +70,15 @@ impl GooseReports {
 
         if has_run_folder && config.render_report.is_none() {
             run_folder::create(config)?;
-            files = self::files(config)?;
+            files = requested_files(config)?;
         }
         if let Some(baseline) = &baseline_file {
             for file in &mut files {
                 file.preserve_if_baseline(baseline);
             }
         }
+
+        // From here on, goose writes reports only to the temporary folder.
         config.report_file = vec![path(GOOSE_REPORT)];
         config.pdf_print_html = None;
         if saves_dashboard {
@@ -95,6 +103,7 @@ impl GooseReports {
         let goose_report = self.folder.as_ref().map(|folder| folder.path().join(GOOSE_REPORT));
         let mut report =
             goose_report.and_then(|path| reserved_files::read_json(&path).ok()).unwrap_or_default();
+
         if report.is_object() {
             rates::correct_json(&mut report, stats);
             restore_requests(&mut report, &stats.hosts);
@@ -109,34 +118,40 @@ impl GooseReports {
     /// Implements `--render-report`. The new files keep the original run's conclusion and date.
     pub(crate) async fn render_again(mut config: GooseConfiguration, source: &Path) -> anyhow::Result<()> {
         let report = reserved_files::read_json(source).unwrap_or_default();
-        let names_a_file = config.report_file.iter().any(|it| it != RUN_FOLDER);
+
+        // `RUN_FOLDER` is goose's placeholder for a flag that was given without a path.
+        let names_a_file = config.report_file.iter().any(|path| path != RUN_FOLDER);
         let conclusion = match Conclusion::deserialize(&report["result"]) {
             Ok(conclusion) if names_a_file => conclusion,
             // Leave it to goose: either the report has no conclusion, or goose will explain the usage error.
             _ => {
-                runner::run(config, idle()).await?;
+                runner::run(config, idle_scenario()).await?;
                 return Ok(());
             }
         };
+
         let reports = Self::take_over(&mut config).await?;
-        let contents = match RunStats::of_report(&report) {
+        let contents = match RunStats::from_report(&report) {
             Some(stats) => reports.contents(&report, &stats, &conclusion),
             None => vec![None; reports.files.len()],
         };
         reserved_files::write(&reports.files, &conclusion, contents)
     }
 
+    /// Renders one report for each of `self.files`. `json` is the JSON report, to which the conclusion is
+    /// added.
     fn contents(&self, json: &Value, stats: &RunStats, conclusion: &Conclusion) -> Vec<Option<String>> {
         // For a k6 script, goose's tables would add nothing, and their percentiles would differ from the
         // summary's.
         let is_script = stats.tickets.is_none() && json.get("figures").is_some();
         let tables = match GooseMetrics::deserialize(&json["raw_metrics"]) {
-            Ok(metrics) if !is_script => Some(Tables::of(&metrics, stats.seconds)),
+            Ok(metrics) if !is_script => Some(TableCorrector::format_all(&metrics, stats.seconds)),
             _ => None,
         };
         let baseline = self.baseline.as_ref();
         let notes = json["notes"].as_str();
         let report = RunReport { conclusion, stats, baseline, notes, tables };
+
         let contents = self.files.iter().map(|file| match file.format {
             Format::Html => report.html(),
             Format::Markdown => report.markdown(),
@@ -163,24 +178,28 @@ fn restore_requests(report: &mut Value, hosts: &[String]) {
 }
 
 /// Returns the requested report files. As in goose, the extension determines the format.
-fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
+fn requested_files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
     let mut files = Vec::new();
     for path in config.report_file.iter().filter(|path| *path != RUN_FOLDER) {
-        let gzipped = path.strip_suffix(".gz");
-        let format = match Path::new(gzipped.unwrap_or(path)).extension().and_then(|end| end.to_str()) {
+        let without_gz = path.strip_suffix(".gz");
+        let format = match Path::new(without_gz.unwrap_or(path))
+            .extension()
+            .and_then(|extension| extension.to_str())
+        {
             Some("html" | "htm") => Format::Html,
             Some("md") => Format::Markdown,
             Some("json") => Format::Json,
             _ => bail!("--report-file {path}: the file name must end with .html, .md or .json"),
         };
         let mut file = ReportFile::new(path, format);
-        if gzipped.is_some() {
+        if without_gz.is_some() {
             file.gzip = Some(config.compress.map_or_else(Compression::default, Compression::new));
         }
         files.push(file);
     }
-    let for_print = config.pdf_print_html.iter().filter(|path| !path.is_empty());
-    files.extend(for_print.map(|path| ReportFile::new(path, Format::Html)));
+
+    let print_paths = config.pdf_print_html.iter().filter(|path| !path.is_empty());
+    files.extend(print_paths.map(|path| ReportFile::new(path, Format::Html)));
     Ok(files)
 }
 
@@ -189,10 +208,10 @@ fn files(config: &GooseConfiguration) -> anyhow::Result<Vec<ReportFile>> {
 async fn check_options(
     config: &GooseConfiguration,
     has_run_folder: bool,
-    empty: &Path,
+    empty_folder: &Path,
 ) -> anyhow::Result<()> {
     ensure!(!config.no_metrics, "a report needs metrics: leave out --no-metrics");
-    let path = |name| empty.join(name).to_string_lossy().into_owned();
+    let path = |name| empty_folder.join(name).to_string_lossy().into_owned();
     let mut config = config.clone();
     config.report_file = vec![path("unused.md")];
     config.pdf_print_html = None;
@@ -204,20 +223,21 @@ async fn check_options(
         config.report_graph_data = false;
     }
     config.render_report = Some(path("missing.json"));
+
     let attack = GooseAttack::initialize_with_config(config).map_err(runner::explain)?;
-    match attack.register_scenario(idle()).execute().await {
+    match attack.register_scenario(idle_scenario()).execute().await {
         Err(GooseError::InvalidOption { option, .. }) if option == "--render-report" => Ok(()),
         result => result.map(drop).map_err(runner::explain),
     }
 }
 
 /// Returns a no-op scenario, because goose requires one even if it sends nothing.
-fn idle() -> Scenario {
+fn idle_scenario() -> Scenario {
     scenario!("idle").register_transaction(Transaction::new(Arc::new(|_| Box::pin(async { Ok(()) }))))
 }
 
 /// Returns the file that goose reads for `--baseline-file`, which can also name a folder.
-fn json_report(path: &str) -> PathBuf {
+fn resolve_baseline_path(path: &str) -> PathBuf {
     let in_folder = ["report.json", "report.json.gz"].map(|name| Path::new(path).join(name));
     in_folder.into_iter().find(|file| file.is_file()).unwrap_or_else(|| path.into())
 }

@@ -2,6 +2,8 @@
 //!
 //! goose would choose this folder without telling us its name. So we choose it by the same rules, and fill in
 //! the path for each report or log flag that has none.
+//!
+//! goose gives such a flag the placeholder value [`RUN_FOLDER`].
 
 use std::fs;
 use std::io::ErrorKind;
@@ -24,21 +26,23 @@ pub(super) fn is_wanted(config: &GooseConfiguration) -> bool {
     } = config;
     let logs = [goose_log, request_log, transaction_log, scenario_log, error_log, debug_log];
     let has_folder = config.output_dir.is_some() || logs.iter().any(|log| log.as_deref() == Some(RUN_FOLDER));
-    config.report_file.iter().any(|path| path == RUN_FOLDER)
-        || (config.dashboard && !config.no_metrics && has_folder)
+    let has_report_without_path = config.report_file.iter().any(|path| path == RUN_FOLDER);
+    let saves_dashboard = config.dashboard && !config.no_metrics;
+    has_report_without_path || (saves_dashboard && has_folder)
 }
 
 /// Creates the folder, and puts its paths into the options.
 pub(super) fn create(config: &mut GooseConfiguration) -> anyhow::Result<()> {
-    let by_time = || chrono::Local::now().format("goose-runs/%Y%m%d-%H%M%S").to_string();
-    let wanted = config.output_dir.take().filter(|name| !name.is_empty()).unwrap_or_else(by_time);
-    let folder =
-        first_free(Path::new(&wanted)).with_context(|| format!("cannot write reports to {wanted}"))?;
-    let gzipped = if config.compress.is_some() { ".gz" } else { "" };
-    let path = |name: &str, end: &str| format!("{}/{name}.{end}{gzipped}", folder.display());
+    let timestamped_name = || chrono::Local::now().format("goose-runs/%Y%m%d-%H%M%S").to_string();
+    let preferred = config.output_dir.take().filter(|name| !name.is_empty()).unwrap_or_else(timestamped_name);
+    let folder = create_unused_folder(Path::new(&preferred))
+        .with_context(|| format!("cannot write reports to {preferred}"))?;
+    let gz_suffix = if config.compress.is_some() { ".gz" } else { "" };
+    let path = |name: &str, extension: &str| format!("{}/{name}.{extension}{gz_suffix}", folder.display());
 
     config.report_file.retain(|path| path != RUN_FOLDER);
     config.report_file.extend([path("report", "json"), path("report", "html")]);
+
     for (log, name, format) in [
         (&mut config.goose_log, "goose", &Some(GooseLogFormat::Raw)),
         (&mut config.request_log, "requests", &config.request_format),
@@ -47,32 +51,38 @@ pub(super) fn create(config: &mut GooseConfiguration) -> anyhow::Result<()> {
         (&mut config.error_log, "errors", &config.error_format),
         (&mut config.debug_log, "debug", &config.debug_format),
     ] {
-        let end = match format {
+        let extension = match format {
             Some(GooseLogFormat::Csv) => "csv",
             Some(GooseLogFormat::Raw | GooseLogFormat::Pretty) => "log",
             Some(GooseLogFormat::Json) | None => "json",
         };
         if log.as_deref() == Some(RUN_FOLDER) {
-            *log = Some(path(name, end));
+            *log = Some(path(name, extension));
         }
     }
     Ok(())
 }
 
-/// Returns the first of `wanted`, `wanted-2`, `wanted-3` … that is new or empty.
-fn first_free(wanted: &Path) -> std::io::Result<PathBuf> {
-    if let Some(parent) = wanted.parent() {
+/// Returns the first of `preferred`, `wanted-2`, `wanted-3` … that is new or empty.
+fn create_unused_folder(preferred: &Path) -> std::io::Result<PathBuf> {
+    if let Some(parent) = preferred.parent() {
         fs::create_dir_all(parent)?;
     }
-    let mut folder = wanted.to_owned();
+
+    let mut folder = preferred.to_owned();
     for number in 2.. {
         match fs::create_dir(&folder) {
+            Ok(()) => break,
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
-            Err(_) if !fs::read_dir(&folder).is_ok_and(|mut files| files.next().is_none()) => {}
-            _ => break,
+            Err(_) => {
+                let is_empty = fs::read_dir(&folder).is_ok_and(|mut entries| entries.next().is_none());
+                if is_empty {
+                    break;
+                }
+            }
         }
-        let name = wanted.file_name().ok_or(ErrorKind::DirectoryNotEmpty)?;
-        folder = wanted.with_file_name(format!("{}-{number}", name.display()));
+        let name = preferred.file_name().ok_or(ErrorKind::DirectoryNotEmpty)?;
+        folder = preferred.with_file_name(format!("{}-{number}", name.display()));
     }
     Ok(folder)
 }

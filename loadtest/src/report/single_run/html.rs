@@ -4,25 +4,27 @@ use askama::Template;
 
 use super::RunReport;
 use crate::measurements::stats::{
-    Column, RequestStats, RunStats, StatusStats, TicketStats, count, rate, time,
+    Column, RequestStats, RunStats, STATUS_NO_RESPONSE, StatusStats, TicketStats, count, rate, time,
 };
 use crate::report::charts::over_time::{self, Chart};
 use crate::report::scoreboard::{self, Card};
 use crate::report::style::sheet;
 
+/// The columns of the request table, as `(header, accessor, formatter)`.
 const COLUMNS: [Column; 10] = [
-    ("requests", |it| Some(it.count as f64), count),
-    ("errors", |it| Some(it.errors as f64), count),
-    ("per second", |it| Some(it.per_s), rate),
-    ("mean", |it| it.ms.map(|ms| ms.avg), time),
-    ("min", |it| it.ms.map(|ms| ms.min), time),
-    ("median", |it| it.ms.map(|ms| ms.p50), time),
-    ("p90", |it| it.ms.map(|ms| ms.p90), time),
-    ("p95", |it| it.ms.map(|ms| ms.p95), time),
-    ("p99", |it| it.ms.map(|ms| ms.p99), time),
-    ("max", |it| it.ms.map(|ms| ms.max), time),
+    ("requests", |row| Some(row.count as f64), count),
+    ("errors", |row| Some(row.errors as f64), count),
+    ("per second", |row| Some(row.per_s), rate),
+    ("mean", |row| row.ms.map(|ms| ms.avg), time),
+    ("min", |row| row.ms.map(|ms| ms.min), time),
+    ("median", |row| row.ms.map(|ms| ms.p50), time),
+    ("p90", |row| row.ms.map(|ms| ms.p90), time),
+    ("p95", |row| row.ms.map(|ms| ms.p95), time),
+    ("p99", |row| row.ms.map(|ms| ms.p99), time),
+    ("max", |row| row.ms.map(|ms| ms.max), time),
 ];
 
+/// The values and methods that `templates/run.html` uses.
 #[derive(Template)]
 #[template(path = "run.html")]
 struct Page<'a> {
@@ -37,6 +39,7 @@ impl RunReport<'_> {
 }
 
 impl Page<'_> {
+    /// Returns the scoreboard's tiles. A k6 script has none.
     fn cards(&self) -> Vec<Card> {
         let tickets = self.stats.tickets.as_ref();
         tickets.map(|tickets| scoreboard::of_sale(tickets, self.report.conclusion)).unwrap_or_default()
@@ -57,16 +60,24 @@ impl Page<'_> {
         kinds.iter().chain(total)
     }
 
+    /// Whether a script used so many request names that the rest were merged into one row.
     fn has_merged_names(&self) -> bool {
         self.stats.kinds.iter().any(|kind| kind.name == "(other)")
     }
 
+    /// Lists a row's count per HTTP status, with mean latencies if there are several statuses.
     fn statuses(row: &RequestStats) -> String {
-        let status = |(status, StatusStats { count, avg_ms, .. }): (&u16, &StatusStats)| match status {
-            0 => format!("{count} × no response"),
-            status if row.statuses.len() == 1 => format!("{count} × {status}"),
-            status => format!("{count} × {status} (mean {})", time(*avg_ms)),
-        };
-        row.statuses.iter().map(status).collect::<Vec<_>>().join(", ")
+        let mut parts = Vec::new();
+        for (&status, StatusStats { count, avg_ms, .. }) in &row.statuses {
+            let part = if status == STATUS_NO_RESPONSE {
+                format!("{count} × no response")
+            } else if row.statuses.len() == 1 {
+                format!("{count} × {status}")
+            } else {
+                format!("{count} × {status} (mean {})", time(*avg_ms))
+            };
+            parts.push(part);
+        }
+        parts.join(", ")
     }
 }

@@ -5,25 +5,26 @@ use super::RunReport;
 use crate::measurements::stats::{Column, RequestStats, count, rate, time};
 use crate::report::conclusion::markdown_cell;
 
-const REQUESTS: [Column; 7] = [
-    ("# Requests", |it| Some(it.count as f64), count),
-    ("# Fails", |it| Some(it.errors as f64), count),
-    ("Average (ms)", |it| it.ms.map(|ms| ms.avg), time),
-    ("Min (ms)", |it| it.ms.map(|ms| ms.min), time),
-    ("Max (ms)", |it| it.ms.map(|ms| ms.max), time),
-    ("RPS", |it| Some(it.per_s), rate),
-    ("Failures/s", |it| Some(it.per_s * it.errors as f64 / it.count.max(1) as f64), rate),
+/// Each column is `(header, accessor, formatter)`.
+const REQUEST_COLUMNS: [Column; 7] = [
+    ("# Requests", |row| Some(row.count as f64), count),
+    ("# Fails", |row| Some(row.errors as f64), count),
+    ("Average (ms)", |row| row.ms.map(|ms| ms.avg), time),
+    ("Min (ms)", |row| row.ms.map(|ms| ms.min), time),
+    ("Max (ms)", |row| row.ms.map(|ms| ms.max), time),
+    ("RPS", |row| Some(row.per_s), rate),
+    ("Failures/s", |row| Some(row.per_s * row.errors as f64 / row.count.max(1) as f64), rate),
 ];
 
-const TIMES: [Column; 8] = [
-    ("50%ile (ms)", |it| it.ms.map(|ms| ms.p50), time),
-    ("60%ile (ms)", |it| it.ms.map(|ms| ms.p60), time),
-    ("70%ile (ms)", |it| it.ms.map(|ms| ms.p70), time),
-    ("80%ile (ms)", |it| it.ms.map(|ms| ms.p80), time),
-    ("90%ile (ms)", |it| it.ms.map(|ms| ms.p90), time),
-    ("95%ile (ms)", |it| it.ms.map(|ms| ms.p95), time),
-    ("99%ile (ms)", |it| it.ms.map(|ms| ms.p99), time),
-    ("100%ile (ms)", |it| it.ms.map(|ms| ms.max), time),
+const PERCENTILE_COLUMNS: [Column; 8] = [
+    ("50%ile (ms)", |row| row.ms.map(|ms| ms.p50), time),
+    ("60%ile (ms)", |row| row.ms.map(|ms| ms.p60), time),
+    ("70%ile (ms)", |row| row.ms.map(|ms| ms.p70), time),
+    ("80%ile (ms)", |row| row.ms.map(|ms| ms.p80), time),
+    ("90%ile (ms)", |row| row.ms.map(|ms| ms.p90), time),
+    ("95%ile (ms)", |row| row.ms.map(|ms| ms.p95), time),
+    ("99%ile (ms)", |row| row.ms.map(|ms| ms.p99), time),
+    ("100%ile (ms)", |row| row.ms.map(|ms| ms.max), time),
 ];
 
 impl RunReport<'_> {
@@ -34,32 +35,18 @@ impl RunReport<'_> {
             text += &format!("\nNotes: {}\n", markdown_cell(notes));
         }
         text += "\n## Summary\n\n";
-        text += &items(&self.lines());
+        text += &bullet_list(&self.lines());
         text += &format!("\n{}\n", markdown_cell(&stats.settings));
         let changes = self.changes();
         if !changes.is_empty() {
-            text += &format!("\n## Since the baseline\n\n{}", items(&changes));
+            text += &format!("\n## Since the baseline\n\n{}", bullet_list(&changes));
             text.extend(self.why_times_are_not_compared().map(|why| format!("\n{why}\n")));
         }
 
-        text += &self.numbers("Request Metrics", &REQUESTS);
-        text += &self.numbers("Response Time Metrics", &TIMES);
-        let statuses = stats.kinds.iter().flat_map(|kind| {
-            kind.statuses.iter().map(move |(status, it)| {
-                let avg = time(it.avg_ms);
-                let min = time(it.min_ms);
-                let max = time(it.max_ms);
-                (kind, vec![status.to_string(), it.count.to_string(), avg, min, max])
-            })
-        });
-        text +=
-            &table("Status Code Metrics", &["Status", "#", "Average (ms)", "Min (ms)", "Max (ms)"], statuses);
-        let errors = stats.kinds.iter().flat_map(|kind| {
-            kind.causes
-                .iter()
-                .map(move |(cause, count)| (kind, vec![count.to_string(), markdown_cell(cause)]))
-        });
-        text += &table("Error Metrics", &["#", "Error"], errors);
+        text += &self.metrics_table("Request Metrics", &REQUEST_COLUMNS);
+        text += &self.metrics_table("Response Time Metrics", &PERCENTILE_COLUMNS);
+        text += &self.status_table();
+        text += &self.error_table();
         if let Some(tables) = &self.tables {
             // An indented code block needs no escaping.
             text += "\n## The tables of goose\n";
@@ -68,39 +55,61 @@ impl RunReport<'_> {
         text
     }
 
-    fn numbers(&self, title: &str, columns: &[Column]) -> String {
-        let rows =
-            self.stats.kinds.iter().chain([&self.stats.total]).filter(|row| row.count > 0).map(|row| {
-                let cells = columns.iter().map(|column| match self.cell(row, column) {
-                    (value, Some(change)) => format!("{value} ({change})"),
-                    (value, None) => value,
-                });
-                (row, cells.collect())
+    /// Renders `columns` for each request kind and the total, with changes since the baseline in parentheses.
+    fn metrics_table(&self, title: &str, columns: &[Column]) -> String {
+        let kinds_and_total = self.stats.kinds.iter().chain([&self.stats.total]);
+        let mut rows = Vec::new();
+        for kind in kinds_and_total.filter(|kind| kind.count > 0) {
+            let cells = columns.iter().map(|column| match self.cell(kind, column) {
+                (value, Some(change)) => format!("{value} ({change})"),
+                (value, None) => value,
             });
-        table(title, &columns.iter().map(|column| column.0).collect::<Vec<_>>(), rows)
+            rows.push(table_row(kind, &cells.collect::<Vec<_>>()));
+        }
+        let headers: Vec<_> = columns.iter().map(|(header, ..)| *header).collect();
+        table(title, &headers, &rows)
+    }
+
+    fn status_table(&self) -> String {
+        let mut rows = Vec::new();
+        for kind in &self.stats.kinds {
+            for (status, stats) in &kind.statuses {
+                let [avg, min, max] = [stats.avg_ms, stats.min_ms, stats.max_ms].map(time);
+                rows.push(table_row(kind, &[status.to_string(), stats.count.to_string(), avg, min, max]));
+            }
+        }
+        table("Status Code Metrics", &["Status", "#", "Average (ms)", "Min (ms)", "Max (ms)"], &rows)
+    }
+
+    fn error_table(&self) -> String {
+        let mut rows = Vec::new();
+        for kind in &self.stats.kinds {
+            for (cause, count) in &kind.causes {
+                rows.push(table_row(kind, &[count.to_string(), markdown_cell(cause)]));
+            }
+        }
+        table("Error Metrics", &["#", "Error"], &rows)
     }
 }
 
-fn items(lines: &[(&str, String)]) -> String {
+fn bullet_list(lines: &[(&str, String)]) -> String {
     lines.iter().map(|(name, line)| format!("- {name}: {}\n", markdown_cell(line))).collect()
 }
 
 /// Renders a titled table, or an empty string if there are no rows.
-fn table<'a>(
-    title: &str,
-    headers: &[&str],
-    rows: impl Iterator<Item = (&'a RequestStats, Vec<String>)>,
-) -> String {
-    let rows = rows.map(|(kind, cells)| {
-        let is_total_row = kind.method.is_empty();
-        let name = if is_total_row { "Aggregated".to_owned() } else { markdown_cell(&kind.name) };
-        format!("| {} | {name} | {} |\n", markdown_cell(&kind.method), cells.join(" | "))
-    });
-    let rows: String = rows.collect();
+fn table(title: &str, headers: &[&str], rows: &[String]) -> String {
     if rows.is_empty() {
-        return rows;
+        return String::new();
     }
-    let lines = " ---: |".repeat(headers.len());
+    let rows = rows.concat();
+    let alignments = " ---: |".repeat(headers.len());
     let headers = headers.join(" | ");
-    format!("\n## {title}\n\n| Method | Name | {headers} |\n| --- | --- |{lines}\n{rows}")
+    format!("\n## {title}\n\n| Method | Name | {headers} |\n| --- | --- |{alignments}\n{rows}")
+}
+
+/// Renders a row that starts with the request's method and name.
+fn table_row(kind: &RequestStats, cells: &[String]) -> String {
+    let is_total_row = kind.method.is_empty();
+    let name = if is_total_row { "Aggregated".to_owned() } else { markdown_cell(&kind.name) };
+    format!("| {} | {name} | {} |\n", markdown_cell(&kind.method), cells.join(" | "))
 }

@@ -7,15 +7,16 @@ use crate::evaluation::conclusion::Conclusion;
 use crate::measurements::stats::{Column, RequestStats, RunStats};
 
 /// Headers of the rate columns, in HTML and Markdown.
-const RATES: [&str; 3] = ["per second", "RPS", "Failures/s"];
+const RATE_HEADERS: [&str; 3] = ["per second", "RPS", "Failures/s"];
 /// Headers of the count columns. All remaining columns are latencies.
-const COUNTS: [&str; 4] = ["requests", "errors", "# Requests", "# Fails"];
+const COUNT_HEADERS: [&str; 4] = ["requests", "errors", "# Requests", "# Fails"];
 
 pub(crate) struct RunReport<'a> {
     pub(crate) conclusion: &'a Conclusion,
     pub(crate) stats: &'a RunStats,
     /// An earlier run. The tables show the changes since then.
     pub(crate) baseline: Option<&'a RunStats>,
+    /// The user's text from goose's `--notes`.
     pub(crate) notes: Option<&'a str>,
     /// goose's tables, as text.
     pub(crate) tables: Option<String>,
@@ -39,27 +40,30 @@ impl RunReport<'_> {
         self.baseline.map(|baseline| self.stats.changes_since(baseline)).unwrap_or_default()
     }
 
+    /// Returns a note for the reader if there is a baseline whose overall latencies are not comparable.
     pub(super) fn why_times_are_not_compared(&self) -> Option<&'static str> {
         let why = "Overall response times are not compared, because a different share of the baseline's \
             responses were tickets.";
         (!self.stats.has_same_mix_as(self.baseline?)).then_some(why)
     }
 
-    /// Returns a value, and its change since the baseline.
-    pub(super) fn cell(&self, row: &RequestStats, (header, of, write): &Column) -> (String, Option<String>) {
+    /// Formats a table cell: its value, and its change since the baseline if the two are comparable.
+    pub(super) fn cell(&self, row: &RequestStats, column: &Column) -> (String, Option<String>) {
+        let (header, read_value, format_value) = column;
         let before = self.baseline.and_then(|baseline| baseline.requests(&row.method, &row.name));
-        let is_comparable = if RATES.contains(header) {
+        let is_comparable = if RATE_HEADERS.contains(header) {
             self.baseline.is_some_and(RunStats::has_exact_rates)
         } else {
-            COUNTS.contains(header) || self.why_times_are_not_compared().is_none()
+            COUNT_HEADERS.contains(header) || self.why_times_are_not_compared().is_none()
         };
-        let change = match (of(row), before.and_then(of)) {
+
+        let change = match (read_value(row), before.and_then(read_value)) {
             (Some(now), Some(before)) if is_comparable => {
                 let sign = if now < before { '-' } else { '+' };
-                Some(format!("{sign}{}", write((now - before).abs())))
+                Some(format!("{sign}{}", format_value((now - before).abs())))
             }
             _ => None,
         };
-        (of(row).map_or("–".to_owned(), write), change)
+        (read_value(row).map_or("–".to_owned(), format_value), change)
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn explanation(runs: &[RunVerdict], caveats: &Caveats, command_line: 
 
     let command_line = command_line.for_same_shop().with_switch("quick").in_new_folder("experiments");
     let next = SuggestedCommand::new("To see which protection prevents which damage", &command_line);
-    Explanation::new(sentences.join(" "), caveats, causes, caveats.next(None, Some(next)))
+    Explanation::new(sentences.join(" "), caveats, causes, caveats.choose_suggestion(None, Some(next)))
 }
 
 /// Collects the runs' caveats. Buyers are not counted, because only the script knows which requests belong to

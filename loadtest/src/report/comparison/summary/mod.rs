@@ -1,10 +1,13 @@
 //! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock
 //! and its check. `evaluation/comparison/damage.rs` decides what each cell says.
+//!
+//! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment, and fills one
+//! cell.
 
 use comfy_table::ContentArrangement;
 use service_kit::table_of_numbers;
 
-use super::cells::{NOT_RUN, refused};
+use super::cells::{NOT_RUN, refused_writes};
 use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
@@ -23,6 +26,7 @@ pub(super) struct Summary {
     pub(super) notes: Vec<String>,
 }
 
+/// One scenario's cells, shared by the terminal and the HTML report.
 pub(super) struct Row {
     pub(super) label: String,
     pub(super) service: &'static str,
@@ -34,39 +38,27 @@ pub(super) struct Row {
     pub(super) unserved: Option<[String; 3]>,
 }
 
+/// Whether the terminal table names each row's service.
+#[derive(PartialEq)]
+enum ServiceColumn {
+    Shown,
+    Hidden,
+}
+
 impl Summary {
     pub(super) fn of(experiments: &[ExperimentReport]) -> Self {
         let mut seat_rows = Vec::new();
         let mut charge_rows = Vec::new();
         let mut notes = Vec::new();
         // The experiment `traffic` has its own table.
-        let experiments: Vec<_> = experiments.iter().filter(|it| it.traffic.is_none()).collect();
-        for experiment in &experiments {
+        for experiment in experiments.iter().filter(|experiment| experiment.traffic.is_none()) {
             let group = if experiment.name.is_about_seats() { &mut seat_rows } else { &mut charge_rows };
-            for (label, sides) in experiment.rows() {
-                let side = |column| sides.iter().find(|side| experiment.protection(side) == column);
-                if COLUMNS.iter().any(|&column| side(column).is_some()) {
-                    let service = experiment.name.service();
-                    let unserved = COLUMNS.map(|column| side(column).map(SideReport::unserved));
-                    let has_unserved = unserved.iter().any(|count| *count > Some(0));
-                    let unserved = unserved.map(|count| count.map_or(NOT_RUN.into(), |n| format!("({n})")));
-                    group.push(Row {
-                        unserved: has_unserved.then_some(unserved),
-                        label: label.clone(),
-                        service,
-                        damage: COLUMNS
-                            .map(|column| side(column).map_or(NOT_RUN.into(), |side| experiment.cell(side))),
-                        refused: side("raft").map_or(NOT_RUN.into(), |side| refused(&side.result, service)),
-                    });
-                }
-                let others = sides.iter().filter(|side| !COLUMNS.contains(&experiment.protection(side)));
-                let others: Vec<_> = others.map(|side| experiment.describe_side(side)).collect();
-                if !others.is_empty() {
-                    let damage = if experiment.name.is_about_seats() { "Oversold" } else { "Extra charges" };
-                    notes.push(format!("{damage} when {label}: {}.", others.join(", ")));
-                }
+            for (label, sides) in experiment.sides_by_row() {
+                group.extend(experiment.row(&label, sides));
+                notes.extend(experiment.note(&label, sides));
             }
         }
+
         let mut groups = vec![("seats oversold", seat_rows), ("extra charges on cards", charge_rows)];
         groups.retain(|(_, rows)| !rows.is_empty());
         Self { groups, notes }
@@ -86,10 +78,11 @@ pub(super) fn colored_summary(experiments: &[ExperimentReport], colors: Colors) 
     if groups.is_empty() {
         return curves + &notes;
     }
-    let mut table = table_of(&groups, true);
+
+    let mut table = format_table(&groups, ServiceColumn::Shown);
     if table.lines().any(|line| line.chars().count() > WIDTH) {
         // Drop the service column to make space for words such as "untested".
-        table = table_of(&groups, false);
+        table = format_table(&groups, ServiceColumn::Hidden);
     }
     let table: String = table.lines().map(|line| color_damage(line, colors) + "\n").collect();
     format!("{curves}\n{table}{notes}")
@@ -97,6 +90,7 @@ pub(super) fn colored_summary(experiments: &[ExperimentReport], colors: Colors) 
 
 /// Colors a line's damage cells after the layout, which would count escape codes as text.
 fn color_damage(line: &str, colors: Colors) -> String {
+    // At least two spaces separate the cells, and the experiments' rows are indented.
     let mut pieces: Vec<_> = line.split("  ").map(str::to_owned).collect();
     let mut cells: Vec<_> = pieces.iter_mut().filter(|piece| !piece.is_empty()).collect();
     if line.starts_with(' ')
@@ -117,25 +111,28 @@ fn color_damage(line: &str, colors: Colors) -> String {
     pieces.join("  ")
 }
 
-fn table_of(groups: &[(&str, Vec<Row>)], has_services: bool) -> String {
-    let line = |label: &str, service: &str, numbers: &[String]| {
+fn format_table(groups: &[(&str, Vec<Row>)], service_column: ServiceColumn) -> String {
+    let has_services = service_column == ServiceColumn::Shown;
+    let text_columns = if has_services { 2 } else { 1 };
+    let row_cells = |label: &str, service: &str, numbers: &[String]| {
         let words = [label].into_iter().chain(has_services.then_some(service));
         words.map(str::to_owned).chain(numbers.iter().cloned()).collect::<Vec<_>>()
     };
+
     let headers = ["no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"].map(str::to_owned);
-    let mut table =
-        table_of_numbers(line("\nexperiment", "\nservice", &headers), 1 + usize::from(has_services));
+    let mut table = table_of_numbers(row_cells("\nexperiment", "\nservice", &headers), text_columns);
     if !has_services {
         // The padding of the last column is not printed.
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
     }
+
     for (damage, rows) in groups {
         table.add_row([format!("{damage}:")]);
         for Row { label, service, damage, refused, unserved } in rows {
             let numbers = [damage.as_slice(), std::slice::from_ref(refused)].concat();
-            table.add_row(line(&format!("  {label}"), service, &numbers));
+            table.add_row(row_cells(&format!("  {label}"), service, &numbers));
             if let Some(unserved) = unserved {
-                table.add_row(line("    (buyers not served)", "", unserved));
+                table.add_row(row_cells("    (buyers not served)", "", unserved));
             }
         }
     }
@@ -145,14 +142,46 @@ fn table_of(groups: &[(&str, Vec<Row>)], has_services: bool) -> String {
 impl ExperimentReport {
     /// Returns each row's label and sides. The `lost-reply` sides use the same lock, and thus the same
     /// column, so each gets its own row.
-    fn rows(&self) -> Vec<(String, &[SideReport])> {
+    fn sides_by_row(&self) -> Vec<(String, &[SideReport])> {
         if self.name != Experiment::LostReply {
             return vec![(self.scenario.clone(), &self.sides)];
         }
-        self.sides
-            .chunks(1)
-            .map(|side| (format!("{}, {} keys", self.scenario, side[0].setting), side))
-            .collect()
+        let label = |side: &SideReport| format!("{}, {} keys", self.scenario, side.setting);
+        self.sides.iter().map(|side| (label(side), std::slice::from_ref(side))).collect()
+    }
+
+    /// Builds the table row for `sides`, unless none of them has a column.
+    fn row(&self, label: &str, sides: &[SideReport]) -> Option<Row> {
+        let side_in = |column| sides.iter().find(|side| self.protection(side) == column);
+        let columns = COLUMNS.map(side_in);
+        if columns.iter().all(Option::is_none) {
+            return None;
+        }
+
+        let service = self.name.service();
+        let damage = columns.map(|side| side.map_or(NOT_RUN.into(), |side| self.cell(side)));
+        let refused = side_in("raft").map_or(NOT_RUN.into(), |side| refused_writes(&side.result, service));
+        let has_unserved = columns.iter().flatten().any(|side| side.unserved() > 0);
+        let unserved =
+            columns.map(|side| side.map_or(NOT_RUN.into(), |side| format!("({})", side.unserved())));
+        Some(Row {
+            label: label.to_owned(),
+            service,
+            damage,
+            refused,
+            unserved: has_unserved.then_some(unserved),
+        })
+    }
+
+    /// Lists the results of those `sides` that have no column, if there are any.
+    fn note(&self, label: &str, sides: &[SideReport]) -> Option<String> {
+        let without_column = sides.iter().filter(|side| !COLUMNS.contains(&self.protection(side)));
+        let results: Vec<_> = without_column.map(|side| self.describe_side(side)).collect();
+        if results.is_empty() {
+            return None;
+        }
+        let damage = if self.name.is_about_seats() { "Oversold" } else { "Extra charges" };
+        Some(format!("{damage} when {label}: {}.", results.join(", ")))
     }
 
     /// Describes a side that has no column.
@@ -166,15 +195,12 @@ impl ExperimentReport {
 
     /// Returns the strategy of the service that this experiment tests.
     fn protection(&self, side: &SideReport) -> &'static str {
-        match self.name {
-            Experiment::LostReply => side
-                .result
-                .rounds
-                .first()
-                .and_then(|round| round.charge_strategy)
-                .map_or("raft", |it| it.name()),
-            _ => side.setting,
+        if self.name != Experiment::LostReply {
+            return side.setting;
         }
+        // These sides differ in their payment key, so only their rounds know billing's strategy.
+        let strategy = side.result.rounds.first().and_then(|round| round.charge_strategy);
+        strategy.map_or("raft", |strategy| strategy.name())
     }
 }
 

@@ -1,4 +1,7 @@
 //! Checks that table cells, findings and thresholds claim no more than the rounds showed.
+//!
+//! The tests build reports by hand. A *side* is one variant of an experiment, such as `none` (no lock), and
+//! its *damage* is its oversold seats or extra charges.
 
 use buyers::failover::{Failover, Pause};
 use buyers::{RoundReport, judge};
@@ -11,6 +14,8 @@ use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
 use crate::evaluation::caveats::test_support::explanation_of;
 use crate::evaluation::comparison::gaps::reasons;
+use crate::evaluation::threshold::Threshold;
+use crate::measurements::stats::RunStats;
 
 const CASES: u64 = 300;
 
@@ -18,7 +23,9 @@ const CASES: u64 = 300;
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Outcome {
     Clean,
+    /// A race did damage that the strategy does not claim to prevent.
     Damage,
+    /// The damage violates the strategy's guarantee.
     Violation,
     /// One round has an unknown check, and another check that failed as expected.
     PartlyUnknown,
@@ -29,9 +36,12 @@ enum Outcome {
 }
 use Outcome::*;
 
+/// The outcomes to draw from. Repeated entries are more likely.
 const OUTCOMES: [Outcome; 10] =
     [Clean, Clean, Clean, Damage, Damage, Violation, PartlyUnknown, Unknown, NoShortage, Skipped];
 
+/// Returns a round of 1000 buyers for 100 seats. `damage` applies only to `Damage` and `Violation`. `refused`
+/// counts the tested service's refused writes, if they are known. The only check is I2: no overselling.
 fn round(experiment: Experiment, outcome: Outcome, damage: i64, refused: Option<u64>) -> RoundReport {
     let (verdict, check, damage) = match outcome {
         Damage => ("race reproduced", "fail", damage),
@@ -78,47 +88,78 @@ fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>
     }
 }
 
+/// What was generated for one side.
+#[derive(Debug)]
+struct SideCase {
+    outcome: Outcome,
+    damage: i64,
+}
+
+/// Generates an experiment with up to three rounds per side, and returns each side's case with it.
+fn random_experiment(rng: &mut StdRng, name: Experiment) -> (ExperimentReport, Vec<SideCase>) {
+    let mut cases = Vec::new();
+    let report = experiment(name, |_| {
+        let outcome = OUTCOMES[rng.random_range(0..OUTCOMES.len())];
+        let round_count = rng.random_range(1..4);
+        let affected_round = rng.random_range(0..round_count);
+        let damage = rng.random_range(1..=900);
+        cases.push(SideCase { outcome, damage });
+        if outcome == Skipped {
+            return Vec::new();
+        }
+
+        // `NoShortage` applies to all rounds. Any other outcome applies to one, and the rest are clean.
+        let outcome_of =
+            |index| if index == affected_round || outcome == NoShortage { outcome } else { Clean };
+        (0..round_count).map(|index| round(name, outcome_of(index), damage, Some(0))).collect()
+    });
+    (report, cases)
+}
+
+/// Returns the first row of the summary table.
+fn first_row(reports: &[ExperimentReport]) -> Row {
+    let (_, mut rows) = Summary::of(reports).groups.remove(0);
+    rows.remove(0)
+}
+
 #[thorough::only]
 #[test]
 fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_screen() {
-    let (names, mut zeros) = (testkit::parse_flags::<CompareArgs>(["compare"]).experiments, 0);
+    let names = testkit::parse_flags::<CompareArgs>(["compare"]).experiments;
+    let mut zeros = 0;
     for seed in 0..CASES {
-        let (random, mut all) = (&mut StdRng::seed_from_u64(seed), Vec::new());
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut reports = Vec::new();
         for &name in &names {
-            let mut outcomes = Vec::new();
-            let report = experiment(name, |_| {
-                let (outcome, count) =
-                    (OUTCOMES[random.random_range(0..OUTCOMES.len())], random.random_range(1..4));
-                let (odd_one, damage) = (random.random_range(0..count), random.random_range(1..=900));
-                outcomes.push((outcome, damage));
-                let of = |at| if at == odd_one || outcome == NoShortage { outcome } else { Clean };
-                (0..count)
-                    .filter(|_| outcome != Skipped)
-                    .map(|at| round(name, of(at), damage, Some(0)))
-                    .collect()
-            });
+            let (report, cases) = random_experiment(&mut rng, name);
             // The first side has no protection, except in `leader-fails`.
             let race_does_damage =
-                name == Experiment::LeaderFails || matches!(outcomes[0].0, Damage | Violation);
-            check_finding(&report, &outcomes);
-            for (side, (outcome, damage)) in report.sides.iter().zip(outcomes) {
-                let worst =
+                name == Experiment::LeaderFails || matches!(cases[0].outcome, Damage | Violation);
+            check_finding(&report, &cases);
+
+            for (side, SideCase { outcome, damage }) in report.sides.iter().zip(cases) {
+                let damage_range =
                     if side.result.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
                 let expected = match outcome {
-                    Damage => worst,
-                    Violation => format!("{worst} fail"),
+                    Damage => damage_range,
+                    Violation => format!("{damage_range} fail"),
                     PartlyUnknown | Unknown => "unknown".to_owned(),
                     Skipped => "skipped".to_owned(),
                     NoShortage if name.is_about_seats() => "untested".to_owned(),
-                    Clean | NoShortage => if race_does_damage { "0" } else { "untested" }.to_owned(),
+                    Clean | NoShortage if race_does_damage => "0".to_owned(),
+                    Clean | NoShortage => "untested".to_owned(),
                 };
-                zeros += u32::from(expected == "0");
+                if expected == "0" {
+                    zeros += 1;
+                }
                 assert_eq!(report.cell(side), expected, "seed {seed}: {name:?}, {}", side.setting);
             }
-            all.push(report);
+            reports.push(report);
         }
-        let text = summary(&all);
-        let notes: String = Summary::of(&all).notes.iter().map(|note| wrap(note, 2)).collect();
+
+        // Without its notes, the table fits a terminal of 80 by 24.
+        let text = summary(&reports);
+        let notes: String = Summary::of(&reports).notes.iter().map(|note| wrap(note, 2)).collect();
         let table = text.strip_suffix(&notes).unwrap();
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
         assert!(table.lines().count() < 24, "{text}");
@@ -127,33 +168,44 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
 }
 
 /// Asserts that an experiment's finding and explanation claim no more than its sides showed.
-fn check_finding(report: &ExperimentReport, outcomes: &[(Outcome, i64)]) {
-    let (finding, line) = (report.finding(), reasons(&[report]).join("\n"));
-    let has = |wanted| outcomes.iter().any(|(outcome, _)| *outcome == wanted);
+fn check_finding(report: &ExperimentReport, cases: &[SideCase]) {
+    let finding = report.finding();
+    let notes = reasons(&[report]).join("\n");
+    let has = |outcome| cases.iter().any(|case| case.outcome == outcome);
     let is_unknown = has(Unknown) || has(PartlyUnknown);
-    assert_eq!(finding.outcome.name() == "fail", has(Violation), "{line}");
-    assert_eq!(finding.outcome.name() == "unknown", is_unknown && !has(Violation), "{line}");
-    assert_eq!(line.contains("no round"), has(Skipped), "{line}");
+    assert_eq!(finding.outcome.name() == "fail", has(Violation), "{notes}");
+    assert_eq!(finding.outcome.name() == "unknown", is_unknown && !has(Violation), "{notes}");
+    assert_eq!(notes.contains("no round"), has(Skipped), "{notes}");
+
+    // The lesson needs damage on the first side, and none on the protected one.
     let protected = report.sides.iter().find(|side| ["raft", "stable"].contains(&side.setting)).unwrap();
-    let is_shown =
-        finding.outcome.name() == "pass" && outcomes[0].0 == Damage && report.cell(protected) == "0";
-    let teaches = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
-    assert_eq!(teaches, is_shown, "{}: {outcomes:?}", finding.answer);
+    let is_demonstrated =
+        finding.outcome.name() == "pass" && cases[0].outcome == Damage && report.cell(protected) == "0";
+    let states_lesson = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
+    assert_eq!(states_lesson, is_demonstrated, "{}: {cases:?}", finding.answer);
 
     let explanation = explanation_of(std::slice::from_ref(report));
-    let says = |words| explanation.happened.contains(words);
+    let opening_contains = |words| explanation.happened.contains(words);
     let has_problem = has(Violation) || is_unknown;
-    assert_eq!(says("violated an invariant"), has(Violation), "{explanation:?}");
-    assert_eq!(says("cannot say"), is_unknown && !has(Violation), "{explanation:?}");
-    let has_counts = says(", the shop oversold ") || says(", the shop made ");
+    assert_eq!(opening_contains("violated an invariant"), has(Violation), "{explanation:?}");
+    assert_eq!(opening_contains("cannot say"), is_unknown && !has(Violation), "{explanation:?}");
+
+    // Damage is counted and called expected only in a run without problems.
+    let has_counts = opening_contains(", the shop oversold ") || opening_contains(", the shop made ");
     assert_eq!(has_counts, has(Damage) && !has_problem, "{explanation:?}");
     let expects_damage = explanation.why.iter().any(|reason| reason.contains("is expected"));
     assert!(has_counts || !expects_damage, "{explanation:?}");
+
+    // A protection gets credit only if its cell is 0.
     let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
-    assert_eq!(says("; with "), has_counts && has_zero, "{explanation:?}");
+    assert_eq!(opening_contains("; with "), has_counts && has_zero, "{explanation:?}");
     let is_untested = finding.outcome.name() == "untested";
-    assert_eq!(says("tested no protection"), is_untested && !has_zero, "{explanation:?}");
-    assert_eq!(says("not every protection was tested"), is_untested && has_zero, "{explanation:?}");
+    assert_eq!(opening_contains("tested no protection"), is_untested && !has_zero, "{explanation:?}");
+    assert_eq!(
+        opening_contains("not every protection was tested"),
+        is_untested && has_zero,
+        "{explanation:?}"
+    );
 }
 
 #[test]
@@ -164,6 +216,7 @@ fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_b
     let mut report = experiment(name, |_| vec![round.clone()]);
     let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 2500.0 });
     report.failover = Some(Failover { longest_pause, ..Failover::default() });
+
     let answer = report.finding().answer;
     assert!(answer.contains("untested with"), "{answer}");
     assert!(answer.ends_with("lock alone; sales paused for 2.5 s; 105 buyers were not served."), "{answer}");
@@ -179,7 +232,8 @@ fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not
     expired.reason = "the session expired".to_owned();
     let sale = round(name, Clean, 0, None);
     let report = [experiment(name, |side| vec![if side == "raft" { sale.clone() } else { expired.clone() }])];
-    assert_eq!(Summary::of(&report).groups[0].1[0].damage, ["–", "untested", "0"]);
+
+    assert_eq!(first_row(&report).damage, ["–", "untested", "0"]);
     let explanation = explanation_of(&report);
     assert!(
         explanation.happened.starts_with("The shop oversold only in an inconclusive test."),
@@ -203,6 +257,7 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
             "raft-unfenced" if !ran_alone => Vec::new(),
             _ => vec![round(name, Clean, 0, None)],
         });
+
         assert!(report.finding().answer.ends_with(answer), "{}", report.finding().answer);
         assert_eq!(crate::report::scoreboard::of_comparison(&[report])[0].cards[1].title, card);
     }
@@ -211,6 +266,8 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
 #[test]
 fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
     let name = Experiment::LastTickets;
+
+    // (sold and oversold tickets per round without a lock, the only other side that ran, expected sentence)
     let cases: [(&[_], &str, &str); 6] = [
         (&[(1000, 900)], "raft-unfenced", "sold 1000 tickets for 100 seats; with the lock, 100."),
         (&[(1000, 900)], "raft", "sold 1000 tickets for 100 seats; with the lock and check, 100."),
@@ -222,6 +279,8 @@ fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
     for (counts, protected, expected) in cases {
         let damaged = |&(sold, oversold): &(i64, i64)| {
             let mut round = RoundReport { sold, ..round(name, Damage, oversold, None) };
+
+            // A round's tickets count as audited only if it has both I2 and I4.
             round.checks.insert("I4".to_owned(), round.checks["I2"].clone());
             round
         };
@@ -240,6 +299,7 @@ fn expected_damage_under_a_lock_is_explained_with_its_count() {
         let outcome = |side: &str| if side == name.unprotected() { Damage } else { Clean };
         experiment(name, |side| vec![round(name, outcome(side), damage, None)])
     });
+
     let explanation = explanation_of(&reports);
     assert_eq!(
         explanation.happened,
@@ -262,6 +322,7 @@ fn only_the_json_says_that_a_lost_reply_is_a_race() {
     let name = Experiment::LostReply;
     let report =
         experiment(name, |side| vec![round(name, if side == "fresh" { Damage } else { Clean }, 50, None)]);
+
     assert!(crate::report::experiment(&report).contains("\ndamage   fresh"));
     assert!(!crate::report::experiment(&report).contains("race"));
     assert_eq!(json!(report)["sides"][0]["verdict"], "race reproduced");
@@ -275,7 +336,7 @@ fn refused_writes_are_unknown_if_one_round_lacks_them() {
         [([Some(0), Some(0)], "0"), ([Some(2), Some(7)], "2–7"), ([Some(0), None], "unknown")]
     {
         let report = experiment(name, |_| counts.map(|count| round(name, Clean, 0, count)).into());
-        assert_eq!(Summary::of(&[report]).groups[0].1[0].refused, expected);
+        assert_eq!(first_row(&[report]).refused, expected);
     }
 }
 
@@ -323,12 +384,14 @@ fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges
         ["35", "untested", "untested"]
     );
     assert_eq!(report.gap().as_deref(), Some("50 buyers click twice"));
+
+    // The warning sums the 8 charges of each of the three sides.
     assert!(explanation_of(&[report]).warnings[0].contains("24 extra charges"));
 }
 
 #[test]
 fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
-    let threshold = crate::evaluation::threshold::Threshold::try_from("sold > 100".to_owned()).unwrap();
+    let threshold = Threshold::try_from("sold > 100".to_owned()).unwrap();
     let check = threshold.check(&[], &round(Experiment::LastTickets, Unknown, 0, None), &Default::default());
     assert_eq!(check.verdict.name(), "unknown");
     assert_eq!(check.value, None);
@@ -338,10 +401,12 @@ fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
 fn a_latency_threshold_says_that_it_includes_requests_without_an_answer() {
     let result =
         json!({ "rule": "max<9", "observed": "6ms", "value": 6.0, "passed": true, "aborted": false });
-    let mut stats = crate::measurements::stats::RunStats::default();
+    let mut stats = RunStats::default();
+
+    // The status 0 stands for requests without a response.
     let timeouts = json!({ "0": { "count": 35, "avg_ms": 6.0, "min_ms": 6.0, "max_ms": 6.0 } });
     stats.total.statuses = serde_json::from_value(timeouts).unwrap();
-    let threshold = crate::evaluation::threshold::Threshold::try_from("max<9".to_owned()).unwrap();
+    let threshold = Threshold::try_from("max<9".to_owned()).unwrap();
     let report = round(Experiment::LastTickets, Clean, 0, None);
     let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &stats);
     assert_eq!(check.observed, "6ms for all requests, including 35 without a response");
@@ -353,15 +418,15 @@ fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
     for (rule, prevented, verdict) in
         [("error-rate<9", 0, "pass"), ("error-rate<9", 36, "unknown"), ("p95<9", 36, "pass")]
     {
-        let result = serde_json::json!({
+        let result = json!({
             "rule": rule,
             "observed": "6",
             "value": 6.0,
             "passed": true,
             "aborted": false
         });
-        let stats = crate::measurements::stats::RunStats { prevented, ..Default::default() };
-        let threshold = crate::evaluation::threshold::Threshold::try_from(rule.to_owned()).unwrap();
+        let stats = RunStats { prevented, ..Default::default() };
+        let threshold = Threshold::try_from(rule.to_owned()).unwrap();
         let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &stats);
         assert_eq!(check.verdict.name(), verdict, "{rule}");
     }
