@@ -16,12 +16,16 @@ use crate::reachability::{self, Port};
 use crate::timing::{SETTING, Timing};
 
 // Environment variables for secrets that are not in a file.
-const PEER_SECRET: &str = "LOCK_NODE_PEER_SECRET";
-const ADMIN_TOKEN: &str = "LOCK_NODE_ADMIN_TOKEN";
-const CLIENT_TOKEN: &str = "LOCK_NODE_CLIENT_TOKEN";
+const PEER_SECRET_ENV: &str = "LOCK_NODE_PEER_SECRET";
+const ADMIN_TOKEN_ENV: &str = "LOCK_NODE_ADMIN_TOKEN";
+const CLIENT_TOKEN_ENV: &str = "LOCK_NODE_CLIENT_TOKEN";
 
-const NO_PEER_TLS: &str = "the --peer-tls-* flags and their variables were replaced by --peer-secret-file, \
-    which encrypts the connections between members (see CHANGELOG.md)";
+// The listen addresses if neither a flag nor a `--member` entry gives one.
+const CLIENT_ADDR_DEFAULT: &str = "127.0.0.1:8501";
+const PEER_ADDR_DEFAULT: &str = "127.0.0.1:8601";
+
+const PEER_TLS_REMOVED: &str = "the --peer-tls-* flags and their variables were replaced by \
+    --peer-secret-file, which encrypts the connections between members (see CHANGELOG.md)";
 
 /// The flags of the `lock-node` program.
 #[derive(Clone, Debug, Args)]
@@ -115,7 +119,7 @@ struct MemberArgs {
         aliases = ["peer-tls-key", "peer-tls-ca"],
         env = "LOCK_NODE_PEER_TLS_CERT",
         value_name = "FILE",
-        value_parser = |_: &str| Err::<String, _>(NO_PEER_TLS),
+        value_parser = |_: &str| Err::<String, _>(PEER_TLS_REMOVED),
         hide = true
     )]
     _peer_tls: Option<String>,
@@ -137,7 +141,7 @@ impl NodeArgs {
     /// # Errors
     /// Fails like [`NodeArgs::into_setup`], and if `--max-round-trip` is above its default.
     pub fn into_config(self) -> anyhow::Result<NodeConfig> {
-        only_config(self.into_setup()?)
+        into_plain_config(self.into_setup()?)
     }
 }
 
@@ -155,7 +159,7 @@ impl EmbeddedNodeArgs {
     /// # Errors
     /// See [`NodeArgs::into_config`].
     pub fn into_config(self, enable_faults: bool) -> anyhow::Result<Option<NodeConfig>> {
-        self.into_setup(enable_faults)?.map(only_config).transpose()
+        self.into_setup(enable_faults)?.map(into_plain_config).transpose()
     }
 
     /// Returns the URLs at which clients reach the configured members.
@@ -168,37 +172,46 @@ impl EmbeddedNodeArgs {
     /// # Errors
     /// Its file cannot be read.
     pub fn client_token(&self) -> anyhow::Result<Option<Secret>> {
-        Secret::read(self.member.client_token_file.as_deref(), CLIENT_TOKEN)
+        Secret::read(self.member.client_token_file.as_deref(), CLIENT_TOKEN_ENV)
     }
 }
 
 impl MemberArgs {
     fn into_setup(self, id: u64, enable_faults: bool) -> anyhow::Result<NodeSetup> {
-        let own = self.members.iter().find(|member| member.id == id);
-        if let Some(own) = own {
-            let ports =
+        let own_entry = self.members.iter().find(|member| member.id == id);
+        if let Some(own_entry) = own_entry {
+            let listen_flags =
                 [(Port::Peer, self.peer_addr.as_deref()), (Port::Client, self.client_addr.as_deref())];
-            if let Some(warning) = reachability::check(own, &self.members, ports, |addr| resolve(addr).ok())?
-            {
+            let warning =
+                reachability::check(own_entry, &self.members, listen_flags, |addr| resolve(addr).ok())?;
+            if let Some(warning) = warning {
                 tracing::warn!("{warning}");
             }
         }
-        let client_addr = self.client_addr.clone().or_else(|| own.map(|own| own.client_addr.clone()));
-        let peer_addr = self.peer_addr.clone().or_else(|| own.map(|own| own.peer_addr.clone()));
-        let client_addr = client_addr.unwrap_or_else(|| "127.0.0.1:8501".to_owned());
-        let peer_addr = peer_addr.unwrap_or_else(|| "127.0.0.1:8601".to_owned());
-        let alone = || vec![Member { id, peer_addr: peer_addr.clone(), client_addr: client_addr.clone() }];
+
+        // A listen flag takes precedence over this member's `--member` entry.
+        let client_fallback = own_entry.map_or(CLIENT_ADDR_DEFAULT, |entry| entry.client_addr.as_str());
+        let client_addr = self.client_addr.unwrap_or_else(|| client_fallback.to_owned());
+        let peer_fallback = own_entry.map_or(PEER_ADDR_DEFAULT, |entry| entry.peer_addr.as_str());
+        let peer_addr = self.peer_addr.unwrap_or_else(|| peer_fallback.to_owned());
+
+        // Without `--member`, this member is the whole cluster.
+        let mut members = self.members;
+        if members.is_empty() {
+            members.push(Member { id, peer_addr: peer_addr.clone(), client_addr: client_addr.clone() });
+        }
+
         let config = NodeConfig {
             id,
             client_addr: resolve(&client_addr)?,
             hosts: Hosts::default(),
             peer_addr: resolve(&peer_addr)?,
-            members: if self.members.is_empty() { alone() } else { self.members },
+            members,
             data_dir: self.data_dir.unwrap_or_else(|| PathBuf::from(format!("data/lock-node-{id}"))),
             bootstrap: self.bootstrap,
-            peer_secret: Secret::read(self.peer_secret_file.as_deref(), PEER_SECRET)?,
-            admin_token: Secret::read(self.admin_token_file.as_deref(), ADMIN_TOKEN)?,
-            client_token: Secret::read(self.client_token_file.as_deref(), CLIENT_TOKEN)?,
+            peer_secret: Secret::read(self.peer_secret_file.as_deref(), PEER_SECRET_ENV)?,
+            admin_token: Secret::read(self.admin_token_file.as_deref(), ADMIN_TOKEN_ENV)?,
+            client_token: Secret::read(self.client_token_file.as_deref(), CLIENT_TOKEN_ENV)?,
             enable_faults,
         };
         config.validate()?;
@@ -207,7 +220,7 @@ impl MemberArgs {
 }
 
 /// Rejects a setting that a [`NodeConfig`] cannot hold, so that it is not silently ignored.
-fn only_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
+fn into_plain_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
     anyhow::ensure!(
         setup.timing == Timing::default(),
         "this program does not support {SETTING}: its code must call `into_setup` in place of `into_config`"
@@ -217,10 +230,10 @@ fn only_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
 
 /// Resolves a listen address. In Docker Compose, this is the member's own host name.
 fn resolve(addr: &str) -> anyhow::Result<SocketAddr> {
-    let mut found = addr
+    let mut addrs = addr
         .to_socket_addrs()
         .with_context(|| format!("invalid listen address {addr:?}: expected HOST:PORT"))?;
-    found.next().with_context(|| format!("{addr:?} does not resolve to an address"))
+    addrs.next().with_context(|| format!("{addr:?} does not resolve to an address"))
 }
 
 #[cfg(test)]
@@ -235,18 +248,18 @@ mod tests {
         node: NodeArgs,
     }
 
-    const MEMBERS: [&str; 4] =
+    const MEMBER_FLAGS: [&str; 4] =
         ["--member", "1=127.0.0.1:8601,127.0.0.1:8501", "--member", "2=127.0.0.1:8602,127.0.0.1:8502"];
 
     #[test]
     fn a_member_listens_where_the_list_says_unless_told_otherwise() {
-        let args = ["lock-node", "--id", "2"].into_iter().chain(MEMBERS);
+        let args = ["lock-node", "--id", "2"].into_iter().chain(MEMBER_FLAGS);
         let config = testkit::parse_flags::<Program>(args).node.into_config().unwrap();
         assert_eq!(config.client_addr.to_string(), "127.0.0.1:8502");
         assert_eq!(config.peer_addr.to_string(), "127.0.0.1:8602");
         assert_eq!(config.data_dir, PathBuf::from("data/lock-node-2"));
 
-        let args = ["lock-node", "--id", "2", "--client-addr", "127.0.0.1:9"].into_iter().chain(MEMBERS);
+        let args = ["lock-node", "--id", "2", "--client-addr", "127.0.0.1:9"].into_iter().chain(MEMBER_FLAGS);
         let config = testkit::parse_flags::<Program>(args).node.into_config().unwrap();
         assert_eq!(config.client_addr.to_string(), "127.0.0.1:9");
         assert_eq!(config.members.len(), 2);

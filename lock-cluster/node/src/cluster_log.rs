@@ -1,8 +1,9 @@
 //! Logs the cluster's state changes under one target, each with the name of the member that observed it.
 
+/// The tracing target, by which a log filter can select these events.
 pub(crate) const TARGET: &str = "lock_node::cluster";
 
-/// `log_cluster!(WARN, member_id, fields, "message")`.
+/// Logs an event outside any span: `log_cluster!(WARN, member_id, fields, "message")`.
 ///
 /// The level `RECOVERY` is for the end of a problem. It means `INFO`, or `WARN` if the subscriber hides
 /// `INFO`, so that a log that shows the warning also shows its end.

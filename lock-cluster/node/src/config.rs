@@ -45,13 +45,11 @@ impl std::str::FromStr for Member {
         let malformed = || ConfigError::MalformedMember(text.to_owned());
         let (id, addresses) = text.split_once('=').ok_or_else(malformed)?;
         let (peer_addr, client_addr) = addresses.split_once(',').ok_or_else(malformed)?;
+
         // Tolerate a space after the comma, and a pasted URL.
         let [peer_addr, client_addr] = [peer_addr, client_addr]
             .map(|addr| addr.trim().trim_start_matches("http://").trim_end_matches('/'));
-        let has_port = |addr: &str| {
-            addr.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
-        };
-        if !has_port(peer_addr) || !has_port(client_addr) {
+        if !is_host_and_port(peer_addr) || !is_host_and_port(client_addr) {
             return Err(malformed());
         }
         Ok(Self {
@@ -118,9 +116,9 @@ impl NodeConfig {
     pub fn member(id: u64, members: &[Member], data_dir: impl Into<PathBuf>) -> Result<Self, ConfigError> {
         let config = Self { id, members: members.to_vec(), ..Self::alone(data_dir) };
         let me = config.me()?;
-        let listen = |addr: &str| addr.parse().map_err(|_| ConfigError::NoAddress(addr.to_owned()));
-        let client_addr = listen(&me.client_addr)?;
-        let peer_addr = listen(&me.peer_addr)?;
+        let parse_addr = |addr: &str| addr.parse().map_err(|_| ConfigError::NoAddress(addr.to_owned()));
+        let client_addr = parse_addr(&me.client_addr)?;
+        let peer_addr = parse_addr(&me.peer_addr)?;
         Ok(Self { client_addr, peer_addr, ..config })
     }
 
@@ -138,21 +136,34 @@ impl NodeConfig {
     /// Checks that the member list is consistent, and that the peer port has a long enough secret or is
     /// loopback-only.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let mut seen = BTreeSet::new();
-        if let Some(twice) = self.members.iter().find(|member| !seen.insert(member.id)) {
-            return Err(ConfigError::MemberTwice(twice.id));
+        let mut seen_ids = BTreeSet::new();
+        for member in &self.members {
+            if !seen_ids.insert(member.id) {
+                return Err(ConfigError::MemberTwice(member.id));
+            }
         }
+        // This member must be in the list.
         self.me()?;
-        if let Some(secret) = &self.peer_secret {
-            let is_short = secret.expose().chars().count() < PEER_SECRET_MIN;
-            return if is_short { Err(ConfigError::ShortPeerSecret) } else { Ok(()) };
+
+        match &self.peer_secret {
+            Some(secret) if secret.expose().chars().count() < PEER_SECRET_MIN => {
+                Err(ConfigError::ShortPeerSecret)
+            }
+            Some(_) => Ok(()),
+            None => self.require_loopback_peers(),
         }
-        let own = self.peer_addr.to_string();
-        let mut peers = std::iter::once(&own).chain(self.members.iter().map(|member| &member.peer_addr));
-        match peers.find(|addr| !is_loopback(addr)) {
-            Some(open) => Err(ConfigError::OpenPeerPort(open.clone())),
-            None => Ok(()),
+    }
+
+    /// Fails unless the peer port's listen address and all members' peer addresses are loopback.
+    fn require_loopback_peers(&self) -> Result<(), ConfigError> {
+        let listen_addr = self.peer_addr.to_string();
+        let member_addrs = self.members.iter().map(|member| &member.peer_addr);
+        for addr in std::iter::once(&listen_addr).chain(member_addrs) {
+            if !is_loopback(addr) {
+                return Err(ConfigError::OpenPeerPort(addr.clone()));
+            }
         }
+        Ok(())
     }
 }
 
@@ -203,14 +214,22 @@ pub(crate) fn is_loopback(addr: &str) -> bool {
     host(addr) == "localhost" || host(addr).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// Whether its host is `0.0.0.0` or `[::]`. A member can listen there, but that names no machine.
+/// Whether the host is `0.0.0.0` or `[::]`. A member can listen there, but that names no machine.
 pub(crate) fn is_unspecified(addr: &str) -> bool {
     host(addr).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
+/// Whether `addr` has the form `host:port`.
+fn is_host_and_port(addr: &str) -> bool {
+    let Some((host, port)) = addr.rsplit_once(':') else { return false };
+    !host.is_empty() && port.parse::<u16>().is_ok()
+}
+
+/// Returns the host of `host:port` or of a URL, without the brackets around an IPv6 address.
 fn host(addr: &str) -> &str {
     let addr = addr.trim_start_matches("http://");
-    addr.rsplit_once(':').map_or(addr, |(host, _)| host).trim_matches(['[', ']'])
+    let host = addr.rsplit_once(':').map_or(addr, |(host, _port)| host);
+    host.trim_matches(['[', ']'])
 }
 
 /// Why a configuration is invalid.
@@ -250,7 +269,7 @@ pub enum ConfigError {
 mod tests {
     use super::*;
 
-    fn config() -> NodeConfig {
+    fn loopback_config() -> NodeConfig {
         NodeConfig {
             members: vec![
                 "1=127.0.0.1:8601,127.0.0.1:8501".parse().unwrap(),
@@ -262,32 +281,35 @@ mod tests {
 
     #[test]
     fn loopback_peers_need_no_secret() {
-        assert_eq!(config().validate(), Ok(()));
+        assert_eq!(loopback_config().validate(), Ok(()));
     }
 
     #[test]
     fn a_peer_beyond_this_machine_needs_a_secret() {
-        let mut open = config();
-        open.members[1].peer_addr = "lock-2:8602".to_owned();
-        assert_eq!(open.validate(), Err(ConfigError::OpenPeerPort("lock-2:8602".to_owned())));
-        open.peer_secret = Secret::new("0123456789abcde");
-        assert_eq!(open.validate(), Err(ConfigError::ShortPeerSecret));
-        open.peer_secret = Secret::new("0123456789abcdef");
-        assert_eq!(open.validate(), Ok(()));
+        let mut remote = loopback_config();
+        remote.members[1].peer_addr = "lock-2:8602".to_owned();
+        assert_eq!(remote.validate(), Err(ConfigError::OpenPeerPort("lock-2:8602".to_owned())));
 
-        let mut listening_everywhere = config();
+        // 15 characters are one too few.
+        remote.peer_secret = Secret::new("0123456789abcde");
+        assert_eq!(remote.validate(), Err(ConfigError::ShortPeerSecret));
+        remote.peer_secret = Secret::new("0123456789abcdef");
+        assert_eq!(remote.validate(), Ok(()));
+
+        let mut listening_everywhere = loopback_config();
         listening_everywhere.peer_addr = "0.0.0.0:8601".parse().unwrap();
         assert!(matches!(listening_everywhere.validate(), Err(ConfigError::OpenPeerPort(_))));
     }
 
     #[test]
     fn a_node_must_be_one_of_its_members_and_each_member_once() {
-        let mut stranger = config();
-        stranger.id = 9;
-        assert!(matches!(stranger.validate(), Err(ConfigError::NotAMember { id: 9, .. })));
-        let mut twice = config();
-        twice.members.push(twice.members[0].clone());
-        assert_eq!(twice.validate(), Err(ConfigError::MemberTwice(1)));
+        let mut unlisted = loopback_config();
+        unlisted.id = 9;
+        assert!(matches!(unlisted.validate(), Err(ConfigError::NotAMember { id: 9, .. })));
+
+        let mut duplicate = loopback_config();
+        duplicate.members.push(duplicate.members[0].clone());
+        assert_eq!(duplicate.validate(), Err(ConfigError::MemberTwice(1)));
     }
 
     #[test]
@@ -295,6 +317,7 @@ mod tests {
         let member: Member = "3=lock-3:8603,lock-3:8503".parse().unwrap();
         assert_eq!(member.client_url(), "http://lock-3:8503");
         assert_eq!("3=lock-3:8603, http://lock-3:8503/".parse(), Ok(member));
+
         for text in ["", "3", "3=a:1", "x=a:1,b:2", "3=a,b:2", "3=a:1,b:notaport", "3=:1,b:2"] {
             assert!(text.parse::<Member>().is_err(), "{text:?} was accepted");
         }

@@ -1,4 +1,4 @@
-//! The fault points of a member, for demonstrations and tests.
+//! The fault points of a member: hooks at which demonstrations and tests can inject failures.
 //!
 //! | point | where | effects |
 //! |---|---|---|
@@ -38,21 +38,22 @@ pub struct NodeFaults {
     switches: Faults,
     /// The `raft.peer/<id>` name for each member. The names are leaked, because `Faults` needs `'static`
     /// strings.
-    links: Arc<BTreeMap<u64, &'static str>>,
+    peer_points: Arc<BTreeMap<u64, &'static str>>,
 }
 
 impl NodeFaults {
     /// Creates the fault points for one of `members`. They can be armed only if `enabled`.
     pub fn new(enabled: bool, members: &[Member]) -> Self {
         if !enabled {
-            return Self { switches: Faults::disabled(), links: Arc::default() };
+            return Self { switches: Faults::disabled(), peer_points: Arc::default() };
         }
-        let name = |id: u64| -> &'static str { Box::leak(format!("raft.peer/{id}").into_boxed_str()) };
-        let links: BTreeMap<u64, &'static str> =
-            members.iter().map(|member| (member.id, name(member.id))).collect();
+
+        let point_name = |id: u64| -> &'static str { Box::leak(format!("raft.peer/{id}").into_boxed_str()) };
+        let peer_points: BTreeMap<u64, &'static str> =
+            members.iter().map(|member| (member.id, point_name(member.id))).collect();
         let points: Vec<&'static str> =
-            [APPEND, ROUND_TRIP, AFTER_COMMIT].into_iter().chain(links.values().copied()).collect();
-        Self { switches: Faults::new(true, &points), links: Arc::new(links) }
+            [APPEND, ROUND_TRIP, AFTER_COMMIT].into_iter().chain(peer_points.values().copied()).collect();
+        Self { switches: Faults::new(true, &points), peer_points: Arc::new(peer_points) }
     }
 
     /// Returns the handle that arms and disarms the fault points.
@@ -71,14 +72,15 @@ impl NodeFaults {
     }
 
     fn delay(&self, point: &'static str) -> Option<Duration> {
-        match self.at(point)? {
+        match self.trigger(point)? {
             Effect::Delay(delay) | Effect::Pause(delay) => Some(delay),
             _ => None,
         }
     }
 
+    /// Returns the fault to inject between a commit and its responses.
     pub(crate) fn after_commit(&self) -> Option<AfterCommit> {
-        match self.at(AFTER_COMMIT)? {
+        match self.trigger(AFTER_COMMIT)? {
             Effect::Delay(delay) | Effect::Pause(delay) => Some(AfterCommit::Delay(delay)),
             _ => Some(AfterCommit::DropReply),
         }
@@ -86,19 +88,20 @@ impl NodeFaults {
 
     /// Whether `member` receives what this one sends.
     pub(crate) fn can_send_to(&self, member: u64) -> bool {
-        !matches!(self.link(member), Some(Effect::Error(_)))
+        !matches!(self.peer_effect(member), Some(Effect::Error(_)))
     }
 
     /// Whether this member receives what `member` sends.
     pub(crate) fn can_receive_from(&self, member: u64) -> bool {
-        !matches!(self.link(member), Some(Effect::Error(_) | Effect::DropReply))
+        !matches!(self.peer_effect(member), Some(Effect::Error(_) | Effect::DropReply))
     }
 
-    fn link(&self, member: u64) -> Option<Effect> {
-        self.links.get(&member).and_then(|point| self.at(point))
+    fn peer_effect(&self, member: u64) -> Option<Effect> {
+        self.peer_points.get(&member).and_then(|point| self.trigger(point))
     }
 
-    fn at(&self, point: &'static str) -> Option<Effect> {
+    /// Returns the effect that fires at `point`, if any. The effect `exit` kills the process here.
+    fn trigger(&self, point: &'static str) -> Option<Effect> {
         let effect = self.switches.check(point)?;
         if effect == Effect::Exit {
             service_kit::faults::kill_this_process();

@@ -13,7 +13,9 @@ use crate::{Node, NodeConfig, NodeSetup};
 /// until it has stopped.
 #[derive(Debug)]
 pub struct HostedNode {
+    /// Tells the `hosting` task to shut the member down.
     stop: CancellationToken,
+    /// The task that owns the member; see [`supervise`].
     hosting: JoinHandle<anyhow::Result<()>>,
 }
 
@@ -68,20 +70,7 @@ impl HostedNode {
             .await
             .context("the lock cluster's member in this process did not start")?;
         let stop = CancellationToken::new();
-        let stopped = stop.clone();
-        let shutdown = shutdown.clone();
-        let hosting = tokio::spawn(async move {
-            let ended = tokio::select! {
-                () = stopped.cancelled() => Ok(()),
-                reason = node.failed() => {
-                    tracing::error!(reason, "the lock cluster's member in this process failed");
-                    shutdown.cancel();
-                    Err(anyhow!("the lock cluster's member in this process had to stop: {reason}"))
-                }
-            };
-            node.hand_over_and_shut_down().await;
-            ended
-        });
+        let hosting = tokio::spawn(supervise(node, stop.clone(), shutdown.clone()));
         Ok(Self { stop, hosting })
     }
 
@@ -101,4 +90,19 @@ impl HostedNode {
             tracing::error!(%error, "the lock cluster's member did not stop cleanly");
         }
     }
+}
+
+/// Runs the member until `stop` is cancelled or the member fails, and then shuts it down. A failure also
+/// cancels `shutdown`, the program's token.
+async fn supervise(node: Node, stop: CancellationToken, shutdown: CancellationToken) -> anyhow::Result<()> {
+    let result = tokio::select! {
+        () = stop.cancelled() => Ok(()),
+        reason = node.failed() => {
+            tracing::error!(reason, "the lock cluster's member in this process failed");
+            shutdown.cancel();
+            Err(anyhow!("the lock cluster's member in this process had to stop: {reason}"))
+        }
+    };
+    node.hand_over_and_shut_down().await;
+    result
 }

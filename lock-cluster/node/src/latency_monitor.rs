@@ -12,45 +12,50 @@ use crate::timing::{SETTING, Timing, advice};
 
 /// Consecutive samples within the limit needed to end a slow period and re-arm the warning.
 const RECOVERY_SAMPLES: u32 = 30;
-const DISK_CHECK_EVERY: Duration = Duration::from_secs(1);
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The default `--max-round-trip` plus a wide margin, because even a single slow write is reported.
-const WRITE_SLOW: Duration = Duration::from_millis(500);
+const SLOW_WRITE_THRESHOLD: Duration = Duration::from_millis(500);
 /// A member fails its readiness check once a write has been pending for this long.
-const WRITE_STALLED: Duration = Duration::from_secs(3);
+const STALLED_WRITE_THRESHOLD: Duration = Duration::from_secs(3);
 
 /// A latency alarm with hysteresis: detects the start and end of a slow period in a series of samples.
 pub(crate) struct LatencyMonitor {
     limit: Duration,
-    slow_in_a_row: u32,
+    samples_to_report: u32,
     /// The last reported latency; `None` outside a slow period.
     reported: Option<Duration>,
-    /// Consecutive samples that were slow enough to report, and consecutive samples within the limit.
-    slow: u32,
-    in_time: u32,
+    /// Consecutive samples that were slow enough to report.
+    slow_streak: u32,
+    /// Consecutive samples within the limit.
+    healthy_streak: u32,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LatencyChange {
+    /// A slow period has begun, or the latency has more than doubled since the last report.
     Slower,
+    /// The slow period has ended.
     Recovered,
 }
 
 impl LatencyMonitor {
-    /// A slow period begins after `slow_in_a_row` consecutive samples above `limit`.
-    pub(crate) fn new(limit: Duration, slow_in_a_row: u32) -> Self {
-        Self { limit, slow_in_a_row, reported: None, slow: 0, in_time: 0 }
+    /// A slow period begins after `samples_to_report` consecutive samples above `limit`.
+    pub(crate) fn new(limit: Duration, samples_to_report: u32) -> Self {
+        Self { limit, samples_to_report, reported: None, slow_streak: 0, healthy_streak: 0 }
     }
 
-    pub(crate) fn observe(&mut self, time: Duration) -> Option<LatencyChange> {
-        let is_reportable = time > self.reported.map_or(self.limit, |reported| 2 * reported);
-        self.slow = if is_reportable { self.slow + 1 } else { 0 };
-        self.in_time = if time > self.limit { 0 } else { self.in_time.saturating_add(1) };
-        if self.slow >= self.slow_in_a_row {
-            self.reported = Some(time);
-            self.slow = 0;
+    /// Records a sample, and returns the change to report, if any.
+    pub(crate) fn observe(&mut self, latency: Duration) -> Option<LatencyChange> {
+        let report_threshold = self.reported.map_or(self.limit, |reported| 2 * reported);
+        self.slow_streak = if latency > report_threshold { self.slow_streak + 1 } else { 0 };
+        self.healthy_streak = if latency > self.limit { 0 } else { self.healthy_streak.saturating_add(1) };
+
+        if self.slow_streak >= self.samples_to_report {
+            self.reported = Some(latency);
+            self.slow_streak = 0;
             return Some(LatencyChange::Slower);
         }
-        if self.reported.is_some() && self.in_time >= RECOVERY_SAMPLES {
+        if self.reported.is_some() && self.healthy_streak >= RECOVERY_SAMPLES {
             self.reported = None;
             return Some(LatencyChange::Recovered);
         }
@@ -65,41 +70,43 @@ pub(crate) struct DiskMonitor(Arc<Mutex<Writes>>);
 #[derive(Default)]
 struct Writes {
     /// When the write in progress began.
-    begun: Option<Instant>,
+    started_at: Option<Instant>,
     /// The longest write completed since the last check.
     longest: Option<Duration>,
 }
 
 impl DiskMonitor {
     pub(crate) fn begin_write(&self) {
-        self.writes().begun = Some(Instant::now());
+        self.writes().started_at = Some(Instant::now());
     }
 
     pub(crate) fn end_write(&self) {
         let mut writes = self.writes();
-        let took = writes.begun.take().map(|begun| begun.elapsed());
-        writes.longest = writes.longest.max(took);
+        let latency = writes.started_at.take().map(|started_at| started_at.elapsed());
+        writes.longest = writes.longest.max(latency);
     }
 
     /// Fails while the disk is stalled.
     pub(crate) fn check(&self, timing: Timing) -> Result<(), String> {
-        let waiting = self.writes().begun.map(|begun| begun.elapsed());
-        match waiting.filter(|waiting| *waiting > timing.scale(WRITE_STALLED)) {
-            Some(waiting) => Err(format!("a write has waited {} ms for the disk", waiting.as_millis())),
-            None => Ok(()),
+        let Some(started_at) = self.writes().started_at else { return Ok(()) };
+        let elapsed = started_at.elapsed();
+        if elapsed > timing.scale(STALLED_WRITE_THRESHOLD) {
+            return Err(format!("a write has waited {} ms for the disk", elapsed.as_millis()));
         }
+        Ok(())
     }
 
-    /// Logs when the disk of the member `id` becomes slow or stalls, until it is dropped.
+    /// Logs when the disk of the member `id` becomes slow or stalls, until the future is dropped.
     pub(crate) async fn report(self, id: u64, timing: Timing) {
-        let mut latency = LatencyMonitor::new(timing.scale(WRITE_SLOW), 1);
-        let mut has_stalled = false;
+        let mut latency = LatencyMonitor::new(timing.scale(SLOW_WRITE_THRESHOLD), 1);
+        let mut was_stalled = false;
         // Elapsed time cannot distinguish a slow disk from a paused process.
         let or_paused = "or its process was paused";
         loop {
-            sleep(DISK_CHECK_EVERY).await;
+            sleep(DISK_CHECK_INTERVAL).await;
+
             let stall = self.check(timing).err();
-            if !has_stalled && let Some(stall) = &stall {
+            if !was_stalled && let Some(stall) = &stall {
                 log_cluster!(
                     WARN,
                     id,
@@ -107,7 +114,8 @@ impl DiskMonitor {
                      until that write ends. Check the disk; a higher {SETTING} does not help"
                 );
             }
-            has_stalled = stall.is_some();
+            was_stalled = stall.is_some();
+
             let Some(longest) = self.writes().longest.take() else { continue };
             match latency.observe(longest) {
                 Some(LatencyChange::Slower) => log_cluster!(
@@ -138,15 +146,22 @@ mod tests {
     #[test]
     fn a_slow_period_is_reported_once_even_if_some_answers_are_in_time() {
         let mut latency = LatencyMonitor::new(Duration::from_millis(300), 3);
+        // Feeds in the same sample several times, and returns the reported changes.
         let mut observe =
             |ms, times| Vec::from_iter((0..times).filter_map(|_| latency.observe(Duration::from_millis(ms))));
+
+        // A sample within the limit restarts the count of three slow ones.
         assert_eq!(observe(400, 2), []);
         assert_eq!(observe(300, 1), []);
         assert_eq!(observe(400, 2), []);
         assert_eq!(observe(400, 100), [LatencyChange::Slower]);
+
+        // Likewise, a slow sample restarts the recovery.
         assert_eq!(observe(300, RECOVERY_SAMPLES - 1), []);
         assert_eq!(observe(400, 5), []);
         assert_eq!(observe(300, 100), [LatencyChange::Recovered]);
+
+        // The next slow period is reported, and again once its latency has more than doubled.
         assert_eq!(observe(400, 3), [LatencyChange::Slower]);
         assert_eq!(observe(800, 9), []);
         assert_eq!(observe(801, 9), [LatencyChange::Slower]);
@@ -154,13 +169,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_disk_has_stalled_only_while_its_write_is_overdue() {
-        let (disk, timing) = (DiskMonitor::default(), Timing::default());
+        let disk = DiskMonitor::default();
+        let timing = Timing::default();
+
         disk.begin_write();
-        sleep(WRITE_STALLED).await;
+        sleep(STALLED_WRITE_THRESHOLD).await;
         assert_eq!(disk.check(timing), Ok(()));
+
         sleep(Duration::from_secs(1)).await;
         assert_eq!(disk.check(timing).unwrap_err(), "a write has waited 4000 ms for the disk");
-        assert_eq!(disk.check("1s".parse().unwrap()), Ok(()));
+        let relaxed_timing: Timing = "1s".parse().unwrap();
+        assert_eq!(disk.check(relaxed_timing), Ok(()));
+
         disk.end_write();
         assert_eq!(disk.check(timing), Ok(()));
     }

@@ -26,9 +26,14 @@ use service_kit::{TelemetryArgs, limits, shutdown, telemetry, traces};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// The exit status for invalid arguments.
+const EXIT_USAGE: u8 = 2;
+/// The exit status if the command succeeded, but its output could not be written.
+const EXIT_OUTPUT_FAILED: u8 = 1;
+
 /// Run a member of the lock cluster, a Raft-based distributed lock service.
 #[derive(Debug, Parser)]
-#[command(version, after_help = JOINING)]
+#[command(version, after_help = MEMBERSHIP_HELP)]
 struct Args {
     #[command(flatten)]
     node: NodeArgs,
@@ -59,7 +64,7 @@ enum Command {
     },
 }
 
-const JOINING: &str = "\
+const MEMBERSHIP_HELP: &str = "\
 To add a member:
   1. Start lock-node with an unused id, an empty data directory, and a --member
      entry for every member, including itself. Omit --bootstrap.
@@ -72,6 +77,7 @@ To replace a member that has lost its data:
 Start a replacement without --bootstrap, or with all members in --member.
 Otherwise it can create a second cluster (split brain).";
 
+/// The layout of the help: a short summary, and the headings that group the flags.
 const HELP: Help = Help {
     summaries: &[Summary {
         command: "lock-node",
@@ -101,32 +107,36 @@ fn main() -> ExitCode {
     let program = Command::augment_subcommands(Args::command()).subcommand_negates_reqs(true);
     let arguments: Vec<_> = std::env::args_os().collect();
     let mut command = only_own_variables(program.clone(), &arguments);
+
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let status = match command.try_get_matches_from_mut(&arguments) {
-        Ok(matches) => run_command(command, &matches).map_or_else(
-            |error| {
+        Ok(matches) => match run_command(command, &matches) {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(error) => {
                 errln!("Error: {error:?}");
                 ExitCode::FAILURE
-            },
-            |()| ExitCode::SUCCESS,
-        ),
-        Err(error) => HELP.usage(&error, program, &arguments, 2),
+            }
+        },
+        Err(error) => HELP.usage(&error, program, &arguments, EXIT_USAGE),
     };
-    output.finish(status, 1)
+    output.finish(status, EXIT_OUTPUT_FAILED)
 }
 
+/// Prints a completion script, or starts the runtime and runs the member on it.
 fn run_command(command: clap::Command, matches: &clap::ArgMatches) -> anyhow::Result<()> {
     if let Ok(Command::Completions { shell }) = Command::from_arg_matches(matches) {
         kit_output::completions(shell, command, "lock-node");
         return Ok(());
     }
+
     let args = Args::from_arg_matches(matches)?;
     limits::raise_nofile();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(args.worker_threads.into())
         .enable_all()
         .build()?;
-    let result = runtime.block_on(run(args, &common_variables(&command, matches)));
+    let result = runtime.block_on(run(args, &unprefixed_env_vars(&command, matches)));
+
     traces::flush();
     // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many
     // seconds.
@@ -136,30 +146,37 @@ fn run_command(command: clap::Command, matches: &clap::ArgMatches) -> anyhow::Re
 
 /// Returns the environment variables in use that lack the `LOCK_` prefix. They may be meant for another
 /// project, like Django's `ALLOWED_HOSTS`.
-fn common_variables<'a>(command: &'a clap::Command, matches: &clap::ArgMatches) -> Vec<&'a str> {
-    let in_use = command.get_arguments().filter_map(|arg| {
-        let name = arg.get_env()?.to_str()?;
-        (matches.value_source(arg.get_id().as_str()) == Some(ValueSource::EnvVariable)).then_some(name)
-    });
-    in_use.filter(|name| !name.starts_with("LOCK_")).collect()
+fn unprefixed_env_vars<'a>(command: &'a clap::Command, matches: &clap::ArgMatches) -> Vec<&'a str> {
+    let mut names = Vec::new();
+    for arg in command.get_arguments() {
+        let Some(name) = arg.get_env().and_then(|name| name.to_str()) else { continue };
+        let is_in_use = matches.value_source(arg.get_id().as_str()) == Some(ValueSource::EnvVariable);
+        if is_in_use && !name.starts_with("LOCK_") {
+            names.push(name);
+        }
+    }
+    names
 }
 
-async fn run(args: Args, variables: &[&str]) -> anyhow::Result<()> {
+/// Runs the member until a signal arrives or the member fails.
+async fn run(args: Args, unprefixed_vars: &[&str]) -> anyhow::Result<()> {
     telemetry::init(&args.telemetry);
-    if !variables.is_empty() {
-        tracing::info!("using these environment variables: {}", variables.join(", "));
+    if !unprefixed_vars.is_empty() {
+        tracing::info!("using these environment variables: {}", unprefixed_vars.join(", "));
     }
+
     let shutdown = shutdown::on_signal()?;
     let node = Node::start_from(args.node.into_setup()?).await?;
     announce!("ready {}", node.client_url());
-    let failed = tokio::select! {
+
+    let failure = tokio::select! {
         () = shutdown.cancelled() => None,
-        why = node.failed() => Some(why),
+        reason = node.failed() => Some(reason),
     };
     node.hand_over_and_shut_down().await;
-    match failed {
+    match failure {
         None => Ok(()),
-        Some(why) => Err(anyhow::anyhow!("the member had to stop: {why}")),
+        Some(reason) => Err(anyhow::anyhow!("the member had to stop: {reason}")),
     }
 }
 

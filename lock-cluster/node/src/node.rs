@@ -46,10 +46,13 @@ pub struct Node {
     service: LockService,
     pub(crate) consensus: Consensus<Tokio>,
     faults: NodeFaults,
+    /// Cancelled on shutdown. Stops both servers and the background tasks.
     closing: CancellationToken,
     api: http::Api,
-    clients: Running,
+    client_server: Running,
+    /// What this member knows about the others, and whether it has had to halt.
     pub(crate) peers: Arc<Peers>,
+    /// Tells the operator how to recover if this member's data turns out to be unusable.
     advice: RecoveryAdvice,
     /// The peer port's server, the bootstrap task, and the monitors for peers and the disk.
     tasks: [JoinHandle<()>; 3],
@@ -72,7 +75,7 @@ impl Node {
     pub fn start_from(setup: NodeSetup) -> BoxFuture<'static, anyhow::Result<Self>> {
         // A trait object, so that this code is compiled here, and not again in every program that embeds a
         // member.
-        Box::pin(Self::start_parts(setup))
+        Box::pin(Self::start_components(setup))
     }
 
     /// Checks that the data directory is this member's, in a format that this version reads. Changes nothing.
@@ -80,21 +83,22 @@ impl Node {
     /// # Errors
     /// The directory's identity file is unreadable, belongs to another member, or has an unknown format.
     pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
-        let checked = Identity::needs_upgrade(&config.data_dir, config.id).map(drop);
-        checked.with_context(|| format!("opening the data directory {}", config.data_dir.display()))
+        let result = Identity::needs_upgrade(&config.data_dir, config.id).map(drop);
+        result.with_context(|| format!("opening the data directory {}", config.data_dir.display()))
     }
 
-    async fn start_parts(setup: NodeSetup) -> anyhow::Result<Self> {
+    /// Starts the components from the disk up, so that clients are served last.
+    async fn start_components(setup: NodeSetup) -> anyhow::Result<Self> {
         let NodeSetup { mut config, timing, host, is_among_all, snapshot_every } = setup;
         let snapshot_every = snapshot_every.unwrap_or(SNAPSHOT_EVERY);
         let addresses = if is_among_all { Addresses::Configured } else { Addresses::Logged };
 
         // 1. Check the configuration, and bind both ports.
         config.validate()?;
-        let client_port =
+        let client_listener =
             service_kit::server::bind_for_flag(config.client_addr, "--client-addr or --member")?;
-        let peer_port = service_kit::server::bind_for_flag(config.peer_addr, "--peer-addr or --member")?;
-        fill_in_bound_ports(&mut config, &client_port, &peer_port)?;
+        let peer_listener = service_kit::server::bind_for_flag(config.peer_addr, "--peer-addr or --member")?;
+        fill_in_bound_ports(&mut config, &client_listener, &peer_listener)?;
         let me = config.me()?.clone();
         let client_url = me.client_url();
         let hosts = config.hosts.clone().and(&me.client_addr);
@@ -102,7 +106,7 @@ impl Node {
         // 2. Open the data directory: the identity, the log and the snapshots.
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
-        let in_dir = || format!("opening the data directory {}", dir.display());
+        let dir_context = || format!("opening the data directory {}", dir.display());
         let stale_marker = StaleMarker::in_directory(dir);
         let advice = RecoveryAdvice {
             member: me.clone(),
@@ -110,37 +114,39 @@ impl Node {
             hosts_all_members: is_among_all,
         };
         let explain = |error| startup::explain_corruption(error, &advice);
-        let data = DataDir::open(dir, me.id, faults.clone(), explain).with_context(in_dir)?;
+        let data = DataDir::open(dir, me.id, faults.clone(), explain).with_context(dir_context)?;
 
         // 3. Refuse to start if this data is known to be a stale copy, in whole or in part.
-        if let Some(why) = startup::check(&data, &stale_marker).with_context(in_dir)? {
-            anyhow::bail!("member {} must not start: {}", me.id, advice.explain(&why));
+        if let Some(reason) = startup::check(&data, &stale_marker).with_context(dir_context)? {
+            anyhow::bail!("member {} must not start: {}", me.id, advice.explain(&reason));
         }
+
         let DataDir { identity, log, snapshots } = data;
         let watchdog = FileWatchdog::sync_and_watch(dir, identity.clone(), log.files(), snapshots.clone())
-            .with_context(in_dir)?;
+            .with_context(dir_context)?;
         // Only now is the first record of a new log durable.
-        identity.mark_log_begun().with_context(in_dir)?;
-        let disk = log.monitor.clone();
+        identity.mark_log_begun().with_context(dir_context)?;
+        let disk_monitor = log.monitor.clone();
         let log = LogStore::new(Box::new(log));
 
         // 4. Create the state machine, and the network to the other members.
         let replica = Arc::new(Replica::default());
         let clock = Arc::new(ClusterClock::default());
-        let machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
+        let state_machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
+
         let key = Key::new(config.peer_secret.as_ref());
         let members = nodes(&config.members);
-        let book = Arc::new(AddressBook::new(config.id, addresses, members.clone()));
+        let address_book = Arc::new(AddressBook::new(config.id, addresses, members.clone()));
         let local = LocalMember {
             member: me,
             identity: identity.clone(),
             log: log.clone(),
-            addresses: book.clone(),
+            addresses: address_book.clone(),
             stale_marker,
         };
         let peers = Arc::new(Peers::new(Some(local)));
         let network = PeerNetwork::new(key, identity.clone(), peers.clone(), faults.clone(), members)
-            .with_addresses(book.clone())
+            .with_addresses(address_book.clone())
             .with_timing(timing);
 
         // 5. Start openraft, which restores the state from the snapshot and the log.
@@ -148,34 +154,37 @@ impl Node {
             config.id,
             &config.members,
             log,
-            machine,
+            state_machine,
             network.clone(),
             snapshot_every,
             timing,
         )
         .await?;
+
         // Only `peers` tracks the time since the last message from a leader.
-        let contact = peers.clone();
-        let consensus =
-            consensus.with_addresses(book).with_leader_contact(move || contact.since_leader_contact());
+        let contact_peers = peers.clone();
+        let consensus = consensus
+            .with_addresses(address_book)
+            .with_leader_contact(move || contact_peers.since_leader_contact());
         // Give `peers` access to the disk ids and addresses in the log.
         peers.set_metrics(consensus.raft().metrics());
         if let Some(cluster) = consensus.cluster() {
             // Persist the cluster id, in case this member crashed during bootstrap. Fails if the log belongs
             // to another cluster.
-            identity.join(cluster).with_context(in_dir)?;
+            identity.join(cluster).with_context(dir_context)?;
         }
 
         // 6. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
         let closing = CancellationToken::new();
-        let port = PeerPort { network: network.clone(), consensus: consensus.clone() };
+        let peer_port = PeerPort { network: network.clone(), consensus: consensus.clone() };
         // A process that hosts all members announces its own start, so the first election is not logged.
-        let monitor = LeaderMonitor::new(consensus.clone(), !is_among_all);
-        let known = peers.clone();
-        let watching = join4(
-            monitor.run(move |member| known.outages.is_reachable(member)),
+        let logs_first_leader = !is_among_all;
+        let leader_monitor = LeaderMonitor::new(consensus.clone(), logs_first_leader);
+        let monitored_peers = peers.clone();
+        let monitors = join4(
+            leader_monitor.run(move |member| monitored_peers.outages.is_reachable(member)),
             probe_peers(network.clone(), consensus.clone()),
-            disk.clone().report(config.id, timing),
+            disk_monitor.clone().report(config.id, timing),
             stop_on_data_loss(watchdog, peers.clone(), consensus.clone()),
         );
         let bootstrap = Bootstrap {
@@ -187,17 +196,17 @@ impl Node {
             is_on_loopback: config.peer_addr.ip().is_loopback(),
         };
         let tasks = [
-            tokio::spawn(port.serve(peer_port, closing.clone())),
+            tokio::spawn(peer_port.serve(peer_listener, closing.clone())),
             tokio::spawn(bootstrap.run(closing.clone())),
-            tokio::spawn(closing.clone().run_until_cancelled_owned(watching).map(drop)),
+            tokio::spawn(closing.clone().run_until_cancelled_owned(monitors).map(drop)),
         ];
 
         // 7. Start the lock service, and serve clients.
         let service = LockService::start(consensus.clone(), replica, clock, faults.clone());
         let tokens = http::Tokens { client: config.client_token, admin: config.admin_token };
         let api = http::Api::new(service.clone(), tokens, host.map(Arc::from), closing.clone());
-        let router = http::router(api.clone(), faults.switches().clone(), disk);
-        let clients = service_kit::serve(client_port, router, hosts, closing.clone());
+        let router = http::router(api.clone(), faults.switches().clone(), disk_monitor);
+        let client_server = service_kit::serve(client_listener, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "member of the lock cluster started");
         Ok(Self {
             is_among_all,
@@ -207,7 +216,7 @@ impl Node {
             faults,
             closing,
             api,
-            clients,
+            client_server,
             peers,
             advice,
             tasks,
@@ -235,8 +244,8 @@ impl Node {
         tokio::select! {
             // A halt also stops openraft, so prefer the halt's reason.
             biased;
-            why = self.peers.halted() => self.advice.explain(&why),
-            why = self.consensus.stopped() => why,
+            reason = self.peers.halted() => self.advice.explain(&reason),
+            reason = self.consensus.stopped() => reason,
         }
     }
 
@@ -254,7 +263,8 @@ impl Node {
         // Stop the service first. That fails the waiting requests, so the server can drain.
         self.service.stop();
         self.closing.cancel();
-        if let Err(error) = self.clients.join().await {
+
+        if let Err(error) = self.client_server.join().await {
             tracing::warn!(%error, "the client port did not close cleanly");
         }
         self.api.pipes_closed().await;
@@ -271,7 +281,7 @@ impl Node {
 /// wait for [`Node::failed`].
 async fn stop_on_data_loss(watchdog: FileWatchdog, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
     tokio::select! {
-        why = watchdog.wait_for_loss() => peers.halt(UnusableData::Lost(why)),
+        reason = watchdog.wait_for_loss() => peers.halt(UnusableData::Lost(reason)),
         _ = peers.halted() => {}
     }
     consensus.shutdown().await;
@@ -280,16 +290,16 @@ async fn stop_on_data_loss(watchdog: FileWatchdog, peers: Arc<Peers>, consensus:
 /// Replaces port 0 in this member's own entry with the port that was actually bound.
 fn fill_in_bound_ports(
     config: &mut NodeConfig,
-    client_port: &TcpListener,
-    peer_port: &TcpListener,
+    client_listener: &TcpListener,
+    peer_listener: &TcpListener,
 ) -> anyhow::Result<()> {
     let id = config.id;
     let me = config.members.iter_mut().find(|member| member.id == id).context("validated before")?;
     if config.client_addr.port() == 0 {
-        me.client_addr = client_port.local_addr()?.to_string();
+        me.client_addr = client_listener.local_addr()?.to_string();
     }
     if config.peer_addr.port() == 0 {
-        me.peer_addr = peer_port.local_addr()?.to_string();
+        me.peer_addr = peer_listener.local_addr()?.to_string();
     }
     Ok(())
 }

@@ -18,13 +18,15 @@ pub(crate) enum Port {
 }
 
 impl Port {
-    fn of(self, member: &Member) -> &str {
+    /// Returns this port's address in a `--member` entry.
+    fn listed_addr(self, member: &Member) -> &str {
         match self {
             Self::Peer => &member.peer_addr,
             Self::Client => &member.client_addr,
         }
     }
 
+    /// Returns the flag that overrides this port's listen address.
     fn flag(self) -> &'static str {
         match self {
             Self::Peer => "--peer-addr",
@@ -33,45 +35,77 @@ impl Port {
     }
 }
 
-/// Checks the listen addresses of `own`; `ports` pairs each port with its flag's value. Fails if they cannot
-/// work, and returns a warning if they might not.
+/// Where another member runs, judging by its address.
+#[derive(PartialEq)]
+enum Location {
+    Local,
+    Remote,
+    /// The member's host name does not resolve.
+    Unknown,
+}
+
+/// Checks this member's listen addresses; `ports` pairs each port with its flag's value. Fails if the
+/// addresses cannot work, and returns a warning if they might not.
 pub(crate) fn check(
-    own: &Member,
+    own_entry: &Member,
     members: &[Member],
     ports: [(Port, Option<&str>); 2],
     resolve: impl Fn(&str) -> Option<SocketAddr>,
 ) -> anyhow::Result<Option<String>> {
     let mut suspect_addrs = Vec::new();
-    let mut flags = Vec::new();
-    let mut is_refused = false;
-    for (port, flag) in ports {
-        let addr = flag.unwrap_or(port.of(own));
-        let is_name = !is_loopback(addr) && !is_unspecified(addr);
-        let found = resolve(addr).filter(|found| found.ip().is_loopback() || found.ip().is_unspecified());
-        let Some(found) = found else { continue };
-        if flag.is_some() && !is_name {
+    let mut suggested_flags = Vec::new();
+    let mut is_fatal = false;
+    for (port, flag_value) in ports {
+        let addr = flag_value.unwrap_or(port.listed_addr(own_entry));
+        let Some(resolved) = resolve(addr) else { continue };
+        if !resolved.ip().is_loopback() && !resolved.ip().is_unspecified() {
             continue;
         }
-        // For each other member: whether it is on this machine, if its name resolves.
-        let others = members.iter().filter(|member| member.id != own.id);
-        let are_local = Vec::from_iter(others.map(|member| Some(is_local(resolve(port.of(member))?.ip()))));
-        if are_local.iter().all(|is_local| *is_local == Some(true)) {
+
+        // A flag that spells out a loopback or wildcard address is deliberate.
+        let is_host_name = !is_loopback(addr) && !is_unspecified(addr);
+        if flag_value.is_some() && !is_host_name {
             continue;
         }
-        is_refused |= port == Port::Peer && is_name && are_local.contains(&Some(false));
-        suspect_addrs.push(if is_name { format!("{addr} (which is {found} here)") } else { addr.to_owned() });
-        flags.push(format!("{} 0.0.0.0:{}", port.flag(), found.port()));
+
+        // Loopback is fine if the whole cluster runs on this machine.
+        let others = members.iter().filter(|member| member.id != own_entry.id);
+        let locations: Vec<Location> =
+            others.map(|member| locate(resolve(port.listed_addr(member)))).collect();
+        if locations.iter().all(|location| *location == Location::Local) {
+            continue;
+        }
+
+        if port == Port::Peer && is_host_name && locations.contains(&Location::Remote) {
+            is_fatal = true;
+        }
+        let description =
+            if is_host_name { format!("{addr} (which is {resolved} here)") } else { addr.to_owned() };
+        suspect_addrs.push(description);
+        suggested_flags.push(format!("{} 0.0.0.0:{}", port.flag(), resolved.port()));
     }
+    if suspect_addrs.is_empty() {
+        return Ok(None);
+    }
+
     let message = format!(
         "other machines cannot reach member {} at {}. Its entry in --member needs the name or address by \
          which they know this machine. To listen on all addresses, and not only on loopback, start it with \
          {}",
-        own.id,
+        own_entry.id,
         suspect_addrs.join(" and "),
-        flags.join(" ")
+        suggested_flags.join(" ")
     );
-    anyhow::ensure!(!is_refused, message);
-    Ok((!suspect_addrs.is_empty()).then_some(message))
+    anyhow::ensure!(!is_fatal, message);
+    Ok(Some(message))
+}
+
+fn locate(resolved: Option<SocketAddr>) -> Location {
+    match resolved {
+        Some(addr) if is_local(addr.ip()) => Location::Local,
+        Some(_) => Location::Remote,
+        None => Location::Unknown,
+    }
 }
 
 /// Whether `ip` belongs to this machine, which is tested by binding to it. Nothing is sent.
@@ -83,19 +117,24 @@ fn is_local(ip: IpAddr) -> bool {
 mod tests {
     use super::*;
 
-    const THREE: &str = "1=m1:1,m1:2 2=m2:1,m2:2 3=unknown:1,unknown:2";
+    const THREE_MEMBERS: &str = "1=m1:1,m1:2 2=m2:1,m2:2 3=unknown:1,unknown:2";
 
-    /// Runs the check for member 1, on a simulated Debian machine named `m1`.
-    fn start(list: &str, peer: Option<&str>, client: Option<&str>) -> anyhow::Result<Option<String>> {
+    /// Runs the check for member 1, on a simulated Debian machine named `m1`. `m2` is another machine, and
+    /// other names do not resolve.
+    fn check_on_m1(
+        list: &str,
+        peer_flag: Option<&str>,
+        client_flag: Option<&str>,
+    ) -> anyhow::Result<Option<String>> {
         let members: Vec<Member> = list.split(' ').map(|member| member.parse().unwrap()).collect();
         let resolve = |addr: &str| addr.replace("m1", "127.0.1.1").replace("m2", "198.51.100.2").parse().ok();
-        check(&members[0], &members, [(Port::Peer, peer), (Port::Client, client)], resolve)
+        check(&members[0], &members, [(Port::Peer, peer_flag), (Port::Client, client_flag)], resolve)
     }
 
     #[test]
     fn a_peer_name_that_resolves_to_loopback_is_rejected_with_the_flags_to_use() {
-        for peer in [None, Some("m1:1")] {
-            let error = start(THREE, peer, None).unwrap_err().to_string();
+        for peer_flag in [None, Some("m1:1")] {
+            let error = check_on_m1(THREE_MEMBERS, peer_flag, None).unwrap_err().to_string();
             assert!(error.contains("m1:1 (which is 127.0.1.1:1 here)"), "{error}");
             assert!(error.ends_with("with --peer-addr 0.0.0.0:1 --client-addr 0.0.0.0:2"), "{error}");
         }
@@ -103,22 +142,24 @@ mod tests {
 
     #[test]
     fn a_possibly_unreachable_address_gets_a_warning() {
-        for (list, peer) in [
-            (THREE, Some("0.0.0.0:1")),
+        // (`--member` entries, `--peer-addr`)
+        let cases = [
+            (THREE_MEMBERS, Some("0.0.0.0:1")),
             ("1=m1:1,m1:2 2=unknown:1,unknown:2", None),
             ("1=0.0.0.0:1,0.0.0.0:2 2=m2:1,m2:2", None),
             ("1=127.0.0.1:1,127.0.0.1:2 2=m2:1,m2:2", None),
-        ] {
-            let warning = start(list, peer, None).unwrap().expect(list);
+        ];
+        for (list, peer_flag) in cases {
+            let warning = check_on_m1(list, peer_flag, None).unwrap().expect(list);
             assert!(warning.ends_with(" --client-addr 0.0.0.0:2"), "{warning}");
         }
     }
 
     #[test]
     fn a_working_configuration_gets_no_warning() {
-        assert_eq!(start(THREE, Some("0.0.0.0:1"), Some("127.0.0.1:2")).unwrap(), None);
+        assert_eq!(check_on_m1(THREE_MEMBERS, Some("0.0.0.0:1"), Some("127.0.0.1:2")).unwrap(), None);
         for list in ["1=m1:1,m1:2", "1=m1:1,m1:2 2=m1:3,m1:4", "1=10.0.0.1:1,m1:2 2=m2:1,127.0.0.1:2"] {
-            assert_eq!(start(list, None, None).unwrap(), None, "{list}");
+            assert_eq!(check_on_m1(list, None, None).unwrap(), None, "{list}");
         }
     }
 }

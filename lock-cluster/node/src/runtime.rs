@@ -26,7 +26,8 @@ pub trait ServiceRt: AsyncRuntime + Send + Sync + 'static {
         Self::now().saturating_duration_since(earlier)
     }
 
-    /// Runs a long computation on a separate thread, so that it does not delay heartbeats.
+    /// Runs a long computation on a separate thread, so that it does not delay heartbeats. The default
+    /// implementation instead runs it inline.
     fn compute<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = io::Result<T>> + Send {

@@ -25,15 +25,19 @@ impl Stored {
     /// Reads the data directory of a member. Changes nothing.
     ///
     /// # Errors
-    /// It cannot be read, is another member's, or has an unknown format.
+    /// The directory cannot be read, is another member's, or has an unknown format.
     pub fn read(config: &NodeConfig) -> anyhow::Result<Self> {
         let dir = &config.data_dir;
         let context = || format!("opening the data directory {}", dir.display());
+
+        // The identity file records which member and cluster the directory belongs to.
         let Some(identity) = Identity::peek(dir, config.id).with_context(context)? else {
-            let has_parts = dir.join("log").exists() || dir.join("snapshots").exists();
-            return Ok(if has_parts { Self::Incomplete } else { Self::Nothing });
+            let has_raft_data = dir.join("log").exists() || dir.join("snapshots").exists();
+            return Ok(if has_raft_data { Self::Incomplete } else { Self::Nothing });
         };
-        if identity.log_begun && !Identity::has_log(dir) && !upgrade::is_unfinished(dir) {
+
+        let is_log_lost = identity.log_begun && !Identity::has_log(dir) && !upgrade::is_unfinished(dir);
+        if is_log_lost {
             return Ok(Self::Incomplete);
         }
         Ok(identity.cluster.map_or(Self::NoCluster, Self::Member))

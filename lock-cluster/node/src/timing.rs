@@ -7,9 +7,9 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Enough for members on two continents.
+/// The default setting, which is enough for members on two continents.
 const ROUND_TRIP_DEFAULT: Duration = Duration::from_millis(300);
-/// With more, an election would take longer than clients wait.
+/// The highest setting. With more, an election would take longer than clients wait.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 /// The default plus a margin for processing time.
 const ROUND_TRIP_SLOW: Duration = Duration::from_millis(350);
@@ -64,7 +64,8 @@ impl Timing {
 
     /// Scales a deadline that was chosen for the default setting.
     pub(crate) fn scale(self, deadline: Duration) -> Duration {
-        deadline.mul_f64(self.max_round_trip.div_duration_f64(ROUND_TRIP_DEFAULT))
+        let factor = self.max_round_trip.div_duration_f64(ROUND_TRIP_DEFAULT);
+        deadline.mul_f64(factor)
     }
 
     /// Returns the round trip above which a member is reported as slow, and is not made a voter.
@@ -79,10 +80,11 @@ impl Timing {
 }
 
 /// Returns advice for an operator whose round trips or writes take this long.
-pub(crate) fn advice(time: Duration) -> String {
-    match time > ROUND_TRIP_MAX {
-        true => format!("Reduce the latency: {SETTING} allows at most {ROUND_TRIP_MAX:?}"),
-        false => format!("If this is usual, raise {SETTING} on all members"),
+pub(crate) fn advice(latency: Duration) -> String {
+    if latency > ROUND_TRIP_MAX {
+        format!("Reduce the latency: {SETTING} allows at most {ROUND_TRIP_MAX:?}")
+    } else {
+        format!("If this is usual, raise {SETTING} on all members")
     }
 }
 
@@ -92,10 +94,12 @@ impl FromStr for Timing {
     /// Parses the longest round trip, such as `600ms`. An empty string means the default: Compose passes that
     /// for a variable that is not set.
     fn from_str(text: &str) -> anyhow::Result<Self> {
-        match text.trim() {
-            "" => Ok(Self::default()),
-            text => Self::new(service_kit::input::duration(text).map_err(anyhow::Error::msg)?),
+        let text = text.trim();
+        if text.is_empty() {
+            return Ok(Self::default());
         }
+        let max_round_trip = service_kit::input::duration(text).map_err(anyhow::Error::msg)?;
+        Self::new(max_round_trip)
     }
 }
 
@@ -105,9 +109,11 @@ mod tests {
 
     #[test]
     fn deadlines_grow_with_the_setting_and_never_shrink() {
-        for (text, ms) in [("", 1_000), ("5ms", 1_000), ("300ms", 1_000), (" 600 ms", 2_000), ("1.5s", 5_000)]
-        {
-            assert_eq!(text.parse::<Timing>().unwrap().election_timeout().as_millis(), ms, "{text:?}");
+        // (setting, election timeout in ms)
+        let cases = [("", 1_000), ("5ms", 1_000), ("300ms", 1_000), (" 600 ms", 2_000), ("1.5s", 5_000)];
+        for (text, expected_ms) in cases {
+            let timing: Timing = text.parse().unwrap();
+            assert_eq!(timing.election_timeout().as_millis(), expected_ms, "{text:?}");
         }
     }
 
