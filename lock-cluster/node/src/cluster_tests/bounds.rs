@@ -25,18 +25,21 @@ async fn compaction_bounds_the_log_length() {
         (status.snapshot_index? + 2 * SNAPSHOT_EVERY > status.applied_index?).then_some(())
     })
     .await;
+
     cluster.stop(0).await;
-    let log = DiskLog::open(&cluster.dirs[0].path().join("log"), NodeFaults::new(false, &[])).unwrap();
+    let no_faults = NodeFaults::new(false, &[]);
+    let log = DiskLog::open(&cluster.dirs[0].path().join("log"), no_faults).unwrap();
     let state = log.state();
-    let kept = state.last.unwrap().index - state.purged.unwrap().index;
-    assert!(kept < 4 * SNAPSHOT_EVERY, "{kept} entries were kept");
+    let entries_kept = state.last.unwrap().index - state.purged.unwrap().index;
+    assert!(entries_kept < 4 * SNAPSHOT_EVERY, "{entries_kept} entries were kept");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessions_alive() {
     let cluster = Cluster::start(1).await;
     let service = cluster.leader_service().await;
-    let session_id = open_session(service, 300_000).await;
+    let session_id = open_session(service, LONG_TTL_MS).await;
+
     let tokens = Tokens { client: None, admin: None };
     let api = Api::new(service.clone(), tokens, None, CancellationToken::new());
     let router = router(api.clone(), service_kit::Faults::disabled(), Default::default());
@@ -47,27 +50,32 @@ async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessio
             .unwrap();
         router.clone().oneshot(request)
     };
+
     let names = LockNames::parse(&["piped"]).unwrap();
     let piped_acquire =
         Acquire { acquire_id: AcquireId::new(2), names, wait_ms: WaitMs::ZERO, traceparent: None };
     let piped_acquire = Call::Acquire(session_id, piped_acquire);
     let keep_alive = Call::KeepAlive(session_id, KeepAlive::default());
-    let acquire = r#"{ "acquire_id": 1, "names": ["gate"], "wait_ms": 0 }"#;
+    let acquire_json = r#"{ "acquire_id": 1, "names": ["gate"], "wait_ms": 0 }"#;
 
-    let full = service.fill_up();
-    let refused = post("acquisitions", acquire).await.unwrap();
-    assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(refused.headers()[header::RETRY_AFTER], "1");
+    // First limit: the table of waiting requests is full.
+    let waiters = service.fill_waiter_table();
+    let response = post("acquisitions", acquire_json).await.unwrap();
+    assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(response.headers()[header::RETRY_AFTER], "1");
     assert_eq!(post("keep-alive", "{}").await.unwrap().status(), StatusCode::OK);
-    drop(full);
+    drop(waiters);
 
-    let full = api.fill_connections();
-    let refused = api.call_over_pipe(piped_acquire).await.unwrap_err();
-    assert_eq!(refused.reason, Reason::Overloaded);
+    // Second limit: no further connection may wait. This also applies to the binary protocol (the pipe).
+    let permits = api.fill_connections();
+    let problem = api.call_over_pipe(piped_acquire).await.unwrap_err();
+    assert_eq!(problem.reason, Reason::Overloaded);
     assert!(api.call_over_pipe(keep_alive).await.is_ok(), "it does not wait");
-    let refused = post("acquisitions", acquire).await.unwrap();
-    assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
+    let response = post("acquisitions", acquire_json).await.unwrap();
+    assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(post("keep-alive", "{}").await.unwrap().status(), StatusCode::OK);
-    drop(full);
-    assert_eq!(post("acquisitions", acquire).await.unwrap().status(), StatusCode::CREATED);
+    drop(permits);
+
+    // Below both limits, the same acquire succeeds.
+    assert_eq!(post("acquisitions", acquire_json).await.unwrap().status(), StatusCode::CREATED);
 }

@@ -1,4 +1,6 @@
 //! An acquire that is dropped at any of its await points leaves no holder and no waiter.
+//!
+//! `cut_after(n, future)` drops the future after `n` polls, and returns `None` unless it had finished.
 
 use testkit::cut_after;
 
@@ -11,16 +13,16 @@ const POLLS_MAX: usize = 50;
 async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
     let cluster = Cluster::start(1).await;
     let service = cluster.leader_service().await.clone();
-    let session_id = open_session(&service, 300_000).await;
+    let session_id = open_session(&service, LONG_TTL_MS).await;
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
-        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(60_000));
+        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
         if let Some(answer) = cut_after(polls, acquire).await {
-            token(&answer.unwrap());
+            assert_granted(&answer.unwrap());
             assert!(polls >= 2, "it waits for the log at least");
             return;
         }
-        nothing_is_left(&service).await;
+        wait_for_cleanup(&service).await;
     }
     panic!("it does not complete in {POLLS_MAX} polls");
 }
@@ -29,31 +31,33 @@ async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
 async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
     let cluster = Cluster::start(1).await;
     let service = cluster.leader_service().await.clone();
-    let holder = open_session(&service, 300_000).await;
-    let session_id = open_session(&service, 300_000).await;
+    let holder = open_session(&service, LONG_TTL_MS).await;
+    let session_id = open_session(&service, LONG_TTL_MS).await;
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
         acquire_now(&service, holder, id.get(), "gate").await;
-        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(60_000));
+        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
+
         // The lock is handed over as soon as the acquire waits, so it is also dropped between the grant and
         // its response.
         let hand_over = async {
-            eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())).await;
+            wait_for_waiters(&service, 1).await;
             release(&service, holder, id).await;
         };
-        let cut = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            cut = cut_after(polls, acquire) => cut,
-            cut = async { hand_over.await; std::future::pending().await } => cut,
+            outcome = cut_after(polls, acquire) => outcome,
+            outcome = async { hand_over.await; std::future::pending().await } => outcome,
         };
+
         // This is a retry, or the first attempt if `hand_over` was dropped before it sent its release.
         release(&service, holder, id).await;
-        if let Some(answer) = cut {
-            token(&answer.unwrap());
+        if let Some(answer) = outcome {
+            assert_granted(&answer.unwrap());
             assert!(polls >= 3, "it waits for the log and for its turn");
             return;
         }
-        nothing_is_left(&service).await;
+        wait_for_cleanup(&service).await;
     }
     panic!("it does not complete in {POLLS_MAX} polls");
 }
@@ -61,31 +65,33 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     let mut cluster = Cluster::start(3).await;
-    let old = cluster.pin_leader().await;
-    let holder = cluster.open_session(300_000).await;
-    let session_id = cluster.open_session(300_000).await;
+    let old_leader = cluster.pin_leader().await;
+    let holder = cluster.open_session(LONG_TTL_MS).await;
+    let session_id = cluster.open_session(LONG_TTL_MS).await;
     cluster.acquire_now(holder, 1, "gate").await;
-    let waiting = cluster.service(old).clone();
+    let old_service = cluster.service(old_leader).clone();
     let waiter = tokio::spawn(async move {
         retry_on(&[Reason::NoLeader], || {
-            waiting.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(60_000))
+            old_service.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(LONG_WAIT_MS))
         })
         .await
     });
-    eventually(DEADLINE, "it waits", async || (cluster.service(old).status().waiters == 1).then_some(()))
-        .await;
-    cluster.stop(old).await;
+    wait_for_waiters(cluster.service(old_leader), 1).await;
+
+    cluster.stop(old_leader).await;
     cluster.allow_elections();
     assert!(waiter.await.unwrap().is_err(), "another node has to be asked");
 
     // The client does not retry, so the new leader abandons its acquire. A release then cannot grant the lock
     // to a client that is gone.
     let service = cluster.leader_service().await;
-    eventually(BEFORE_EXPIRY, "it is abandoned", async || (service.status().waiters == 0).then_some(()))
-        .await;
+    eventually(BEFORE_WAIT_TIMEOUT, "it is abandoned", async || {
+        (service.status().waiters == 0).then_some(())
+    })
+    .await;
     let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
     assert_eq!(cluster.propose(release).await, Ok(Reply::Released));
-    nothing_is_left(service).await;
+    wait_for_cleanup(service).await;
 }
 
 /// Single-threaded, because tokio can pause its clock only on that runtime.
@@ -94,23 +100,29 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(cluster.leader().await);
     let service = node.service();
-    let holder = open_session(service, 300_000).await;
-    let session_id = open_session(service, 300_000).await;
+    let holder = open_session(service, LONG_TTL_MS).await;
+    let session_id = open_session(service, LONG_TTL_MS).await;
     acquire_now(service, holder, 1, "gate").await;
-    let acquire = || service.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(60_000));
+    let acquire = || service.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(LONG_WAIT_MS));
+
+    // The acquire is queued, but its response is lost.
     node.faults().switches().arm("lock.after-commit", always("drop-reply")).unwrap();
     assert_eq!(acquire().await, Err(Reason::OutcomeUnknown.into()));
     node.faults().switches().set("lock.after-commit", None).unwrap();
-    let repeat = tokio::time::timeout(Duration::from_millis(200), acquire()).await;
-    assert!(repeat.is_err(), "it waits, and its client hangs up");
+
+    let retry = tokio::time::timeout(Duration::from_millis(200), acquire()).await;
+    assert!(retry.is_err(), "it waits, and its client hangs up");
+
     // The first request keeps its queue position for five seconds.
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(5)).await;
     tokio::time::resume();
-    eventually(BEFORE_EXPIRY, "it is abandoned", async || (service.status().waiters == 0).then_some(()))
-        .await;
+    eventually(BEFORE_WAIT_TIMEOUT, "it is abandoned", async || {
+        (service.status().waiters == 0).then_some(())
+    })
+    .await;
     release(service, holder, AcquireId::new(1)).await;
-    nothing_is_left(service).await;
+    wait_for_cleanup(service).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -118,15 +130,17 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
     let cluster = Cluster::start(3).await;
     let leader = cluster.pin_leader().await;
     let service = cluster.service(leader);
-    let (holder, gone) = (cluster.open_session(300_000).await, cluster.open_session(300_000).await);
-    let first = token(&cluster.acquire_now(holder, 1, "gate").await);
-    let mut waiter = Box::pin(cluster.acquire(gone, 1, "gate", wait(60_000)));
+    let holder = cluster.open_session(LONG_TTL_MS).await;
+    let waiter_session = cluster.open_session(LONG_TTL_MS).await;
+    let first_token = token(&cluster.acquire_now(holder, 1, "gate").await);
+    let mut waiter = Box::pin(cluster.acquire(waiter_session, 1, "gate", wait(LONG_WAIT_MS)));
     tokio::select! {
         biased;
-        () = eventually(DEADLINE, "it waits", async || (service.status().waiters == 1).then_some(())) => {}
+        () = wait_for_waiters(service, 1) => {}
         answer = &mut waiter => panic!("it does not wait: {answer:?}"),
     }
 
+    // The waiter disconnects while the leader has no quorum, so its `Abandon` cannot be committed yet.
     cluster.isolate(leader);
     eventually(DEADLINE, "no majority", async || service.status().leader.is_none().then_some(())).await;
     drop(waiter);
@@ -135,7 +149,11 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
 
     let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
     eventually(DEADLINE, "the release", async || service.propose(release.clone()).await.ok()).await;
-    assert_eq!(token(&cluster.acquire_now(holder, 2, "gate").await), first + 1, "no grant was in between");
+    assert_eq!(
+        token(&cluster.acquire_now(holder, 2, "gate").await),
+        first_token + 1,
+        "no grant was in between"
+    );
 }
 
 async fn release(service: &LockService, session_id: SessionId, acquire_id: AcquireId) {
@@ -143,10 +161,12 @@ async fn release(service: &LockService, session_id: SessionId, acquire_id: Acqui
     assert_eq!(released, Ok(Reply::Released));
 }
 
-async fn nothing_is_left(service: &LockService) {
-    eventually(BEFORE_EXPIRY, "nothing of it is left", async || {
+/// Waits until no lock is held, and no acquire or request is waiting.
+async fn wait_for_cleanup(service: &LockService) {
+    eventually(BEFORE_WAIT_TIMEOUT, "no lock or waiter to be left", async || {
         let status = service.status();
-        ((status.locks, status.waiters, status.requests_waiting) == (0, 0, 0)).then_some(())
+        let is_clean = status.locks == 0 && status.waiters == 0 && status.requests_waiting == 0;
+        is_clean.then_some(())
     })
     .await;
 }

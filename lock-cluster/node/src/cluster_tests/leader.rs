@@ -9,21 +9,21 @@ use std::time::Instant;
 use super::*;
 
 /// The errors after which a client retries.
-pub(super) const TEMPORARY: &[Reason] =
+pub(super) const RETRYABLE: &[Reason] =
     &[Reason::NotLeader, Reason::NoLeader, Reason::OutcomeUnknown, Reason::MembershipPending];
 
 impl Cluster {
-    /// Calls the current leader, and retries after [`TEMPORARY`] errors.
+    /// Calls the current leader, and retries after [`RETRYABLE`] errors.
     pub(super) async fn retry_at_leader<T>(
         &self,
         call: impl AsyncFn(&LockService) -> Result<T, Problem>,
     ) -> Result<T, Problem> {
-        retry_on(TEMPORARY, || async {
+        retry_on(RETRYABLE, || async {
             let services = self.running().map(|(_, node)| node.service());
             let leaders = services.filter(|service| service.status().role == Role::Leader);
             // A partitioned leader does not know that it was replaced.
-            let newest = leaders.max_by_key(|service| service.status().term);
-            call(newest.ok_or(Reason::NoLeader)?).await
+            let newest_leader = leaders.max_by_key(|service| service.status().term);
+            call(newest_leader.ok_or(Reason::NoLeader)?).await
         })
         .await
     }
@@ -53,11 +53,13 @@ impl Cluster {
         .await
     }
 
+    /// Tries to acquire a lock without waiting for it.
     pub(super) async fn acquire_now(&self, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
         self.acquire(session_id, id, name, WaitMs::ZERO).await.unwrap()
     }
 
-    /// Commits an entry first, because a new leader rejects membership changes until it has done so.
+    /// Runs a membership change on the leader. Commits an entry first, because a new leader rejects
+    /// membership changes until it has done so.
     async fn change_members(
         &self,
         change: impl AsyncFn(&LockService) -> Result<(), Problem>,
@@ -69,17 +71,17 @@ impl Cluster {
         .await
     }
 
-    /// Adds the member at index `at` as a learner.
-    pub(super) async fn add(&self, at: usize) -> Result<(), Problem> {
-        self.change_members(async |leader| leader.add_learner(self.members[at].clone()).await).await
+    /// Adds the member at `index` as a learner.
+    pub(super) async fn add(&self, index: usize) -> Result<(), Problem> {
+        self.change_members(async |leader| leader.add_learner(self.members[index].clone()).await).await
     }
 
-    pub(super) async fn promote(&self, at: usize) -> Result<(), Problem> {
-        self.change_members(async |leader| leader.promote(self.members[at].id).await).await
+    pub(super) async fn promote(&self, index: usize) -> Result<(), Problem> {
+        self.change_members(async |leader| leader.promote(self.members[index].id).await).await
     }
 
-    pub(super) async fn remove(&self, at: usize) -> Result<(), Problem> {
-        self.change_members(async |leader| leader.remove_member(self.members[at].id).await).await
+    pub(super) async fn remove(&self, index: usize) -> Result<(), Problem> {
+        self.change_members(async |leader| leader.remove_member(self.members[index].id).await).await
     }
 
     /// Returns the leader. No running member begins an election until [`Cluster::allow_elections`].
@@ -88,10 +90,12 @@ impl Cluster {
             self.allow_elections();
             let leader = self.leader().await;
             self.set_campaigning(false);
+
             // An election may have begun just before.
             self.service(leader).propose(Command::Expire).await.ok()?;
             let term = self.service(leader).status().term;
-            self.running().all(|(_, node)| node.service().status().term == term).then_some(leader)
+            let all_in_term = self.running().all(|(_, node)| node.service().status().term == term);
+            all_in_term.then_some(leader)
         })
         .await
     }
@@ -112,14 +116,14 @@ pub(crate) async fn retry_on<T, F>(reasons: &[Reason], call: impl Fn() -> F) -> 
 where
     F: Future<Output = Result<T, Problem>>,
 {
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         match call().await {
             Err(problem) if reasons.contains(&problem.reason) => {
-                assert!(began.elapsed() < DEADLINE, "there is still no final answer: {problem}");
+                assert!(started_at.elapsed() < DEADLINE, "there is still no final answer: {problem}");
                 eprintln!("repeated, because the answer was: {problem}");
             }
-            answer => return answer,
+            result => return result,
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

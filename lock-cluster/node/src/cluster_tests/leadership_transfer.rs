@@ -16,21 +16,25 @@ async fn a_hosted_leader_transfers_leadership_before_it_stops() {
     let follower = cluster.node(1).consensus.clone();
     follower.set_campaigning(false);
     let founder = HostedNode::start(cluster.config(0), &CancellationToken::new()).await.unwrap();
-    let (http, url) = (testkit::http_client(), format!("{}/v1/cluster", cluster.members[0].client_url()));
+
+    // A hosted member shows its status only over HTTP.
+    let http = testkit::http_client();
+    let url = format!("{}/v1/cluster", cluster.members[0].client_url());
     let term = eventually(DEADLINE, "member 2 to follow member 1", async || {
         let status: ClusterStatus = http.get(&url).send().await.ok()?.json().await.ok()?;
-        status.replication.first()?.silent_ms.map(|_| status.term)
+        let has_acknowledged = status.replication.first()?.silent_ms.is_some();
+        has_acknowledged.then_some(status.term)
     })
     .await;
 
-    let taking_over = async {
+    let take_over = async {
         let wait = follower.raft().wait(Some(DEADLINE));
         wait.metrics(|metrics| metrics.current_term > term, "member 2 begins an election").await.unwrap();
         // On a busy machine, the vote request can time out. The election timer retries it.
         follower.set_campaigning(true);
         wait.current_leader(2, "member 2 leads").await.unwrap();
     };
-    let (stopped, ()) = tokio::join!(founder.stop(), taking_over);
-    stopped.unwrap();
+    let (stop_result, ()) = tokio::join!(founder.stop(), take_over);
+    stop_result.unwrap();
     cluster.stop(1).await;
 }

@@ -4,6 +4,8 @@
 //! entries, a node's disk, its fault points. The tests over HTTP are in `tests/it`. `testkit::LockCluster`
 //! does not fit here: its nodes are those of a second copy of this crate, whose private parts these tests
 //! cannot reach.
+//!
+//! Tests propose `Command::Expire` when any log entry will do, because it ends only what is due anyway.
 
 mod bootstrap;
 mod bounds;
@@ -34,40 +36,50 @@ use tempfile::TempDir;
 use testkit::{DEADLINE, eventually, free_ports};
 use uuid::Uuid;
 
-use self::leader::TEMPORARY;
+use self::leader::RETRYABLE;
 pub(crate) use self::leader::retry_on;
 use crate::{LockService, Member, Node, NodeConfig, NodeSetup, Secret};
 
-/// A deadline below the one-minute lock wait in these tests, after which a waiter would time out anyway.
-const BEFORE_EXPIRY: Duration = Duration::from_secs(30);
+/// A TTL that outlasts a test, so that its sessions need no keep-alives.
+const LONG_TTL_MS: u64 = 300_000;
+/// A lock wait that is not meant to time out.
+const LONG_WAIT_MS: u64 = 60_000;
+/// A deadline below [`LONG_WAIT_MS`], after which a waiter would time out anyway.
+const BEFORE_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Log entries between two snapshots: few, so that a short test reaches log compaction.
 const SNAPSHOT_EVERY: u64 = 40;
 
 /// A cluster whose members can be stopped and restarted individually, keeping their data directories.
+/// Methods identify a member by its index in `members`, not by its id.
 struct Cluster {
     /// The founders, then the members that were added later.
     members: Vec<Member>,
+    /// How many members are founders, which bootstrap the cluster.
     founders: usize,
     dirs: Vec<TempDir>,
+    /// `None` while the member is stopped.
     nodes: Vec<Option<Node>>,
+    /// The peer secret for members that are launched from now on.
     secret: Option<Secret>,
 }
 
 impl Cluster {
     async fn start(size: usize) -> Self {
         let mut cluster = Self::stopped(size);
-        for at in 0..size {
-            cluster.launch(at).await;
+        for index in 0..size {
+            cluster.launch(index).await;
         }
         cluster
     }
 
+    /// Configures `size` members without starting them.
     fn stopped(size: usize) -> Self {
         let ports = free_ports(2 * size);
-        let local = |port: u16| format!("127.0.0.1:{port}");
-        let member = |at: usize| Member {
-            id: at as u64 + 1,
-            peer_addr: local(ports[2 * at]),
-            client_addr: local(ports[2 * at + 1]),
+        let loopback_addr = |port: u16| format!("127.0.0.1:{port}");
+        let member = |index: usize| Member {
+            id: member_id(index),
+            peer_addr: loopback_addr(ports[2 * index]),
+            client_addr: loopback_addr(ports[2 * index + 1]),
         };
         Self {
             members: (0..size).map(member).collect(),
@@ -78,88 +90,90 @@ impl Cluster {
         }
     }
 
-    fn config(&self, at: usize) -> NodeConfig {
-        let config = NodeConfig::member(self.members[at].id, &self.members, self.dirs[at].path());
+    fn config(&self, index: usize) -> NodeConfig {
+        let config = NodeConfig::member(self.members[index].id, &self.members, self.dirs[index].path());
         NodeConfig {
-            bootstrap: at < self.founders,
+            bootstrap: index < self.founders,
             peer_secret: self.secret.clone(),
             enable_faults: true,
             ..config.unwrap()
         }
     }
 
-    async fn launch(&mut self, at: usize) {
-        self.nodes[at] = Some(start_node(self.config(at)).await.unwrap());
+    async fn launch(&mut self, index: usize) {
+        self.nodes[index] = Some(start_node(self.config(index)).await.unwrap());
     }
 
-    /// Adds a new member with an empty disk as a voter.
+    /// Adds a new member with an empty disk as a voter, and returns its index.
     async fn add_voter(&mut self) -> usize {
-        let at = self.add_learner().await;
-        self.promote(at).await.unwrap();
-        at
+        let index = self.add_learner().await;
+        self.promote(index).await.unwrap();
+        index
     }
 
-    /// Adds a new member with an empty disk as a learner.
+    /// Adds a new member with an empty disk as a learner, and returns its index.
     async fn add_learner(&mut self) -> usize {
-        let at = self.members.len();
-        let ports = free_ports(2);
-        self.members.push(Member {
-            id: at as u64 + 1,
-            peer_addr: format!("127.0.0.1:{}", ports[0]),
-            client_addr: format!("127.0.0.1:{}", ports[1]),
-        });
+        let index = self.members.len();
+        self.members.push(member_on_free_ports(member_id(index)));
         self.dirs.push(tempfile::tempdir().unwrap());
         self.nodes.push(None);
-        self.launch(at).await;
-        self.add(at).await.unwrap();
-        at
+        self.launch(index).await;
+        self.add(index).await.unwrap();
+        index
     }
 
-    async fn stop(&mut self, at: usize) {
-        self.nodes[at].take().unwrap().shutdown().await;
+    async fn stop(&mut self, index: usize) {
+        self.nodes[index].take().unwrap().shutdown().await;
     }
 
-    fn node(&self, at: usize) -> &Node {
-        self.nodes[at].as_ref().unwrap()
+    /// Gives a stopped member an empty data directory, as if it had lost its disk.
+    fn wipe_disk(&mut self, index: usize) {
+        self.dirs[index] = tempfile::tempdir().unwrap();
     }
 
-    fn service(&self, at: usize) -> &LockService {
-        self.node(at).service()
+    fn node(&self, index: usize) -> &Node {
+        self.nodes[index].as_ref().unwrap()
+    }
+
+    fn service(&self, index: usize) -> &LockService {
+        self.node(index).service()
     }
 
     /// Partitions a member from the other founders.
-    fn isolate(&self, at: usize) {
-        for point in self.links(at) {
-            self.node(at).faults().switches().arm(&point, always("error=503")).unwrap();
+    fn isolate(&self, index: usize) {
+        for point in self.peer_fault_points(index) {
+            self.node(index).faults().switches().arm(&point, always("error=503")).unwrap();
         }
     }
 
-    fn heal(&self, at: usize) {
-        for point in self.links(at) {
-            self.node(at).faults().switches().set(&point, None).unwrap();
+    /// Ends the partition that [`Cluster::isolate`] began.
+    fn heal(&self, index: usize) {
+        for point in self.peer_fault_points(index) {
+            self.node(index).faults().switches().set(&point, None).unwrap();
         }
     }
 
-    fn links(&self, at: usize) -> impl Iterator<Item = String> {
-        let me = self.members[at].id;
+    /// Returns the fault points of a member's links to the other founders.
+    fn peer_fault_points(&self, index: usize) -> impl Iterator<Item = String> {
+        let own_id = self.members[index].id;
         self.members[..self.founders]
             .iter()
-            .filter(move |member| member.id != me)
+            .filter(move |member| member.id != own_id)
             .map(|member| format!("raft.peer/{}", member.id))
     }
 
     fn running(&self) -> impl Iterator<Item = (usize, &Node)> {
-        self.nodes.iter().enumerate().filter_map(|(at, node)| Some((at, node.as_ref()?)))
+        self.nodes.iter().enumerate().filter_map(|(index, node)| Some((index, node.as_ref()?)))
     }
 
     /// Waits for a node that leads and can commit.
     async fn leader(&self) -> usize {
         eventually(DEADLINE, "a leader", async || {
-            for (at, node) in self.running() {
+            for (index, node) in self.running() {
                 if node.service().status().role == Role::Leader
                     && node.service().propose(Command::Expire).await.is_ok()
                 {
-                    return Some(at);
+                    return Some(index);
                 }
             }
             None
@@ -181,6 +195,21 @@ impl Cluster {
     }
 }
 
+/// Returns the id that [`Cluster`] gives the member at `index`.
+fn member_id(index: usize) -> u64 {
+    index as u64 + 1
+}
+
+fn member_on_free_ports(id: u64) -> Member {
+    let ports = free_ports(2);
+    Member {
+        id,
+        peer_addr: format!("127.0.0.1:{}", ports[0]),
+        client_addr: format!("127.0.0.1:{}", ports[1]),
+    }
+}
+
+/// Starts a member that takes a snapshot every [`SNAPSHOT_EVERY`] entries.
 async fn start_node(config: NodeConfig) -> anyhow::Result<Node> {
     Node::start_from(NodeSetup { snapshot_every: Some(SNAPSHOT_EVERY), ..NodeSetup::new(config) }).await
 }
@@ -201,7 +230,7 @@ fn open_command(session_id: SessionId, ttl_ms: u64) -> Command {
     }
 }
 
-/// For a lone member. With several, use [`Cluster::open_session`].
+/// Opens a session on a lone member. With several, use [`Cluster::open_session`].
 async fn open_session(service: &LockService, ttl_ms: u64) -> SessionId {
     let session_id = SessionId::new(Uuid::now_v7());
     let reply = service.propose(open_command(session_id, ttl_ms)).await.unwrap();
@@ -209,11 +238,25 @@ async fn open_session(service: &LockService, ttl_ms: u64) -> SessionId {
     session_id
 }
 
-/// For a lone member. With several, use [`Cluster::acquire_now`].
+/// Tries to acquire a lock on a lone member, without waiting. With several, use [`Cluster::acquire_now`].
 async fn acquire_now(service: &LockService, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
     service.acquire(session_id, AcquireId::new(id), names(&[name]), WaitMs::ZERO).await.unwrap()
 }
 
+/// Waits until exactly `count` acquires are queued for locks.
+async fn wait_for_waiters(service: &LockService, count: usize) {
+    eventually(DEADLINE, "the acquire to be queued", async || {
+        (service.status().waiters == count).then_some(())
+    })
+    .await;
+}
+
+#[track_caller]
+fn assert_granted(answer: &AcquireAnswer) {
+    assert!(matches!(answer, AcquireAnswer::Granted { .. }), "not granted: {answer:?}");
+}
+
+/// Returns the fencing token of a grant. Panics if the acquire was not granted.
 fn token(answer: &AcquireAnswer) -> u64 {
     match answer {
         AcquireAnswer::Granted { fencing_token, .. } => fencing_token.get(),

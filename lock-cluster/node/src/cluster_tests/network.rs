@@ -1,6 +1,7 @@
 //! Network faults: wrong peer secrets, invalid connections, partitions and lost responses.
 
 use lock_core::LockState;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 
@@ -10,6 +11,8 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     cluster.wait_for_catch_up().await;
     // After its restart, the member dials only the peers that are in its log.
     eventually(DEADLINE, "member 3 to have a log", async || cluster.service(2).status().applied_index).await;
+
+    // Member 3 restarts with a wrong secret.
     cluster.stop(2).await;
     let before = cluster.leader_service().await.status();
     cluster.secret = Secret::new("guessed by a stranger");
@@ -28,6 +31,8 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     let stranger = cluster.node(2).service().status();
     assert!(stranger.last_log_index <= before.last_log_index, "{stranger:?}");
     assert!(stranger.term <= before.term, "no member answers its requests for votes");
+
+    // With the right secret, it catches up.
     cluster.stop(2).await;
     cluster.secret = Secret::new("only the members know");
     cluster.launch(2).await;
@@ -37,46 +42,47 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
     let cluster = Cluster::start(3).await;
-    let old = cluster.pin_leader().await;
-    let session_id = cluster.open_session(300_000).await;
+    let old_leader = cluster.pin_leader().await;
+    let session_id = cluster.open_session(LONG_TTL_MS).await;
     cluster.acquire_now(session_id, 1, "gate").await;
-    let waiting = cluster.service(old).clone();
+    let service = cluster.service(old_leader).clone();
     let waiter = tokio::spawn(async move {
         retry_on(&[Reason::NoLeader], || {
-            waiting.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(60_000))
+            service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(LONG_WAIT_MS))
         })
         .await
     });
-    eventually(DEADLINE, "it waits", async || (cluster.service(old).status().waiters == 1).then_some(()))
+    wait_for_waiters(cluster.service(old_leader), 1).await;
+
+    // Without a quorum, the leader can decide neither a new acquire nor the waiting one.
+    cluster.isolate(old_leader);
+    let result = cluster
+        .service(old_leader)
+        .acquire(session_id, AcquireId::new(3), names(&["yard"]), WaitMs::ZERO)
         .await;
+    let problem = result.unwrap_err();
+    assert!(matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader), "{problem:?}");
+    let wait_result = tokio::time::timeout(BEFORE_WAIT_TIMEOUT, waiter)
+        .await
+        .expect("long before its wait is over")
+        .unwrap();
+    assert_eq!(wait_result, Err(Reason::OutcomeUnknown.into()), "this node does not know how it ended");
 
-    cluster.isolate(old);
-    let acquired =
-        cluster.service(old).acquire(session_id, AcquireId::new(3), names(&["yard"]), WaitMs::ZERO).await;
-    assert!(
-        matches!(
-            &acquired,
-            Err(problem) if matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader)
-        ),
-        "{acquired:?}"
-    );
-    let waited =
-        tokio::time::timeout(BEFORE_EXPIRY, waiter).await.expect("long before its wait is over").unwrap();
-    assert_eq!(waited, Err(Reason::OutcomeUnknown.into()), "this node does not know how it ended");
-
-    // Not earlier, because a new leader keeps the waiter's queue position for only five seconds.
+    // Elect only now, because a new leader keeps the waiter's queue position for only five seconds.
     cluster.allow_elections();
     eventually(DEADLINE, "another leader", async || {
-        let leads = |at: &usize| *at != old && cluster.service(*at).status().role == Role::Leader;
-        (0..3).find(leads)
+        let is_new_leader =
+            |index: &usize| *index != old_leader && cluster.service(*index).status().role == Role::Leader;
+        (0..3).find(is_new_leader)
     })
     .await;
-    assert!(cluster.service(old).read(|_| ()).await.is_err(), "a read is not answered from before");
-    token(&cluster.acquire_now(session_id, 3, "yard").await);
-    let place = |state: &LockState| state.acquisition(session_id, AcquireId::new(2));
-    let again = cluster.retry_at_leader(async |leader| leader.read(place).await).await;
-    assert_eq!(again, Ok(Some(AcquireAnswer::Queued)), "its place is kept for a repetition");
-    cluster.heal(old);
+    assert!(cluster.service(old_leader).read(|_| ()).await.is_err(), "the old leader serves no stale read");
+    assert_granted(&cluster.acquire_now(session_id, 3, "yard").await);
+    let read_waiter = |state: &LockState| state.acquisition(session_id, AcquireId::new(2));
+    let waiter_state = cluster.retry_at_leader(async |leader| leader.read(read_waiter).await).await;
+    assert_eq!(waiter_state, Ok(Some(AcquireAnswer::Queued)), "it stays queued for a retry");
+
+    cluster.heal(old_leader);
     cluster.wait_for_catch_up().await;
 }
 
@@ -84,31 +90,35 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
 async fn a_lost_reply_is_an_unknown_outcome_and_a_retry_gets_the_grant() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(cluster.leader().await);
-    let session_id = open_session(node.service(), 300_000).await;
+    let session_id = open_session(node.service(), LONG_TTL_MS).await;
+
     node.faults().switches().arm("lock.after-commit", always("drop-reply")).unwrap();
-    let lost = node.service().acquire(session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
-    assert_eq!(lost, Err(Reason::OutcomeUnknown.into()));
+    let result = node.service().acquire(session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
+    assert_eq!(result, Err(Reason::OutcomeUnknown.into()));
+
     node.faults().switches().set("lock.after-commit", None).unwrap();
-    token(&acquire_now(node.service(), session_id, 1, "gate").await);
+    assert_granted(&acquire_now(node.service(), session_id, 1, "gate").await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strangers_on_the_peer_port_are_disconnected() {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let cluster = Cluster::start(1).await;
     cluster.leader().await;
-    let port: SocketAddr = cluster.members[0].peer_addr.parse().unwrap();
-    assert_eq!(port.ip(), Ipv4Addr::LOCALHOST);
-    let garbage = [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64], &[4, 0, 0, 0, 1], b""];
-    futures::future::join_all(garbage.map(async |garbage| {
-        let mut stranger = tokio::net::TcpStream::connect(port).await.unwrap();
-        stranger.write_all(garbage).await.unwrap();
-        let mut heard = Vec::new();
+    let peer_addr: SocketAddr = cluster.members[0].peer_addr.parse().unwrap();
+    assert_eq!(peer_addr.ip(), Ipv4Addr::LOCALHOST);
+
+    let payloads = [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64], &[4, 0, 0, 0, 1], b""];
+    futures::future::join_all(payloads.map(async |payload| {
+        let mut stranger = tokio::net::TcpStream::connect(peer_addr).await.unwrap();
+        stranger.write_all(payload).await.unwrap();
+        let mut received = Vec::new();
         // An invalid handshake is disconnected at once, and a missing or partial one after a timeout.
-        let _ = tokio::time::timeout(DEADLINE, stranger.read_to_end(&mut heard))
+        let _ = tokio::time::timeout(DEADLINE, stranger.read_to_end(&mut received))
             .await
             .expect("it is disconnected");
     }))
     .await;
+
+    // The member still works.
     cluster.leader_service().await.propose(Command::Expire).await.unwrap();
 }

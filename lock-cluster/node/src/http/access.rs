@@ -27,10 +27,11 @@ pub(crate) struct Tokens {
 
 /// Middleware that admits only clients and administrators, before a body is read or a connection is upgraded.
 /// The health, metrics and OpenAPI routes stay open, because they reveal no lock or session.
-pub(super) async fn clients_only(State(api): State<Api>, request: Request, next: Next) -> Response {
+pub(super) async fn require_client_token(State(api): State<Api>, request: Request, next: Next) -> Response {
     let Tokens { client, admin } = &*api.tokens;
-    let shows = |token| bearer::shows(request.headers(), token);
-    if client.as_ref().is_none_or(shows) || admin.as_ref().is_some_and(shows) {
+    let has_token = |token| bearer::shows(request.headers(), token);
+    let is_client = client.as_ref().is_none_or(has_token);
+    if is_client || admin.as_ref().is_some_and(has_token) {
         return next.run(request).await;
     }
     bearer::unauthorized("the client token is missing or invalid; send it as Authorization: Bearer TOKEN")

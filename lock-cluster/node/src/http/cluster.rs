@@ -72,6 +72,7 @@ pub(crate) async fn add_member(
     let member: Member = format!("{id}={peer_addr},{client_addr}")
         .parse()
         .map_err(|error: ConfigError| Problem::invalid("", error.to_string()))?;
+
     api.service.add_learner(member).await?;
     if voter {
         api.service.promote(id).await?;
@@ -143,7 +144,8 @@ pub(crate) async fn remove_member(
     )
 )]
 pub(crate) async fn backup(State(api): State<Api>, _admin: Admin) -> Result<Json<Backup>, ApiError> {
-    Ok(Json(Backup { last_token: api.service.last_token().await?.get() }))
+    let last_token = api.service.last_token().await?;
+    Ok(Json(Backup { last_token: last_token.get() }))
 }
 
 /// The first fencing tokens after a restore.

@@ -1,4 +1,7 @@
 //! Converts errors into HTTP problem details (RFC 9457).
+//!
+//! Two types are named `Problem`. [`lock_api::Problem`] is the lock service's error, which the binary
+//! protocol also uses. [`service_kit::Problem`] is the HTTP error response that all services share.
 
 use std::time::Duration;
 
@@ -14,7 +17,7 @@ pub(crate) struct ApiError(pub(super) service_kit::Problem);
 
 impl ApiError {
     /// Adds a `reason` field to the body, unless `reason` is `None`.
-    pub(crate) fn because(self, reason: Option<&str>) -> Self {
+    pub(crate) fn with_reason(self, reason: Option<&str>) -> Self {
         match reason {
             Some(reason) => Self(self.0.with("reason", reason)),
             None => self,

@@ -18,13 +18,14 @@ use utoipa::IntoParams;
 
 use super::access::Admin;
 use super::{Api, ApiError};
-use crate::service::refused;
+use crate::service::error_for_reply;
 
+/// How many locks are listed if the request has no `limit`.
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
 /// The most waiters listed per lock. A thousand locks may have four thousand waiters each, and the read
 /// blocks the state machine.
-const WAITERS_MAX: usize = 100;
+const WAITERS_PER_LOCK_MAX: usize = 100;
 /// The most waiters in one response, which limits its size to about a megabyte.
 const WAITERS_TOTAL_MAX: usize = 1_000;
 
@@ -69,15 +70,18 @@ pub(crate) async fn list(
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(Problem::invalid("/limit", format!("must be 1 to {LIMIT_MAX}, not {limit}")).into());
     }
-    let locks = match name.as_deref().map(parse).transpose()? {
+
+    let locks = match name {
         None => {
-            let read =
-                |state: &LockState| state.locks_in_brief(&prefix, limit, WAITERS_MAX, WAITERS_TOTAL_MAX);
-            api.service.read(read).await?
+            let query = |state: &LockState| {
+                state.locks_in_brief(&prefix, limit, WAITERS_PER_LOCK_MAX, WAITERS_TOTAL_MAX)
+            };
+            api.service.read(query).await?
         }
         Some(name) => {
-            let read = |state: &LockState| state.lock_in_brief(name.as_str(), WAITERS_MAX);
-            api.service.read(read).await?.into_iter().collect()
+            let name = parse_name(&name)?;
+            let query = |state: &LockState| state.lock_in_brief(name.as_str(), WAITERS_PER_LOCK_MAX);
+            api.service.read(query).await?.into_iter().collect()
         }
     };
     Ok(Json(LockList { locks: locks.into_iter().map(Lock::from).collect() }))
@@ -101,11 +105,11 @@ pub(crate) async fn show(
     State(api): State<Api>,
     ApiPath(name): ApiPath<String>,
 ) -> Result<Json<Lock>, ApiError> {
-    let name = parse(&name)?;
-    let read = |state: &LockState| state.lock_in_brief(name.as_str(), WAITERS_MAX);
-    let lock = api.service.read(read).await?;
-    let free = || Lock { name: name.to_string(), holder: None, waiters: Vec::new(), waiters_total: 0 };
-    Ok(Json(lock.map_or_else(free, Lock::from)))
+    let name = parse_name(&name)?;
+    let query = |state: &LockState| state.lock_in_brief(name.as_str(), WAITERS_PER_LOCK_MAX);
+    let lock = api.service.read(query).await?;
+    let free_lock = || Lock { name: name.to_string(), holder: None, waiters: Vec::new(), waiters_total: 0 };
+    Ok(Json(lock.map_or_else(free_lock, Lock::from)))
 }
 
 /// Break a lock
@@ -129,36 +133,39 @@ pub(crate) async fn show(
 pub(crate) async fn break_lock(
     State(api): State<Api>,
     uri: Uri,
-    ApiPath(rest): ApiPath<String>,
+    ApiPath(path_tail): ApiPath<String>,
     ApiQuery(query): ApiQuery<BreakQuery>,
     _admin: Admin,
     ApiJson(Break { fencing_token }): ApiJson<Break>,
 ) -> Result<Json<Broken>, ApiError> {
-    let name = match rest.strip_suffix("/break") {
-        Some(name) if uri.path().ends_with("/break") => parse(name)?,
-        None if rest == "break" => parse(&query.name.unwrap_or_default())?,
-        _ => return Err(no_such_action(&uri).into()),
+    let name = match path_tail.strip_suffix("/break") {
+        // `path_tail` is decoded, so only the raw path tells `/break` from `%2Fbreak`.
+        Some(name) if uri.path().ends_with("/break") => parse_name(name)?,
+        None if path_tail == "break" => parse_name(&query.name.unwrap_or_default())?,
+        _ => return Err(method_not_allowed(&uri).into()),
     };
+
     let fencing_token = FencingToken::new(fencing_token);
     match api.service.propose(Command::Break { name, fencing_token }).await? {
         Reply::Broken { acquire_id, names, .. } => Ok(Json(Broken {
             acquire_id: acquire_id.get(),
             names: names.iter().map(ToString::to_string).collect(),
         })),
-        reply => Err(refused(reply).into()),
+        reply => Err(error_for_reply(reply).into()),
     }
 }
 
 /// Rejects `/v1/locks/` without a name.
 pub(crate) async fn empty_name() -> Problem {
-    parse("").err().unwrap_or_else(Problem::internal)
+    // Parsing always fails here, and gives the same kind of error as for any invalid name.
+    parse_name("").err().unwrap_or_else(Problem::internal)
 }
 
-fn parse(name: &str) -> Result<LockName, Problem> {
+fn parse_name(name: &str) -> Result<LockName, Problem> {
     LockName::parse(name).map_err(|error| Problem::invalid("/name", error.to_string()))
 }
 
-fn no_such_action(uri: &Uri) -> Problem {
+fn method_not_allowed(uri: &Uri) -> Problem {
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed")
         .detail(format!("POST is not allowed on {}; to break a lock, use /v1/locks/NAME/break", uri.path()))
 }

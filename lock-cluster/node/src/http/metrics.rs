@@ -12,14 +12,16 @@ use service_kit::Metrics;
 use crate::service::LockService;
 
 pub(crate) fn register(metrics: &Metrics, service: &LockService) {
-    let node = NodeCollector { service: service.clone() };
-    metrics.register(|registry| registry.register_collector(Box::new(node)));
+    let collector = NodeCollector { service: service.clone() };
+    metrics.register(|registry| registry.register_collector(Box::new(collector)));
 }
 
+/// Reads the member's status whenever Prometheus scrapes it.
 struct NodeCollector {
     service: LockService,
 }
 
+// `Collector` requires `Debug`, which `LockService` does not implement.
 impl std::fmt::Debug for NodeCollector {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("NodeCollector").finish_non_exhaustive()
@@ -33,24 +35,26 @@ impl Collector for NodeCollector {
             let metric = encoder.encode_descriptor(name, help, None, gauge.metric_type())?;
             gauge.encode(metric)?;
         }
-        let syncs = ConstCounter::new(self.service.log_syncs());
+
+        let flushes = ConstCounter::new(self.service.log_syncs());
         let help = "Raft log flushes (fdatasync calls)";
-        let metric = encoder.encode_descriptor("lock_node_log_flushes", help, None, syncs.metric_type())?;
-        syncs.encode(metric)?;
+        let metric = encoder.encode_descriptor("lock_node_log_flushes", help, None, flushes.metric_type())?;
+        flushes.encode(metric)?;
         Ok(())
     }
 }
 
+/// Returns each gauge's name, help text and value.
 fn gauges(status: &ClusterStatus) -> [(&'static str, &'static str, i64); 14] {
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     let count = |value: usize| i64::try_from(value).unwrap_or(i64::MAX);
     // An empty log is shown as 0, which is also the index of the first entry.
     let index = |index: Option<u64>| number(index.unwrap_or(0));
     let voters = status.members.iter().filter(|member| member.voter).count();
-    let leads = i64::from(status.role == Role::Leader);
+    let is_leader = i64::from(status.role == Role::Leader);
     [
         ("raft_term", "Current Raft term", number(status.term)),
-        ("raft_is_leader", "1 if this member is the leader, otherwise 0", leads),
+        ("raft_is_leader", "1 if this member is the leader, otherwise 0", is_leader),
         ("raft_has_leader", "1 if a leader is known, otherwise 0", i64::from(status.leader.is_some())),
         ("raft_voters", "Voting members", count(voters)),
         ("raft_last_log_index", "Index of the last log entry", index(status.last_log_index)),

@@ -56,7 +56,7 @@ pub(crate) struct Api {
     tokens: Arc<Tokens>,
     /// The program that hosts this member.
     host: Option<Arc<str>>,
-    waiting: WaiterLimit,
+    waiter_limit: WaiterLimit,
     pipes: Pipes,
     metrics: Metrics,
     /// Ends the pipes, which would otherwise delay the shutdown.
@@ -70,13 +70,13 @@ impl Api {
         host: Option<Arc<str>>,
         closing: CancellationToken,
     ) -> Self {
-        let metrics = Metrics::new("lock-node", &instance(&service));
+        let metrics = Metrics::new("lock-node", &instance_name(&service));
         metrics::register(&metrics, &service);
         Self {
             service,
             tokens: Arc::new(tokens),
             host,
-            waiting: WaiterLimit::new(limits::connections_max()),
+            waiter_limit: WaiterLimit::new(limits::connections_max()),
             pipes: Pipes::new(&metrics),
             metrics,
             closing,
@@ -91,41 +91,46 @@ impl Api {
     /// Handles a call as if it were the only one on a pipe.
     #[cfg(test)]
     pub(crate) async fn call_over_pipe(&self, call: lock_api::Call) -> lock_api::Answer {
-        pipe::answer(self, &waiter_limit::PipePermit::default(), crate::service::Batching::AtOnce, call).await
+        pipe::handle_call(self, &waiter_limit::PipePermit::default(), crate::service::Batching::AtOnce, call)
+            .await
     }
 
     /// Takes all permits for waiting connections, so that no further connection may wait.
     #[cfg(test)]
     pub(crate) fn fill_connections(&self) -> Vec<tokio::sync::OwnedSemaphorePermit> {
-        std::iter::from_fn(|| self.waiting.begin().ok()).collect()
+        std::iter::from_fn(|| self.waiter_limit.try_acquire().ok()).collect()
     }
 }
 
-fn instance(service: &LockService) -> String {
+fn instance_name(service: &LockService) -> String {
     format!("lock-node-{}", service.status().id)
 }
 
 /// All routes of the client port.
 pub(crate) fn router(api: Api, faults: Faults, disk: DiskMonitor) -> Router {
     let timing = api.service.timing();
-    let mut service = HttpService::new("lock-node", &instance(&api.service))
+    let mut http = HttpService::new("lock-node", &instance_name(&api.service))
         .faults(faults)
         .in_flight_max(IN_FLIGHT_MAX)
-        .ready_if("leader", api.service.clone(), |service| async move {
-            match service.status() {
-                ClusterStatus { leader: Some(_), .. } => Ok(()),
-                // A leader names itself in `leader` only while a majority follows it.
-                ClusterStatus { role: Role::Leader, .. } => {
-                    Err("this leader cannot reach a quorum, or cannot commit entries")
-                }
-                _ => Err("no leader is known"),
-            }
-        })
+        .ready_if("leader", api.service.clone(), |service| async move { check_leader(&service.status()) })
         .ready_if("disk", disk, move |disk| async move { disk.check(timing) });
-    service.metrics = api.metrics.clone();
-    service.router((routes(api), openapi::Document::openapi()))
+    http.metrics = api.metrics.clone();
+    http.router((routes(api), openapi::Document::openapi()))
 }
 
+/// The readiness check that fails unless this member knows a working leader.
+fn check_leader(status: &ClusterStatus) -> Result<(), &'static str> {
+    match status.leader {
+        Some(_) => Ok(()),
+        // A leader names itself in `leader` only while a majority follows it.
+        None if status.role == Role::Leader => {
+            Err("this leader cannot reach a quorum, or cannot commit entries")
+        }
+        None => Err("no leader is known"),
+    }
+}
+
+/// The lock API's own routes, which require the client token if one is configured.
 fn routes(api: Api) -> Router {
     Router::new()
         .route("/v1/sessions/{session_id}", put(sessions::open).delete(sessions::close))
@@ -146,6 +151,6 @@ fn routes(api: Api) -> Router {
         .route("/v1/cluster/members/{id}/promote", post(cluster::promote_member))
         .route("/v1/cluster/backup", get(cluster::backup))
         .route("/v1/cluster/restore", post(cluster::restore))
-        .layer(middleware::from_fn_with_state(api.clone(), access::clients_only))
+        .layer(middleware::from_fn_with_state(api.clone(), access::require_client_token))
         .with_state(api)
 }

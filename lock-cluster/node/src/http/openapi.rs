@@ -1,7 +1,7 @@
 //! The OpenAPI document at `/openapi.json`, collected from the handlers.
 //!
-//! A handler describes each error response by listing its slugs. This module adds the schema, and an example
-//! for each slug, built by the same conversion as a real response.
+//! A handler describes each error response by listing its slugs, such as `not-leader`. This module adds the
+//! schema, and an example for each slug, built by the same conversion as a real response.
 
 use lock_api::{Leader, Problem, Reason};
 use lock_core::Refusal;
@@ -64,6 +64,7 @@ struct ProblemDetails {
     errors: Option<Vec<FieldError>>,
 }
 
+/// Defines the security scheme `admin`, to which the admin routes refer.
 struct AdminToken;
 
 impl Modify for AdminToken {
@@ -74,40 +75,50 @@ impl Modify for AdminToken {
     }
 }
 
+/// Adds examples to all 4xx and 5xx responses.
 struct ErrorExamples;
 
 impl Modify for ErrorExamples {
     fn modify(&self, openapi: &mut utoipa::openapi::OpenApi) {
-        let paths = openapi.paths.paths.values_mut();
-        let operations =
-            paths.flat_map(|path| [&mut path.get, &mut path.put, &mut path.post, &mut path.delete]).flatten();
-        for (status, response) in operations.flat_map(|operation| &mut operation.responses.responses) {
-            if let (Ok(status @ 400..), RefOr::T(response)) = (status.parse::<u16>(), response) {
-                add_examples(status, response);
+        for path in openapi.paths.paths.values_mut() {
+            let operations = [&mut path.get, &mut path.put, &mut path.post, &mut path.delete];
+            for operation in operations.into_iter().flatten() {
+                for (status, response) in &mut operation.responses.responses {
+                    if let Ok(error_status @ 400..) = status.parse::<u16>()
+                        && let RefOr::T(response) = response
+                    {
+                        add_examples(error_status, response);
+                    }
+                }
             }
         }
     }
 }
 
+/// Gives an error response its schema, and one example for each slug in its description.
 fn add_examples(status: u16, response: &mut Response) {
-    let slugs = response.description.split(", ");
-    let examples = slugs
-        .map(|slug| (slug, ExampleBuilder::new().value(Some(example(slug, status).0.to_json())).build()));
+    let examples = response.description.split(", ").map(|slug| {
+        let ApiError(problem) = example_error(slug, status);
+        let example = ExampleBuilder::new().value(Some(problem.to_json())).build();
+        (slug, example)
+    });
     let schema = Ref::from_schema_name(ProblemDetails::name());
     let content = ContentBuilder::new().schema(Some(schema)).examples_from_iter(examples).build();
     response.content.insert(MEDIA_TYPE.to_owned(), RefOr::T(content));
 }
 
-fn example(slug: &str, status: u16) -> ApiError {
+/// Builds a typical error for `slug`.
+fn example_error(slug: &str, status: u16) -> ApiError {
     let reason = Reason::read(slug, status);
     let problem = match reason {
+        // `upgrade-required` has no `Reason` of its own.
         Reason::Other => return pipe::upgrade_required().into(),
         Reason::InvalidRequest => {
             return service_kit::Problem::invalid("", "a value is malformed or out of range").into();
         }
         Reason::AlreadyReleased => {
             let detail = "this acquisition was already released; use a new acquire_id";
-            return ApiError::from(Problem::new(reason, detail)).because(Some("released"));
+            return ApiError::from(Problem::new(reason, detail)).with_reason(Some("released"));
         }
         Reason::NotLeader => {
             Problem::not_leader(Leader { id: 2, client_url: "http://127.0.0.1:8502".to_owned() })

@@ -10,7 +10,7 @@ use lock_core::{AcquireAnswer, AcquireId, EndReason, SessionId};
 use service_kit::{ApiJson, ApiPath};
 
 use super::{Api, ApiError};
-use crate::service::{Batching, granted};
+use crate::service::{Batching, acquire_response};
 
 /// An open session, including its secret id.
 #[derive(serde::Serialize, utoipa::ToSchema)]
@@ -48,7 +48,7 @@ pub(crate) async fn open(
             let status = if opened.created { StatusCode::CREATED } else { StatusCode::OK };
             Ok((status, Json(OwnSession { session_id, opened })))
         }
-        other => Err(unexpected(&other)),
+        other => Err(mismatched_response(&other)),
     }
 }
 
@@ -74,11 +74,12 @@ pub(crate) async fn keep_alive(
     let keep_alive = if request.body().is_end_stream() {
         KeepAlive::default()
     } else {
-        ApiJson::from_request(request, &api).await?.0
+        let ApiJson(body) = ApiJson::<KeepAlive>::from_request(request, &api).await?;
+        body
     };
     match api.service.answer(Call::KeepAlive(session_id, keep_alive)).await? {
         Done::KeptAlive(alive) => Ok(Json(alive)),
-        other => Err(unexpected(&other)),
+        other => Err(mismatched_response(&other)),
     }
 }
 
@@ -136,22 +137,20 @@ pub(crate) async fn acquire(
     let span = tracing::Span::current();
     // Log the names escaped, because they may contain line breaks.
     span.record("lock.name", tracing::field::debug(acquire.names.to_string()));
-    let _connection = api.waiting.begin()?;
+
+    let _permit = api.waiter_limit.try_acquire()?;
     let acquire_id = acquire.acquire_id;
     let answer = api.service.acquire_traced(Batching::AtOnce, session_id, acquire).await?;
-    let reason = match answer {
-        AcquireAnswer::Ended(EndReason::Released) => Some("released"),
-        AcquireAnswer::Ended(EndReason::Abandoned) => Some("abandoned"),
-        AcquireAnswer::Ended(EndReason::Broken) => Some("broken"),
-        _ => None,
-    };
-    let done = granted(acquire_id, answer).map_err(|problem| ApiError::from(problem).because(reason))?;
+
+    let reason = already_released_reason(&answer);
+    let done = acquire_response(acquire_id, answer)
+        .map_err(|problem| ApiError::from(problem).with_reason(reason))?;
     match done {
         Done::Granted(granted) => {
             span.record("fencing_token", granted.fencing_token.get());
             Ok((StatusCode::CREATED, Json(granted)))
         }
-        other => Err(unexpected(&other)),
+        other => Err(mismatched_response(&other)),
     }
 }
 
@@ -181,7 +180,18 @@ pub(crate) async fn release(
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn unexpected(done: &Done) -> ApiError {
+/// Returns the `reason` field of the error `already-released`, if `answer` leads to that error.
+fn already_released_reason(answer: &AcquireAnswer) -> Option<&'static str> {
+    match answer {
+        AcquireAnswer::Ended(EndReason::Released) => Some("released"),
+        AcquireAnswer::Ended(EndReason::Abandoned) => Some("abandoned"),
+        AcquireAnswer::Ended(EndReason::Broken) => Some("broken"),
+        _ => None,
+    }
+}
+
+/// Reports a bug: the service returned the response type of another call.
+fn mismatched_response(done: &Done) -> ApiError {
     tracing::error!(?done, "a response does not match its request");
     lock_api::Problem::from(Reason::Internal).into()
 }

@@ -2,8 +2,8 @@
 //!
 //! A port has a limited number of connection slots, and a connection with a request in progress keeps its
 //! slot. If all of them waited for locks, the next connection would be refused, and it may carry the
-//! keep-alive of a holder. So an eighth of the slots is reserved for short requests. A pipe counts once,
-//! however many acquires it carries.
+//! keep-alive of a holder. So an eighth of the slots is reserved for short requests. A pipe (a connection
+//! with the multiplexed binary protocol) counts once, however many acquires it carries.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -21,26 +21,27 @@ pub(crate) struct PipePermit(Mutex<Weak<OwnedSemaphorePermit>>);
 impl WaiterLimit {
     /// Creates the limit for a port with `slots` connection slots.
     pub(crate) fn new(slots: usize) -> Self {
-        Self(Arc::new(Semaphore::new(slots - slots / 8)))
+        let reserved = slots / 8;
+        Self(Arc::new(Semaphore::new(slots - reserved)))
     }
 
     /// Counts a connection until the permit is dropped.
-    pub(crate) fn begin(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        let full =
+    pub(crate) fn try_acquire(&self) -> Result<OwnedSemaphorePermit, Problem> {
+        let detail =
             "too many connections are waiting for locks, so this request was not executed; retry later";
-        self.0.clone().try_acquire_owned().map_err(|_| Problem::new(Reason::Overloaded, full))
+        self.0.clone().try_acquire_owned().map_err(|_| Problem::new(Reason::Overloaded, detail))
     }
 }
 
 impl PipePermit {
     /// Counts the pipe until the permits of all its acquires are dropped.
-    pub(crate) fn begin(&self, waiting: &WaiterLimit) -> Result<Arc<OwnedSemaphorePermit>, Problem> {
-        let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(permit) = held.upgrade() {
+    pub(crate) fn try_acquire(&self, limit: &WaiterLimit) -> Result<Arc<OwnedSemaphorePermit>, Problem> {
+        let mut shared_permit = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(permit) = shared_permit.upgrade() {
             return Ok(permit);
         }
-        let permit = Arc::new(waiting.begin()?);
-        *held = Arc::downgrade(&permit);
+        let permit = Arc::new(limit.try_acquire()?);
+        *shared_permit = Arc::downgrade(&permit);
         Ok(permit)
     }
 }
@@ -51,23 +52,28 @@ mod tests {
 
     #[test]
     fn an_eighth_of_the_slots_is_reserved_for_short_requests() {
-        let waiting = WaiterLimit::new(64);
-        let mut held: Vec<_> = (0..56).map(|_| waiting.begin().unwrap()).collect();
-        assert_eq!(waiting.begin().unwrap_err().reason, Reason::Overloaded);
-        held.pop();
-        assert!(waiting.begin().is_ok(), "returned");
+        let limit = WaiterLimit::new(64);
+        // 8 of the 64 slots are reserved.
+        let mut permits: Vec<_> = (0..56).map(|_| limit.try_acquire().unwrap()).collect();
+        assert_eq!(limit.try_acquire().unwrap_err().reason, Reason::Overloaded);
+
+        permits.pop();
+        assert!(limit.try_acquire().is_ok(), "a dropped permit frees its slot");
     }
 
     #[test]
     fn a_pipe_counts_once_until_its_last_acquire_has_ended() {
-        let waiting = WaiterLimit::new(2);
-        let (pipe, other) = (PipePermit::default(), PipePermit::default());
-        let mut waits: Vec<_> = (0..3).map(|_| pipe.begin(&waiting).unwrap()).collect();
-        let _second = waiting.begin().unwrap();
-        assert!(other.begin(&waiting).is_err(), "no slot is left");
-        waits.truncate(1);
-        assert!(other.begin(&waiting).is_err(), "one acquire still waits");
-        waits.clear();
-        assert!(other.begin(&waiting).is_ok());
+        let limit = WaiterLimit::new(2);
+        let pipe = PipePermit::default();
+        let other_pipe = PipePermit::default();
+        let mut permits: Vec<_> = (0..3).map(|_| pipe.try_acquire(&limit).unwrap()).collect();
+        let _last_slot = limit.try_acquire().unwrap();
+        assert!(other_pipe.try_acquire(&limit).is_err(), "no slot is left");
+
+        permits.truncate(1);
+        assert!(other_pipe.try_acquire(&limit).is_err(), "one acquire still waits");
+
+        permits.clear();
+        assert!(other_pipe.try_acquire(&limit).is_ok());
     }
 }

@@ -39,12 +39,12 @@ impl<R: ServiceRt> Consensus<R> {
                 let Position { leader_id, index } = log_id;
                 let is_applied = Some(index) <= applied_index;
                 let summary = summarize(payload, replica)?;
-                entries.insert(index, summary.entry(index, leader_id.term, is_applied));
+                entries.insert(index, summary.to_entry(index, leader_id.term, is_applied));
             }
         }
 
         // The replica knows what an entry did, so its description replaces the one from the log.
-        for entry in replica.recent() {
+        for entry in replica.recent_entries() {
             entries.insert(entry.index, entry);
         }
 
@@ -58,11 +58,11 @@ impl<R: ServiceRt> Consensus<R> {
 /// Describes an entry without applying it. Fails if its commands cannot be decoded.
 fn summarize(payload: Payload, replica: &Replica) -> io::Result<Summary> {
     match payload {
-        EntryPayload::Blank => Ok(Summary::of(ActionKind::NewLeader)),
-        EntryPayload::Membership(_) => Ok(Summary::of(ActionKind::Members)),
+        EntryPayload::Blank => Ok(Summary::from_kind(ActionKind::NewLeader)),
+        EntryPayload::Membership(_) => Ok(Summary::from_kind(ActionKind::Members)),
         EntryPayload::Normal(batch) => {
             let commands = batch.decode()?.commands;
-            Ok(replica.look(|state| Summary::of_commands(&commands, state)))
+            Ok(replica.look(|state| Summary::from_commands(&commands, state)))
         }
     }
 }

@@ -39,7 +39,7 @@ impl<R: ServiceRt> Consensus<R> {
             holders: counts.holders,
             waiters: counts.waiters,
             cluster_time_ms: now.as_ms(),
-            requests_waiting: replica.waiting(),
+            requests_waiting: replica.waiter_count(),
             commands_queued,
         }
     }

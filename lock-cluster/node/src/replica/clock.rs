@@ -22,11 +22,11 @@ use crate::runtime::ServiceRt;
 
 /// The clock of one member. It also runs on followers, because any of them may lead next.
 pub struct ClusterClock<R: ServiceRt> {
-    start: Mutex<Option<Start<R>>>,
+    start: Mutex<Option<TermStart<R>>>,
 }
 
 /// When a term's first entry was applied, in cluster time and in local time.
-struct Start<R: ServiceRt> {
+struct TermStart<R: ServiceRt> {
     term: u64,
     cluster_time: ClusterTime,
     applied_at: R::Instant,
@@ -40,10 +40,10 @@ impl<R: ServiceRt> Default for ClusterClock<R> {
 
 impl<R: ServiceRt> ClusterClock<R> {
     /// Records that an entry of `term` was applied. The first one of a term sets the clock to `cluster_time`.
-    pub(crate) fn applied(&self, term: u64, cluster_time: impl FnOnce() -> ClusterTime) {
+    pub(crate) fn on_entry_applied(&self, term: u64, cluster_time: impl FnOnce() -> ClusterTime) {
         let mut start = self.start.lock().unwrap_or_else(PoisonError::into_inner);
         if start.as_ref().is_none_or(|start| start.term < term) {
-            *start = Some(Start { term, cluster_time: cluster_time(), applied_at: R::now() });
+            *start = Some(TermStart { term, cluster_time: cluster_time(), applied_at: R::now() });
         }
     }
 
@@ -51,8 +51,8 @@ impl<R: ServiceRt> ClusterClock<R> {
     pub(crate) fn now(&self, term: u64) -> Option<ClusterTime> {
         let start = self.start.lock().unwrap_or_else(PoisonError::into_inner);
         let start = start.as_ref().filter(|start| start.term == term)?;
-        let passed = u64::try_from(R::since(start.applied_at).as_millis()).unwrap_or(u64::MAX);
-        Some(start.cluster_time.plus_ms(passed))
+        let elapsed_ms = u64::try_from(R::since(start.applied_at).as_millis()).unwrap_or(u64::MAX);
+        Some(start.cluster_time.plus_ms(elapsed_ms))
     }
 }
 
@@ -69,8 +69,9 @@ mod tests {
     fn a_new_leader_continues_from_the_applied_cluster_time() {
         let clock = ClusterClock::<Tokio>::default();
         assert_eq!(clock.now(1), None, "nothing applied yet");
-        clock.applied(1, || at(5_000));
+        clock.on_entry_applied(1, || at(5_000));
         let now = clock.now(1).unwrap();
+        // The clock runs in real time, so allow a minute for a slow machine.
         assert!((at(5_000)..at(65_000)).contains(&now), "{now}");
         assert_eq!(clock.now(2), None, "the next term's leader has not applied anything");
     }
@@ -78,9 +79,9 @@ mod tests {
     #[test]
     fn only_the_first_entry_of_a_term_sets_the_clock() {
         let clock = ClusterClock::<Tokio>::default();
-        clock.applied(3, || at(1_000_000));
-        clock.applied(3, || at(9_000_000));
-        clock.applied(2, || at(8_000_000));
+        clock.on_entry_applied(3, || at(1_000_000));
+        clock.on_entry_applied(3, || at(9_000_000));
+        clock.on_entry_applied(2, || at(8_000_000));
         assert!(clock.now(3).unwrap() < at(2_000_000));
         assert_eq!(clock.now(2), None);
     }

@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 
 pub use clock::ClusterClock;
 use expired::ExpiredHolder;
-use recent::Recent;
+use recent::RecentEntries;
 pub(crate) use recent::Summary;
 use waiters::Waiters;
 
@@ -57,7 +57,7 @@ pub trait Observer: Send + Sync + 'static {
 struct Inner {
     state: LockState,
     waiters: Waiters,
-    recent: Recent,
+    recent: RecentEntries,
     /// See [`Replica::take_expired`].
     expired: Vec<ExpiredHolder>,
     /// See [`Replica::orphan_cleanup`].
@@ -65,8 +65,11 @@ struct Inner {
 }
 
 impl Inner {
+    /// Applies one command. For `Expire`, also records which lock holders it ended.
     fn apply(&mut self, at: ClusterTime, command: Command) -> Applied {
-        let Command::Expire = command else { return self.state.apply(at, command) };
+        if !matches!(command, Command::Expire) {
+            return self.state.apply(at, command);
+        }
         let (applied, holders) = expired::expire(&mut self.state, at);
         self.expired = holders;
         applied
@@ -93,33 +96,36 @@ impl Replica {
             let mut inner = self.lock();
             let mut summary = Summary::default();
             for command in commands {
-                let acquired = match &command {
+                let acquire_names = match &command {
                     Command::Acquire { names, .. } => Some(names.clone()),
                     _ => None,
                 };
                 let applied = inner.apply(at, command);
-                summary.add_applied(acquired.as_ref(), &applied);
+                summary.add_applied(acquire_names.as_ref(), &applied);
                 events.extend(applied.events);
                 replies.push(applied.reply);
             }
             inner.recent.add(index, term, summary);
+
             for event in &events {
-                inner.waiters.take_for(event, &mut wakeups);
+                inner.waiters.collect_wakeups(event, &mut wakeups);
             }
             if let Some(observer) = &self.observer {
                 observer.applied(index, &events, &inner.state);
             }
         }
-        for (waiter, answer) in wakeups {
+
+        // Wake the requests only after the mutex is released.
+        for (wake_tx, answer) in wakeups {
             // If the request was just dropped, `AbandonOnDrop` releases its locks.
-            let _ = waiter.send(answer);
+            let _ = wake_tx.send(answer);
         }
         replies
     }
 
-    /// Records an applied entry that has no commands, for the log view.
-    pub(crate) fn note(&self, index: u64, term: u64, kind: ActionKind) {
-        self.lock().recent.add(index, term, Summary::of(kind));
+    /// Records one of Raft's own entries (a new leader or membership), for `GET /v1/cluster/log`.
+    pub(crate) fn record_raft_entry(&self, index: u64, term: u64, kind: ActionKind) {
+        self.lock().recent.add(index, term, Summary::from_kind(kind));
     }
 
     /// Returns the lock holders that the last `Expire` command ended.
@@ -127,8 +133,8 @@ impl Replica {
         mem::take(&mut self.lock().expired)
     }
 
-    /// Returns the last applied entries that have actions.
-    pub(crate) fn recent(&self) -> Vec<LoggedEntry> {
+    /// Returns the last applied entries that concern a lock, the leader or the membership.
+    pub(crate) fn recent_entries(&self) -> Vec<LoggedEntry> {
         self.lock().recent.entries()
     }
 
@@ -145,12 +151,12 @@ impl Replica {
 
     /// Reads this member's local state, which may be stale. `LockService::read` is the linearizable
     /// alternative.
-    pub fn look<T>(&self, look: impl FnOnce(&LockState) -> T) -> T {
-        look(&self.lock().state)
+    pub fn look<T>(&self, query: impl FnOnce(&LockState) -> T) -> T {
+        query(&self.lock().state)
     }
 
     /// Returns how many requests wait for a lock on this member.
-    pub(crate) fn waiting(&self) -> usize {
+    pub(crate) fn waiter_count(&self) -> usize {
         self.lock().waiters.len()
     }
 

@@ -12,23 +12,31 @@ use lock_core::{
 };
 
 /// How many entries with actions are remembered.
-const KEPT_MAX: usize = 16;
+const ENTRIES_MAX: usize = 16;
 
 /// The action to show for an entry, and a count of its other actions.
 #[derive(Debug, Default)]
 pub(crate) struct Summary {
-    shown: Option<(ActionKind, Option<LockNames>, Option<FencingToken>)>,
-    more: usize,
+    shown: Option<Action>,
+    other_actions: usize,
+}
+
+/// A step worth showing, such as an acquire, a release or a new leader. A keep-alive is not an action.
+#[derive(Debug)]
+struct Action {
+    kind: ActionKind,
+    names: Option<LockNames>,
+    token: Option<FencingToken>,
 }
 
 impl Summary {
     /// Describes an entry without commands.
-    pub(crate) fn of(kind: ActionKind) -> Self {
-        Self { shown: Some((kind, None, None)), more: 0 }
+    pub(crate) fn from_kind(kind: ActionKind) -> Self {
+        Self { shown: Some(Action { kind, names: None, token: None }), other_actions: 0 }
     }
 
     /// Describes commands whose results are not known.
-    pub(crate) fn of_commands(commands: &[Command], state: &LockState) -> Self {
+    pub(crate) fn from_commands(commands: &[Command], state: &LockState) -> Self {
         let mut summary = Self::default();
         for command in commands {
             match command {
@@ -47,15 +55,17 @@ impl Summary {
         summary
     }
 
-    /// Adds the result of a command. `acquired` has the names if the command was an acquire.
-    pub(super) fn add_applied(&mut self, acquired: Option<&LockNames>, applied: &Applied) {
-        if let Some(names) = acquired {
+    /// Adds the result of a command. `acquire_names` has the names if the command was an acquire.
+    pub(super) fn add_applied(&mut self, acquire_names: Option<&LockNames>, applied: &Applied) {
+        if let Some(names) = acquire_names {
             let token = match applied.reply {
                 Reply::Acquire(AcquireAnswer::Granted { fencing_token, .. }) => Some(fencing_token),
                 _ => None,
             };
-            return self.add(ActionKind::Acquire, names, token);
+            self.add(ActionKind::Acquire, names, token);
+            return;
         }
+
         for event in &applied.events {
             let (kind, names, token) = match event {
                 Event::Granted { names, fencing_token, .. } => (ActionKind::Grant, names, fencing_token),
@@ -71,40 +81,52 @@ impl Summary {
 
     fn add(&mut self, kind: ActionKind, names: &LockNames, token: Option<FencingToken>) {
         if self.shown.is_some() {
-            self.more += 1;
+            self.other_actions += 1;
         }
         // A release often shares its entry with the next acquire, which is more informative.
-        if matches!(self.shown, None | Some((ActionKind::Release, ..))) {
-            self.shown = Some((kind, Some(names.clone()), token));
+        if matches!(self.shown, None | Some(Action { kind: ActionKind::Release, .. })) {
+            self.shown = Some(Action { kind, names: Some(names.clone()), token });
         }
     }
 
-    pub(crate) fn entry(&self, index: u64, term: u64, committed: bool) -> LoggedEntry {
-        let action = self.shown.as_ref().map(|(kind, names, token)| LoggedAction {
+    /// Converts the summary to the API's type, which shows only the first of an action's lock names.
+    pub(crate) fn to_entry(&self, index: u64, term: u64, committed: bool) -> LoggedEntry {
+        let action = self.shown.as_ref().map(|Action { kind, names, token }| LoggedAction {
             kind: *kind,
             name: names.iter().flatten().next().map(ToString::to_string),
             token: token.map(FencingToken::get),
         });
-        LoggedEntry { index, term, committed, action, more: self.more }
+        LoggedEntry { index, term, committed, action, more: self.other_actions }
     }
 }
 
-/// The last applied entries that have actions: index, term and summary.
+/// The last applied entries that have actions, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Recent(VecDeque<(u64, u64, Summary)>);
+pub(super) struct RecentEntries {
+    entries: VecDeque<AppliedEntry>,
+}
 
-impl Recent {
+#[derive(Debug)]
+struct AppliedEntry {
+    index: u64,
+    term: u64,
+    summary: Summary,
+}
+
+impl RecentEntries {
     pub(super) fn add(&mut self, index: u64, term: u64, summary: Summary) {
         if summary.shown.is_none() {
             return;
         }
-        if self.0.len() == KEPT_MAX {
-            self.0.pop_front();
+        if self.entries.len() == ENTRIES_MAX {
+            self.entries.pop_front();
         }
-        self.0.push_back((index, term, summary));
+        self.entries.push_back(AppliedEntry { index, term, summary });
     }
 
     pub(super) fn entries(&self) -> Vec<LoggedEntry> {
-        self.0.iter().map(|(index, term, summary)| summary.entry(*index, *term, true)).collect()
+        // Only committed entries are applied.
+        let committed = true;
+        self.entries.iter().map(|entry| entry.summary.to_entry(entry.index, entry.term, committed)).collect()
     }
 }

@@ -17,19 +17,22 @@ use tokio::sync::oneshot;
 /// keep-alives and releases.
 pub(super) const WAITERS_MAX: usize = 12_288;
 
-type Attempt = (SessionId, AcquireId);
+/// Identifies an acquire across all of its retries.
+type AcquireKey = (SessionId, AcquireId);
 
 struct Waiter {
+    /// The id that tells this request from retries of the same acquire.
     delivery: Delivery,
     /// The term in which this member led when the acquire arrived.
     term: u64,
-    wake: oneshot::Sender<AcquireAnswer>,
+    wake_tx: oneshot::Sender<AcquireAnswer>,
 }
 
 /// The waiting requests. The map is ordered, so that the simulation is deterministic.
 #[derive(Default)]
 pub(super) struct Waiters {
-    by_attempt: BTreeMap<Attempt, Vec<Waiter>>,
+    by_acquire: BTreeMap<AcquireKey, Vec<Waiter>>,
+    /// The total number of requests in `by_acquire`.
     count: usize,
 }
 
@@ -38,49 +41,51 @@ impl Waiters {
         self.count
     }
 
+    /// Adds a request, and returns the channel for its result. Returns `None` at [`WAITERS_MAX`].
     pub(super) fn register(
         &mut self,
-        attempt: Attempt,
+        key: AcquireKey,
         delivery: Delivery,
         term: u64,
     ) -> Option<oneshot::Receiver<AcquireAnswer>> {
         if self.count >= WAITERS_MAX {
             return None;
         }
-        let (wake, woken) = oneshot::channel();
-        self.by_attempt.entry(attempt).or_default().push(Waiter { delivery, term, wake });
+        let (wake_tx, wake_rx) = oneshot::channel();
+        self.by_acquire.entry(key).or_default().push(Waiter { delivery, term, wake_tx });
         self.count += 1;
-        Some(woken)
+        Some(wake_rx)
     }
 
-    pub(super) fn forget(&mut self, attempt: Attempt, delivery: Delivery) {
-        let Some(waiters) = self.by_attempt.get_mut(&attempt) else {
+    /// Removes one request, if it is still registered. Other requests for the same acquire stay.
+    pub(super) fn forget(&mut self, key: AcquireKey, delivery: Delivery) {
+        let Some(waiters) = self.by_acquire.get_mut(&key) else {
             return;
         };
-        let before = waiters.len();
+        let len_before = waiters.len();
         waiters.retain(|waiter| waiter.delivery != delivery);
-        self.count -= before - waiters.len();
+        self.count -= len_before - waiters.len();
         if waiters.is_empty() {
-            self.by_attempt.remove(&attempt);
+            self.by_acquire.remove(&key);
         }
     }
 
     /// Ends the waits that began before `term`, by dropping their senders.
     pub(super) fn end_before(&mut self, term: u64) {
-        self.by_attempt.retain(|_, waiters| {
+        self.by_acquire.retain(|_, waiters| {
             waiters.retain(|waiter| waiter.term >= term);
             !waiters.is_empty()
         });
-        self.count = self.by_attempt.values().map(Vec::len).sum();
+        self.count = self.by_acquire.values().map(Vec::len).sum();
     }
 
     /// Removes the requests whose wait this event ends, and adds them to `wakeups` with their result.
-    pub(super) fn take_for(
+    pub(super) fn collect_wakeups(
         &mut self,
         event: &Event,
         wakeups: &mut Vec<(oneshot::Sender<AcquireAnswer>, AcquireAnswer)>,
     ) {
-        let (attempt, answer) = match event {
+        let (key, answer) = match event {
             Event::Granted { session_id, acquire_id, fencing_token, names } => {
                 let granted = AcquireAnswer::Granted { fencing_token: *fencing_token, names: names.clone() };
                 ((*session_id, *acquire_id), granted)
@@ -90,9 +95,10 @@ impl Waiters {
             }
             Event::Released { .. } => return,
         };
-        let waiters = self.by_attempt.remove(&attempt).unwrap_or_default();
+
+        let waiters = self.by_acquire.remove(&key).unwrap_or_default();
         self.count -= waiters.len();
-        wakeups.extend(waiters.into_iter().map(|waiter| (waiter.wake, answer.clone())));
+        wakeups.extend(waiters.into_iter().map(|waiter| (waiter.wake_tx, answer.clone())));
     }
 }
 
@@ -103,78 +109,87 @@ mod tests {
 
     use super::*;
 
-    const FIRST: Delivery = Delivery::new(1);
-    const SECOND: Delivery = Delivery::new(2);
+    const FIRST_DELIVERY: Delivery = Delivery::new(1);
+    const SECOND_DELIVERY: Delivery = Delivery::new(2);
+    const TERM: u64 = 1;
 
-    fn attempt(session: u128, id: u64) -> Attempt {
+    fn key(session: u128, id: u64) -> AcquireKey {
         (SessionId::new(Uuid::from_u128(session)), AcquireId::new(id))
     }
 
-    /// Sessions 1 and 2 are open; session 1 holds "gate" by its first attempt, session 2 waits for it.
-    fn contended() -> LockState {
+    /// Sessions 1 and 2 are open; session 1 holds "gate" by its first acquire, session 2 waits for it.
+    fn contended_state() -> LockState {
         let mut state = LockState::new();
         for session in [1, 2] {
-            let (session_id, acquire_id) = attempt(session, 1);
-            let (ttl, label) = (TtlMs::new(60_000).unwrap(), Label::parse("test").unwrap());
+            let (session_id, acquire_id) = key(session, 1);
+            let ttl = TtlMs::new(60_000).unwrap();
+            let label = Label::parse("test").unwrap();
             state.apply(ClusterTime::ZERO, Command::OpenSession { session_id, ttl, label });
-            let (names, wait) = (LockNames::parse(&["gate"]).unwrap(), WaitMs::new(60_000).unwrap());
+
+            let names = LockNames::parse(&["gate"]).unwrap();
+            let wait = WaitMs::new(60_000).unwrap();
             state.apply(
                 ClusterTime::ZERO,
-                Command::Acquire { session_id, acquire_id, names, wait, delivery: FIRST },
+                Command::Acquire { session_id, acquire_id, names, wait, delivery: FIRST_DELIVERY },
             );
         }
         state
     }
 
-    fn woken(wakeups: Vec<(oneshot::Sender<AcquireAnswer>, AcquireAnswer)>) -> usize {
-        let woken = wakeups.len();
-        wakeups.into_iter().for_each(|(waiter, answer)| waiter.send(answer).unwrap());
-        woken
-    }
-
     #[test]
     fn all_requests_of_one_attempt_are_answered() {
         let mut waiters = Waiters::default();
-        let mut one = waiters.register(attempt(2, 1), FIRST, 1).unwrap();
-        let mut other = waiters.register(attempt(2, 1), SECOND, 1).unwrap();
-        let mut stranger = waiters.register(attempt(2, 2), FIRST, 1).unwrap();
-        let mut state = contended();
-        let (session_id, acquire_id) = attempt(1, 1);
+        let mut original = waiters.register(key(2, 1), FIRST_DELIVERY, TERM).unwrap();
+        let mut retry = waiters.register(key(2, 1), SECOND_DELIVERY, TERM).unwrap();
+        let mut unrelated = waiters.register(key(2, 2), FIRST_DELIVERY, TERM).unwrap();
+
+        // Session 1 releases the lock, which grants it to the first acquire of session 2.
+        let mut state = contended_state();
+        let (session_id, acquire_id) = key(1, 1);
         let applied = state.apply(ClusterTime::ZERO, Command::Release { session_id, acquire_id });
         let mut wakeups = Vec::new();
-        applied.events.iter().for_each(|event| waiters.take_for(event, &mut wakeups));
-        assert_eq!(woken(wakeups), 2);
-        for told in [&mut one, &mut other] {
-            assert!(matches!(told.try_recv(), Ok(AcquireAnswer::Granted { .. })));
+        for event in &applied.events {
+            waiters.collect_wakeups(event, &mut wakeups);
         }
-        assert!(stranger.try_recv().is_err());
+        assert_eq!(wakeups.len(), 2);
+        for (wake_tx, answer) in wakeups {
+            wake_tx.send(answer).unwrap();
+        }
+
+        for wake_rx in [&mut original, &mut retry] {
+            assert!(matches!(wake_rx.try_recv(), Ok(AcquireAnswer::Granted { .. })));
+        }
+        assert!(unrelated.try_recv().is_err());
         assert_eq!(waiters.len(), 1);
     }
 
     #[test]
     fn a_new_term_ends_the_waits_of_earlier_ones_and_no_other() {
         let mut waiters = Waiters::default();
-        let mut earlier = waiters.register(attempt(1, 1), FIRST, 1).unwrap();
-        let mut repeated = waiters.register(attempt(1, 1), SECOND, 2).unwrap();
-        waiters.end_before(2);
+        let mut earlier = waiters.register(key(1, 1), FIRST_DELIVERY, TERM).unwrap();
+        let mut retry = waiters.register(key(1, 1), SECOND_DELIVERY, TERM + 1).unwrap();
+
+        waiters.end_before(TERM + 1);
         assert_eq!(earlier.try_recv(), Err(oneshot::error::TryRecvError::Closed));
-        assert_eq!(repeated.try_recv(), Err(oneshot::error::TryRecvError::Empty));
-        assert!(waiters.by_attempt[&attempt(1, 1)].iter().map(|waiter| waiter.delivery).eq([SECOND]));
+        assert_eq!(retry.try_recv(), Err(oneshot::error::TryRecvError::Empty));
+        let remaining: Vec<_> = waiters.by_acquire[&key(1, 1)].iter().map(|waiter| waiter.delivery).collect();
+        assert_eq!(remaining, [SECOND_DELIVERY]);
         assert_eq!(waiters.len(), 1);
+
         waiters.end_before(u64::MAX);
-        assert!(waiters.by_attempt.is_empty());
+        assert!(waiters.by_acquire.is_empty());
     }
 
     #[test]
     fn a_waiter_that_was_forgotten_leaves_the_others() {
         let mut waiters = Waiters::default();
-        waiters.register(attempt(1, 1), FIRST, 1);
-        waiters.register(attempt(1, 1), SECOND, 1);
-        waiters.forget(attempt(1, 1), FIRST);
+        waiters.register(key(1, 1), FIRST_DELIVERY, TERM);
+        waiters.register(key(1, 1), SECOND_DELIVERY, TERM);
+        waiters.forget(key(1, 1), FIRST_DELIVERY);
         assert_eq!(waiters.len(), 1);
-        waiters.forget(attempt(1, 1), FIRST);
-        waiters.forget(attempt(1, 1), SECOND);
+        waiters.forget(key(1, 1), FIRST_DELIVERY);
+        waiters.forget(key(1, 1), SECOND_DELIVERY);
         assert_eq!(waiters.len(), 0);
-        assert!(waiters.by_attempt.is_empty());
+        assert!(waiters.by_acquire.is_empty());
     }
 }

@@ -13,7 +13,7 @@ use lock_core::limits::CLIENT_TOKEN_FLOOR_MAX;
 use lock_core::{Command, FencingToken, LockState, Reply};
 use tokio_util::sync::CancellationToken;
 
-use super::{LockService, refused};
+use super::{LockService, error_for_reply};
 use crate::config::Member;
 use crate::raft::Consensus;
 use crate::runtime::ServiceRt;
@@ -24,7 +24,7 @@ use crate::timing::Timing;
 const RESTORE_MARGIN: u64 = 1 << 32;
 
 /// The interval between checks for an unfinished membership change.
-const MEMBERSHIP_CHECK: Duration = Duration::from_millis(500);
+const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl<R: ServiceRt> LockService<R> {
     /// Returns this member's local view of the cluster, which may be stale.
@@ -48,7 +48,7 @@ impl<R: ServiceRt> LockService<R> {
         tail.map_err(|error| Problem::new(Reason::ShuttingDown, format!("the log cannot be read: {error}")))
     }
 
-    /// How often the log has called fdatasync since this member's start.
+    /// How many times the log has called fdatasync since this member's start.
     pub(crate) fn log_syncs(&self) -> u64 {
         self.inner.consensus.log_syncs()
     }
@@ -60,8 +60,9 @@ impl<R: ServiceRt> LockService<R> {
 
     /// Promotes a learner to a voter once it has caught up. Rejects a learner that is too slow.
     pub async fn promote(&self, id: u64) -> Result<(), Problem> {
-        let write = || drop(self.inner.queue.push_reserved(Command::Expire));
-        self.inner.consensus.promote(id, write).await
+        // The learner is tested on new entries. `Expire` is harmless: it ends only what is due anyway.
+        let propose_entry = || drop(self.inner.queue.push_reserved(Command::Expire));
+        self.inner.consensus.promote(id, propose_entry).await
     }
 
     /// Removes a member. A leader may remove itself: it transfers leadership when that is committed.
@@ -93,11 +94,12 @@ impl<R: ServiceRt> LockService<R> {
 
     /// Makes all later tokens higher than one that a client has seen. This has an effect only on a cluster
     /// that has lost its data. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is clamped to it.
-    pub(super) async fn continue_above(&self, seen: FencingToken) -> Result<(), Problem> {
+    pub(super) async fn ensure_tokens_above(&self, seen: FencingToken) -> Result<(), Problem> {
         let floor = seen.min(FencingToken::new(CLIENT_TOKEN_FLOOR_MAX));
         if floor <= self.inner.replica.look(LockState::last_token) {
             return Ok(());
         }
+
         // The local state can be stale, for example after a restart. Only a linearizable read proves data
         // loss.
         let last = self.last_token().await?;
@@ -111,7 +113,7 @@ impl<R: ServiceRt> LockService<R> {
     async fn raise_token_floor(&self, floor: FencingToken) -> Result<FencingToken, Problem> {
         match self.propose(Command::RaiseTokenFloor { floor }).await? {
             Reply::TokenFloor { floor } => Ok(floor),
-            reply => Err(refused(reply)),
+            reply => Err(error_for_reply(reply)),
         }
     }
 }
@@ -121,6 +123,6 @@ impl<R: ServiceRt> LockService<R> {
 pub(super) async fn maintain_membership<R: ServiceRt>(consensus: Consensus<R>, stopped: CancellationToken) {
     while !stopped.is_cancelled() {
         consensus.finish_joint_consensus().await;
-        R::sleep(MEMBERSHIP_CHECK).await;
+        R::sleep(MEMBERSHIP_POLL_INTERVAL).await;
     }
 }

@@ -15,12 +15,12 @@ use std::time::Duration;
 
 use lock_api::{Problem, Reason};
 use lock_core::{ClusterTime, Command, Reply};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-use super::queue::{Answer, BATCH_COMMANDS_MAX, Collector, NextEntry};
+use super::queue::{BATCH_COMMANDS_MAX, Collector, NextEntry, ProposalResult, ReplySender};
 use crate::faults::{AfterCommit, NodeFaults};
 use crate::raft::{Batch, Consensus, Pending};
 use crate::replica::{BatchContent, ClusterClock};
@@ -34,9 +34,9 @@ const SLOT_TIME_MAX: Duration = Duration::from_millis(8);
 /// whole time, so with only two, commands would often wait for one.
 const EXTRA_SLOTS: usize = 3;
 /// The limit on commands in all in-flight entries. Further commands wait in the queue, which is bounded too.
-const COMMANDS_IN_PROGRESS_MAX: usize = 2 * BATCH_COMMANDS_MAX;
+const COMMANDS_IN_FLIGHT_MAX: usize = 2 * BATCH_COMMANDS_MAX;
 /// An entry that is not applied within this time has an unknown outcome. A typical election takes less time.
-const COMMIT_DEADLINE: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The task that drains the queue.
 pub(super) struct Batcher<R: ServiceRt> {
@@ -56,35 +56,37 @@ impl<R: ServiceRt> Batcher<R> {
         Self { collector, consensus, clock, faults }
     }
 
+    /// Proposes entries until `stopped` is cancelled or the queue is closed.
     pub(super) async fn run(mut self, stopped: CancellationToken) {
         let slots = Arc::new(Semaphore::new(SLOTS));
         let extra_slots = Arc::new(Semaphore::new(EXTRA_SLOTS));
+        // The number of in-flight entries that have taken longer than `SLOT_TIME_MAX`.
         let late_entries = Arc::new(AtomicUsize::new(0));
-        let in_progress = Arc::new(Semaphore::new(COMMANDS_IN_PROGRESS_MAX));
-        let mut next = NextEntry::default();
+        let command_capacity = Arc::new(Semaphore::new(COMMANDS_IN_FLIGHT_MAX));
+        // Declared outside `collect`, so that cancelling that future loses no reply channel.
+        let mut entry = NextEntry::default();
         loop {
             // 1. Wait for a slot, and collect the commands of the next entry.
-            let filling = async {
+            let collect = async {
                 let slot = match extra_slots.clone().try_acquire_owned() {
                     Ok(extra) if late_entries.load(Relaxed) > 0 => extra,
                     _ => slots.clone().acquire_owned().await.ok()?,
                 };
                 // Reserve room for a full entry, and keep only what this one needs.
-                let mut room =
-                    in_progress.clone().acquire_many_owned(BATCH_COMMANDS_MAX as u32).await.ok()?;
-                self.collector.fill::<R>(&mut next).await?;
-                Some((slot, room.split(next.commands.len())))
+                let mut command_permits =
+                    command_capacity.clone().acquire_many_owned(BATCH_COMMANDS_MAX as u32).await.ok()?;
+                self.collector.fill::<R>(&mut entry).await?;
+                Some((slot, command_permits.split(entry.commands.len())))
             };
-            let Some(Some((slot, room))) = stopped.run_until_cancelled(filling).await else {
+            let Some((slot, command_permits)) = stopped.run_until_cancelled(collect).await.flatten() else {
                 break;
             };
 
             // 2. Submit the entry. Only this task submits, so the entries keep their order.
-            let NextEntry { commands, answers, acquires, .. } = take(&mut next);
+            let NextEntry { commands, reply_txs, acquires, .. } = take(&mut entry);
             let span = tracing::debug_span!("proposal", commands = commands.len(), raft.log_index = Empty);
-            let without_caller = commands.iter().zip(&answers).filter(|(_, answer)| answer.is_none());
-            let without_caller: Vec<Command> = without_caller.map(|(command, _)| command.clone()).collect();
-            let failed = self.collector.failed.clone();
+            let without_caller = commands_without_caller(&commands, &reply_txs);
+            let retries = self.collector.retries.clone();
             let submitted = self.submit(commands).await;
 
             // 3. In another task, wait for the commit and respond to the callers.
@@ -92,41 +94,66 @@ impl<R: ServiceRt> Batcher<R> {
             let faults = self.faults.clone();
             let late_entries = late_entries.clone();
             let finish = async move {
-                let mut committing = pin!(async { consensus.outcome(submitted?).await });
-                let early = R::timeout(SLOT_TIME_MAX, &mut committing).await;
-                drop(slot);
-                let outcome = match early {
-                    Ok(outcome) => outcome,
-                    Err(_) => {
-                        late_entries.fetch_add(1, Relaxed);
-                        let late = R::timeout(consensus.timing.scale(COMMIT_DEADLINE), committing).await;
-                        late_entries.fetch_sub(1, Relaxed);
-                        late.unwrap_or_else(|_| Err(Reason::OutcomeUnknown.into()))
-                    }
-                };
+                let outcome = wait_for_commit(&consensus, submitted, slot, &late_entries).await;
                 if outcome.is_err() {
-                    failed.add(without_caller);
+                    retries.add(without_caller);
                 }
-                drop(room);
+                // The entry is no longer in flight, even if a fault delays its replies.
+                drop(command_permits);
                 drop(acquires);
-                let outcome = after_commit::<R>(&faults, outcome).await;
-                answer(outcome, answers);
+                let outcome = inject_after_commit_fault::<R>(&faults, outcome).await;
+                send_replies(outcome, reply_txs);
             };
             drop(R::spawn(finish.instrument(span)));
         }
-        next.answers.extend(self.collector.close());
-        answer(Err(Reason::ShuttingDown.into()), next.answers);
+
+        // Fail the commands that were never submitted.
+        entry.reply_txs.extend(self.collector.close());
+        send_replies(Err(Reason::ShuttingDown.into()), entry.reply_txs);
     }
 
+    /// Stamps the commands with the cluster time, and hands them to Raft as one entry.
     async fn submit(&self, commands: Vec<Command>) -> Result<Pending<R>, Problem> {
         let term = self.consensus.leader_term()?;
+        // A new leader may not know the time yet. Zero leaves the state machine's time unchanged.
         let at = self.clock.now(term).unwrap_or(ClusterTime::ZERO);
         self.consensus.submit(term, Batch::encode(&BatchContent { at, commands })).await
     }
 }
 
+/// Copies the fire-and-forget commands, which the member itself must retry if their entry fails.
+fn commands_without_caller(commands: &[Command], reply_txs: &[Option<ReplySender>]) -> Vec<Command> {
+    commands
+        .iter()
+        .zip(reply_txs)
+        .filter(|(_, reply_tx)| reply_tx.is_none())
+        .map(|(command, _)| command.clone())
+        .collect()
+}
+
+/// Waits until a submitted entry is committed and applied, and returns its replies. Frees `slot` after
+/// [`SLOT_TIME_MAX`] at the latest. An entry that takes longer is counted in `late_entries`.
+async fn wait_for_commit<R: ServiceRt>(
+    consensus: &Consensus<R>,
+    submitted: Result<Pending<R>, Problem>,
+    slot: OwnedSemaphorePermit,
+    late_entries: &AtomicUsize,
+) -> Result<Vec<Reply>, Problem> {
+    let mut commit = pin!(async { consensus.outcome(submitted?).await });
+    let early_result = R::timeout(SLOT_TIME_MAX, &mut commit).await;
+    drop(slot);
+    if let Ok(outcome) = early_result {
+        return outcome;
+    }
+
+    late_entries.fetch_add(1, Relaxed);
+    let late_result = R::timeout(consensus.timing.scale(COMMIT_TIMEOUT), commit).await;
+    late_entries.fetch_sub(1, Relaxed);
+    late_result.unwrap_or_else(|_elapsed| Err(Reason::OutcomeUnknown.into()))
+}
+
 /// Applies the fault point `lock.after-commit`.
-async fn after_commit<R: ServiceRt>(
+async fn inject_after_commit_fault<R: ServiceRt>(
     faults: &NodeFaults,
     outcome: Result<Vec<Reply>, Problem>,
 ) -> Result<Vec<Reply>, Problem> {
@@ -144,16 +171,16 @@ async fn after_commit<R: ServiceRt>(
 }
 
 /// Sends each caller its reply, or all of them the same error.
-fn answer(outcome: Result<Vec<Reply>, Problem>, answers: Vec<Option<oneshot::Sender<Answer>>>) {
-    let replies: Vec<Answer> = match outcome {
+fn send_replies(outcome: Result<Vec<Reply>, Problem>, reply_txs: Vec<Option<ReplySender>>) {
+    let replies: Vec<ProposalResult> = match outcome {
         Ok(replies) => replies.into_iter().map(Ok).collect(),
-        Err(problem) => vec![Err(problem); answers.len()],
+        Err(problem) => vec![Err(problem); reply_txs.len()],
     };
-    assert_eq!(replies.len(), answers.len(), "each command of an entry has one reply");
-    for (answer, reply) in answers.into_iter().zip(replies) {
-        if let Some(answer) = answer {
+    assert_eq!(replies.len(), reply_txs.len(), "each command of an entry has one reply");
+    for (reply_tx, reply) in reply_txs.into_iter().zip(replies) {
+        if let Some(reply_tx) = reply_tx {
             // The caller may have stopped waiting.
-            let _ = answer.send(reply);
+            let _ = reply_tx.send(reply);
         }
     }
 }

@@ -16,6 +16,8 @@
 //! * **A dropped acquire is abandoned in the background.** It leaves the wait queue, or releases a grant that
 //!   its caller has not received. This is best effort, and the end of the session is the fallback.
 //!
+//! A *delivery* is one request for an acquire. A retry has the same acquire id, but a new delivery id.
+//!
 //! The service is generic over the runtime, so that the simulation runs the same code (see [`ServiceRt`]).
 
 mod admin;
@@ -50,12 +52,12 @@ use crate::replica::{ClusterClock, Replica};
 use crate::runtime::{ServiceRt, Tokio};
 
 /// The timeout for one command, including its time in the queue.
-const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The grace period for applying a wait's timeout, after which the outcome is reported as unknown. A typical
 /// election takes less time.
 const WAIT_GRACE: Duration = Duration::from_secs(5);
 /// How often a waiting request checks that this member can still commit.
-const CONTACT_CHECK: Duration = Duration::from_secs(1);
+const QUORUM_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a client has to retry an acquire after an unknown outcome or a leader change. The Rust client
 /// needs two seconds at most.
 const RETRY_WINDOW: Duration = Duration::from_secs(5);
@@ -90,6 +92,8 @@ impl<R: ServiceRt> LockService<R> {
         let (queue, collector) = Queue::new(replica.clone());
         let batcher = Batcher::new(collector, consensus.clone(), clock.clone(), faults);
         let queue = Arc::new(queue);
+
+        // Dropping a handle detaches its task. All three end once `stopped` is cancelled.
         drop(R::spawn(batcher.run(stopped.clone())));
         let expiry = Expiry::new(consensus.clone(), clock, replica.clone(), queue.clone());
         drop(R::spawn(expiry.run(stopped.clone())));
@@ -101,6 +105,7 @@ impl<R: ServiceRt> LockService<R> {
     /// still be committed.
     pub fn stop(&self) {
         self.inner.stopped.cancel();
+        // End the waits of all terms.
         self.inner.replica.end_waits_before(u64::MAX);
     }
 
@@ -114,7 +119,7 @@ impl<R: ServiceRt> LockService<R> {
         let command = match call {
             Call::Open(session_id, OpenSession { ttl_ms: ttl, label, token_floor }) => {
                 if let Some(floor) = token_floor {
-                    self.continue_above(floor).await?;
+                    self.ensure_tokens_above(floor).await?;
                 }
                 Command::OpenSession { session_id, ttl, label }
             }
@@ -126,9 +131,10 @@ impl<R: ServiceRt> LockService<R> {
             Call::Acquire(session_id, acquire) => {
                 let acquire_id = acquire.acquire_id;
                 let answer = self.acquire_traced(batching, session_id, acquire).await?;
-                return granted(acquire_id, answer);
+                return acquire_response(acquire_id, answer);
             }
         };
+
         match self.propose_with(batching, command).await? {
             Reply::SessionOpened { ttl, created } => Ok(Done::Opened(Opened { ttl_ms: ttl, created })),
             Reply::KeptAlive { ttl, broken } => Ok(Done::KeptAlive(KeptAlive { ttl_ms: ttl, broken })),
@@ -136,7 +142,7 @@ impl<R: ServiceRt> LockService<R> {
             // `Acknowledged` means that the client had already finished with this id, so there is nothing
             // left to release.
             Reply::Released | Reply::Refused(Refusal::Acknowledged) => Ok(Done::Released),
-            reply => Err(refused(reply)),
+            reply => Err(error_for_reply(reply)),
         }
     }
 
@@ -165,11 +171,13 @@ impl<R: ServiceRt> LockService<R> {
         self.propose_with(Batching::AtOnce, command).await
     }
 
+    /// Like [`LockService::propose`], with the client's choice of batching.
     async fn propose_with(&self, batching: Batching, command: Command) -> Result<Reply, Problem> {
+        // Fail early if this member is not the leader.
         self.inner.consensus.leader_term()?;
-        let answered = self.inner.queue.push(command, batching)?;
-        match R::timeout(self.timing().scale(PROPOSE_DEADLINE), answered).await {
-            Ok(Ok(answer)) => answer,
+        let reply_rx = self.inner.queue.push(command, batching)?;
+        match R::timeout(self.timing().scale(PROPOSE_TIMEOUT), reply_rx).await {
+            Ok(Ok(result)) => result,
             // The batcher has stopped, or the command is still in flight.
             Ok(Err(_)) | Err(_) => Err(Reason::OutcomeUnknown.into()),
         }
@@ -188,6 +196,7 @@ impl<R: ServiceRt> LockService<R> {
         self.acquire_with(Batching::AtOnce, session_id, acquire_id, names, wait).await
     }
 
+    /// Like [`LockService::acquire`], with the client's choice of batching.
     async fn acquire_with(
         &self,
         batching: Batching,
@@ -198,63 +207,68 @@ impl<R: ServiceRt> LockService<R> {
     ) -> Result<AcquireAnswer, Problem> {
         let Inner { consensus, replica, queue, .. } = &*self.inner;
         let term = consensus.leader_term()?;
+
+        // Register before proposing, or the grant could be applied before anyone listens for it.
         let delivery = Delivery::new(R::thread_rng().next_u64());
-        let mut woken = replica.register(session_id, acquire_id, delivery, term).ok_or_else(|| {
+        let mut wake_rx = replica.register(session_id, acquire_id, delivery, term).ok_or_else(|| {
             Problem::new(Reason::Overloaded, "too many acquisitions are waiting on this member; retry later")
         })?;
-        let mut abandon = AbandonOnDrop::new(replica, queue, session_id, acquire_id, delivery);
+        let mut abandon_guard = AbandonOnDrop::new(replica, queue, session_id, acquire_id, delivery);
 
         let command = Command::Acquire { session_id, acquire_id, names, wait, delivery };
-        let acquired = match self.propose_with(batching, command).await {
-            Ok(Reply::Acquire(AcquireAnswer::Queued)) => self.await_turn(&mut woken, wait).await,
+        let result = match self.propose_with(batching, command).await {
+            Ok(Reply::Acquire(AcquireAnswer::Queued)) => self.wait_for_grant(&mut wake_rx, wait).await,
             Ok(Reply::Acquire(answer)) => Ok(answer),
             Ok(Reply::Refused(refusal)) => Err(refusal.into()),
             Ok(other) => unreachable!("an acquire is never answered with {other:?}"),
             Err(error) => Err(error),
         };
-        match &acquired {
+
+        match &result {
             // A stopping member cannot propose, so the next leader must abandon the acquire.
-            Err(error) if error.reason == Reason::ShuttingDown => abandon.disarm(),
-            Err(error) if error.reason.outcome_unknown() => abandon.after_retry_window(consensus.clone()),
-            _ => abandon.disarm(),
+            Err(error) if error.reason == Reason::ShuttingDown => abandon_guard.disarm(),
+            Err(error) if error.reason.outcome_unknown() => abandon_guard.defer_for_retry(consensus.clone()),
+            _ => abandon_guard.disarm(),
         }
-        if let Ok(AcquireAnswer::Granted { fencing_token, .. }) = &acquired {
+        if let Ok(AcquireAnswer::Granted { fencing_token, .. }) = &result {
             tracing::Span::current().record("fencing_token", fencing_token.get());
         }
-        acquired
+        result
     }
 
     /// Waits until the replica reports how a queued acquire ended.
-    async fn await_turn(
+    async fn wait_for_grant(
         &self,
-        woken: &mut Receiver<AcquireAnswer>,
+        wake_rx: &mut Receiver<AcquireAnswer>,
         wait: WaitMs,
     ) -> Result<AcquireAnswer, Problem> {
-        let began = R::now();
+        let started_at = R::now();
         let wait_max = Duration::from_millis(wait.get()) + self.timing().scale(WAIT_GRACE);
         loop {
-            match R::timeout(CONTACT_CHECK, &mut *woken).await {
+            match R::timeout(QUORUM_CHECK_INTERVAL, &mut *wake_rx).await {
                 Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(_ended)) if self.inner.stopped.is_cancelled() => {
+                Ok(Err(_closed)) if self.inner.stopped.is_cancelled() => {
                     return Err(Reason::ShuttingDown.into());
                 }
                 // A new term has begun, with this or another member as its leader.
-                Ok(Err(_ended)) => {
-                    let elsewhere = self.inner.consensus.leader_term().err();
-                    return Err(elsewhere.unwrap_or_else(|| Reason::OutcomeUnknown.into()));
+                Ok(Err(_closed)) => {
+                    let not_leader = self.inner.consensus.leader_term().err();
+                    return Err(not_leader.unwrap_or_else(|| Reason::OutcomeUnknown.into()));
                 }
-                Err(_) if R::since(began) > wait_max || self.inner.consensus.cannot_commit() => {
-                    return Err(Reason::OutcomeUnknown.into());
+                Err(_elapsed) => {
+                    let is_overdue = R::since(started_at) > wait_max;
+                    if is_overdue || self.inner.consensus.cannot_commit() {
+                        return Err(Reason::OutcomeUnknown.into());
+                    }
                 }
-                Err(_) => {}
             }
         }
     }
 
-    /// Performs a linearizable read (ReadIndex): `look` sees every command that completed before this call.
-    pub async fn read<T>(&self, look: impl FnOnce(&LockState) -> T) -> Result<T, Problem> {
+    /// Performs a linearizable read (ReadIndex): `query` sees every command that completed before this call.
+    pub async fn read<T>(&self, query: impl FnOnce(&LockState) -> T) -> Result<T, Problem> {
         self.inner.consensus.read_index().await?;
-        Ok(self.inner.replica.look(look))
+        Ok(self.inner.replica.look(query))
     }
 }
 
@@ -291,16 +305,16 @@ impl AbandonOnDrop {
 
     /// After an unknown outcome, gives the client [`RETRY_WINDOW`] to retry, and then abandons the delivery.
     /// The window restarts while this leader cannot commit, because the retry would be rejected.
-    fn after_retry_window<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
+    fn defer_for_retry<R: ServiceRt>(&mut self, consensus: Consensus<R>) {
         self.armed = false;
         let queue = self.queue.clone();
         let abandon = self.command();
         drop(R::spawn(async move {
-            let mut began = R::now();
-            while R::since(began) < consensus.timing.scale(RETRY_WINDOW) {
-                R::sleep(CONTACT_CHECK).await;
+            let mut started_at = R::now();
+            while R::since(started_at) < consensus.timing.scale(RETRY_WINDOW) {
+                R::sleep(QUORUM_CHECK_INTERVAL).await;
                 if consensus.cannot_commit() {
-                    began = R::now();
+                    started_at = R::now();
                 }
             }
             queue.push_without_reply(abandon);
@@ -323,8 +337,8 @@ impl Drop for AbandonOnDrop {
 }
 
 /// Converts a finished acquire into its response.
-pub(crate) fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
-    let over = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
+pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
+    let already_released = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
     match answer {
         AcquireAnswer::Granted { fencing_token, names } => {
             Ok(Done::Granted(Granted { acquire_id, fencing_token, names }))
@@ -332,19 +346,23 @@ pub(crate) fn granted(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
         AcquireAnswer::Ended(reason) => match reason {
             EndReason::Held => Err(Reason::LockHeld.into()),
             EndReason::TimedOut => Err(Reason::LockWaitTimeout.into()),
-            EndReason::Released => over("this acquisition was already released; use a new acquire_id"),
-            EndReason::Abandoned => {
-                over("this acquisition was abandoned because its client disconnected; use a new acquire_id")
+            EndReason::Released => {
+                already_released("this acquisition was already released; use a new acquire_id")
             }
-            EndReason::Broken => over("an administrator broke this acquisition; use a new acquire_id"),
+            EndReason::Abandoned => already_released(
+                "this acquisition was abandoned because its client disconnected; use a new acquire_id",
+            ),
+            EndReason::Broken => {
+                already_released("an administrator broke this acquisition; use a new acquire_id")
+            }
             EndReason::SessionClosed | EndReason::SessionExpired => Err(Refusal::SessionExpired.into()),
         },
-        AcquireAnswer::Queued => Err(refused(Reply::Acquire(answer))),
+        AcquireAnswer::Queued => Err(error_for_reply(Reply::Acquire(answer))),
     }
 }
 
 /// Converts the reply to a rejected command into an error.
-pub(crate) fn refused(reply: Reply) -> Problem {
+pub(crate) fn error_for_reply(reply: Reply) -> Problem {
     match reply {
         Reply::Refused(refusal) => refusal.into(),
         reply => {
@@ -360,18 +378,19 @@ mod test_support {
 
     impl<R: ServiceRt> LockService<R> {
         /// Fills the table of waiting requests until the result is dropped.
-        pub(crate) fn fill_up(&self) -> Vec<AbandonOnDrop> {
+        pub(crate) fn fill_waiter_table(&self) -> Vec<AbandonOnDrop> {
             let Inner { replica, queue, .. } = &*self.inner;
-            let waiting = (0..).map_while(|id| {
-                let session_id = SessionId::new(uuid::Uuid::nil());
+            let session_id = SessionId::new(uuid::Uuid::nil());
+            let guards = (0..).map_while(|id| {
+                let acquire_id = AcquireId::new(id);
                 let delivery = Delivery::new(id);
-                replica.register(session_id, AcquireId::new(id), delivery, u64::MAX)?;
-                let mut waiting =
-                    AbandonOnDrop::new(replica, queue, session_id, AcquireId::new(id), delivery);
-                waiting.disarm();
-                Some(waiting)
+                replica.register(session_id, acquire_id, delivery, u64::MAX)?;
+                // Even a disarmed guard unregisters its request when it is dropped.
+                let mut guard = AbandonOnDrop::new(replica, queue, session_id, acquire_id, delivery);
+                guard.disarm();
+                Some(guard)
             });
-            waiting.collect()
+            guards.collect()
         }
     }
 }

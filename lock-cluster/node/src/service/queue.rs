@@ -44,20 +44,24 @@ const ACQUIRE_DELAY: Duration = Duration::from_millis(5);
 /// How long a release may be delayed if its client allows that: longer than a busy cluster needs for its next
 /// command.
 const RELEASE_DELAY: Duration = Duration::from_millis(20);
-/// How often the collector yields before it takes the commands. The first yield lets requests be read, and
-/// the second lets them be queued. Each command in the previous entry adds a yield, because its client may
-/// soon send another.
+/// How many times the collector yields before it takes the commands. The first yield lets requests be read,
+/// and the second lets them be queued. Each command in the previous entry adds a yield, because its client
+/// may soon send another.
 const YIELDS_MIN: usize = 2;
 const YIELDS_MAX: usize = 24;
 /// The queue's capacity for client commands.
 const QUEUE_MAX: usize = 8_192;
 /// Extra capacity for the member's own commands.
-const RESERVE: usize = 4_096;
+const RESERVED_CAPACITY: usize = 4_096;
 
 /// The most fire-and-forget commands kept for a retry: one for each request that may wait for a lock.
-const FAILED_MAX: usize = QUEUE_MAX + RESERVE;
+const RETRIES_MAX: usize = QUEUE_MAX + RESERVED_CAPACITY;
+/// Retries take at most half of an entry's commands.
+const RETRIES_PER_ENTRY_MAX: usize = BATCH_COMMANDS_MAX / 2;
 
-pub(super) type Answer = Result<Reply, Problem>;
+/// The state machine's reply to a command, or why there is none.
+pub(super) type ProposalResult = Result<Reply, Problem>;
+pub(super) type ReplySender = oneshot::Sender<ProposalResult>;
 
 /// Whether a client allows its commands to be delayed, so that they share an entry with others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,10 +70,12 @@ pub(crate) enum Batching {
     Delayed,
 }
 
+/// A command in the queue.
 struct Proposal {
     command: Command,
     /// `None` if no caller waits for the reply.
-    answer: Option<oneshot::Sender<Answer>>,
+    reply_tx: Option<ReplySender>,
+    /// How long the command may wait for others to share its entry.
     delay_max: Duration,
 }
 
@@ -78,10 +84,11 @@ struct Proposal {
 pub(super) struct RetryQueue(Arc<Mutex<VecDeque<Command>>>);
 
 impl RetryQueue {
+    /// Keeps the commands for a retry, and discards those beyond [`RETRIES_MAX`].
     pub(super) fn add(&self, commands: Vec<Command>) {
-        let mut failed = self.commands();
-        let room = FAILED_MAX - failed.len();
-        failed.extend(commands.into_iter().take(room));
+        let mut retries = self.commands();
+        let room = RETRIES_MAX - retries.len();
+        retries.extend(commands.into_iter().take(room));
     }
 
     pub(super) fn commands(&self) -> MutexGuard<'_, VecDeque<Command>> {
@@ -92,18 +99,18 @@ impl RetryQueue {
 /// The commands that wait for the next entry.
 pub(super) struct Queue {
     sender: mpsc::Sender<Proposal>,
-    pub(super) failed: RetryQueue,
+    pub(super) retries: RetryQueue,
     replica: Arc<Replica>,
 }
 
 impl Queue {
     pub(super) fn new(replica: Arc<Replica>) -> (Self, Collector) {
-        let (sender, queue) = mpsc::channel(QUEUE_MAX + RESERVE);
-        let failed = RetryQueue::default();
-        (
-            Self { sender, failed: failed.clone(), replica: replica.clone() },
-            Collector { queue, failed, replica, yields: YIELDS_MIN, acquires_in_flight: Vec::new() },
-        )
+        let (sender, receiver) = mpsc::channel(QUEUE_MAX + RESERVED_CAPACITY);
+        let retries = RetryQueue::default();
+        let queue = Self { sender, retries: retries.clone(), replica: replica.clone() };
+        let collector =
+            Collector { receiver, retries, replica, yields: YIELDS_MIN, acquires_in_flight: Vec::new() };
+        (queue, collector)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -115,31 +122,37 @@ impl Queue {
         &self,
         command: Command,
         batching: Batching,
-    ) -> Result<oneshot::Receiver<Answer>, Problem> {
-        if self.sender.capacity() <= RESERVE && !self.sender.is_closed() {
+    ) -> Result<oneshot::Receiver<ProposalResult>, Problem> {
+        let is_full_for_clients = self.sender.capacity() <= RESERVED_CAPACITY;
+        // A closed queue is left to `enqueue`, which reports the shutdown.
+        if is_full_for_clients && !self.sender.is_closed() {
             return Err(Reason::Overloaded.into());
         }
+
         let delay_max = self.replica.look(|state| delay_max(state, &command, batching));
-        let (answer, answered) = oneshot::channel();
-        self.put(Proposal { command, answer: Some(answer), delay_max })?;
-        Ok(answered)
+        let (reply_tx, reply_rx) = oneshot::channel();
+        self.enqueue(Proposal { command, reply_tx: Some(reply_tx), delay_max })?;
+        Ok(reply_rx)
     }
 
     /// Queues one of the member's own commands, even if the queue is full for clients.
-    pub(super) fn push_reserved(&self, command: Command) -> Result<oneshot::Receiver<Answer>, Problem> {
-        let (answer, answered) = oneshot::channel();
-        self.put(Proposal { command, answer: Some(answer), delay_max: Duration::ZERO })?;
-        Ok(answered)
+    pub(super) fn push_reserved(
+        &self,
+        command: Command,
+    ) -> Result<oneshot::Receiver<ProposalResult>, Problem> {
+        let (reply_tx, reply_rx) = oneshot::channel();
+        self.enqueue(Proposal { command, reply_tx: Some(reply_tx), delay_max: Duration::ZERO })?;
+        Ok(reply_rx)
     }
 
     /// Queues a fire-and-forget command (an `Abandon`). Never blocks, because it is called from `drop`.
     pub(super) fn push_without_reply(&self, command: Command) {
-        if let Err(error) = self.put(Proposal { command, answer: None, delay_max: Duration::ZERO }) {
+        if let Err(error) = self.enqueue(Proposal { command, reply_tx: None, delay_max: Duration::ZERO }) {
             tracing::warn!(%error, "an acquire without a client stays until its session ends");
         }
     }
 
-    fn put(&self, proposal: Proposal) -> Result<(), Problem> {
+    fn enqueue(&self, proposal: Proposal) -> Result<(), Problem> {
         self.sender.try_send(proposal).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => Reason::Overloaded.into(),
             mpsc::error::TrySendError::Closed(_) => Reason::ShuttingDown.into(),
@@ -149,60 +162,73 @@ impl Queue {
 
 /// The receiving end of the [`Queue`], which collects commands into entries.
 pub(super) struct Collector {
-    queue: mpsc::Receiver<Proposal>,
-    pub(super) failed: RetryQueue,
+    receiver: mpsc::Receiver<Proposal>,
+    pub(super) retries: RetryQueue,
     replica: Arc<Replica>,
+    /// How many times to yield for the next entry; see [`YIELDS_MIN`].
     yields: usize,
     /// The acquires in in-flight entries, which are not applied yet.
     acquires_in_flight: Vec<Weak<Vec<Command>>>,
 }
 
 impl Collector {
-    /// Waits for a command, then moves queued ones into `next` until it is full. Keeps waiting for more while
-    /// all of them may be delayed. Returns `None` if the queue is closed.
-    pub(super) async fn fill<R: ServiceRt>(&mut self, next: &mut NextEntry) -> Option<()> {
-        let first = self.queue.recv().await?;
+    /// Waits for a command, then moves queued ones into `entry` until it is full. Keeps waiting for more
+    /// while all of them may be delayed. Returns `None` if the queue is closed.
+    pub(super) async fn fill<R: ServiceRt>(&mut self, entry: &mut NextEntry) -> Option<()> {
+        let first = self.receiver.recv().await?;
         // Retries come first: a release must not pass the lock to a waiter whose client has gone.
-        for command in (0..BATCH_COMMANDS_MAX / 2).map_while(|_| self.failed.commands().pop_front()) {
-            next.add(Proposal { command, answer: None, delay_max: Duration::ZERO });
+        for _ in 0..RETRIES_PER_ENTRY_MAX {
+            let Some(command) = self.retries.commands().pop_front() else { break };
+            entry.add(Proposal { command, reply_tx: None, delay_max: Duration::ZERO });
         }
-        next.add(first);
+        entry.add(first);
+
         for _ in 0..self.yields {
             R::let_others_run().await;
         }
-        let began = R::now();
+
+        let started_at = R::now();
         loop {
-            while next.has_room()
-                && let Ok(proposal) = self.queue.try_recv()
+            while entry.has_room()
+                && let Ok(proposal) = self.receiver.try_recv()
             {
-                next.add(proposal);
+                entry.add(proposal);
             }
-            let delay = next.delay_max.saturating_sub(R::since(began));
-            if delay.is_zero() || !next.has_room() || self.has_awaited_release(&next.commands) {
+            let delay_left = entry.delay_max.saturating_sub(R::since(started_at));
+            if delay_left.is_zero() || !entry.has_room() || self.has_awaited_release(&entry.commands) {
                 break;
             }
-            if let Ok(proposal) = R::timeout(delay, self.queue.recv()).await {
-                next.add(proposal?);
+            if let Ok(proposal) = R::timeout(delay_left, self.receiver.recv()).await {
+                entry.add(proposal?);
             }
         }
-        self.yields = (YIELDS_MIN + next.commands.len()).min(YIELDS_MAX);
-        let acquires = next.commands.iter().filter(|command| matches!(command, Command::Acquire { .. }));
-        next.acquires = Arc::new(acquires.cloned().collect());
-        self.acquires_in_flight.retain(|acquires| acquires.strong_count() > 0);
-        self.acquires_in_flight.push(Arc::downgrade(&next.acquires));
+
+        self.yields = (YIELDS_MIN + entry.commands.len()).min(YIELDS_MAX);
+        self.track_acquires(entry);
         Some(())
+    }
+
+    /// Remembers the acquires of `entry` while it is in flight, and forgets those of finished entries.
+    fn track_acquires(&mut self, entry: &mut NextEntry) {
+        let acquires = entry.commands.iter().filter(|command| matches!(command, Command::Acquire { .. }));
+        entry.acquires = Arc::new(acquires.cloned().collect());
+        self.acquires_in_flight.retain(|acquires| acquires.strong_count() > 0);
+        self.acquires_in_flight.push(Arc::downgrade(&entry.acquires));
     }
 
     /// Whether an acquire may be waiting for one of the releases in `commands`. Unapplied acquires are not in
     /// the state, so one that would have to wait for any lock counts as waiting for these releases.
     fn has_awaited_release(&self, commands: &[Command]) -> bool {
         self.replica.look(|state| {
-            let has_waiter = |commands: &[Command]| commands.iter().any(|it| has_to_wait(state, it));
-            let mut before = self.acquires_in_flight.iter().filter_map(Weak::upgrade);
-            let is_waiter_coming = has_waiter(commands) || before.any(|acquires| has_waiter(&acquires));
+            let has_waiter =
+                |commands: &[Command]| commands.iter().any(|command| has_to_wait(state, command));
+            let mut in_flight = self.acquires_in_flight.iter().filter_map(Weak::upgrade);
+            let has_unapplied_waiter =
+                has_waiter(commands) || in_flight.any(|acquires| has_waiter(&acquires));
+
             commands.iter().any(|command| match *command {
                 Command::Release { session_id, acquire_id } => {
-                    is_waiter_coming || !state.holds_without_waiters(session_id, acquire_id)
+                    has_unapplied_waiter || !state.holds_without_waiters(session_id, acquire_id)
                 }
                 _ => false,
             })
@@ -210,18 +236,20 @@ impl Collector {
     }
 
     /// Closes the queue, and returns the reply channels of the remaining commands.
-    pub(super) fn close(&mut self) -> impl Iterator<Item = Option<oneshot::Sender<Answer>>> {
-        self.queue.close();
-        std::iter::from_fn(|| Some(self.queue.try_recv().ok()?.answer))
+    pub(super) fn close(&mut self) -> impl Iterator<Item = Option<ReplySender>> {
+        self.receiver.close();
+        std::iter::from_fn(|| Some(self.receiver.try_recv().ok()?.reply_tx))
     }
 }
 
 /// The commands of the next entry.
 pub(super) struct NextEntry {
     pub(super) commands: Vec<Command>,
-    pub(super) answers: Vec<Option<oneshot::Sender<Answer>>>,
+    /// One element for each command; `None` if no caller waits for its reply.
+    pub(super) reply_txs: Vec<Option<ReplySender>>,
     /// The acquires among the commands. The [`Collector`] considers them until this is dropped.
     pub(super) acquires: Arc<Vec<Command>>,
+    /// The estimated size of the encoded commands.
     bytes: usize,
     /// The shortest delay that any of the commands allows.
     delay_max: Duration,
@@ -231,7 +259,7 @@ impl Default for NextEntry {
     fn default() -> Self {
         Self {
             commands: Vec::new(),
-            answers: Vec::new(),
+            reply_txs: Vec::new(),
             acquires: Arc::default(),
             bytes: 0,
             delay_max: Duration::MAX,
@@ -244,11 +272,11 @@ impl NextEntry {
         self.commands.len() < BATCH_COMMANDS_MAX && self.bytes < BATCH_BYTES_MAX
     }
 
-    fn add(&mut self, Proposal { command, answer, delay_max }: Proposal) {
+    fn add(&mut self, Proposal { command, reply_tx, delay_max }: Proposal) {
         self.delay_max = self.delay_max.min(delay_max);
-        self.bytes += bytes(&command);
+        self.bytes += estimated_bytes(&command);
         self.commands.push(command);
-        self.answers.push(answer);
+        self.reply_txs.push(reply_tx);
     }
 }
 
@@ -276,13 +304,17 @@ fn has_to_wait(state: &LockState, command: &Command) -> bool {
 }
 
 /// The encoded size of a command, roughly.
-fn bytes(command: &Command) -> usize {
-    const FIXED: usize = 48;
-    let text = match command {
-        Command::Acquire { names, .. } => names.iter().map(|name| name.as_str().len() + 2).sum(),
+fn estimated_bytes(command: &Command) -> usize {
+    const FIXED_BYTES: usize = 48;
+    const LENGTH_PREFIX_BYTES: usize = 2;
+
+    let text_bytes = match command {
+        Command::Acquire { names, .. } => {
+            names.iter().map(|name| name.as_str().len() + LENGTH_PREFIX_BYTES).sum()
+        }
         Command::OpenSession { label, .. } => label.as_str().len(),
         Command::Break { name, .. } => name.as_str().len(),
         _ => 0,
     };
-    FIXED + text
+    FIXED_BYTES + text_bytes
 }

@@ -23,8 +23,8 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{interval_at, sleep, sleep_until};
 
-use super::super::Api;
-use super::super::waiter_limit::PipePermit;
+use crate::http::Api;
+use crate::http::waiter_limit::PipePermit;
 use crate::service::Batching;
 
 /// The number of in-flight calls at which a pipe rejects acquires. It equals the waiter limit of one lock.
@@ -32,110 +32,115 @@ const ACQUIRES_MAX: usize = 4_096;
 /// The limit for other calls. It is higher, so that waiting acquires cannot block keep-alives and releases.
 const CALLS_MAX: usize = 2 * ACQUIRES_MAX;
 /// The member stops reading once this many bytes are waiting to be written.
-const OUT_BYTES_MAX: usize = 256 << 10;
+const WRITE_BUFFER_BYTES_MAX: usize = 256 << 10;
 /// The size of the read buffer, which even an idle pipe keeps.
-const READ_BYTES: usize = 8 << 10;
+const READ_BUFFER_BYTES: usize = 8 << 10;
 /// How long a pipe may take to drain on shutdown.
-const CLOSE_DEADLINE: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Serves an upgraded connection. `read` holds any bytes that followed the upgrade request.
-pub(super) async fn serve(api: &Api, slot: &Slot, batching: Batching, stream: TcpStream, read: &[u8]) {
+/// Serves an upgraded connection. `buffered` holds any bytes that followed the upgrade request.
+pub(super) async fn serve(api: &Api, slot: &Slot, batching: Batching, stream: TcpStream, buffered: &[u8]) {
     let (reader, writer) = stream.into_split();
-    let reader = FrameReader::new(reader).after(read).reading(READ_BYTES);
-    let waiting = PipePermit::default();
-    let handle = |call| answer(api, &waiting, batching, call);
-    let busy = |busy: bool| if busy { slot.work() } else { slot.rest() };
-    let closing_deadline = async {
+    let reader = FrameReader::new(reader).after(buffered).reading(READ_BUFFER_BYTES);
+    let pipe_permit = PipePermit::default();
+    let handle = |call| handle_call(api, &pipe_permit, batching, call);
+    // At the port's connection limit, a new connection may take the slot of an idle pipe.
+    let set_busy = |is_busy: bool| if is_busy { slot.work() } else { slot.rest() };
+    let drain_timeout = async {
         api.closing.cancelled().await;
-        sleep(CLOSE_DEADLINE).await;
+        sleep(DRAIN_TIMEOUT).await;
     };
-    let ended = tokio::select! {
-        ended = run_calls(reader, writer, api.closing.cancelled(), busy, handle) => ended,
+
+    let result = tokio::select! {
+        result = run_calls(reader, writer, api.closing.cancelled(), set_busy, handle) => result,
         () = slot.lost() => Err(io::Error::other("a new connection needed its slot")),
-        () = closing_deadline => Ok(()),
+        () = drain_timeout => Ok(()),
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(%error, "a pipe was closed");
     }
 }
 
 /// Handles a call and records its latency. While an acquire is in flight, the pipe counts as one waiting
 /// connection.
-pub(in crate::http) async fn answer(
+pub(in crate::http) async fn handle_call(
     api: &Api,
-    waiting: &PipePermit,
+    pipe_permit: &PipePermit,
     batching: Batching,
     call: Call,
 ) -> Answer {
-    let duration = api.pipes.duration(&call);
-    let began = Instant::now();
-    let answer = async {
-        let _connection = match call {
-            Call::Acquire(..) => Some(waiting.begin(&api.waiting)?),
+    let histogram = api.pipes.histogram_for(&call);
+    let started_at = Instant::now();
+    let execute = async {
+        let _permit = match call {
+            Call::Acquire(..) => Some(pipe_permit.try_acquire(&api.waiter_limit)?),
             _ => None,
         };
         api.service.answer_with(batching, call).await
     };
-    let answer = answer.await;
-    duration.observe(began.elapsed().as_secs_f64());
+    let answer = execute.await;
+    histogram.observe(started_at.elapsed().as_secs_f64());
     answer
 }
 
 /// Serves requests until the client disconnects or violates the protocol, or until `closing` resolves and all
-/// responses are written. Calls `busy` whenever the pipe changes between idle and having in-flight calls.
+/// responses are written. Calls `set_busy` when the pipe changes between idle and having in-flight calls.
 async fn run_calls<A: Future<Output = Answer>>(
     mut reader: FrameReader<impl AsyncRead + Unpin>,
     mut writer: impl AsyncWrite + Unpin,
     closing: impl Future<Output = ()>,
-    busy: impl Fn(bool),
+    set_busy: impl Fn(bool),
     handle: impl Fn(Call) -> A,
 ) -> io::Result<()> {
     let mut was_busy = false;
-    let mut out = BytesMut::new();
+    let mut write_buf = BytesMut::new();
     let mut deadline = WriteDeadline::default();
     let mut calls = FuturesUnordered::new();
     let mut closing = pin!(closing);
-    let mut open = true;
-    let mut received = true;
-    let mut silence = interval_at(tokio::time::Instant::now() + SILENCE_MAX, SILENCE_MAX);
-    while open || !calls.is_empty() || !out.is_empty() {
-        let has_room = out.len() < OUT_BYTES_MAX;
-        if was_busy == calls.is_empty() {
-            was_busy = !was_busy;
-            busy(was_busy);
+    let mut is_accepting = true;
+    let mut received_since_tick = true;
+    let mut idle_timer = interval_at(tokio::time::Instant::now() + SILENCE_MAX, SILENCE_MAX);
+
+    while is_accepting || !calls.is_empty() || !write_buf.is_empty() {
+        let has_room = write_buf.len() < WRITE_BUFFER_BYTES_MAX;
+        let is_busy = !calls.is_empty();
+        if is_busy != was_busy {
+            was_busy = is_busy;
+            set_busy(is_busy);
         }
-        let written_by = deadline.until(out.len());
+        let write_due_at = deadline.until(write_buf.len());
+
         tokio::select! {
             biased;
-            Some(response) = calls.next(), if has_room => put(&mut out, &response, RESPONSE_BYTES_MAX)?,
-            wrote = writer.write_buf(&mut out), if !out.is_empty() => match wrote? {
+            Some(response) = calls.next(), if has_room => {
+                put(&mut write_buf, &response, RESPONSE_BYTES_MAX)?;
+            }
+            written = writer.write_buf(&mut write_buf), if !write_buf.is_empty() => match written? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 bytes => deadline.wrote(bytes),
             },
-            frame = reader.next(REQUEST_BYTES_MAX), if has_room && open => {
-                received = true;
+            frame = reader.next(REQUEST_BYTES_MAX), if has_room && is_accepting => {
+                received_since_tick = true;
                 match frame?.as_deref() {
                     None => return Ok(()),
-                    Some([]) => put_raw(&mut out, &[], RESPONSE_BYTES_MAX)?,
+                    // An empty frame is a ping, and is echoed.
+                    Some([]) => put_raw(&mut write_buf, &[], RESPONSE_BYTES_MAX)?,
                     Some(frame) => match decode(frame)? {
                         Request { id, call } if calls.len() >= calls_max(&call) => {
-                            let detail = "too many concurrent calls on this connection, so this one was not \
-                                executed; retry later";
-                            let answer = Err(Problem::new(Reason::Overloaded, detail));
-                            put(&mut out, &Response { id, answer }, RESPONSE_BYTES_MAX)?;
+                            put(&mut write_buf, &overloaded(id), RESPONSE_BYTES_MAX)?;
                         }
                         Request { id, call } => calls.push(respond(id, handle(call))),
                     },
                 }
             }
             // The service has already stopped, so the in-flight calls will finish. Accept no new ones.
-            () = &mut closing, if open => open = false,
+            () = &mut closing, if is_accepting => is_accepting = false,
             // The async block creates the timer only if the write has to wait.
-            () = async { sleep_until(written_by).await }, if !out.is_empty() => {
+            () = async { sleep_until(write_due_at).await }, if !write_buf.is_empty() => {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not read"));
             }
-            _ = silence.tick() => {
-                if !take(&mut received) {
+            _ = idle_timer.tick() => {
+                if !take(&mut received_since_tick) {
                     return Err(
                         io::Error::new(io::ErrorKind::TimedOut, "the client has sent nothing for too long")
                     );
@@ -154,6 +159,13 @@ fn calls_max(call: &Call) -> usize {
     }
 }
 
+/// Returns the response to a call beyond [`calls_max`].
+fn overloaded(id: u64) -> Response {
+    let detail = "too many concurrent calls on this connection, so this one was not executed; retry later";
+    Response { id, answer: Err(Problem::new(Reason::Overloaded, detail)) }
+}
+
+/// Labels a call's result with its request id, because calls finish in any order.
 async fn respond(id: u64, answer: impl Future<Output = Answer>) -> Response {
     Response { id, answer: answer.await }
 }
@@ -172,69 +184,76 @@ mod tests {
 
     use super::*;
 
+    /// A frame with only its length prefix.
+    const EMPTY_FRAME: [u8; 4] = [0; 4];
     const CALL: Call = Call::Close(SessionId::new(uuid::Uuid::nil()));
 
-    fn requests(requests: &[Request]) -> FrameReader<impl AsyncRead + Unpin> {
+    /// Returns a reader that yields these requests, and then nothing.
+    fn reader_of(requests: &[Request]) -> FrameReader<impl AsyncRead + Unpin> {
         let mut frames = BytesMut::new();
         for request in requests {
             put(&mut frames, request, REQUEST_BYTES_MAX).unwrap();
         }
         // Keep the other end open, so that a read after these frames blocks forever.
-        let (far, near) = duplex(1);
-        std::mem::forget(far);
-        FrameReader::new(near).after(&frames)
+        let (client_end, member_end) = duplex(1);
+        std::mem::forget(client_end);
+        FrameReader::new(member_end).after(&frames)
     }
 
-    async fn done(_: Call) -> Answer {
+    async fn succeed(_: Call) -> Answer {
         Ok(Done::Closed)
     }
 
-    fn idle(_: bool) {}
+    fn ignore_busy(_: bool) {}
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_client_is_disconnected_and_one_that_sends_empty_frames_is_not() {
-        let ended = timeout(2 * SILENCE_MAX, run_calls(requests(&[]), sink(), pending(), idle, done)).await;
-        assert_eq!(ended.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
+        let result =
+            timeout(2 * SILENCE_MAX, run_calls(reader_of(&[]), sink(), pending(), ignore_busy, succeed))
+                .await;
+        assert_eq!(result.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);
 
         let (mut client, node) = duplex(64);
         let (reader, writer) = tokio::io::split(node);
-        let living = async {
+        let send_pings = async {
             for _ in 0..10 {
                 sleep(SILENCE_MAX - Duration::from_secs(1)).await;
-                client.write_all(&[0; 4]).await.unwrap();
-                let mut sign = [1; 4];
-                client.read_exact(&mut sign).await.unwrap();
-                assert_eq!(sign, [0; 4], "it is answered in kind");
+                client.write_all(&EMPTY_FRAME).await.unwrap();
+                let mut echo = [1; 4];
+                client.read_exact(&mut echo).await.unwrap();
+                assert_eq!(echo, EMPTY_FRAME, "the member echoes the frame");
             }
         };
         tokio::select! {
-            ended = run_calls(FrameReader::new(reader), writer, pending(), idle, done) => panic!("{ended:?}"),
-            () = living => {}
+            result = run_calls(FrameReader::new(reader), writer, pending(), ignore_busy, succeed) => {
+                panic!("{result:?}")
+            }
+            () = send_pings => {}
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_reads_nothing_or_a_byte_a_second_is_disconnected_in_time() {
-        for reads in [false, true] {
+        for client_reads in [false, true] {
             let (mut client, writer): (DuplexStream, DuplexStream) = duplex(1);
             let slow_reader = tokio::spawn(async move {
-                while !reads || client.read_u8().await.is_ok() {
+                while !client_reads || client.read_u8().await.is_ok() {
                     sleep(Duration::from_secs(1)).await;
                 }
             });
-            let asked: Vec<Request> = (0..50).map(|id| Request { id, call: CALL }).collect();
-            let running = run_calls(requests(&asked), writer, pending(), idle, done);
-            let ended = timeout(WRITE_DEADLINE + Duration::from_millis(1), running).await;
-            let ended = ended.expect("in time").unwrap_err();
-            assert_eq!(ended.kind(), io::ErrorKind::TimedOut);
+            let requests: Vec<Request> = (0..50).map(|id| Request { id, call: CALL }).collect();
+            let server = run_calls(reader_of(&requests), writer, pending(), ignore_busy, succeed);
+            let result = timeout(WRITE_DEADLINE + Duration::from_millis(1), server).await;
+            let error = result.expect("it is disconnected in time").unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::TimedOut);
             slow_reader.abort();
         }
     }
 
     /// Records the size of each write.
-    struct Writes<'w>(&'w RefCell<Vec<usize>>);
+    struct WriteLog<'w>(&'w RefCell<Vec<usize>>);
 
-    impl AsyncWrite for Writes<'_> {
+    impl AsyncWrite for WriteLog<'_> {
         fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
             self.0.borrow_mut().push(bytes.len());
             Poll::Ready(Ok(bytes.len()))
@@ -251,48 +270,53 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn responses_that_are_ready_together_share_one_write() {
-        let asked: Vec<Request> = (0..50).map(|id| Request { id, call: CALL }).collect();
+        let requests: Vec<Request> = (0..50).map(|id| Request { id, call: CALL }).collect();
         let writes = RefCell::default();
-        let decided = tokio::sync::Semaphore::new(0);
+        // All calls block on this semaphore. Closing it completes them together.
+        let gate = tokio::sync::Semaphore::new(0);
         let handle = async |_: Call| {
-            let _ = decided.acquire().await;
+            let _ = gate.acquire().await;
             Ok(Done::Closed)
         };
-        let deciding = async {
+        let open_gate = async {
             sleep(Duration::from_millis(1)).await;
-            decided.close();
+            gate.close();
             sleep(Duration::from_millis(1)).await;
         };
         tokio::select! {
-            ended = run_calls(requests(&asked), Writes(&writes), pending(), idle, handle) => {
-                panic!("{ended:?}")
+            result = run_calls(reader_of(&requests), WriteLog(&writes), pending(), ignore_busy, handle) => {
+                panic!("{result:?}")
             }
-            () = deciding => {}
+            () = open_gate => {}
         }
+
+        // Each response has 7 bytes: 4 for the length, and one each for the id, `Ok` and `Closed`.
         assert_eq!(writes.into_inner(), [50 * 7]);
     }
 
     #[tokio::test]
     async fn a_pipe_is_busy_from_its_first_call_to_its_last_answer() {
-        let asked = [1, 2].map(|id| Request { id, call: CALL });
+        let requests = [1, 2].map(|id| Request { id, call: CALL });
         let changes = RefCell::new(Vec::new());
-        let busy = |busy| changes.borrow_mut().push(busy);
+        let set_busy = |is_busy| changes.borrow_mut().push(is_busy);
         let handle = async |_: Call| {
             tokio::task::yield_now().await;
             Ok(Done::Closed)
         };
-        run_calls(requests(&asked), sink(), ready(()), busy, handle).await.unwrap();
+        run_calls(reader_of(&requests), sink(), ready(()), set_busy, handle).await.unwrap();
         assert_eq!(changes.into_inner(), [true, false]);
     }
 
     #[tokio::test]
     async fn a_pipe_that_closes_answers_the_calls_in_progress() {
-        let asked = [Request { id: 1, call: CALL }];
-        let ended = run_calls(requests(&asked), sink(), ready(()), idle, async |_| {
+        let requests = [Request { id: 1, call: CALL }];
+        let server = run_calls(reader_of(&requests), sink(), ready(()), ignore_busy, async |_| {
             tokio::task::yield_now().await;
             Ok(Done::Closed)
         });
-        ended.await.unwrap();
-        run_calls(FrameReader::new(empty()), sink(), pending(), idle, done).await.unwrap();
+        server.await.unwrap();
+
+        // A client that disconnects also ends the pipe without an error.
+        run_calls(FrameReader::new(empty()), sink(), pending(), ignore_busy, succeed).await.unwrap();
     }
 }

@@ -23,7 +23,7 @@ use tokio::net::TcpStream;
 use tokio_util::task::TaskTracker;
 
 #[cfg(test)]
-pub(super) use self::connection::answer;
+pub(super) use self::connection::handle_call;
 use super::Api;
 use crate::service::Batching;
 
@@ -31,7 +31,7 @@ use crate::service::Batching;
 #[derive(Clone)]
 pub(crate) struct Pipes {
     tasks: TaskTracker,
-    open: Gauge,
+    open_count: Gauge,
     durations: Family<CallLabels, Histogram, fn() -> Histogram>,
 }
 
@@ -44,18 +44,19 @@ impl Pipes {
     pub(super) fn new(metrics: &Metrics) -> Self {
         let pipes = Self {
             tasks: TaskTracker::new(),
-            open: Gauge::default(),
+            open_count: Gauge::default(),
             durations: Family::new_with_constructor(latency_histogram as fn() -> Histogram),
         };
         metrics.register(|registry| {
-            registry.register("lock_pipes", "Open binary protocol connections", pipes.open.clone());
+            registry.register("lock_pipes", "Open binary protocol connections", pipes.open_count.clone());
             let help = "Binary protocol call latency, by call";
             registry.register("lock_pipe_call_duration_seconds", help, pipes.durations.clone());
         });
         pipes
     }
 
-    fn duration(&self, call: &Call) -> Histogram {
+    /// Returns the latency histogram for this kind of call.
+    fn histogram_for(&self, call: &Call) -> Histogram {
         let call = match call {
             Call::Open(..) => "open",
             Call::KeepAlive(..) => "keep-alive",
@@ -85,33 +86,46 @@ impl Pipes {
 )]
 pub(crate) async fn open(State(api): State<Api>, mut request: Request) -> Response {
     let headers = request.headers();
-    let is_asked_for =
+    let wants_upgrade =
         header_contains(headers, "connection", "upgrade") && header_contains(headers, "upgrade", PROTOCOL);
     let batching =
         if header_contains(headers, "prefer", BATCHING_DELAY) { Batching::Delayed } else { Batching::AtOnce };
+
     let extensions = request.extensions_mut();
     let connection = extensions.remove::<OnUpgrade>().zip(extensions.remove::<Arc<Slot>>());
     let (upgrade, slot) = match connection {
-        Some(connection) if is_asked_for => connection,
-        _ => return with_upgrade(upgrade_required().into_response()),
+        Some(connection) if wants_upgrade => connection,
+        _ => return with_upgrade_headers(upgrade_required().into_response()),
     };
+
+    // The upgrade completes only after the 101 response is sent, so another task must wait for it.
     let tasks = api.pipes.tasks.clone();
-    tasks.spawn(async move {
-        let upgraded = tokio::select! {
-            upgraded = upgrade => upgraded,
-            () = api.closing.cancelled() => return,
-        };
-        match upgraded.map(|upgraded| upgraded.downcast::<TokioIo<TcpStream>>()) {
-            Ok(Ok(parts)) => {
-                api.pipes.open.inc();
-                connection::serve(&api, &slot, batching, parts.io.into_inner(), &parts.read_buf).await;
-                api.pipes.open.dec();
-            }
-            Ok(Err(_)) => tracing::error!("a pipe's connection is not a TCP connection"),
-            Err(error) => tracing::debug!(%error, "a connection ended before it became a pipe"),
+    tasks.spawn(upgrade_and_serve(api, upgrade, slot, batching));
+    with_upgrade_headers(StatusCode::SWITCHING_PROTOCOLS.into_response())
+}
+
+/// Takes the TCP connection over from hyper, and serves it as a pipe. `slot` is the connection's place within
+/// the port's connection limit.
+async fn upgrade_and_serve(api: Api, upgrade: OnUpgrade, slot: Arc<Slot>, batching: Batching) {
+    let result = tokio::select! {
+        result = upgrade => result,
+        () = api.closing.cancelled() => return,
+    };
+    let upgraded = match result {
+        Ok(upgraded) => upgraded,
+        Err(error) => {
+            tracing::debug!(%error, "a connection ended before it became a pipe");
+            return;
         }
-    });
-    with_upgrade(StatusCode::SWITCHING_PROTOCOLS.into_response())
+    };
+    let Ok(parts) = upgraded.downcast::<TokioIo<TcpStream>>() else {
+        tracing::error!("a pipe's connection is not a TCP connection");
+        return;
+    };
+
+    api.pipes.open_count.inc();
+    connection::serve(&api, &slot, batching, parts.io.into_inner(), &parts.read_buf).await;
+    api.pipes.open_count.dec();
 }
 
 pub(super) fn upgrade_required() -> Problem {
@@ -119,14 +133,14 @@ pub(super) fn upgrade_required() -> Problem {
         .detail(format!("send the headers Connection: upgrade and Upgrade: {PROTOCOL}"))
 }
 
-/// Whether the comma-separated header `name` contains `wanted`, ignoring case (RFC 9110 §7.6.1 and §7.8, RFC
+/// Whether the comma-separated header `name` contains `token`, ignoring case (RFC 9110 §7.6.1 and §7.8, RFC
 /// 7240 §2).
-fn header_contains(headers: &HeaderMap, name: &str, wanted: &str) -> bool {
+fn header_contains(headers: &HeaderMap, name: &str, token: &str) -> bool {
     let values = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case(wanted))
+    values.flat_map(|value| value.split(',')).any(|word| word.trim().eq_ignore_ascii_case(token))
 }
 
-fn with_upgrade(mut response: Response) -> Response {
+fn with_upgrade_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
     headers.insert(header::UPGRADE, HeaderValue::from_static(PROTOCOL));

@@ -57,18 +57,18 @@ impl<R: ServiceRt> StateMachine<R> {
             EntryPayload::Normal(batch) => self.apply_batch(index, leader_id.term, batch.decode()?)?,
             EntryPayload::Membership(membership) => {
                 self.membership = Membership::new(Some(entry.log_id), membership);
-                self.replica.note(index, leader_id.term, ActionKind::Members);
+                self.replica.record_raft_entry(index, leader_id.term, ActionKind::Members);
                 Vec::new()
             }
             EntryPayload::Blank => {
-                self.replica.note(index, leader_id.term, ActionKind::NewLeader);
+                self.replica.record_raft_entry(index, leader_id.term, ActionKind::NewLeader);
                 Vec::new()
             }
         };
 
         self.last_applied = Some(entry.log_id);
         // The first entry of a term, of any kind, starts the clock of its leader.
-        self.clock.applied(leader_id.term, || self.replica.look(LockState::now));
+        self.clock.on_entry_applied(leader_id.term, || self.replica.look(LockState::now));
         Ok(replies)
     }
 
