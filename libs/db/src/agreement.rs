@@ -13,6 +13,7 @@ use crate::{Db, db::Inner, pool::__in_time, postgres::AdvisoryLocks, sqlite::Fil
 /// connection.
 pub struct Agreement(Locks);
 
+/// The engine-specific locks that pin the values.
 enum Locks {
     Sqlite(FileLocks),
     Postgres(Box<AdvisoryLocks>),
@@ -21,12 +22,14 @@ enum Locks {
 /// The result of [`Agreement::propose`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proposal {
+    /// This instance has pinned its value.
     Accepted,
     /// Another process has pinned a different value.
     Refused,
 }
 
 impl Agreement {
+    /// Creates an agreement with the other users of `db`. Nothing is pinned before [`Agreement::propose`].
     pub fn of(db: &Db) -> Self {
         Self(match db.__inner() {
             Inner::Sqlite(engine) => Locks::Sqlite(engine.file_locks()),

@@ -18,7 +18,7 @@ use tokio::{
 
 use crate::{
     errors::{
-        Condition, cannot_write, commit_error, is_outcome_unknown, is_retryable, is_write_rejection,
+        CustomError, cannot_write, commit_error, is_outcome_unknown, is_retryable, is_write_rejection,
         timed_out,
     },
     pool::WAIT_MAX,
@@ -35,62 +35,72 @@ const YIELDS: usize = 3;
 /// Collects rows of type `T`, each with a result of type `R`. Its task ends when this is dropped.
 #[derive(Debug)]
 pub struct Batch<T, R> {
-    queue: mpsc::Sender<(T, oneshot::Sender<sqlx::Result<R>>)>,
+    queue: mpsc::Sender<QueuedRow<T, R>>,
 }
 
+/// A row, and the channel on which its caller awaits the result.
+type QueuedRow<T, R> = (T, oneshot::Sender<sqlx::Result<R>>);
+
 impl<T: Send + Sync + 'static, R: Send + 'static> Batch<T, R> {
-    /// `write` writes all rows to `database` or none, and returns their results in the same order.
+    /// Spawns the background task. `write` must write all rows to `database` or none, and return their
+    /// results in the same order.
     pub fn start<D, W>(database: D, write: W) -> Arc<Self>
     where
         D: Send + Sync + 'static,
         W: for<'a> Fn(&'a D, &'a [T]) -> BoxFuture<'a, sqlx::Result<Vec<R>>> + Send + Sync + 'static,
     {
-        Self::start_with(YIELDS, database, write)
+        Self::start_with_yields(YIELDS, database, write)
     }
 
     /// Like [`Batch::start`], but overrides [`YIELDS`].
-    pub(crate) fn start_with<D, W>(yields: usize, database: D, write: W) -> Arc<Self>
+    pub(crate) fn start_with_yields<D, W>(yields: usize, database: D, write: W) -> Arc<Self>
     where
         D: Send + Sync + 'static,
         W: for<'a> Fn(&'a D, &'a [T]) -> BoxFuture<'a, sqlx::Result<Vec<R>>> + Send + Sync + 'static,
     {
-        let (queue, waiting) = mpsc::channel(QUEUE_MAX);
-        tokio::spawn(run(yields, database, write, waiting));
+        let (queue, queue_rx) = mpsc::channel(QUEUE_MAX);
+        tokio::spawn(write_batches(yields, database, write, queue_rx));
         Arc::new(Self { queue })
     }
 
     /// Writes a row, and returns when it is committed.
     pub async fn write(&self, row: T) -> sqlx::Result<R> {
-        let (caller, result) = oneshot::channel();
-        let sent = timeout(WAIT_MAX, self.queue.send((row, caller))).await;
-        sent.map_err(|_| timed_out("the write queue is full"))?.map_err(|_| sqlx::Error::WorkerCrashed)?;
+        let (result_tx, result_rx) = oneshot::channel();
+        timeout(WAIT_MAX, self.queue.send((row, result_tx)))
+            .await
+            .map_err(|_| timed_out("the write queue is full"))?
+            .map_err(|_| sqlx::Error::WorkerCrashed)?;
+
         // If the task is gone because its runtime is shutting down, the row may have been committed.
-        result.await.unwrap_or_else(|_| Err(commit_error(sqlx::Error::WorkerCrashed)))
+        result_rx.await.unwrap_or_else(|_| Err(commit_error(sqlx::Error::WorkerCrashed)))
     }
 }
 
-async fn run<D, T, R>(
+/// The background task: writes one batch after another, until the queue is closed.
+async fn write_batches<D, T, R>(
     yields: usize,
     database: D,
     write: impl for<'a> Fn(&'a D, &'a [T]) -> BoxFuture<'a, sqlx::Result<Vec<R>>>,
-    mut queue: mpsc::Receiver<(T, oneshot::Sender<sqlx::Result<R>>)>,
+    mut queue: mpsc::Receiver<QueuedRow<T, R>>,
 ) {
-    let mut waiting = Vec::new();
-    while queue.recv_many(&mut waiting, BATCH_MAX).await > 0 {
+    let mut batch = Vec::new();
+    while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
         for _ in 0..yields {
             yield_now().await;
-            while waiting.len() < BATCH_MAX
+            while batch.len() < BATCH_MAX
                 && let Ok(row) = queue.try_recv()
             {
-                waiting.push(row);
+                batch.push(row);
             }
         }
+
         // Skip the rows whose callers were cancelled.
         let (rows, mut callers): (Vec<_>, Vec<_>) =
-            waiting.drain(..).filter(|(_, caller)| !caller.is_closed()).unzip();
+            batch.drain(..).filter(|(_, caller)| !caller.is_closed()).unzip();
         if rows.is_empty() {
             continue;
         }
+
         match write(&database, &rows).await {
             Ok(results) => {
                 for (caller, result) in callers.into_iter().zip(results) {
@@ -100,9 +110,11 @@ async fn run<D, T, R>(
             Err(error) if rows.len() == 1 => _ = callers.remove(0).send(Err(error)),
             Err(error) if is_retryable(&error) || is_outcome_unknown(&error) => {
                 for caller in callers {
-                    _ = caller.send(Err(error_of_row(&error)));
+                    _ = caller.send(Err(copy_error(&error)));
                 }
             }
+
+            // One invalid row may have failed the whole batch, so retry each row alone.
             Err(_) => {
                 for (row, caller) in rows.iter().zip(callers) {
                     let result = write(&database, slice::from_ref(row)).await;
@@ -114,11 +126,13 @@ async fn run<D, T, R>(
 }
 
 /// Copies a batch's error for one of its callers, keeping its classification.
-fn error_of_row(error: &sqlx::Error) -> sqlx::Error {
-    match is_outcome_unknown(error) {
-        true => commit_error(sqlx::Error::Protocol(error.to_string())),
-        false if is_write_rejection(error) => cannot_write(error),
+fn copy_error(error: &sqlx::Error) -> sqlx::Error {
+    if is_outcome_unknown(error) {
+        commit_error(sqlx::Error::Protocol(error.to_string()))
+    } else if is_write_rejection(error) {
+        cannot_write(error)
+    } else {
         // Nothing was written, and the same row may be tried again.
-        false => Condition::Transient(error.to_string()).into(),
+        CustomError::Transient(error.to_string()).into()
     }
 }

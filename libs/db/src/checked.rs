@@ -1,7 +1,7 @@
 //! [`Checked`]: reads rows that may be corrupt.
 //!
-//! A query normally fails as a whole if one value cannot be decoded. The audit must name such a row, and
-//! still read the others.
+//! A query normally fails as a whole if one value cannot be decoded. The audit, which cross-checks the
+//! services' databases, must report such a row and still read the others.
 
 use std::fmt;
 
@@ -16,13 +16,20 @@ pub struct Checked<T>(pub Result<T, Unreadable>);
 #[derive(Debug)]
 pub struct Unreadable {
     id: String,
+    /// The name of the column that cannot be decoded.
     column: String,
 }
 
 impl<T> Checked<T> {
     /// Returns the row, or adds a sentence about it to `conflicts`.
     pub fn or_note(self, table: &str, conflicts: &mut Vec<String>) -> Option<T> {
-        self.0.map_err(|unreadable| conflicts.push(format!("{unreadable} in the table {table}"))).ok()
+        match self.0 {
+            Ok(row) => Some(row),
+            Err(unreadable) => {
+                conflicts.push(format!("{unreadable} in the table {table}"));
+                None
+            }
+        }
     }
 }
 
@@ -33,6 +40,7 @@ where
 {
     fn from_row(row: &'r R) -> sqlx::Result<Self> {
         match T::from_row(row) {
+            Ok(decoded) => Ok(Self(Ok(decoded))),
             // Omit the value itself, which may be a secret.
             Err(sqlx::Error::ColumnDecode { index, source }) => {
                 let column = match source.downcast::<sqlx::Error>().map(|inner| *inner) {
@@ -40,9 +48,10 @@ where
                     Ok(sqlx::Error::ColumnDecode { index, .. }) => index,
                     _ => index,
                 };
-                Ok(Self(Err(Unreadable { id: row.try_get(0)?, column: column.replace('"', "") })))
+                let unreadable = Unreadable { id: row.try_get(0)?, column: column.replace('"', "") };
+                Ok(Self(Err(unreadable)))
             }
-            decoded => Ok(Self(Ok(decoded?))),
+            Err(error) => Err(error),
         }
     }
 }

@@ -28,54 +28,71 @@ pub(crate) struct Classification {
 
 impl Classification {
     pub(crate) fn of(error: &dyn DatabaseError) -> Self {
-        let (cause, is_rolled_back) = match error.try_downcast_ref::<PgDatabaseError>() {
-            Some(error) => postgres(error.code(), error.severity()),
-            None => sqlite(error.code().and_then(|code| code.parse().ok()).unwrap_or(0)),
-        };
-        Self { cause, is_rolled_back }
+        match error.try_downcast_ref::<PgDatabaseError>() {
+            Some(error) => classify_postgres(error.code(), error.severity()),
+            None => {
+                let code = error.code().and_then(|code| code.parse().ok());
+                classify_sqlite(code.unwrap_or(0))
+            }
+        }
+    }
+
+    /// The error guarantees that the transaction was rolled back.
+    fn rolled_back(cause: Cause) -> Self {
+        Self { cause, is_rolled_back: true }
+    }
+
+    /// A commit may have taken effect despite the error.
+    fn maybe_committed(cause: Cause) -> Self {
+        Self { cause, is_rolled_back: false }
     }
 }
 
-fn postgres(code: &str, severity: PgSeverity) -> (Cause, bool) {
+fn classify_postgres(code: &str, severity: PgSeverity) -> Classification {
     // An ordinary error aborts its transaction. A fatal one ends the session or the server, which can also
     // happen just after a commit.
-    let is_aborted = !matches!(severity, PgSeverity::Fatal | PgSeverity::Panic);
-    match (code.get(..2).unwrap_or_default(), code) {
+    let is_fatal = matches!(severity, PgSeverity::Fatal | PgSeverity::Panic);
+    let rolled_back_unless_fatal = |cause| Classification { cause, is_rolled_back: !is_fatal };
+
+    let class = code.get(..2).unwrap_or_default();
+    match (class, code) {
         // The session was idle when it ended, in a transaction or outside of one.
-        (_, "25P03" | "57P05") => (Cause::Transient, true),
+        (_, "25P03" | "57P05") => Classification::rolled_back(Cause::Transient),
         // read-only transaction, insufficient privilege, disk full
-        (_, "25006" | "42501" | "53100") => (Cause::CannotWrite, is_aborted),
+        (_, "25006" | "42501" | "53100") => rolled_back_unless_fatal(Cause::CannotWrite),
         // transaction timeout, statement completion unknown
-        (_, "25P04" | "40003") => (Cause::Transient, false),
+        (_, "25P04" | "40003") => Classification::maybe_committed(Cause::Transient),
         // a constraint that is checked at the commit
-        (_, "40002") => (Cause::Statement, is_aborted),
+        (_, "40002") => rolled_back_unless_fatal(Cause::Statement),
         // object in use, lock not available, query canceled
-        (_, "55006" | "55P03" | "57014") => (Cause::Transient, is_aborted),
+        (_, "55006" | "55P03" | "57014") => rolled_back_unless_fatal(Cause::Transient),
         // authorization, missing database, transaction rollback, insufficient resources, snapshot too old
-        ("28" | "3D" | "40" | "53" | "72", _) => (Cause::Transient, is_aborted),
+        ("28" | "3D" | "40" | "53" | "72", _) => rolled_back_unless_fatal(Cause::Transient),
         // connection, operator intervention, system error, configuration file
-        ("08" | "57" | "58" | "F0", _) => (Cause::Transient, false),
+        ("08" | "57" | "58" | "F0", _) => Classification::maybe_committed(Cause::Transient),
         // internal error
-        ("XX", _) => (Cause::Statement, false),
-        _ => (Cause::Statement, is_aborted),
+        ("XX", _) => Classification::maybe_committed(Cause::Statement),
+        _ => rolled_back_unless_fatal(Cause::Statement),
     }
 }
 
-fn sqlite(code: u32) -> (Cause, bool) {
+fn classify_sqlite(code: u32) -> Classification {
     /// Returned when a file reaches a quota or a size limit.
     const IOERR_WRITE: u32 = 778;
-    match (code & 0xff, code) {
+
+    let primary_code = code & 0xff;
+    match (primary_code, code) {
         // BUSY, LOCKED
-        (5 | 6, _) => (Cause::Transient, true),
+        (5 | 6, _) => Classification::rolled_back(Cause::Transient),
         // PERM, READONLY, FULL. A transaction commits only once its last page is fully in the WAL.
-        (3 | 8 | 13, _) | (_, IOERR_WRITE) => (Cause::CannotWrite, true),
+        (3 | 8 | 13, _) | (_, IOERR_WRITE) => Classification::rolled_back(Cause::CannotWrite),
         // IOERR, such as a failed fsync: the pages may be in the WAL.
-        (10, _) => (Cause::CannotWrite, false),
+        (10, _) => Classification::maybe_committed(Cause::CannotWrite),
         // NOMEM, INTERRUPT, CANTOPEN, PROTOCOL
-        (7 | 9 | 14 | 15, _) => (Cause::Transient, false),
+        (7 | 9 | 14 | 15, _) => Classification::maybe_committed(Cause::Transient),
         // ERROR, TOOBIG, CONSTRAINT, MISMATCH, RANGE
-        (1 | 18 | 19 | 20 | 25, _) => (Cause::Statement, true),
-        _ => (Cause::Statement, false),
+        (1 | 18 | 19 | 20 | 25, _) => Classification::rolled_back(Cause::Statement),
+        _ => Classification::maybe_committed(Cause::Statement),
     }
 }
 
@@ -87,25 +104,37 @@ mod tests {
     fn a_fatal_error_guarantees_a_rollback_only_if_the_session_was_idle() {
         for severity in [PgSeverity::Fatal, PgSeverity::Panic] {
             for code in ["53100", "53200", "40001", "57P01", "25P04", "23505"] {
-                assert!(!postgres(code, severity).1, "{code}");
+                assert!(!classify_postgres(code, severity).is_rolled_back, "{code}");
             }
         }
+
+        // The two idle timeouts: inside a transaction, and outside of one.
         for code in ["25P03", "57P05"] {
-            assert_eq!(postgres(code, PgSeverity::Fatal), (Cause::Transient, true), "{code}");
+            assert_eq!(
+                classify_postgres(code, PgSeverity::Fatal),
+                Classification::rolled_back(Cause::Transient),
+                "{code}"
+            );
         }
     }
 
     #[test]
     fn an_extended_sqlite_code_is_classified_by_its_primary_code() {
-        for (codes, classification) in [
-            (&[5, 517, 262][..], (Cause::Transient, true)),
-            (&[13, 778, 8, 1032], (Cause::CannotWrite, true)),
-            (&[10, 1034, 4874], (Cause::CannotWrite, false)),
-            (&[1, 275, 787, 1555, 2067], (Cause::Statement, true)),
-            (&[11, 26], (Cause::Statement, false)),
-        ] {
+        let cases = [
+            // BUSY, BUSY_SNAPSHOT, LOCKED_SHAREDCACHE
+            (&[5, 517, 262][..], Classification::rolled_back(Cause::Transient)),
+            // FULL, IOERR_WRITE, READONLY, READONLY_DBMOVED
+            (&[13, 778, 8, 1032], Classification::rolled_back(Cause::CannotWrite)),
+            // IOERR, IOERR_FSYNC, IOERR_SHMSIZE
+            (&[10, 1034, 4874], Classification::maybe_committed(Cause::CannotWrite)),
+            // ERROR, and four kinds of CONSTRAINT
+            (&[1, 275, 787, 1555, 2067], Classification::rolled_back(Cause::Statement)),
+            // CORRUPT, NOTADB
+            (&[11, 26], Classification::maybe_committed(Cause::Statement)),
+        ];
+        for (codes, expected) in cases {
             for &code in codes {
-                assert_eq!(sqlite(code), classification, "{code}");
+                assert_eq!(classify_sqlite(code), expected, "{code}");
             }
         }
     }

@@ -93,23 +93,27 @@ impl ConditionalWrite {
             tx::Inner::Sqlite(_) => Engine::Sqlite,
             tx::Inner::Postgres { .. } => Engine::Postgres,
         };
-        let (sql, values) = self.sql(engine)?;
+        let (sql, values) = self.to_sql(engine)?;
+
         // The macro compiles this block once for each engine. `c` is the connection.
         with_tx!(tx, c => {
-            let query = values.into_iter().fold(sqlx::query(AssertSqlSafe(sql)), |query, value| match value {
-                Value::Text(text) => query.bind(text),
-                Value::Integer(number) => query.bind(number),
-                Value::Time(time) => query.bind(time),
-                Value::Json(json) => query.bind(Json(json)),
-            });
+            let mut query = sqlx::query(AssertSqlSafe(sql));
+            for value in values {
+                query = match value {
+                    Value::Text(text) => query.bind(text),
+                    Value::Integer(number) => query.bind(number),
+                    Value::Time(time) => query.bind(time),
+                    Value::Json(json) => query.bind(Json(json)),
+                };
+            }
             query.execute(c).await.map(|done| done.rows_affected() > 0)
         })
     }
 
     /// Returns the SQL with numbered parameters, and their values. No value becomes part of the text.
-    fn sql(&self, engine: Engine) -> sqlx::Result<(String, Vec<&Value>)> {
+    fn to_sql(&self, engine: Engine) -> sqlx::Result<(String, Vec<&Value>)> {
         let (statement, mut values) = self.number_parameters()?;
-        let inserts = self.rows.iter().map(|row| row.insert(&mut values));
+        let inserts = self.rows.iter().map(|row| row.insert_sql(&mut values));
         let sql = match engine {
             Engine::Sqlite => join_for_sqlite(statement, inserts),
             Engine::Postgres => join_for_postgres(&statement, inserts),
@@ -123,6 +127,7 @@ impl ConditionalWrite {
         let mut sql = parts.next().unwrap_or_default().to_owned();
         let mut values = Vec::new();
         for part in parts {
+            // Each part is a parameter's name, followed by the SQL up to the next `$`.
             let rest = part.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
             let name = &part[..part.len() - rest.len()];
             // SQLite would use null for a missing parameter, without an error.
@@ -166,7 +171,7 @@ impl NewRow {
     }
 
     /// Returns the insert without its condition, and appends its parameters to `values`.
-    fn insert<'a>(&'a self, values: &mut Vec<&'a Value>) -> String {
+    fn insert_sql<'a>(&'a self, values: &mut Vec<&'a Value>) -> String {
         let mut columns = Vec::new();
         let mut parameters = Vec::new();
         for (column, value) in &self.columns {
@@ -214,7 +219,9 @@ mod tests {
     #[test]
     fn a_parameter_without_a_value_is_an_error() {
         let write = ConditionalWrite::new("update t set a = $a where b = $a_read").bind("a", 1_i64);
-        assert!(write.number_parameters().expect_err("one is missing").to_string().contains("$a_read"));
+        let error = write.number_parameters().expect_err("one is missing");
+        assert!(error.to_string().contains("$a_read"));
+
         let write = write.bind("a_read", 0_i64).bind("unused", "x");
         let (sql, values) = write.number_parameters().expect("all are there");
         assert_eq!(sql, "update t set a = $1 where b = $2");

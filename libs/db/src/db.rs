@@ -25,7 +25,7 @@ use crate::{
 /// The most attempts for a transaction that fails with a retryable error.
 const ATTEMPTS_MAX: u32 = 5;
 /// How long the statements of a transaction may take. On SQLite all other writes wait for them.
-const WORK_MAX: Duration = Duration::from_secs(5);
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The engine of a [`Db`], for the few statements that only one of them has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +38,7 @@ pub enum Engine {
 #[derive(Clone, Debug)]
 pub struct Db {
     inner: Inner,
+    /// Lets tests inject write faults.
     interception: Interception,
 }
 
@@ -55,21 +56,22 @@ impl Db {
     /// `sqlite://relative/or/absolute/path` or `postgres://user@host:port/database`.
     pub async fn connect(url: &str, migrations: Migrations) -> anyhow::Result<Self> {
         let url = &with_scheme_if_server(url.trim());
-        let opened = open(engine_of(url)?, url, migrations).await;
-        Ok(Self { inner: opened.with_context(|| cannot_open(url))?, interception: Interception::of(url) })
+        let engine = engine_of(url)?;
+        let inner = open(engine, url, migrations).await.with_context(|| open_error_context(url))?;
+        Ok(Self { inner, interception: Interception::for_url(url) })
     }
 
     /// Checks that this version can migrate the database at `url`, if it exists. Changes nothing, so a
     /// program with several stores can check all of them before it opens the first.
     pub async fn check(url: &str, migrations: Migrations) -> anyhow::Result<()> {
         let url = &with_scheme_if_server(url.trim());
-        let checked = match engine_of(url)? {
+        let result = match engine_of(url)? {
             Engine::Sqlite => {
-                SqliteDb::check(url, migrations.sqlite).await.map_err(|why| SqliteDb::explain(url, why))
+                SqliteDb::check(url, migrations.sqlite).await.map_err(|error| SqliteDb::explain(url, error))
             }
             Engine::Postgres => PostgresDb::check(url, migrations.postgres).await,
         };
-        checked.with_context(|| cannot_open(url))
+        result.with_context(|| open_error_context(url))
     }
 
     /// Waits until the PostgreSQL server at `url` is running, and logs why it waits. Fails if the
@@ -80,7 +82,9 @@ impl Db {
         let url = &with_scheme_if_server(url.trim());
         match engine_of(url)? {
             Engine::Sqlite => Ok(()),
-            Engine::Postgres => postgres::wait_for_server(url, limit).await.with_context(|| cannot_open(url)),
+            Engine::Postgres => {
+                postgres::wait_for_server(url, limit).await.with_context(|| open_error_context(url))
+            }
         }
     }
 
@@ -118,7 +122,8 @@ impl Db {
     where
         F: Future<Output = sqlx::Result<Ended<T>>>,
     {
-        self.__write(false, work).await
+        let is_single_statement = false;
+        self.__write(is_single_statement, work).await
     }
 
     /// Begins a transaction with these statements (`begin; …`), in one round trip. For a caller that locks,
@@ -135,20 +140,23 @@ impl Db {
         }
     }
 
-    /// Implements [`Db::write`] and, if `is_single` is set, [`crate::with_writer!`].
+    /// Implements [`Db::write`] and, if `is_single_statement` is set, [`crate::with_writer!`].
     #[doc(hidden)]
-    pub async fn __write<T, F>(&self, is_single: bool, work: impl Fn(Tx) -> F) -> sqlx::Result<T>
+    pub async fn __write<T, F>(&self, is_single_statement: bool, work: impl Fn(Tx) -> F) -> sqlx::Result<T>
     where
         F: Future<Output = sqlx::Result<Ended<T>>>,
     {
-        let fault = self.interception.fault(std::any::type_name::<F>());
-        if fault == Some(WriteFault::Before) {
+        // The future's type name contains the path of the calling function, by which a test selects the
+        // writes to fail.
+        let injected_fault = self.interception.fault(std::any::type_name::<F>());
+        if injected_fault == Some(WriteFault::Before) {
             return Err(sqlx::Error::PoolTimedOut);
         }
+
         let mut attempts = Attempts::few(ATTEMPTS_MAX);
         loop {
-            let result = match self.begin_tx(is_single).await {
-                Ok(tx) => self.complete(is_single, work(tx)).await,
+            let result = match self.begin_tx(is_single_statement).await {
+                Ok(tx) => self.run_attempt(is_single_statement, work(tx)).await,
                 Err(error) => Err(error),
             };
             let error = match result {
@@ -158,9 +166,12 @@ impl Db {
                     return Err(error);
                 }
                 Err(error) if is_retryable(&error) => error,
-                Ok(_) if fault.is_some() => return Err(commit_error(sqlx::Error::PoolTimedOut)),
+                Ok(_) if injected_fault == Some(WriteFault::After) => {
+                    return Err(commit_error(sqlx::Error::PoolTimedOut));
+                }
                 result => return result,
             };
+
             // SQLite itself reports contention only after a long wait for another process.
             if self.engine() == Engine::Sqlite && error.as_database_error().is_some() {
                 self.note_write_rejection();
@@ -172,33 +183,37 @@ impl Db {
     }
 
     /// Runs one attempt's statements, then commits or rolls back.
-    async fn complete<T>(
+    async fn run_attempt<T>(
         &self,
-        is_single: bool,
+        is_single_statement: bool,
         work: impl Future<Output = sqlx::Result<Ended<T>>>,
     ) -> sqlx::Result<T> {
-        let ended = match (is_single, self.engine()) {
-            // The statement autocommits, so its outcome is unknown if no response arrives.
-            (true, Engine::Postgres) => __in_time(work).await.map_err(commit_error)?,
-            (true, Engine::Sqlite) => work.await?,
-            (false, _) => {
-                timeout(WORK_MAX, work).await.map_err(|_| timed_out("the transaction timed out"))??
+        let ended = if is_single_statement {
+            match self.engine() {
+                // The statement autocommits, so its outcome is unknown if no response arrives.
+                Engine::Postgres => __in_time(work).await.map_err(commit_error)?,
+                Engine::Sqlite => work.await?,
             }
+        } else {
+            timeout(TRANSACTION_TIMEOUT, work).await.map_err(|_| timed_out("the transaction timed out"))??
         };
         ended.finish().await
     }
 
-    async fn begin_tx(&self, is_single: bool) -> sqlx::Result<Tx> {
-        Ok(Tx::new(match &self.inner {
-            Inner::Sqlite(engine) => tx::Inner::Sqlite(engine.begin(is_single).await?),
+    /// Begins one attempt's transaction. A single statement needs no `begin` of its own.
+    async fn begin_tx(&self, is_single_statement: bool) -> sqlx::Result<Tx> {
+        let inner = match &self.inner {
+            Inner::Sqlite(engine) => tx::Inner::Sqlite(engine.begin(is_single_statement).await?),
             Inner::Postgres(engine) => {
-                let work = match is_single {
-                    true => Work::new(engine.writers().acquire().await?),
-                    false => __in_time(engine.writers().begin("begin")).await?,
+                let work = if is_single_statement {
+                    Work::new(engine.writers().acquire().await?)
+                } else {
+                    __in_time(engine.writers().begin("begin")).await?
                 };
-                tx::Inner::Postgres { work, is_single }
+                tx::Inner::Postgres { work, is_single: is_single_statement }
             }
-        }))
+        };
+        Ok(Tx::new(inner))
     }
 
     /// Checks that the database responds and accepts writes. Writes nothing while it is healthy.
@@ -239,13 +254,14 @@ impl Db {
     }
 }
 
-/// Boxed, so that it is compiled once. The body of an `async fn` is compiled in each crate that awaits it.
+/// Opens and migrates the database. The future is boxed so that it is compiled once: the body of an `async
+/// fn` is compiled in each crate that awaits it.
 fn open(engine: Engine, url: &str, migrations: Migrations) -> BoxFuture<'_, anyhow::Result<Inner>> {
     Box::pin(async move {
         Ok(match engine {
             Engine::Sqlite => {
                 let opened = SqliteDb::open(url, migrations.sqlite).await;
-                Inner::Sqlite(Arc::new(opened.map_err(|why| SqliteDb::explain(url, why))?))
+                Inner::Sqlite(Arc::new(opened.map_err(|error| SqliteDb::explain(url, error))?))
             }
             Engine::Postgres => Inner::Postgres(Arc::new(PostgresDb::open(url, migrations.postgres).await?)),
         })
@@ -254,15 +270,17 @@ fn open(engine: Engine, url: &str, migrations: Migrations) -> BoxFuture<'_, anyh
 
 /// Returns the context for a connection error. Omits a server URL that cannot be parsed, because any part of
 /// it could be the password.
-fn cannot_open(url: &str) -> String {
-    match url.starts_with("sqlite:") || postgres::is_valid_url(url) {
-        true => format!("cannot open {}", without_password(url)),
-        false => "invalid database URL".to_owned(),
+fn open_error_context(url: &str) -> String {
+    if url.starts_with("sqlite:") || postgres::is_valid_url(url) {
+        format!("cannot open {}", without_password(url))
+    } else {
+        "invalid database URL".to_owned()
     }
 }
 
 fn engine_of(url: &str) -> anyhow::Result<Engine> {
-    match url.split(':').next().unwrap_or_default() {
+    let scheme = url.split(':').next().unwrap_or_default();
+    match scheme {
         "sqlite" => Ok(Engine::Sqlite),
         "postgres" | "postgresql" => Ok(Engine::Postgres),
         _ => bail!(
@@ -277,8 +295,9 @@ fn engine_of(url: &str) -> anyhow::Result<Engine> {
 fn with_scheme_if_server(url: &str) -> String {
     let server = url.split('/').next().unwrap_or_default();
     let has_port = server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let has_user = server.contains('@');
     let has_keywords = server.split([':', '@']).next().is_some_and(|start| start.contains('='));
-    if !url.starts_with("sqlite:") && !has_keywords && (has_port || server.contains('@')) {
+    if !url.starts_with("sqlite:") && !has_keywords && (has_port || has_user) {
         with_scheme("postgres", url)
     } else {
         url.to_owned()

@@ -18,7 +18,9 @@ use crate::codes::{Cause, Classification};
 pub(crate) const READ_ONLY: &str =
     "the server is read-only: it is a standby, or default_transaction_read_only is on";
 
+// PostgreSQL error codes.
 const UNTRANSLATABLE_CHARACTER: &str = "22P05";
+const SERIALIZATION_FAILURE: &str = "40001";
 
 /// A unique index or primary key. PostgreSQL names it in errors, SQLite names its columns.
 ///
@@ -56,9 +58,9 @@ impl UniqueIndex {
 }
 
 /// An error that this crate detects itself. The public API returns `sqlx::Error`, so [`From`] wraps it in
-/// one, and only [`Condition::of`] unwraps it.
+/// one, and only [`CustomError::downcast`] unwraps it.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Condition {
+pub(crate) enum CustomError {
     #[error("the commit's outcome is unknown: {0}")]
     CommitUnknown(#[source] sqlx::Error),
     /// The database does not accept writes, although no statement has reported that.
@@ -73,41 +75,41 @@ pub(crate) enum Condition {
     TimedOut(&'static str),
 }
 
-impl Condition {
-    fn of(error: &sqlx::Error) -> Option<&Self> {
+impl CustomError {
+    fn downcast(error: &sqlx::Error) -> Option<&Self> {
         let sqlx::Error::Io(error) = error else { return None };
         error.get_ref()?.downcast_ref()
     }
 }
 
-impl From<Condition> for sqlx::Error {
-    fn from(condition: Condition) -> Self {
-        let kind = match condition {
-            Condition::CannotWrite(_) => io::ErrorKind::ReadOnlyFilesystem,
-            Condition::TimedOut(_) => io::ErrorKind::TimedOut,
-            Condition::CommitUnknown(_) | Condition::Transient(_) => io::ErrorKind::Other,
+impl From<CustomError> for sqlx::Error {
+    fn from(error: CustomError) -> Self {
+        let kind = match error {
+            CustomError::CannotWrite(_) => io::ErrorKind::ReadOnlyFilesystem,
+            CustomError::TimedOut(_) => io::ErrorKind::TimedOut,
+            CustomError::CommitUnknown(_) | CustomError::Transient(_) => io::ErrorKind::Other,
         };
-        io::Error::new(kind, condition).into()
+        io::Error::new(kind, error).into()
     }
 }
 
 /// Whether the transaction may have been committed: the connection broke after the commit was sent. Retry
 /// with the same ids to find out. A connection that breaks before the commit loses the writes.
 pub fn is_outcome_unknown(error: &sqlx::Error) -> bool {
-    matches!(Condition::of(error), Some(Condition::CommitUnknown(_)))
+    matches!(CustomError::downcast(error), Some(CustomError::CommitUnknown(_)))
 }
 
-pub(crate) fn timed_out(what: &'static str) -> sqlx::Error {
-    Condition::TimedOut(what).into()
+pub(crate) fn timed_out(message: &'static str) -> sqlx::Error {
+    CustomError::TimedOut(message).into()
 }
 
 /// Returns the retryable error for a stale response, from a server that is no longer the primary.
 pub fn out_of_date() -> sqlx::Error {
-    Condition::Transient("the response came from a server that is no longer the primary".to_owned()).into()
+    CustomError::Transient("the response came from a server that is no longer the primary".to_owned()).into()
 }
 
-pub(crate) fn cannot_write(why: impl std::fmt::Display) -> sqlx::Error {
-    Condition::CannotWrite(why.to_string()).into()
+pub(crate) fn cannot_write(reason: impl std::fmt::Display) -> sqlx::Error {
+    CustomError::CannotWrite(reason.to_string()).into()
 }
 
 /// Marks a commit's error as an unknown outcome, unless the database reports a rollback.
@@ -115,7 +117,7 @@ pub(crate) fn commit_error(error: sqlx::Error) -> sqlx::Error {
     if error.as_database_error().is_some_and(|error| Classification::of(error).is_rolled_back) {
         return error;
     }
-    Condition::CommitUnknown(error).into()
+    CustomError::CommitUnknown(error).into()
 }
 
 /// Whether nothing was written and a retry may succeed: contention, a lost connection, a database that is
@@ -127,7 +129,11 @@ pub fn is_retryable(error: &sqlx::Error) -> bool {
 /// Whether PostgreSQL rolled back a serializable transaction because it conflicted with another. Any
 /// statement can fail this way, including a read and the commit.
 pub fn is_serialization_failure(error: &sqlx::Error) -> bool {
-    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == "40001")
+    has_code(error, SERIALIZATION_FAILURE)
+}
+
+fn has_code(error: &sqlx::Error, expected: &str) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == expected)
 }
 
 /// Whether the database does not accept writes. The outcome of the failed write can still be unknown.
@@ -136,18 +142,19 @@ pub(crate) fn is_write_rejection(error: &sqlx::Error) -> bool {
 }
 
 fn cause_of(error: &sqlx::Error) -> Cause {
-    match (error, Condition::of(error)) {
-        (_, Some(Condition::CommitUnknown(error))) => cause_of(error),
-        (_, Some(Condition::CannotWrite(_))) => Cause::CannotWrite,
-        (sqlx::Error::Database(error), _) => Classification::of(error.as_ref()).cause,
-        (
-            sqlx::Error::Io(_)
-            | sqlx::Error::PoolTimedOut
-            | sqlx::Error::PoolClosed
-            | sqlx::Error::WorkerCrashed
-            | sqlx::Error::Tls(_),
-            _,
-        ) => Cause::Transient,
+    match CustomError::downcast(error) {
+        Some(CustomError::CommitUnknown(source)) => return cause_of(source),
+        Some(CustomError::CannotWrite(_)) => return Cause::CannotWrite,
+        Some(CustomError::Transient(_) | CustomError::TimedOut(_)) => return Cause::Transient,
+        None => {}
+    }
+    match error {
+        sqlx::Error::Database(error) => Classification::of(error.as_ref()).cause,
+        sqlx::Error::Io(_)
+        | sqlx::Error::PoolTimedOut
+        | sqlx::Error::PoolClosed
+        | sqlx::Error::WorkerCrashed
+        | sqlx::Error::Tls(_) => Cause::Transient,
         _ => Cause::Statement,
     }
 }
@@ -166,8 +173,9 @@ fn outcome_unknown() -> Problem {
     Problem::outcome_unknown().detail("the request may have been executed; send the same request again")
 }
 
-/// Converts a database error into an HTTP problem. A busy database and an unacknowledged commit are both 503,
-/// but have different slugs, because only the former guarantees that nothing was written.
+/// Converts a database error into a [`Problem`], a JSON error response. A busy database and an unacknowledged
+/// commit are both 503, but have different slugs (error codes), because only the former guarantees that
+/// nothing was written.
 pub fn problem(error: &sqlx::Error) -> Problem {
     let retry_after = Duration::from_secs(1);
     if is_outcome_unknown(error) {
@@ -180,9 +188,7 @@ pub fn problem(error: &sqlx::Error) -> Problem {
     } else if is_retryable(error) {
         tracing::warn!(%error, "the database is busy");
         Problem::busy("database-busy", retry_after).detail("the database is busy; nothing was done")
-    } else if error.as_database_error().and_then(|error| error.code()).as_deref()
-        == Some(UNTRANSLATABLE_CHARACTER)
-    {
+    } else if has_code(error, UNTRANSLATABLE_CHARACTER) {
         Problem::invalid(
             "",
             "the database cannot store a character in this request, because its encoding is not UTF8",
@@ -204,6 +210,7 @@ mod tests {
         let broken = || sqlx::Error::Io(io::Error::from(io::ErrorKind::ConnectionReset));
         assert!(is_retryable(&broken()));
         assert!(!is_outcome_unknown(&broken()));
+
         let at_commit = commit_error(broken());
         assert!(is_outcome_unknown(&at_commit));
         assert!(!is_retryable(&at_commit));

@@ -22,11 +22,12 @@ pub enum WriteFault {
 /// Chooses the fault for a write, if any, given the path of the writing function.
 pub type Decide = dyn Fn(&'static str) -> Option<WriteFault> + Send + Sync;
 
-static BY_URL: Mutex<BTreeMap<String, Weak<Decide>>> = Mutex::new(BTreeMap::new());
+/// The hook of each database URL. The references are weak, so a hook ends when its test drops it.
+static HOOKS_BY_URL: Mutex<BTreeMap<String, Weak<Decide>>> = Mutex::new(BTreeMap::new());
 
 /// Intercepts the writes of each [`Db`](crate::Db) that is opened with this URL while `decide` exists.
 pub fn intercept_writes(url: &str, decide: &Arc<Decide>) {
-    BY_URL.lock().insert(url.to_owned(), Arc::downgrade(decide));
+    HOOKS_BY_URL.lock().insert(url.to_owned(), Arc::downgrade(decide));
 }
 
 /// A database's fault hook. Empty unless a test called [`intercept_writes`].
@@ -34,12 +35,14 @@ pub fn intercept_writes(url: &str, decide: &Arc<Decide>) {
 pub(crate) struct Interception(Option<Weak<Decide>>);
 
 impl Interception {
-    pub(crate) fn of(url: &str) -> Self {
-        Self(BY_URL.lock().get(url).cloned())
+    pub(crate) fn for_url(url: &str) -> Self {
+        Self(HOOKS_BY_URL.lock().get(url).cloned())
     }
 
-    pub(crate) fn fault(&self, writer: &'static str) -> Option<WriteFault> {
-        self.0.as_ref()?.upgrade()?(writer)
+    /// Returns the fault to inject into a write by this function, if any.
+    pub(crate) fn fault(&self, function_path: &'static str) -> Option<WriteFault> {
+        let decide = self.0.as_ref()?.upgrade()?;
+        decide(function_path)
     }
 }
 

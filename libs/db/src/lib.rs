@@ -8,8 +8,8 @@
 //! # async fn example(db: &service_db::Db) -> sqlx::Result<()> {
 //! use service_db::{with_reader, with_tx};
 //!
-//! let is_taken = db.write(|mut tx| async move {
-//!     let taken = with_tx!(tx, c => {
+//! let take_seat = db.write(|mut tx| async move {
+//!     let rows_changed = with_tx!(tx, c => {
 //!         sqlx::query("update event set available = available - $1 where event_id = $2 and available >= $1")
 //!             .bind(1_i64)
 //!             .bind("ev-1")
@@ -17,12 +17,13 @@
 //!             .await
 //!             .map(|done| done.rows_affected()) // the engines' result types differ, a number does not
 //!     })?;
-//!     if taken == 0 {
+//!     if rows_changed == 0 {
 //!         return Ok(tx.rollback(false));
 //!     }
 //!     Ok(tx.commit(true))
 //! });
-//! let is_taken = is_taken.await?;
+//! let is_taken = take_seat.await?;
+//!
 //! let rows: Vec<(String, i64)> = with_reader!(db, c => {
 //!     sqlx::query_as("select event_id, available from event").fetch_all(c).await
 //! })?;
@@ -90,4 +91,4 @@ pub use pool::{__in_time, __snapshot_in_time};
 #[doc(hidden)]
 pub use tx::Inner as __TxInner;
 #[doc(hidden)]
-pub use work::Runs as __Runs;
+pub use work::RunSql as __Runs;

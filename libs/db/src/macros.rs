@@ -34,10 +34,11 @@ macro_rules! with_reader {
     ($db:expr, $c:ident => $body:expr) => {
         $crate::with_reader!($db, __in_time, $c => $body)
     };
-    ($db:expr, $in_time:ident, $c:ident => $body:expr) => {
+    // For internal use: `$with_timeout` names the function that applies the timeout.
+    ($db:expr, $with_timeout:ident, $c:ident => $body:expr) => {
         match $db.__inner() {
-            $crate::__Inner::Sqlite(engine) => $crate::__read!(engine, $in_time, $c => $body),
-            $crate::__Inner::Postgres(engine) => $crate::__read!(engine, $in_time, $c => $body),
+            $crate::__Inner::Sqlite(engine) => $crate::__read!(engine, $with_timeout, $c => $body),
+            $crate::__Inner::Postgres(engine) => $crate::__read!(engine, $with_timeout, $c => $body),
         }
     };
 }
@@ -56,24 +57,26 @@ macro_rules! with_snapshot {
             $crate::__Runs::run(connection, $db.__begin_snapshot()).await?;
             let $c = &mut *connection;
             // Its own block, so that a `return` in `body` also ends the transaction.
-            let read: sqlx::Result<_> = async { $body }.await;
-            let read = read?;
-            $crate::__Runs::run(connection, "commit").await.map(|()| read)
+            let result: sqlx::Result<_> = async { $body }.await;
+            let value = result?;
+            $crate::__Runs::run(connection, "commit").await.map(|()| value)
         })
     };
 }
 
+/// Implements [`with_reader!`] for one engine: acquires a read connection, runs `body` with a timeout, and
+/// releases the connection.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __read {
     ($engine:expr, $c:ident => $body:expr) => {
         $crate::__read!($engine, __in_time, $c => $body)
     };
-    ($engine:expr, $in_time:ident, $c:ident => $body:expr) => {
+    ($engine:expr, $with_timeout:ident, $c:ident => $body:expr) => {
         match $engine.reader().await {
             Ok(mut pooled) => {
                 let $c = pooled.connection();
-                let result = $crate::$in_time(async { $body }).await;
+                let result = $crate::$with_timeout(async { $body }).await;
                 pooled.end(result.is_ok());
                 result
             }
@@ -89,6 +92,7 @@ macro_rules! __read {
 #[macro_export]
 macro_rules! with_writer {
     ($db:expr, $c:ident => $body:expr) => {
+        // `true` marks the write as a single statement.
         $db.__write(true, |mut tx| async move {
             let value = $crate::with_tx!(tx, $c => $body)?;
             Ok(tx.commit(value))

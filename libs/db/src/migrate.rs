@@ -14,16 +14,18 @@ use sqlx::{AssertSqlSafe, SqlSafeStr as _};
 use ticketing_migrations::first_release::{CONVERSIONS, Conversion};
 
 /// The table in which sqlx records the migrations.
-pub(crate) const HISTORY: &str = "_sqlx_migrations";
+pub(crate) const HISTORY_TABLE: &str = "_sqlx_migrations";
 
 /// Applies the migrations that are missing. On PostgreSQL, other instances wait until the connection is
 /// closed.
 pub(crate) async fn run(connection: &mut (impl Migrate + Send), migrator: &Migrator) -> anyhow::Result<()> {
     connection.lock().await?;
-    connection.ensure_migrations_table(HISTORY).await?;
+    connection.ensure_migrations_table(HISTORY_TABLE).await?;
     for migration in missing(connection, migrator).await? {
-        let applied = connection.apply(HISTORY, &migration).await;
-        applied.context("migration failed; the next start retries it")?;
+        connection
+            .apply(HISTORY_TABLE, &migration)
+            .await
+            .context("migration failed; the next start retries it")?;
     }
     Ok(())
 }
@@ -33,46 +35,58 @@ pub(crate) async fn missing(
     connection: &mut (impl Migrate + Send),
     migrator: &Migrator,
 ) -> anyhow::Result<Vec<Migration>> {
-    let applied = connection.list_applied_migrations(HISTORY).await?;
-    let mut known: Vec<_> =
-        migrator.iter().filter(|step| step.migration_type.is_up_migration()).cloned().collect();
-    if let (Some(applied_first), Some(first)) = (applied.first(), known.first_mut())
-        && let Some(sql) = conversion(applied_first, first)
+    let applied = connection.list_applied_migrations(HISTORY_TABLE).await?;
+    let mut pending: Vec<_> =
+        migrator.iter().filter(|migration| migration.migration_type.is_up_migration()).cloned().collect();
+
+    // A database of version 0.1 needs all migrations, with the conversion in place of the first.
+    if let (Some(applied_first), Some(first)) = (applied.first(), pending.first_mut())
+        && let Some(sql) = conversion_sql(applied_first, first)
     {
         // The migration keeps its checksum, because the conversion yields the same schema.
         first.sql = AssertSqlSafe(sql).into_sql_str();
-        return Ok(known);
+        return Ok(pending);
     }
+
+    // Remove the applied migrations from the list. Each must be known to this version, and unchanged.
     for AppliedMigration { version, checksum } in applied {
-        let at = known.iter().position(|migration| migration.version == version).with_context(|| {
+        let index = pending.iter().position(|migration| migration.version == version).with_context(|| {
             format!(
                 "a newer version has written this database (migration {version}); it was not changed: start \
                  that version"
             )
         })?;
+        let migration = pending.remove(index);
         ensure!(
-            was_applied_as(&known.remove(at), &checksum),
+            matches_checksum(&migration, &checksum),
             "this database belongs to another service or an unreleased version (migration {version} \
              differs); it was not changed. Check the database URL"
         );
     }
-    Ok(known)
+    Ok(pending)
 }
 
 /// Whether this stored checksum belongs to `migration`. Before 0.3.0, a clone with `core.autocrlf` compiled
 /// the migrations with CRLF as line ends, and its databases have the checksums of those texts.
-fn was_applied_as(migration: &Migration, checksum: &[u8]) -> bool {
+fn matches_checksum(migration: &Migration, checksum: &[u8]) -> bool {
+    if *migration.checksum == *checksum {
+        return true;
+    }
+
     let Migration { version, description, migration_type, sql, no_tx, .. } = migration.clone();
     let with_crlf = AssertSqlSafe(sql.as_str().replace('\n', "\r\n")).into_sql_str();
-    *migration.checksum == *checksum
-        || *Migration::new(version, description, migration_type, with_crlf, no_tx).checksum == *checksum
+    let crlf_migration = Migration::new(version, description, migration_type, with_crlf, no_tx);
+    *crlf_migration.checksum == *checksum
 }
 
 /// Returns the SQL to run instead of the current `first` migration, if `applied_first` is from version 0.1.
-fn conversion(applied_first: &AppliedMigration, first: &Migration) -> Option<String> {
+fn conversion_sql(applied_first: &AppliedMigration, first: &Migration) -> Option<String> {
     let Conversion { tables, engines, .. } = CONVERSIONS.iter().find(|old| old.name == first.description)?;
+
+    // A conversion recognises the old migration of each engine by the first eight bytes of its checksum.
     let matches_applied = |checksum: &u64| applied_first.checksum.starts_with(&checksum.to_be_bytes());
-    let (_, copy) = engines.iter().find(|(checksums, _)| checksums.iter().any(matches_applied))?;
+    let (_, copy_back) = engines.iter().find(|(checksums, _)| checksums.iter().any(matches_applied))?;
+
     let mut set_aside = String::new();
     let mut clean_up = String::new();
     for table in *tables {
@@ -80,5 +94,8 @@ fn conversion(applied_first: &AppliedMigration, first: &Migration) -> Option<Str
         set_aside += &format!("create table old_{table} as select * from {table}; drop table {table};");
         clean_up += &format!("drop table old_{table};");
     }
-    Some(format!("{set_aside}\n{}\n{copy}\n{clean_up}\ndelete from {HISTORY};", first.sql.as_str()))
+    Some(format!(
+        "{set_aside}\n{}\n{copy_back}\n{clean_up}\ndelete from {HISTORY_TABLE};",
+        first.sql.as_str()
+    ))
 }

@@ -34,47 +34,54 @@ use crate::{
 /// The timeout for acquiring a connection, and again for the server's response. It exceeds `lock_timeout`,
 /// whose error is more informative.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
+/// The timeout for all queries of a snapshot together.
+const SNAPSHOT_TIMEOUT: Duration = WAIT_MAX.saturating_mul(3);
 /// Idle connections are closed after this long, because all instances share the server's default limit of
 /// 100.
-const IDLE_MAX: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// A connection that was used within this time gets no ping.
-const TRUSTED_FOR: Duration = Duration::from_millis(5);
+const PING_AFTER_IDLE: Duration = Duration::from_millis(5);
 /// A connection is in steady use after this many consecutive uses, each within [`STEADY_PAUSE_MAX`] of the
 /// one before.
-const STEADY_AFTER: u32 = 16;
+const STEADY_USES_MIN: u32 = 16;
 /// The longest gap that counts as steady use. It is shorter than server and proxy idle timeouts, and than the
 /// workers' polling intervals in an idle shop.
 const STEADY_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// The ping timeout. A firewall that has dropped a connection sends no response.
-const PING_MAX: Duration = Duration::from_millis(500);
+const PING_TIMEOUT: Duration = Duration::from_millis(500);
 /// No firewall drops a connection that has been idle for less than this. If its ping times out, the server is
 /// just busy, and a new connection would only add load.
 const FIREWALL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// The timeout for asking a server whether it accepts writes. If it expires, the pool reconnects.
-const CHECK_MAX: Duration = Duration::from_secs(1);
+const WRITABLE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a connection marked [`Opened::is_short_lived`] may be reused.
 const SHORT_LIFETIME: Duration = Duration::from_secs(1);
 
 /// Connections to the same database.
 pub(crate) struct Pool<C: Connection> {
-    open: Box<dyn Fn() -> Opening<C> + Send + Sync>,
-    check: Check<C>,
+    /// Opens a new connection.
+    open: Box<dyn Fn() -> OpenFuture<C> + Send + Sync>,
+    check: ReuseCheck<C>,
     primary: Arc<Primary>,
     connections_max: u32,
-    free: Arc<Semaphore>,
-    idle: Mutex<Vec<Idle<C>>>,
+    /// One permit for each connection that may be checked out.
+    slots: Arc<Semaphore>,
+    /// A stack, with the most recently used connection last.
+    idle: Mutex<Vec<IdleConnection<C>>>,
     /// Whether the database rejected a write, and no write probe has succeeded since.
     has_rejected_write: AtomicBool,
 }
 
-type Opening<C> = BoxFuture<'static, sqlx::Result<Opened<C>>>;
+type OpenFuture<C> = BoxFuture<'static, sqlx::Result<Opened<C>>>;
 
 /// How an idle connection is validated before reuse.
-pub(crate) enum Check<C> {
+pub(crate) enum ReuseCheck<C> {
     /// SQLite: a connection cannot drop, but its files can be deleted.
     Files(Arc<Files>),
+    /// PostgreSQL with one host: ping a connection that has been idle, unless it is in steady use.
     PingAfterPause,
-    /// Before every use, this function must confirm that the server accepts writes.
+    /// PostgreSQL with several hosts: before every use, this function must confirm that the server accepts
+    /// writes.
     Always(fn(&mut C) -> BoxFuture<'_, sqlx::Result<bool>>),
 }
 
@@ -88,11 +95,12 @@ pub(crate) struct Opened<C> {
     pub(crate) primary: Option<ServerId>,
 }
 
-struct Idle<C> {
+struct IdleConnection<C> {
     connection: C,
     primary: Option<ServerId>,
     since: Instant,
-    expires: Option<Instant>,
+    /// Set only for a connection marked [`Opened::is_short_lived`].
+    expires_at: Option<Instant>,
     uses: ConsecutiveUses,
 }
 
@@ -102,9 +110,9 @@ struct ConsecutiveUses(u32);
 
 impl ConsecutiveUses {
     /// Counts a use after this idle time. Returns whether the connection needs a ping.
-    fn count(&mut self, pause: Duration) -> bool {
+    fn record_use(&mut self, pause: Duration) -> bool {
         self.0 = if pause < STEADY_PAUSE_MAX { self.0.saturating_add(1) } else { 0 };
-        pause >= TRUSTED_FOR && self.0 < STEADY_AFTER
+        pause >= PING_AFTER_IDLE && self.0 < STEADY_USES_MIN
     }
 }
 
@@ -114,7 +122,7 @@ impl ConsecutiveUses {
 pub struct PooledConnection<C: Connection> {
     connection: C,
     primary: Option<ServerId>,
-    expires: Option<Instant>,
+    expires_at: Option<Instant>,
     uses: ConsecutiveUses,
     pool: Arc<Pool<C>>,
     slot: Slot,
@@ -122,11 +130,11 @@ pub struct PooledConnection<C: Connection> {
 
 impl<C: Connection> Pool<C> {
     /// Creates a pool for a SQLite file.
-    pub(crate) fn local(options: C::Options, connections_max: u32, files: Arc<Files>) -> Arc<Self>
+    pub(crate) fn for_sqlite(options: C::Options, connections_max: u32, files: Arc<Files>) -> Arc<Self>
     where
         C: 'static,
     {
-        Self::new(connections_max, Check::Files(files.clone()), Arc::default(), move || {
+        Self::new(connections_max, ReuseCheck::Files(files.clone()), Arc::default(), move || {
             let options = options.clone();
             let files = files.clone();
             Box::pin(async move {
@@ -138,82 +146,96 @@ impl<C: Connection> Pool<C> {
 
     pub(crate) fn new(
         connections_max: u32,
-        check: Check<C>,
+        check: ReuseCheck<C>,
         primary: Arc<Primary>,
-        open: impl Fn() -> Opening<C> + Send + Sync + 'static,
+        open: impl Fn() -> OpenFuture<C> + Send + Sync + 'static,
     ) -> Arc<Self> {
-        let open = Box::new(open);
-        let free = Arc::new(Semaphore::new(connections_max as usize));
         Arc::new(Self {
-            open,
+            open: Box::new(open),
             check,
             primary,
             connections_max,
-            free,
+            slots: Arc::new(Semaphore::new(connections_max as usize)),
             idle: Mutex::default(),
-            has_rejected_write: false.into(),
+            has_rejected_write: AtomicBool::new(false),
         })
     }
 
     /// Waits for a free slot, then reuses an idle connection or opens a new one.
     pub(crate) async fn acquire(self: &Arc<Self>) -> sqlx::Result<PooledConnection<C>> {
-        let permit = timeout(WAIT_MAX, self.free.clone().acquire_owned()).await;
-        let permit = permit.map_err(|_| sqlx::Error::PoolTimedOut)?.map_err(|_| sqlx::Error::PoolClosed)?;
-        if let Check::Files(files) = &self.check {
+        let permit = timeout(WAIT_MAX, self.slots.clone().acquire_owned())
+            .await
+            .map_err(|_| sqlx::Error::PoolTimedOut)?
+            .map_err(|_| sqlx::Error::PoolClosed)?;
+        if let ReuseCheck::Files(files) = &self.check {
             files.check_if_due()?;
         }
-        let is_on_server = !matches!(self.check, Check::Files(_));
-        let slot = Slot::new(permit, is_on_server);
-        let (connection, primary, expires, uses) = match self.take_idle().await {
-            Some(Idle { connection, primary, expires, uses, .. }) => (connection, primary, expires, uses),
-            None => {
-                let opened = match timeout(WAIT_MAX, (self.open)()).await {
-                    Ok(Ok(opened)) => opened,
-                    Ok(Err(refused)) => {
-                        slot.free();
-                        return Err(refused);
-                    }
-                    Err(_) => return Err(sqlx::Error::PoolTimedOut),
-                };
-                let expires = opened.is_short_lived.then(|| Instant::now() + SHORT_LIFETIME);
-                (opened.connection, opened.primary, expires, ConsecutiveUses::default())
+        let has_server_session = !matches!(self.check, ReuseCheck::Files(_));
+        let slot = Slot::new(permit, has_server_session);
+
+        if let Some(IdleConnection { connection, primary, expires_at, uses, .. }) = self.take_idle().await {
+            return Ok(PooledConnection { connection, primary, expires_at, uses, pool: self.clone(), slot });
+        }
+
+        let opened = match timeout(WAIT_MAX, (self.open)()).await {
+            Ok(Ok(opened)) => opened,
+            Ok(Err(error)) => {
+                slot.release();
+                return Err(error);
             }
+            // The server may have begun a session, so the slot is dropped, which delays its release.
+            Err(_) => return Err(sqlx::Error::PoolTimedOut),
         };
-        Ok(PooledConnection { connection, primary, expires, uses, pool: self.clone(), slot })
+        Ok(PooledConnection {
+            connection: opened.connection,
+            primary: opened.primary,
+            expires_at: opened.is_short_lived.then(|| Instant::now() + SHORT_LIFETIME),
+            uses: ConsecutiveUses::default(),
+            pool: self.clone(),
+            slot,
+        })
     }
 
     /// Returns the most recently used connection if it is still usable. Otherwise closes all idle
     /// connections, because the older ones will not be usable either.
-    async fn take_idle(&self) -> Option<Idle<C>> {
+    async fn take_idle(&self) -> Option<IdleConnection<C>> {
         let mut idle = self.idle().pop()?;
         let is_usable = idle.primary == self.primary.get()
-            && idle.expires.is_none_or(|expires| Instant::now() < expires)
+            && idle.expires_at.is_none_or(|expires_at| Instant::now() < expires_at)
             && self.passes_check(&mut idle).await;
         if !is_usable {
             self.close_idle();
+            return None;
         }
-        is_usable.then_some(idle)
+        Some(idle)
     }
 
-    async fn passes_check(&self, idle: &mut Idle<C>) -> bool {
+    async fn passes_check(&self, idle: &mut IdleConnection<C>) -> bool {
         let idle_for = idle.since.elapsed();
         match self.check {
-            Check::Always(accepts_writes) => {
-                matches!(timeout(CHECK_MAX, accepts_writes(&mut idle.connection)).await, Ok(Ok(true)))
+            ReuseCheck::Always(accepts_writes) => {
+                matches!(
+                    timeout(WRITABLE_CHECK_TIMEOUT, accepts_writes(&mut idle.connection)).await,
+                    Ok(Ok(true))
+                )
             }
-            Check::PingAfterPause if idle.uses.count(idle_for) => {
-                match timeout(PING_MAX, Box::pin(idle.connection.ping())).await {
-                    Ok(answer) => answer.is_ok(),
+            ReuseCheck::PingAfterPause => {
+                let needs_ping = idle.uses.record_use(idle_for);
+                if !needs_ping {
+                    return true;
+                }
+                match timeout(PING_TIMEOUT, Box::pin(idle.connection.ping())).await {
+                    Ok(result) => result.is_ok(),
                     Err(_) => idle_for < FIREWALL_TIMEOUT_MIN,
                 }
             }
-            Check::PingAfterPause | Check::Files(_) => true,
+            ReuseCheck::Files(_) => true,
         }
     }
 
     /// Warms up the pool: opens the missing connections, and resets the idle timers of the others.
     pub(crate) async fn fill(self: &Arc<Self>) -> sqlx::Result<()> {
-        let uses = (0..self.free.available_permits()).map(async |_| {
+        let warm_ups = (0..self.slots.available_permits()).map(async |_| {
             let pooled = self.acquire().await?;
             // Without a yield, the next future could get the same connection. Holding all of them until the
             // last one is open could block other callers.
@@ -221,23 +243,23 @@ impl<C: Connection> Pool<C> {
             pooled.end(true);
             Ok(())
         });
-        join_all(uses).await.into_iter().collect()
+        join_all(warm_ups).await.into_iter().collect()
     }
 
     /// Waits until all connections are returned, then closes them.
     pub(crate) async fn close(&self) {
-        let all = self.free.acquire_many(self.connections_max).await;
-        self.free.close();
-        drop(all);
+        let all_permits = self.slots.acquire_many(self.connections_max).await;
+        self.slots.close();
+        drop(all_permits);
         let idle = std::mem::take(&mut *self.idle());
-        for Idle { connection, .. } in idle {
+        for IdleConnection { connection, .. } in idle {
             _ = connection.close().await;
         }
     }
 
     /// Whether no connection is open.
     pub(crate) fn is_empty(&self) -> bool {
-        self.idle().is_empty() && self.free.available_permits() == self.connections_max as usize
+        self.idle().is_empty() && self.slots.available_permits() == self.connections_max as usize
     }
 
     pub(crate) fn close_idle(&self) {
@@ -248,12 +270,12 @@ impl<C: Connection> Pool<C> {
         self.has_rejected_write.load(Relaxed)
     }
 
-    /// Returns the previous value.
+    /// Sets or clears the record of a rejected write, and returns its previous value.
     pub(crate) fn set_rejected_write(&self, has_rejected_write: bool) -> bool {
         self.has_rejected_write.swap(has_rejected_write, Relaxed)
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Idle<C>>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<IdleConnection<C>>> {
         self.idle.lock()
     }
 }
@@ -280,13 +302,16 @@ impl<C: Connection> PooledConnection<C> {
     /// connections, because a server restart would have broken those too.
     pub fn end(self, succeeded: bool) {
         let mut idle = self.pool.idle();
-        idle.retain(|idle| succeeded && idle.since.elapsed() < IDLE_MAX);
-        if succeeded {
-            let Self { connection, primary, expires, uses, slot, .. } = self;
-            idle.push(Idle { connection, primary, since: Instant::now(), expires, uses });
-            drop(idle);
-            slot.free();
+        if !succeeded {
+            idle.clear();
+            return;
         }
+
+        idle.retain(|connection| connection.since.elapsed() < IDLE_TIMEOUT);
+        let Self { connection, primary, expires_at, uses, slot, .. } = self;
+        idle.push(IdleConnection { connection, primary, since: Instant::now(), expires_at, uses });
+        drop(idle);
+        slot.release();
     }
 }
 
@@ -298,7 +323,7 @@ pub async fn __in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::
 
 /// Like `__in_time`, with a longer timeout, because a snapshot may read whole tables.
 pub async fn __snapshot_in_time<T>(work: impl Future<Output = sqlx::Result<T>>) -> sqlx::Result<T> {
-    timeout(3 * WAIT_MAX, work).await.map_err(|_| timed_out("the snapshot read timed out"))?
+    timeout(SNAPSHOT_TIMEOUT, work).await.map_err(|_| timed_out("the snapshot read timed out"))?
 }
 
 #[cfg(test)]
@@ -309,10 +334,10 @@ mod tests {
     fn steady_use_ends_the_pings_and_a_pause_brings_them_back() {
         let mut uses = ConsecutiveUses::default();
         for _ in 0..2 {
-            let pings = (0..100).filter(|_| uses.count(STEADY_PAUSE_MAX / 2)).count();
-            assert_eq!(pings, STEADY_AFTER as usize - 1);
-            assert!(uses.count(STEADY_PAUSE_MAX));
+            let pings = (0..100).filter(|_| uses.record_use(STEADY_PAUSE_MAX / 2)).count();
+            assert_eq!(pings, STEADY_USES_MIN as usize - 1);
+            assert!(uses.record_use(STEADY_PAUSE_MAX));
         }
-        assert!(!uses.count(TRUSTED_FOR / 2));
+        assert!(!uses.record_use(PING_AFTER_IDLE / 2));
     }
 }

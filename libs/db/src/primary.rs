@@ -21,18 +21,21 @@ pub(crate) struct Primary(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
+    /// The server of the newest writable session. `None` before the first one.
     newest: Option<ServerId>,
-    /// Whether a write was rejected since then. The rejection may have come from an earlier primary.
+    /// Whether a write was rejected since that session began. The rejection may have come from an earlier
+    /// primary.
     is_in_doubt: bool,
 }
 
 impl Primary {
-    /// Returns `None` if a write was rejected since the newest session began.
+    /// Returns the primary, or `None` if a write was rejected since the newest session began.
     pub(crate) fn get(&self) -> Option<ServerId> {
         let state = self.0.lock();
         if state.is_in_doubt { None } else { state.newest }
     }
 
+    /// Records that a writable session was opened on `server`.
     pub(crate) fn set(&self, server: ServerId) {
         *self.0.lock() = State { newest: Some(server), is_in_doubt: false };
     }

@@ -1,4 +1,7 @@
 //! [`Tx`]: a transaction on either engine.
+//!
+//! On PostgreSQL, statements run directly on a connection. On SQLite they go through [`SqliteTx`], an sqlx
+//! [`Executor`] that either holds the write connection or queues a single statement for a group commit.
 
 use futures::{
     StreamExt as _, TryStreamExt as _,
@@ -20,17 +23,22 @@ pub struct Tx {
     inner: Inner,
 }
 
-/// What the macros match on.
+/// The engine-specific transaction. Public only for the macros.
 #[doc(hidden)]
 #[derive(Debug)]
 pub enum Inner {
     Sqlite(SqliteTx),
-    Postgres { work: Work<PgConnection>, is_single: bool },
+    /// If `is_single` is set, the work is one statement that autocommits, without `begin` or `commit`.
+    Postgres {
+        work: Work<PgConnection>,
+        is_single: bool,
+    },
 }
 
 /// Runs the statements of a transaction on SQLite.
 #[derive(Debug)]
 pub enum SqliteTx {
+    /// An explicit transaction, which has the write connection to itself.
     Own {
         work: Work<SqliteConnection>,
         /// After an error SQLite may have rolled back, for example because the disk is full. Later statements
@@ -46,7 +54,7 @@ pub enum SqliteTx {
 #[must_use = "return it to `Db::write`"]
 pub struct Ended<T> {
     tx: Tx,
-    commit: bool,
+    should_commit: bool,
     value: T,
 }
 
@@ -57,12 +65,12 @@ impl Tx {
 
     /// Keeps the writes, and returns `value` once they are durable.
     pub fn commit<T>(self, value: T) -> Ended<T> {
-        Ended { tx: self, commit: true, value }
+        Ended { tx: self, should_commit: true, value }
     }
 
     /// Undoes the writes, and returns `value`.
     pub fn rollback<T>(self, value: T) -> Ended<T> {
-        Ended { tx: self, commit: false, value }
+        Ended { tx: self, should_commit: false, value }
     }
 
     #[doc(hidden)]
@@ -76,13 +84,15 @@ impl<T> Ended<T> {
     /// recognises its error.
     pub async fn finish(self) -> sqlx::Result<T> {
         match self.tx.inner {
-            Inner::Sqlite(SqliteTx::Own { work, .. }) => work.finish(self.commit).await?,
+            Inner::Sqlite(SqliteTx::Own { work, .. }) => work.finish(self.should_commit).await?,
+            // The group commit finished before the statement returned.
             Inner::Sqlite(SqliteTx::Shared(_)) => {}
             Inner::Postgres { work, is_single: true } => {
+                // The statement has autocommitted, but a new primary may not have its write.
                 work.ensure_on_primary().map_err(commit_error)?;
                 work.end(true);
             }
-            Inner::Postgres { work, .. } => work.finish(self.commit).await?,
+            Inner::Postgres { work, is_single: false } => work.finish(self.should_commit).await?,
         }
         Ok(self.value)
     }
@@ -109,6 +119,9 @@ impl<'c> Executor<'c> for &'c mut SqliteTx {
             }
             SqliteTx::Shared(writer) => writer,
         };
+
+        // The writer returns all results at once, after the commit. Turn them into the stream that sqlx
+        // expects.
         let arguments = query.take_arguments().map_err(sqlx::Error::Encode);
         let sql = query.sql();
         let results = async move { writer.run(sql, arguments?).await };

@@ -1,4 +1,7 @@
-//! [`Work`]: a transaction, or a single statement, on a connection of a [`Pool`].
+//! [`Work`]: a guard for a transaction, or a single statement, on a connection of a [`Pool`].
+//!
+//! A caller can be cancelled at any `await`. The guard then rolls back, so that no connection returns to the
+//! pool with an open transaction.
 
 use std::sync::Arc;
 
@@ -12,11 +15,12 @@ use crate::{
 };
 
 /// Shorthand for the trait bounds of a connection that can execute SQL.
-pub trait Runs: Connection + 'static {
+pub trait RunSql: Connection + 'static {
+    /// Executes `sql`, and discards its results.
     fn run(&mut self, sql: impl SqlSafeStr + Send + 'static) -> BoxFuture<'_, sqlx::Result<()>>;
 }
 
-impl<C: Connection + 'static> Runs for C
+impl<C: Connection + 'static> RunSql for C
 where
     for<'c> &'c mut C: Executor<'c, Database = C::Database>,
 {
@@ -25,7 +29,7 @@ where
     }
 }
 
-impl<C: Runs> Pool<C> {
+impl<C: RunSql> Pool<C> {
     /// Begins a transaction with these statements (`begin; …`).
     pub(crate) async fn begin(
         self: &Arc<Self>,
@@ -42,12 +46,12 @@ impl<C: Runs> Pool<C> {
 /// The connection keeps its slot in the pool meanwhile, so cancelled callers cannot cause extra server
 /// sessions.
 #[derive(Debug)]
-pub struct Work<C: Runs> {
+pub struct Work<C: RunSql> {
     /// `None` once the work has ended.
     pooled: Option<PooledConnection<C>>,
 }
 
-impl<C: Runs> Work<C> {
+impl<C: RunSql> Work<C> {
     pub(crate) fn new(pooled: PooledConnection<C>) -> Self {
         Self { pooled: Some(pooled) }
     }
@@ -65,21 +69,28 @@ impl<C: Runs> Work<C> {
     }
 
     /// Commits or rolls back a transaction.
-    pub(crate) async fn finish(mut self, commit: bool) -> sqlx::Result<()> {
+    pub(crate) async fn finish(mut self, should_commit: bool) -> sqlx::Result<()> {
         self.ensure_on_primary()?;
-        let ended = match commit {
-            true => __in_time(self.connection().run("commit"))
-                .await
-                .and_then(|()| self.ensure_on_primary())
-                .map_err(commit_error),
-            false => __in_time(self.connection().run("rollback")).await,
+
+        let result = if should_commit {
+            let committed = __in_time(self.connection().run("commit")).await;
+            // If the primary changed during the commit, the new one may not have the writes.
+            committed.and_then(|()| self.ensure_on_primary()).map_err(commit_error)
+        } else {
+            __in_time(self.connection().run("rollback")).await
         };
-        // Serialization failures are routine, and do not mean that the connection is broken.
-        self.end(ended.as_ref().err().is_none_or(is_serialization_failure));
-        ended
+
+        let is_reusable = match &result {
+            Ok(()) => true,
+            // Serialization failures are routine, and do not mean that the connection is broken.
+            Err(error) => is_serialization_failure(error),
+        };
+        self.end(is_reusable);
+        result
     }
 
-    /// Releases the connection, which must have no open transaction.
+    /// Releases the connection, which must have no open transaction. The pool keeps it only if the work
+    /// `succeeded`.
     pub fn end(mut self, succeeded: bool) {
         if let Some(pooled) = self.pooled.take() {
             pooled.end(succeeded);
@@ -87,13 +98,15 @@ impl<C: Runs> Work<C> {
     }
 }
 
-impl<C: Runs> Drop for Work<C> {
+impl<C: RunSql> Drop for Work<C> {
     fn drop(&mut self) {
-        if let (Some(mut pooled), Ok(runtime)) = (self.pooled.take(), Handle::try_current()) {
+        if let Some(mut pooled) = self.pooled.take()
+            && let Ok(runtime) = Handle::try_current()
+        {
             // Needed even for a single statement, which may still be running after its caller was cancelled.
             runtime.spawn(async move {
-                let ended = __in_time(pooled.connection().run("rollback")).await;
-                pooled.end(ended.is_ok());
+                let result = __in_time(pooled.connection().run("rollback")).await;
+                pooled.end(result.is_ok());
             });
         }
     }

@@ -14,14 +14,14 @@ use crate::{batch::Batch, errors::commit_error, pool::Pool, work::Work};
 /// saving a commit is worth a longer wait than saving a statement.
 const YIELDS: usize = 8;
 
-/// What a statement returns.
+/// What a statement returns: its rows, and a summary with the number of changed rows.
 pub(crate) type Results = Vec<Either<SqliteQueryResult, SqliteRow>>;
 
 /// A handle to a file's writer. Clones share the connection and the task, which ends with the last clone.
 #[derive(Clone, Debug)]
 pub struct Writer {
-    /// The only write connection. Multi-statement transactions use it directly.
-    pub(crate) connection: Arc<Pool<SqliteConnection>>,
+    /// A pool of one: the file's only write connection. Multi-statement transactions use it directly.
+    pub(crate) pool: Arc<Pool<SqliteConnection>>,
     statements: Arc<Batch<Statement, Results>>,
 }
 
@@ -33,11 +33,11 @@ struct Statement {
 }
 
 impl Writer {
-    pub(crate) fn start(connection: Arc<Pool<SqliteConnection>>) -> Self {
-        let statements = Batch::start_with(YIELDS, connection.clone(), |connection, statements| {
-            Box::pin(commit(connection, statements))
+    pub(crate) fn start(pool: Arc<Pool<SqliteConnection>>) -> Self {
+        let statements = Batch::start_with_yields(YIELDS, pool.clone(), |pool, statements| {
+            Box::pin(commit(pool, statements))
         });
-        Self { connection, statements }
+        Self { pool, statements }
     }
 
     /// Runs a statement, and returns when it is committed.
@@ -47,31 +47,33 @@ impl Writer {
 }
 
 /// Runs the statements in one transaction.
-async fn commit(
-    connection: &Arc<Pool<SqliteConnection>>,
-    statements: &[Statement],
-) -> sqlx::Result<Vec<Results>> {
-    let mut all = Vec::with_capacity(statements.len());
-    let mut transaction = Work::new(connection.acquire().await?);
-    for Statement { sql, arguments } in statements {
+async fn commit(pool: &Arc<Pool<SqliteConnection>>, statements: &[Statement]) -> sqlx::Result<Vec<Results>> {
+    let mut all_results = Vec::with_capacity(statements.len());
+    let mut transaction = Work::new(pool.acquire().await?);
+    for (index, Statement { sql, arguments }) in statements.iter().enumerate() {
+        let is_first = index == 0;
+        let is_last = index + 1 == statements.len();
+
         // Each call is a round trip to the connection's thread, so `begin` is sent with the first statement,
         // and `commit` with the last.
-        let begin = if all.is_empty() { "begin immediate; " } else { "" };
-        let commit = if all.len() + 1 == statements.len() { "; commit" } else { "" };
+        let begin = if is_first { "begin immediate; " } else { "" };
+        let commit = if is_last { "; commit" } else { "" };
         let sql = AssertSqlSafe(format!("{begin}{}{commit}", sql.as_str()));
-        let results = transaction.connection().fetch_many((sql, arguments.clone()));
-        let mut results: Results = results.try_collect().await.map_err(|error| {
+        let stream = transaction.connection().fetch_many((sql, arguments.clone()));
+        let mut results: Results = stream.try_collect().await.map_err(|error| {
             // Before the commit, it is certain that nothing was written.
-            if commit.is_empty() { error } else { commit_error(error) }
+            if is_last { commit_error(error) } else { error }
         })?;
-        if !begin.is_empty() {
+
+        // Remove the results of `begin` and `commit`, which the caller did not send.
+        if is_first {
             results.remove(0);
         }
-        if !commit.is_empty() {
+        if is_last {
             results.pop();
         }
-        all.push(results);
+        all_results.push(results);
     }
     transaction.end(true);
-    Ok(all)
+    Ok(all_results)
 }

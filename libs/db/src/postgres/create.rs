@@ -4,8 +4,9 @@ use anyhow::{Context as _, bail};
 use sqlx::{AssertSqlSafe, Connection as _};
 use sqlx_postgres::PgConnection;
 
-use super::{code_of, hosts::HostList, names, spelling};
+use super::{error_code, hosts::HostList, names, spelling};
 
+// PostgreSQL error codes.
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 const DUPLICATE_DATABASE: &str = "42P04";
 const UNIQUE_VIOLATION: &str = "23505";
@@ -26,60 +27,63 @@ pub(super) async fn connect(hosts: &HostList) -> anyhow::Result<PgConnection> {
     Ok(connection)
 }
 
+/// Creates the missing database, through a connection to another one on the same server.
 async fn create(hosts: &HostList) -> anyhow::Result<()> {
     let name = hosts.database();
-    let (mut admin, through) = connect_to_another(hosts).await?;
-    names::ensure_is_new(&mut admin, name).await?;
-    let quoted = names::quoted(name);
+    let (mut admin, admin_database) = connect_to_other_database(hosts).await?;
+    names::ensure_no_mistyped_version(&mut admin, name).await?;
+
+    let quoted_name = names::quote_identifier(name);
     // A database cannot be copied while other instances are connected to it.
-    let template = if through == "template1" { "template0" } else { "template1" };
-    let like = match stores_any_text(&mut admin, template).await? {
-        true => format!("template {template}"),
-        false => "encoding 'UTF8' locale 'C' template template0".to_owned(),
+    let template = if admin_database == "template1" { "template0" } else { "template1" };
+    let options = if stores_any_text(&mut admin, template).await? {
+        format!("template {template}")
+    } else {
+        // Only `template0` can be copied with a different encoding.
+        "encoding 'UTF8' locale 'C' template template0".to_owned()
     };
-    let created =
-        sqlx::query(AssertSqlSafe(format!("create database {quoted} {like}"))).execute(&mut admin).await;
+    let sql = format!("create database {quoted_name} {options}");
+    let result = sqlx::query(AssertSqlSafe(sql)).execute(&mut admin).await;
     admin.close().await?;
-    match created {
-        Ok(_) => Ok(()),
+
+    let Err(error) = result else { return Ok(()) };
+    match error_code(&error).as_deref() {
         // Another instance created it first.
-        Err(error) if matches!(code_of(&error).as_deref(), Some(DUPLICATE_DATABASE | UNIQUE_VIOLATION)) => {
-            Ok(())
+        Some(DUPLICATE_DATABASE | UNIQUE_VIOLATION) => Ok(()),
+        Some(INSUFFICIENT_PRIVILEGE) => {
+            let role = hosts.options().get_username();
+            Err(error).context(format!(
+                "the database {name} is missing, and the role {role} lacks CREATEDB; ask an \
+                 administrator to run `create database {quoted_name} owner \"{role}\"`"
+            ))
         }
-        Err(error) if code_of(&error).as_deref() == Some(INSUFFICIENT_PRIVILEGE) => {
-            Err(error).with_context(|| {
-                let role = hosts.options().get_username();
-                format!(
-                    "the database {name} is missing, and the role {role} lacks CREATEDB; ask an \
-                     administrator to run `create database {quoted} owner \"{role}\"`"
-                )
-            })
-        }
-        Err(error) => Err(error).with_context(|| format!("cannot create the database {name}")),
+        _ => Err(error).with_context(|| format!("cannot create the database {name}")),
     }
 }
 
 /// Connects to a database that exists, and returns its name. Not every server has `postgres`, or lets each
 /// role use it.
-async fn connect_to_another(hosts: &HostList) -> anyhow::Result<(PgConnection, &str)> {
+async fn connect_to_other_database(hosts: &HostList) -> anyhow::Result<(PgConnection, &str)> {
     let name = hosts.database();
-    let mut causes = Vec::new();
-    let others: Vec<_> =
+    let mut failures = Vec::new();
+    let candidates: Vec<_> =
         ["postgres"].into_iter().chain(spelling::prefixes(name)).chain(["template1"]).collect();
-    for other in others {
+    for candidate in candidates {
         // `create database` waits for other sessions that use its template.
-        let admin = hosts.with(|options| options.database(other).options([("lock_timeout", "60s")]));
+        let admin =
+            hosts.map_options(|options| options.database(candidate).options([("lock_timeout", "60s")]));
         match admin.connect().await {
-            Ok(connection) => return Ok((connection, other)),
-            Err(error) => causes.push(format!("{other}: {error}")),
+            Ok(connection) => return Ok((connection, candidate)),
+            Err(error) => failures.push(format!("{candidate}: {error}")),
         }
     }
     bail!(
         "the database {name} is missing, and creating it needs a connection to another one. {}",
-        causes.join(". ")
+        failures.join(". ")
     )
 }
 
+/// Whether the encoding of `database` can store every Unicode character.
 async fn stores_any_text(connection: &mut PgConnection, database: &str) -> sqlx::Result<bool> {
     const SQL: &str = "select exists (
         select from pg_database where datname = $1::text::name and pg_encoding_to_char(encoding) in ('UTF8', 'SQL_ASCII'))";

@@ -17,7 +17,7 @@ use sqlx_postgres::{PgConnectOptions, PgConnection};
 use tokio::time::timeout;
 
 use super::{
-    code_of,
+    error_code,
     parameters::Parameters,
     settings::{self, SessionAccess},
     tls,
@@ -30,45 +30,60 @@ use crate::{
 
 /// PgBouncer sends all its own errors with this code.
 const PROTOCOL_VIOLATION: &str = "08P01";
+/// The error code for a database that does not exist.
 const INVALID_CATALOG_NAME: &str = "3D000";
 
-const NO_POOLER: &str = "a connection pooler such as PgBouncer does not forward the settings that the shop \
-    needs; connect directly to PostgreSQL";
+const POOLER_ADVICE: &str = "a connection pooler such as PgBouncer does not forward the settings that the \
+    shop needs; connect directly to PostgreSQL";
 
 /// The same database on one or more hosts.
 #[derive(Clone)]
 pub(super) struct HostList {
+    /// One entry per host, in the order of the URL. Never empty.
     options: Vec<PgConnectOptions>,
     /// The connect timeout per host.
-    connect_max: Duration,
-    /// The host to try first. Remembering it lets an unresponsive host delay one connection instead of all.
-    first: Arc<AtomicUsize>,
+    connect_timeout: Duration,
+    /// The index of the host to try first. Remembering it lets an unresponsive host delay one connection
+    /// instead of all.
+    preferred: Arc<AtomicUsize>,
     pub(super) primary: Arc<Primary>,
     /// The highest WAL timeline seen on a primary. Promoting a standby starts a higher one.
     timeline: Arc<AtomicU32>,
 }
 
+/// What a new connection will be used for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Read,
+    Write,
+}
+
 /// Why each host cannot be used, in the order of the URL.
 #[derive(Debug)]
-pub(super) struct NotConnected(pub(super) Vec<Cause>);
+pub(super) struct ConnectError {
+    pub(super) failures: Vec<HostFailure>,
+}
 
+/// Why one host cannot be used.
 #[derive(Debug)]
-pub(super) enum Cause {
+pub(super) enum HostFailure {
     Failed(sqlx::Error),
     TimedOut(Duration),
     ReadOnly,
+    /// The host accepts writes, but a promoted standby has replaced it as the primary.
     Replaced,
+    /// The host is a connection pooler that has dropped the session settings.
     Pooler,
 }
 
 impl HostList {
     pub(super) fn new(parameters: &Parameters) -> anyhow::Result<Self> {
         let options = parameters.hosts()?;
-        let connect_max = parameters.connect_timeout()?.unwrap_or(WAIT_MAX / options.len() as u32);
+        let connect_timeout = parameters.connect_timeout()?.unwrap_or(WAIT_MAX / options.len() as u32);
         Ok(Self {
             options,
-            connect_max,
-            first: Arc::default(),
+            connect_timeout,
+            preferred: Arc::default(),
             primary: Arc::default(),
             timeline: Arc::default(),
         })
@@ -83,87 +98,95 @@ impl HostList {
         self.options().get_database().unwrap_or_default()
     }
 
-    pub(super) fn are_several(&self) -> bool {
+    pub(super) fn has_several_hosts(&self) -> bool {
         self.options.len() > 1
     }
 
     /// Returns the same hosts with modified options.
-    pub(super) fn with(&self, change: impl Fn(PgConnectOptions) -> PgConnectOptions) -> Self {
+    pub(super) fn map_options(&self, change: impl Fn(PgConnectOptions) -> PgConnectOptions) -> Self {
         let options = self.options.iter().cloned().map(change).collect();
         Self { options, ..self.clone() }
     }
 
     /// Connects to a host that accepts writes.
-    pub(super) async fn connect(&self) -> Result<PgConnection, NotConnected> {
-        Ok(self.open(false).await?.connection)
+    pub(super) async fn connect(&self) -> Result<PgConnection, ConnectError> {
+        Ok(self.open(Purpose::Write).await?.connection)
     }
 
-    /// Tries each host in turn until one accepts writes. If `only_reads` is set and there is just one host,
-    /// it may be read-only.
-    pub(super) async fn open(&self, only_reads: bool) -> Result<Opened<PgConnection>, NotConnected> {
-        let first = self.first.load(Relaxed);
-        let count = self.options.len();
-        let mut causes = Vec::new();
-        for at in (first..count).chain(0..first) {
-            let mut attempt = Attempt { first: &self.first, next: (at + 1) % count };
-            causes.push(match timeout(self.connect_max, self.start_session(at)).await {
+    /// Tries each host in turn until one accepts writes. For reads, a read-only host is also accepted if it
+    /// is the only host.
+    pub(super) async fn open(&self, purpose: Purpose) -> Result<Opened<PgConnection>, ConnectError> {
+        let preferred = self.preferred.load(Relaxed);
+        let host_count = self.options.len();
+        let allows_read_only = purpose == Purpose::Read && host_count == 1;
+
+        let mut failures = Vec::new();
+        for index in (preferred..host_count).chain(0..preferred) {
+            let mut guard = PreferredHostGuard { preferred: &self.preferred, next: (index + 1) % host_count };
+            let failure = match timeout(self.connect_timeout, self.start_session(index)).await {
                 Ok(Ok((connection, SessionAccess::Writable(server)))) => {
-                    attempt.next = at;
+                    guard.next = index;
                     self.primary.set(server);
                     return Ok(Opened { connection, is_short_lived: false, primary: Some(server) });
                 }
-                Ok(Ok((connection, SessionAccess::ReadOnly))) if only_reads && count == 1 => {
+                Ok(Ok((connection, SessionAccess::ReadOnly))) if allows_read_only => {
                     return Ok(Opened { connection, is_short_lived: true, primary: self.primary.get() });
                 }
-                Ok(Ok((connection, session))) => {
-                    _ = timeout(self.connect_max, connection.close()).await;
-                    match session {
-                        SessionAccess::ReadOnly => Cause::ReadOnly,
-                        SessionAccess::Replaced => Cause::Replaced,
-                        _ => Cause::Pooler,
+                Ok(Ok((connection, access))) => {
+                    _ = timeout(self.connect_timeout, connection.close()).await;
+                    match access {
+                        SessionAccess::ReadOnly => HostFailure::ReadOnly,
+                        SessionAccess::Replaced => HostFailure::Replaced,
+                        _ => HostFailure::Pooler,
                     }
                 }
-                Ok(Err(error)) => Cause::Failed(error),
-                Err(_) => Cause::TimedOut(self.connect_max),
-            });
+                Ok(Err(error)) => HostFailure::Failed(error),
+                Err(_) => HostFailure::TimedOut(self.connect_timeout),
+            };
+            failures.push(failure);
         }
-        causes.rotate_right(first);
-        Err(NotConnected(causes))
+
+        // Restore the order of the URL.
+        failures.rotate_right(preferred);
+        Err(ConnectError { failures })
     }
 
-    async fn start_session(&self, at: usize) -> sqlx::Result<(PgConnection, SessionAccess)> {
-        let mut connection = self.options[at].connect().await?;
-        let session = settings::prepare(&mut connection).await?;
-        if self.are_several()
-            && matches!(session, SessionAccess::Writable(_))
+    /// Connects to one host, and finds out what the session can do.
+    async fn start_session(&self, index: usize) -> sqlx::Result<(PgConnection, SessionAccess)> {
+        let mut connection = self.options[index].connect().await?;
+        let access = settings::prepare(&mut connection).await?;
+
+        // A writable server on an older timeline than one seen before is a former primary.
+        if self.has_several_hosts()
+            && matches!(access, SessionAccess::Writable(_))
             && let Some(timeline) = settings::timeline(&mut connection).await
             && timeline < self.timeline.fetch_max(timeline, Relaxed)
         {
             return Ok((connection, SessionAccess::Replaced));
         }
-        Ok((connection, session))
+        Ok((connection, access))
     }
 }
 
 /// Records which host to try next when dropped, so that this also happens on cancellation.
-struct Attempt<'a> {
-    first: &'a AtomicUsize,
+struct PreferredHostGuard<'a> {
+    preferred: &'a AtomicUsize,
     next: usize,
 }
 
-impl Drop for Attempt<'_> {
+impl Drop for PreferredHostGuard<'_> {
     fn drop(&mut self) {
-        self.first.store(self.next, Relaxed);
+        self.preferred.store(self.next, Relaxed);
     }
 }
 
-impl NotConnected {
+impl ConnectError {
     /// Whether a host responded that the database does not exist.
     pub(super) fn is_database_missing(&self) -> bool {
-        self.0.iter().any(|cause| {
+        self.failures.iter().any(|failure| {
             matches!(
-                cause,
-                Cause::Failed(error) if code_of(error).as_deref() == Some(INVALID_CATALOG_NAME)
+                failure,
+                HostFailure::Failed(error) if error_code(error).as_deref() == Some(INVALID_CATALOG_NAME)
             )
         })
     }
@@ -176,40 +199,39 @@ impl fmt::Debug for HostList {
     }
 }
 
-/// Whatever the cause is, no statement was sent.
-impl From<NotConnected> for sqlx::Error {
-    fn from(error: NotConnected) -> Self {
-        match error.0.iter().any(|cause| matches!(cause, Cause::ReadOnly)) {
-            true => cannot_write(error),
-            false => io::Error::other(error).into(),
-        }
+/// The resulting error is always retryable, because no statement was sent.
+impl From<ConnectError> for sqlx::Error {
+    fn from(error: ConnectError) -> Self {
+        let has_read_only_host =
+            error.failures.iter().any(|failure| matches!(failure, HostFailure::ReadOnly));
+        if has_read_only_host { cannot_write(error) } else { io::Error::other(error).into() }
     }
 }
 
-impl std::error::Error for NotConnected {}
+impl std::error::Error for ConnectError {}
 
-impl fmt::Display for NotConnected {
+impl fmt::Display for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let [cause] = self.0.as_slice() {
-            return write!(f, "cannot connect: {cause}");
+        if let [failure] = self.failures.as_slice() {
+            return write!(f, "cannot connect: {failure}");
         }
         f.write_str("cannot connect")?;
-        for (number, cause) in (1..).zip(&self.0) {
-            write!(f, "; host {number}: {cause}")?;
+        for (number, failure) in (1..).zip(&self.failures) {
+            write!(f, "; host {number}: {failure}")?;
         }
         Ok(())
     }
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for HostFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Failed(error) if code_of(error).as_deref() == Some(PROTOCOL_VIOLATION) => {
-                write!(f, "{error}; {NO_POOLER}")
+            Self::Failed(error) if error_code(error).as_deref() == Some(PROTOCOL_VIOLATION) => {
+                write!(f, "{error}; {POOLER_ADVICE}")
             }
             // The driver's message would show the character.
-            Self::Failed(sqlx::Error::Configuration(why))
-                if why.to_string().contains("saslprep password") =>
+            Self::Failed(sqlx::Error::Configuration(reason))
+                if reason.to_string().contains("saslprep password") =>
             {
                 f.write_str("the password has a character that SASLprep (RFC 4013) does not allow")
             }
@@ -222,7 +244,7 @@ impl fmt::Display for Cause {
             Self::Replaced => {
                 f.write_str("this server is a former primary with stale data; make it a standby")
             }
-            Self::Pooler => f.write_str(NO_POOLER),
+            Self::Pooler => f.write_str(POOLER_ADVICE),
         }
     }
 }

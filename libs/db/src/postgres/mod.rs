@@ -2,7 +2,8 @@
 //!
 //! An instance has four write connections. Reads have two of their own, because writers waiting for one row
 //! would otherwise delay every read. An instance that uses a lock cluster has one more (`agreement.rs`). A
-//! shop thus needs 48, so a load test's second shop still fits within PostgreSQL's default limit of 100.
+//! shop has six such instances and the payment gateway, and thus needs 48. So a load test's second shop still
+//! fits within PostgreSQL's default limit of 100.
 //!
 //! From a URL to a connection: [`postgres_url`] reads it, `parameters.rs` interprets it, `hosts.rs` finds the
 //! server that accepts writes, and `settings.rs` prepares the session.
@@ -26,12 +27,15 @@ use sqlx::{AssertSqlSafe, Connection as _, migrate::Migrator};
 use sqlx_postgres::PgConnection;
 
 pub(crate) use self::{agreement::AdvisoryLocks, wait::wait_for_server};
-use self::{hosts::HostList, parameters::Parameters};
+use self::{
+    hosts::{HostList, Purpose},
+    parameters::Parameters,
+};
 use crate::{
     errors::{READ_ONLY, cannot_write},
     migrate,
-    pool::{__in_time, Check, Pool},
-    work::{Runs as _, Work},
+    pool::{__in_time, Pool, ReuseCheck},
+    work::{RunSql as _, Work},
 };
 
 /// The size of the write pool.
@@ -50,57 +54,42 @@ pub struct PostgresDb {
 }
 
 impl PostgresDb {
+    /// Implements [`crate::Db::connect`].
     pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
-        let parameters = Parameters::of(url)?;
+        let parameters = Parameters::parse(url)?;
         let hosts = HostList::new(&parameters)?;
         for parameter in parameters.unused() {
             tracing::warn!(parameter, "this database URL parameter has no effect");
         }
-        for setting in settings::replaced(hosts.options()) {
+        for setting in settings::overridden(hosts.options()) {
             tracing::warn!(setting, "the shop overrides this setting from the URL or PGOPTIONS");
         }
-        let hosts = names::resolve(hosts.with(|options| options.options(settings::ALWAYS)), url).await?;
 
-        let mut migrating = create::connect(&hosts).await?;
-        settings::warn_if_not_durable(&mut migrating).await?;
-        let schema = use_schema(&mut migrating).await?;
-        // Instances that start together wait for the one that migrates, however long that takes.
-        migrating.run("set lock_timeout = 0").await?;
-        // The usual 2-second timeout is meant for lock holders. Here, it would let a short stall fail the
-        // startup.
-        migrating.run("set idle_in_transaction_session_timeout = '10s'").await?;
-        explain_long_name(migrate::run(&mut migrating, migrator).await, &hosts)?;
-        check_permissions(&mut migrating).await?;
-        migrating.close().await?;
+        let hosts = hosts.map_options(|options| options.options(settings::REQUIRED));
+        let hosts = names::resolve(hosts, url).await?;
+        let schema = create_and_migrate(&hosts, migrator).await?;
 
-        let hosts = Arc::new(
-            hosts.with(|options| options.options(settings::PLANS).options([("search_path", &schema)])),
-        );
-        let pool = |connections_max, only_reads| {
-            let hosts = hosts.clone();
-            let check = if hosts.are_several() {
-                Check::Always(settings::accepts_writes)
-            } else {
-                Check::PingAfterPause
-            };
-            Pool::new(connections_max, check, hosts.primary.clone(), move || {
-                let hosts = hosts.clone();
-                Box::pin(async move { Ok(hosts.open(only_reads).await?) })
-            })
-        };
-        Ok(Self { writers: pool(WRITERS_MAX, false), readers: pool(READERS_MAX, true), hosts })
+        let hosts = hosts
+            .map_options(|options| options.options(settings::PLANNER).options([("search_path", &schema)]));
+        let hosts = Arc::new(hosts);
+        let writers = new_pool(hosts.clone(), WRITERS_MAX, Purpose::Write);
+        let readers = new_pool(hosts.clone(), READERS_MAX, Purpose::Read);
+        Ok(Self { hosts, writers, readers })
     }
 
+    /// Implements [`crate::Db::check`].
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
-        let hosts = HostList::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+        let hosts = hosts_with_required_settings(url)?;
         let hosts = names::resolve(hosts, url).await?;
         let mut connection = match hosts.connect().await {
             Err(error) if error.is_database_missing() => return Ok(()),
             connected => connected?,
         };
+
         use_schema(&mut connection).await?;
-        let history = sqlx::query("select 1 where to_regclass($1) is not null").bind(migrate::HISTORY);
-        if history.fetch_optional(&mut connection).await?.is_some() {
+        let find_history =
+            sqlx::query("select 1 where to_regclass($1) is not null").bind(migrate::HISTORY_TABLE);
+        if find_history.fetch_optional(&mut connection).await?.is_some() {
             explain_long_name(migrate::missing(&mut connection, migrator).await, &hosts)?;
         }
         Ok(connection.close().await?)
@@ -123,7 +112,8 @@ impl PostgresDb {
     /// Checks that the server accepts writes. That is one query, unless a write was rejected or no writer is
     /// connected.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
-        const STATE: &str = "select current_setting('transaction_read_only') = 'on',
+        /// Whether the session is read-only, and whether commits are stuck waiting for a standby.
+        const SERVER_STATE: &str = "select current_setting('transaction_read_only') = 'on',
             current_setting('synchronous_standby_names') <> '' and exists (
                 select from pg_stat_activity where wait_event = 'SyncRep' and state_change < now() - interval '5 seconds')";
         /// A write that needs disk space but leaves nothing behind.
@@ -131,7 +121,7 @@ impl PostgresDb {
             "begin; create table last_ticket_trial as select generate_series(1, 1000); rollback";
 
         let (is_read_only, lacks_standby) =
-            crate::__read!(self, c => sqlx::query_as(STATE).fetch_one(c).await)?;
+            crate::__read!(self, c => sqlx::query_as(SERVER_STATE).fetch_one(c).await)?;
         if lacks_standby {
             return Err(cannot_write("commits are waiting for a synchronous standby that is not responding"));
         }
@@ -141,15 +131,16 @@ impl PostgresDb {
             self.writers.close_idle();
             return Err(cannot_write(READ_ONLY));
         }
+
         if self.writers.has_rejected_write() {
             let mut pooled = self.writers.acquire().await?;
-            let tried = __in_time(async {
+            let result = __in_time(async {
                 pooled.connection().run(PROBE).await?;
                 check_permissions(pooled.connection()).await
             })
             .await;
-            pooled.end(tried.is_ok());
-            tried?;
+            pooled.end(result.is_ok());
+            result?;
             self.writers.set_rejected_write(false);
         } else if self.writers.is_empty() {
             // Open a write connection, because the server may be at its connection limit.
@@ -179,12 +170,49 @@ impl PostgresDb {
 /// # Errors
 /// The URL is wrong or names a pooler, or none of its hosts accepts writes. The message has no password.
 pub async fn connect_to_postgres(url: &str) -> anyhow::Result<PgConnection> {
-    let hosts = HostList::new(&Parameters::of(url)?)?.with(|options| options.options(settings::ALWAYS));
+    let hosts = hosts_with_required_settings(url)?;
     Ok(hosts.connect().await?)
 }
 
 pub(crate) fn is_valid_url(url: &str) -> bool {
     postgres_url::keywords(url).is_ok()
+}
+
+/// Returns the hosts of `url`, configured with the settings that every session needs.
+fn hosts_with_required_settings(url: &str) -> anyhow::Result<HostList> {
+    let hosts = HostList::new(&Parameters::parse(url)?)?;
+    Ok(hosts.map_options(|options| options.options(settings::REQUIRED)))
+}
+
+/// Creates the database if it is missing, and migrates it. Returns the schema of the service's tables.
+async fn create_and_migrate(hosts: &HostList, migrator: &Migrator) -> anyhow::Result<String> {
+    let mut connection = create::connect(hosts).await?;
+    settings::warn_if_not_durable(&mut connection).await?;
+    let schema = use_schema(&mut connection).await?;
+
+    // Instances that start together wait for the one that migrates, however long that takes.
+    connection.run("set lock_timeout = 0").await?;
+    // The usual 2-second timeout is meant for lock holders. Here, it would let a short stall fail the
+    // startup.
+    connection.run("set idle_in_transaction_session_timeout = '10s'").await?;
+    explain_long_name(migrate::run(&mut connection, migrator).await, hosts)?;
+
+    check_permissions(&mut connection).await?;
+    connection.close().await?;
+    Ok(schema)
+}
+
+fn new_pool(hosts: Arc<HostList>, connections_max: u32, purpose: Purpose) -> Arc<Pool<PgConnection>> {
+    // With several hosts, the primary can change while a connection to the old one stays open.
+    let check = if hosts.has_several_hosts() {
+        ReuseCheck::Always(settings::accepts_writes)
+    } else {
+        ReuseCheck::PingAfterPause
+    };
+    Pool::new(connections_max, check, hosts.primary.clone(), move || {
+        let hosts = hosts.clone();
+        Box::pin(async move { Ok(hosts.open(purpose).await?) })
+    })
 }
 
 /// Restricts this session's `search_path` to the service's schema, and returns the schema.
@@ -201,7 +229,8 @@ async fn check_permissions(connection: &mut PgConnection) -> sqlx::Result<()> {
         where history.oid = to_regclass($1) and own.oid <> history.oid and own.relkind = 'r'
           and not has_table_privilege(own.oid, 'insert')
           and not exists (select from pg_depend where objid = own.oid and deptype = 'e') order by 1 limit 1";
-    match sqlx::query_scalar::<_, String>(SQL).bind(migrate::HISTORY).fetch_optional(connection).await? {
+    match sqlx::query_scalar::<_, String>(SQL).bind(migrate::HISTORY_TABLE).fetch_optional(connection).await?
+    {
         Some(table) => {
             Err(cannot_write(format!("this role may not write to the table {table}; grant it write access")))
         }
@@ -212,13 +241,13 @@ async fn check_permissions(connection: &mut PgConnection) -> sqlx::Result<()> {
 /// Adds a hint to an error if the database name is truncated. With a long prefix, all services can get the
 /// same database.
 fn explain_long_name<T>(result: anyhow::Result<T>, hosts: &HostList) -> anyhow::Result<T> {
-    match hosts.database().len() > NAME_LEN_MAX {
-        true => result
-            .context(format!("PostgreSQL uses only the first {NAME_LEN_MAX} bytes of this database's name")),
-        false => result,
+    if hosts.database().len() <= NAME_LEN_MAX {
+        return result;
     }
+    result.context(format!("PostgreSQL uses only the first {NAME_LEN_MAX} bytes of this database's name"))
 }
 
-fn code_of(error: &sqlx::Error) -> Option<String> {
+/// Returns the SQLSTATE code, if the error came from the server.
+fn error_code(error: &sqlx::Error) -> Option<String> {
     Some(error.as_database_error()?.code()?.into_owned())
 }

@@ -12,55 +12,56 @@ use sqlx::ConnectOptions as _;
 use sqlx_postgres::PgConnectOptions;
 use tracing::subscriber::{NoSubscriber, with_default};
 
-use self::Support::{Only, Used, Warned};
+use self::Support::{Honoured, Ignored, Only};
 use super::{password_file::Login, tls::Tls};
 
 const DEFAULT_PORT: u16 = 5432;
 /// Where psql looks for a socket by default, on Debian and elsewhere.
 const SOCKET_FOLDERS: [&str; 2] = ["/var/run/postgresql", "/tmp"];
 
+/// How this crate treats a keyword.
 #[derive(Clone, Copy)]
 enum Support {
-    Used,
+    Honoured,
     /// Ignored with a warning. It affects neither the choice of server nor the connection's security.
-    Warned,
+    Ignored,
     /// Only these values are accepted. Others need a feature that the driver lacks, or select a read-only
     /// server.
     Only(&'static [&'static str]),
 }
 
-/// Each keyword, its fallback environment variable, and how far it is supported.
+/// Each keyword, its fallback environment variable (empty if none is read), and how far it is supported.
 const KEYWORDS: &[(&str, &str, Support)] = &[
-    ("host", "PGHOST", Used),
-    ("hostaddr", "PGHOSTADDR", Used),
-    ("port", "PGPORT", Used),
-    ("dbname", "PGDATABASE", Used),
-    ("user", "PGUSER", Used),
-    ("password", "PGPASSWORD", Used),
-    ("passfile", "PGPASSFILE", Used),
-    ("connect_timeout", "PGCONNECT_TIMEOUT", Used),
+    ("host", "PGHOST", Honoured),
+    ("hostaddr", "PGHOSTADDR", Honoured),
+    ("port", "PGPORT", Honoured),
+    ("dbname", "PGDATABASE", Honoured),
+    ("user", "PGUSER", Honoured),
+    ("password", "PGPASSWORD", Honoured),
+    ("passfile", "PGPASSFILE", Honoured),
+    ("connect_timeout", "PGCONNECT_TIMEOUT", Honoured),
     // sqlx reads PGOPTIONS.
-    ("options", "", Used),
-    ("application_name", "PGAPPNAME", Used),
-    ("fallback_application_name", "", Used),
-    ("sslmode", "PGSSLMODE", Used),
-    ("sslrootcert", "PGSSLROOTCERT", Used),
-    ("sslcert", "PGSSLCERT", Used),
-    ("sslkey", "PGSSLKEY", Used),
-    ("statement-cache-capacity", "", Used),
-    ("client_encoding", "", Warned),
-    ("keepalives", "", Warned),
-    ("keepalives_idle", "", Warned),
-    ("keepalives_interval", "", Warned),
-    ("keepalives_count", "", Warned),
-    ("tcp_user_timeout", "", Warned),
-    ("load_balance_hosts", "PGLOADBALANCEHOSTS", Warned),
-    ("sslcompression", "", Warned),
-    ("sslsni", "", Warned),
-    ("sslnegotiation", "", Warned),
-    ("krbsrvname", "", Warned),
-    ("gsslib", "", Warned),
-    ("gssdelegation", "", Warned),
+    ("options", "", Honoured),
+    ("application_name", "PGAPPNAME", Honoured),
+    ("fallback_application_name", "", Honoured),
+    ("sslmode", "PGSSLMODE", Honoured),
+    ("sslrootcert", "PGSSLROOTCERT", Honoured),
+    ("sslcert", "PGSSLCERT", Honoured),
+    ("sslkey", "PGSSLKEY", Honoured),
+    ("statement-cache-capacity", "", Honoured),
+    ("client_encoding", "", Ignored),
+    ("keepalives", "", Ignored),
+    ("keepalives_idle", "", Ignored),
+    ("keepalives_interval", "", Ignored),
+    ("keepalives_count", "", Ignored),
+    ("tcp_user_timeout", "", Ignored),
+    ("load_balance_hosts", "PGLOADBALANCEHOSTS", Ignored),
+    ("sslcompression", "", Ignored),
+    ("sslsni", "", Ignored),
+    ("sslnegotiation", "", Ignored),
+    ("krbsrvname", "", Ignored),
+    ("gsslib", "", Ignored),
+    ("gssdelegation", "", Ignored),
     ("target_session_attrs", "PGTARGETSESSIONATTRS", Only(&["any", "read-write", "primary"])),
     ("channel_binding", "PGCHANNELBINDING", Only(&["disable", "prefer"])),
     ("gssencmode", "PGGSSENCMODE", Only(&["disable", "prefer"])),
@@ -80,11 +81,20 @@ const KEYWORDS: &[(&str, &str, Support)] = &[
 pub(super) struct Parameters(BTreeMap<&'static str, String>);
 
 impl Parameters {
-    pub(super) fn of(url: &str) -> anyhow::Result<Self> {
+    /// Reads the keywords of `url`, with the environment as a fallback.
+    pub(super) fn parse(url: &str) -> anyhow::Result<Self> {
+        let mut parameters = Self::from_url(url)?;
+        parameters.add_environment_and_validate()?;
+        Ok(parameters)
+    }
+
+    /// Reads the keywords of the URL alone. A repeated keyword replaces its value, but `options` accumulate.
+    fn from_url(url: &str) -> anyhow::Result<Self> {
         let mut values = BTreeMap::<_, String>::new();
         for (key, value) in postgres_url::keywords(url)? {
             let (key, value) = canonical_keyword(&key, value);
             let Some(&(key, ..)) = KEYWORDS.iter().find(|(known, ..)| *known == key) else {
+                // The unknown key may be the rest of a password that contains `&`, and must then stay hidden.
                 let is_shown = without_password(url).contains(&format!("{key}="));
                 let name = if is_shown { key } else { "after its password; there, write & as %26" };
                 bail!("the URL has an unknown parameter {name}");
@@ -95,9 +105,16 @@ impl Parameters {
             }
         }
         values.retain(|_, value| !value.is_empty());
+        Ok(Self(values))
+    }
+
+    /// Takes missing keywords from their environment variables, and rejects unsupported values.
+    fn add_environment_and_validate(&mut self) -> anyhow::Result<()> {
+        let Self(values) = self;
         for &(key, variable, support) in KEYWORDS {
+            // An error names the source of the value.
             let name = if values.contains_key(key) { key } else { variable };
-            let Some(value) = values.remove(key).or_else(|| read(variable)) else { continue };
+            let Some(value) = values.remove(key).or_else(|| env_value(variable)) else { continue };
             match support {
                 Only([]) => bail!("{name} is not supported; remove it"),
                 Only(allowed) if !allowed.contains(&value.as_str()) => {
@@ -106,16 +123,20 @@ impl Parameters {
                 _ => _ = values.insert(key, value),
             }
         }
-        Ok(Self(values))
+        Ok(())
     }
 
     /// Returns the keywords that have no effect.
     pub(super) fn unused(&self) -> Vec<&'static str> {
-        let unused =
-            KEYWORDS.iter().filter(|(key, _, support)| matches!(support, Warned) && self.get(key).is_some());
-        let mut unused: Vec<_> = unused.map(|(key, ..)| *key).collect();
-        let verifies = self.tls().is_ok_and(|tls| tls.checks_certificate());
-        if self.get("sslrootcert").is_some() && !verifies {
+        let mut unused = Vec::new();
+        for &(key, _, support) in KEYWORDS {
+            if matches!(support, Ignored) && self.get(key).is_some() {
+                unused.push(key);
+            }
+        }
+
+        let checks_certificate = self.tls().is_ok_and(|tls| tls.checks_certificate());
+        if self.get("sslrootcert").is_some() && !checks_certificate {
             unused.push("sslrootcert");
         }
         unused
@@ -143,20 +164,24 @@ impl Parameters {
             names.is_empty() || addresses.is_empty() || names.len() == addresses.len(),
             "host and hostaddr must have the same number of values"
         );
-        let host = |at: usize| {
-            let port = match ports.get(at).or(ports.first()).map_or("", |port| port.trim()) {
+
+        let mut hosts = Vec::new();
+        for index in 0..count {
+            // A single port applies to all hosts.
+            let port = match ports.get(index).or(ports.first()).map_or("", |port| port.trim()) {
                 "" => DEFAULT_PORT,
                 port => port.parse().ok().filter(|port| *port > 0).context("a port must be 1 to 65535")?,
             };
-            let name = names.get(at).copied().unwrap_or_default();
-            let address = addresses.get(at).copied().unwrap_or_default();
-            self.options(name, &self.host(name, address, port)?, port)
-        };
-        (0..count).map(host).collect()
+            let name = names.get(index).copied().unwrap_or_default();
+            let address = addresses.get(index).copied().unwrap_or_default();
+            let target = self.connect_target(name, address, port)?;
+            hosts.push(self.connect_options(name, &target, port)?);
+        }
+        Ok(hosts)
     }
 
     /// Returns the name, the address or the socket folder to connect to.
-    fn host(&self, name: &str, address: &str, port: u16) -> anyhow::Result<String> {
+    fn connect_target(&self, name: &str, address: &str, port: u16) -> anyhow::Result<String> {
         if !address.is_empty() {
             ensure!(address.parse::<IpAddr>().is_ok(), "hostaddr must be an IP address");
             ensure!(
@@ -169,40 +194,49 @@ impl Parameters {
             !name.starts_with('@'),
             "abstract sockets are not supported; use the folder that contains the socket file"
         );
+        if !name.is_empty() {
+            return Ok(name.to_owned());
+        }
+
+        // Without a host, prefer a local socket to TCP.
         let has_socket = |folder: &&str| Path::new(&format!("{folder}/.s.PGSQL.{port}")).exists();
-        let local = || SOCKET_FOLDERS.into_iter().find(has_socket).unwrap_or("localhost");
-        Ok(if name.is_empty() { local() } else { name }.to_owned())
+        let local = SOCKET_FOLDERS.into_iter().find(has_socket).unwrap_or("localhost");
+        Ok(local.to_owned())
     }
 
-    fn options(&self, name: &str, host: &str, port: u16) -> anyhow::Result<PgConnectOptions> {
+    /// Builds the driver's options for one host. `name` is the value of the `host` keyword, which may be
+    /// empty, and `host` is the result of [`Self::connect_target`].
+    fn connect_options(&self, name: &str, host: &str, port: u16) -> anyhow::Result<PgConnectOptions> {
         let user = self.get("user").map_or_else(system_user, str::to_owned);
         let database = self.get("dbname").unwrap_or(&user);
+
         // In the password file, the default socket is called `localhost`.
-        let hosts = &[
-            if SOCKET_FOLDERS.contains(&host) {
-                "localhost"
-            } else if name.is_empty() {
-                host
-            } else {
-                name
-            },
-            host,
-        ];
-        let from_file = || Login { hosts, port, database, user: &user }.password(self.get("passfile"));
-        let password = self.get("password").map(str::to_owned).or_else(from_file);
-        let others = ["options", "statement-cache-capacity"];
+        let password_host = if SOCKET_FOLDERS.contains(&host) {
+            "localhost"
+        } else if name.is_empty() {
+            host
+        } else {
+            name
+        };
+        let login = Login { hosts: &[password_host, host], port, database, user: &user };
+        let password =
+            self.get("password").map(str::to_owned).or_else(|| login.find_password(self.get("passfile")));
+
+        // Pass the values to the driver as a URL with one host.
+        let forwarded_keys = ["options", "statement-cache-capacity"];
         let mut url = sqlx_core::Url::parse("postgres://")?;
         url.query_pairs_mut()
             .extend_pairs([("host", host), ("port", &port.to_string()), ("user", &user)])
             .append_pair("dbname", database)
             .extend_pairs(password.map(|password| ("password", password)))
-            .extend_pairs(others.into_iter().filter_map(|key| Some((key, self.get(key)?))));
+            .extend_pairs(forwarded_keys.into_iter().filter_map(|key| Some((key, self.get(key)?))));
         // Without a password, the driver searches the password file, too. Logging is disabled because it
         // would log malformed lines.
         let options = with_default(NoSubscriber::new(), || PgConnectOptions::from_url(&url))
             .map_err(|_| anyhow!("statement-cache-capacity must be a number"))?;
-        let name = self.get("application_name").or(self.get("fallback_application_name"));
-        let options = options.host(host).application_name(name.unwrap_or("last-ticket"));
+
+        let application_name = self.get("application_name").or(self.get("fallback_application_name"));
+        let options = options.host(host).application_name(application_name.unwrap_or("last-ticket"));
         self.tls()?.apply(options)
     }
 
@@ -231,15 +265,16 @@ fn canonical_keyword(key: &str, value: String) -> (&str, String) {
     }
 }
 
-/// An empty variable counts as not set.
-fn read(variable: &str) -> Option<String> {
+/// Reads an environment variable. An empty one counts as not set.
+fn env_value(variable: &str) -> Option<String> {
     env::var(variable).ok().filter(|value| !value.is_empty())
 }
 
+/// Returns the operating system's user name, which is the default role.
 fn system_user() -> String {
     match PgConnectOptions::new_without_pgpass().get_username() {
         // From an empty PGUSER.
-        "" => read("USER").unwrap_or_default(),
+        "" => env_value("USER").unwrap_or_default(),
         user => user.to_owned(),
     }
 }

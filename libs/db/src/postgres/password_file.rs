@@ -4,9 +4,11 @@
 //! The driver reads this file, too, but looks for the wrong host if the host is a socket folder or has a
 //! `hostaddr`.
 
-use std::{env, fs, iter::once, os::unix::fs::MetadataExt as _, path::PathBuf};
+use std::{env, fs, os::unix::fs::MetadataExt as _, path::PathBuf};
 
 use super::spelling;
+
+const ROOT_UID: u32 = 0;
 
 /// What a line of the file must match.
 pub(super) struct Login<'a> {
@@ -20,17 +22,19 @@ pub(super) struct Login<'a> {
 impl Login<'_> {
     /// Searches `file`, or else `~/.pgpass`. A line for the database `shop` also applies to `shop_inventory`,
     /// unless that has its own.
-    pub(super) fn password(&self, file: Option<&str>) -> Option<String> {
-        let lines: Vec<_> = read(file)?.lines().filter(|line| !line.starts_with('#')).map(fields).collect();
+    pub(super) fn find_password(&self, file: Option<&str>) -> Option<String> {
+        let contents = read_if_private(file)?;
+        let entries: Vec<_> =
+            contents.lines().filter(|line| !line.starts_with('#')).map(split_fields).collect();
+
         let port = self.port.to_string();
-        let clean = spelling::clean(self.database);
-        for database in once(self.database).chain(once(clean.as_str())).chain(spelling::prefixes(&clean)) {
+        let trimmed_name = spelling::trim_stray_characters(self.database);
+        let databases =
+            [self.database, trimmed_name.as_str()].into_iter().chain(spelling::prefixes(&trimmed_name));
+        for database in databases {
             for host in self.hosts {
-                let wanted = [*host, port.as_str(), database, self.user];
-                let matches = |line: &&Vec<String>| {
-                    line.iter().zip(wanted).all(|(field, wanted)| field == "*" || field == wanted)
-                };
-                if let Some(password) = lines.iter().filter(matches).find_map(|line| line.get(wanted.len())) {
+                let login = [*host, port.as_str(), database, self.user];
+                if let Some(password) = entries.iter().find_map(|entry| password_if_matches(entry, login)) {
                     return Some(password.clone());
                 }
             }
@@ -39,8 +43,19 @@ impl Login<'_> {
     }
 }
 
-fn read(file: Option<&str>) -> Option<String> {
-    let file = file.map(PathBuf::from).or_else(|| Some(env::home_dir()?.join(".pgpass")))?;
+/// Returns the password of an entry `host:port:database:user:password`, if its first four fields match
+/// `login`. A `*` matches anything.
+fn password_if_matches<'a>(entry: &'a [String], login: [&str; 4]) -> Option<&'a String> {
+    let is_match = entry.iter().zip(login).all(|(field, expected)| field == "*" || field == expected);
+    if is_match { entry.get(login.len()) } else { None }
+}
+
+/// Reads `file`, or else `~/.pgpass`. Returns `None` if it cannot be read, or if other users have access.
+fn read_if_private(file: Option<&str>) -> Option<String> {
+    let file = match file {
+        Some(file) => PathBuf::from(file),
+        None => env::home_dir()?.join(".pgpass"),
+    };
     let metadata = fs::metadata(&file).ok().filter(fs::Metadata::is_file)?;
     if !is_private(metadata.uid(), metadata.mode()) {
         tracing::warn!(
@@ -55,12 +70,12 @@ fn read(file: Option<&str>) -> Option<String> {
 /// Whether only the owner has access. Unlike in psql, a root-owned file may also be readable by its group,
 /// because that is how Kubernetes gives a secret to a pod that does not run as root.
 fn is_private(owner: u32, mode: u32) -> bool {
-    let forbidden = if owner == 0 { 0o037 } else { 0o077 };
-    mode & forbidden == 0
+    let forbidden_bits = if owner == ROOT_UID { 0o037 } else { 0o077 };
+    mode & forbidden_bits == 0
 }
 
 /// Splits a line at its colons. A backslash escapes the next character.
-fn fields(line: &str) -> Vec<String> {
+fn split_fields(line: &str) -> Vec<String> {
     let mut fields = Vec::new();
     let mut field = String::new();
     let mut characters = line.chars();
@@ -77,14 +92,16 @@ fn fields(line: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::is_private;
+    use super::{ROOT_UID, is_private};
+
+    const USER_UID: u32 = 1000;
 
     #[test]
     fn only_a_file_of_root_may_be_readable_by_its_group() {
-        assert!(is_private(1000, 0o600));
-        assert!(is_private(0, 0o440));
-        assert!(!is_private(1000, 0o640));
-        assert!(!is_private(0, 0o660));
-        assert!(!is_private(0, 0o644));
+        assert!(is_private(USER_UID, 0o600));
+        assert!(is_private(ROOT_UID, 0o440));
+        assert!(!is_private(USER_UID, 0o640));
+        assert!(!is_private(ROOT_UID, 0o660));
+        assert!(!is_private(ROOT_UID, 0o644));
     }
 }

@@ -11,10 +11,10 @@ use futures::future::BoxFuture;
 use sqlx::{AssertSqlSafe, Row as _};
 use sqlx_postgres::{PgConnectOptions, PgConnection};
 
-use crate::{migrate, primary::ServerId, slot::SOCKET_CHECK_EVERY};
+use crate::{migrate, primary::ServerId, slot::SOCKET_CHECK_INTERVAL};
 
 /// The settings for every session.
-pub(super) const ALWAYS: [(&str, &str); 10] = [
+pub(super) const REQUIRED: [(&str, &str); 10] = [
     // A statement that has waited for a lock must see the row as it is after the wait. The stricter levels
     // fail instead.
     ("default_transaction_isolation", "read committed"),
@@ -45,7 +45,7 @@ pub(super) const ALWAYS: [(&str, &str); 10] = [
 /// With large tables, PostgreSQL would replan some of a sale's statements on every execution, because a
 /// custom plan looks slightly cheaper. Planning takes ten times as long as executing them, so we force
 /// generic plans.
-pub(super) const PLANS: [(&str, &str); 3] =
+pub(super) const PLANNER: [(&str, &str); 3] =
     [("enable_seqscan", "off"), ("jit", "off"), ("plan_cache_mode", "force_generic_plan")];
 
 /// What a new session can do.
@@ -67,25 +67,31 @@ pub(super) enum SessionAccess {
 /// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. PostgreSQL
 ///   14 has that on Linux. Some other systems reject the setting.
 pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<SessionAccess> {
-    let names = ALWAYS.map(|(name, _)| format!("'{name}'")).join(", ");
-    let check_ms = SOCKET_CHECK_EVERY.as_millis();
-    // A pooler shares its sessions among clients, so this uses no prepared statement, and sets nothing behind
-    // one.
+    let names = REQUIRED.map(|(name, _)| format!("'{name}'")).join(", ");
+    let check_interval_ms = SOCKET_CHECK_INTERVAL.as_millis();
+    // A pooler shares its sessions among clients, so this uses no prepared statement, and sets nothing
+    // unless the required settings have arrived (`has_settings`).
     let sql = format!(
         "select has_settings, current_setting('transaction_read_only') = 'on', pg_postmaster_start_time(),
             (select count(set_config(name, case when name = 'transaction_timeout' then '0'
                                                 when setting = 'off' then 'on' else setting end, false))
              from pg_settings where has_settings and name in ('synchronous_commit', 'transaction_timeout')),
-            (select count(set_config(name, '{check_ms}', false)) from pg_settings
+            (select count(set_config(name, '{check_interval_ms}', false)) from pg_settings
              where has_settings and name = 'client_connection_check_interval' and version() like '%linux%')
          from (select bool_and(source = 'client') as has_settings from pg_settings where name in ({names})) as checked"
     );
     let row = sqlx::Executor::fetch_one(connection, AssertSqlSafe(sql)).await?;
-    Ok(match (row.try_get(0)?, row.try_get(1)?) {
-        (false, _) => SessionAccess::WithoutSettings,
-        (true, true) => SessionAccess::ReadOnly,
-        (true, false) => SessionAccess::Writable(row.try_get(2)?),
-    })
+
+    let has_settings: bool = row.try_get(0)?;
+    let is_read_only: bool = row.try_get(1)?;
+    if !has_settings {
+        return Ok(SessionAccess::WithoutSettings);
+    }
+    if is_read_only {
+        return Ok(SessionAccess::ReadOnly);
+    }
+    let server_started_at = row.try_get(2)?;
+    Ok(SessionAccess::Writable(server_started_at))
 }
 
 /// Checks whether both this session and a new one may write. `alter database` and `alter role` change only
@@ -107,8 +113,8 @@ pub(super) fn accepts_writes(connection: &mut PgConnection) -> BoxFuture<'_, sql
 /// Returns a primary's timeline, which is the prefix of its WAL file names, or `None` if the query fails.
 pub(super) async fn timeline(connection: &mut PgConnection) -> Option<u32> {
     const SQL: &str = "select left(pg_walfile_name(pg_current_wal_lsn()), 8)";
-    let digits: String = sqlx::query_scalar(SQL).fetch_one(connection).await.ok()?;
-    u32::from_str_radix(&digits, 16).ok()
+    let hex_digits: String = sqlx::query_scalar(SQL).fetch_one(connection).await.ok()?;
+    u32::from_str_radix(&hex_digits, 16).ok()
 }
 
 /// Returns the schema of the service's tables, as a value for `search_path`.
@@ -123,7 +129,8 @@ pub(super) async fn schema(connection: &mut PgConnection) -> anyhow::Result<Stri
              order by pg_table_is_visible(history.oid) desc, history.oid limit 1),
             current_schema(), 'public') end)
         from pg_settings where name = 'search_path'";
-    let schema: Option<String> = sqlx::query_scalar(SQL).bind(migrate::HISTORY).fetch_one(connection).await?;
+    let schema: Option<String> =
+        sqlx::query_scalar(SQL).bind(migrate::HISTORY_TABLE).fetch_one(connection).await?;
     schema.context("the search_path in the URL or PGOPTIONS has no schema that this role can use; create one")
 }
 
@@ -142,13 +149,16 @@ pub(super) async fn warn_if_not_durable(connection: &mut PgConnection) -> sqlx::
 }
 
 /// Returns the settings of the URL and of `PGOPTIONS` that the shop overrides.
-pub(super) fn replaced(options: &PgConnectOptions) -> Vec<&'static str> {
-    let given = options.get_options().unwrap_or_default().to_lowercase().replace('-', "_");
-    let mut names: Vec<_> = ALWAYS.iter().chain(&PLANS).map(|(name, _)| *name).collect();
+pub(super) fn overridden(options: &PgConnectOptions) -> Vec<&'static str> {
+    // Setting names are case-insensitive, and an option may spell `_` as `-`.
+    let user_options = options.get_options().unwrap_or_default().to_lowercase().replace('-', "_");
+    let mut names: Vec<_> = REQUIRED.iter().chain(&PLANNER).map(|(name, _)| *name).collect();
     names.extend(["transaction_timeout", "client_connection_check_interval"]);
-    names.retain(|name| given.contains(&format!("{}=", name.to_lowercase())));
+    names.retain(|name| user_options.contains(&format!("{}=", name.to_lowercase())));
+
     // PostgreSQL accepts any unambiguous prefix of off, false and no.
-    let is_off = ["of", "f", "n", "0"].iter().any(|off| given.contains(&format!("synchronous_commit={off}")));
+    let is_off =
+        ["of", "f", "n", "0"].iter().any(|off| user_options.contains(&format!("synchronous_commit={off}")));
     if is_off {
         names.push("synchronous_commit");
     }

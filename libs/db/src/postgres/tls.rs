@@ -9,20 +9,21 @@ use sqlx_postgres::{PgConnectOptions, PgSslMode};
 /// TLS options. Each certificate or key is either a file path or inline PEM.
 pub(super) struct Tls<'a> {
     mode: PgSslMode,
-    root: Option<&'a str>,
-    certificate: Option<&'a str>,
-    key: Option<&'a str>,
+    root_cert: Option<&'a str>,
+    client_cert: Option<&'a str>,
+    client_key: Option<&'a str>,
 }
 
 impl<'a> Tls<'a> {
+    /// Takes the values of `sslmode`, `sslrootcert`, `sslcert` and `sslkey`.
     pub(super) fn new(
         mode: Option<&str>,
-        root: Option<&'a str>,
-        certificate: Option<&'a str>,
-        key: Option<&'a str>,
+        root_cert: Option<&'a str>,
+        client_cert: Option<&'a str>,
+        client_key: Option<&'a str>,
     ) -> anyhow::Result<Self> {
         ensure!(
-            root != Some("system"),
+            root_cert != Some("system"),
             "sslrootcert=system is not supported; set it to the CA certificate file"
         );
         // Unlike in psql, a root certificate does not make `require` verify the server. Many servers use a
@@ -30,42 +31,51 @@ impl<'a> Tls<'a> {
         let Ok(mode) = mode.unwrap_or("prefer").parse() else {
             bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full");
         };
-        Ok(Self { mode, root, certificate, key })
+        Ok(Self { mode, root_cert, client_cert, client_key })
     }
 
+    /// Whether the server's certificate must be signed by a trusted CA.
     pub(super) fn checks_certificate(&self) -> bool {
         matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull)
     }
 
+    /// Whether the server's certificate must also match the host name.
     pub(super) fn checks_name(&self) -> bool {
         matches!(self.mode, PgSslMode::VerifyFull)
     }
 
+    /// Adds these TLS options to `options`. Fails if a file that the mode needs is missing.
     pub(super) fn apply(&self, mut options: PgConnectOptions) -> anyhow::Result<PgConnectOptions> {
         // Unix sockets do not use TLS.
         if options.get_host().starts_with('/') {
             return Ok(options.ssl_mode(PgSslMode::Disable));
         }
+
         if self.checks_certificate() {
-            let default = env::home_dir().unwrap_or_default().join(".postgresql/root.crt");
-            let root = self.root.or(default.to_str()).filter(|root| exists(root));
-            options = match root.context(
+            let default_file = env::home_dir().unwrap_or_default().join(".postgresql/root.crt");
+            let root_cert =
+                self.root_cert.or(default_file.to_str()).filter(|root_cert| is_available(root_cert));
+            let root_cert = root_cert.context(
                 "this sslmode verifies the server's certificate; set sslrootcert to the CA certificate file",
-            )? {
-                pem if is_pem(pem) => options.ssl_root_cert_from_pem(pem.into()),
-                file => options.ssl_root_cert(file),
+            )?;
+            options = if is_pem(root_cert) {
+                options.ssl_root_cert_from_pem(root_cert.into())
+            } else {
+                options.ssl_root_cert(root_cert)
             };
         }
-        if self.checks_certificate() || matches!(self.mode, PgSslMode::Require) {
-            ensure!(self.certificate.is_none_or(exists), "the sslcert file is missing");
-            ensure!(self.key.is_none_or(exists), "the sslkey file is missing");
+
+        let requires_tls = self.checks_certificate() || matches!(self.mode, PgSslMode::Require);
+        if requires_tls {
+            ensure!(self.client_cert.is_none_or(is_available), "the sslcert file is missing");
+            ensure!(self.client_key.is_none_or(is_available), "the sslkey file is missing");
         }
-        options = match self.certificate {
+        options = match self.client_cert {
             Some(pem) if is_pem(pem) => options.ssl_client_cert_from_pem(pem),
             Some(file) => options.ssl_client_cert(file),
             None => options,
         };
-        options = match self.key {
+        options = match self.client_key {
             Some(pem) if is_pem(pem) => options.ssl_client_key_from_pem(pem),
             Some(file) => options.ssl_client_key(file),
             None => options,
@@ -76,6 +86,7 @@ impl<'a> Tls<'a> {
 
 /// Returns advice for a certificate that psql accepts but the driver rejects with this message.
 pub(super) fn remedy(error: &str) -> Option<&'static str> {
+    /// A substring of the driver's message, and the advice for it.
     const REMEDIES: [(&str, &str); 3] = [
         (
             "UnsupportedCertVersion",
@@ -93,13 +104,14 @@ pub(super) fn remedy(error: &str) -> Option<&'static str> {
              sslmode=verify-ca",
         ),
     ];
-    REMEDIES.into_iter().find(|(cause, _)| error.contains(cause)).map(|(_, remedy)| remedy)
+    REMEDIES.into_iter().find(|(pattern, _)| error.contains(pattern)).map(|(_, remedy)| remedy)
 }
 
-fn exists(text: &str) -> bool {
-    is_pem(text) || Path::new(text).exists()
+/// Whether the value is inline PEM, or the path of an existing file.
+fn is_available(path_or_pem: &str) -> bool {
+    is_pem(path_or_pem) || Path::new(path_or_pem).exists()
 }
 
-fn is_pem(text: &str) -> bool {
-    text.trim_start().starts_with("-----BEGIN")
+fn is_pem(path_or_pem: &str) -> bool {
+    path_or_pem.trim_start().starts_with("-----BEGIN")
 }

@@ -9,9 +9,17 @@ use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt as _, path:
 use super::path::with_suffix;
 use crate::Proposal;
 
+/// The locks that one instance holds, by topic.
 pub(crate) struct FileLocks {
     database: PathBuf,
-    held: BTreeMap<&'static str, (i32, File)>,
+    held: BTreeMap<&'static str, HeldLock>,
+}
+
+/// A shared lock on a topic's file, and the value in that file.
+struct HeldLock {
+    value: i32,
+    /// Closing the file releases the lock.
+    _file: File,
 }
 
 impl FileLocks {
@@ -19,10 +27,13 @@ impl FileLocks {
         Self { database, held: BTreeMap::new() }
     }
 
+    /// Tries to lock `value` for `topic`, in place of any earlier value.
     pub(crate) fn propose(&mut self, topic: &'static str, value: i32) -> io::Result<Proposal> {
-        if self.held.get(topic).is_some_and(|(held, _)| *held == value) {
+        if self.held.get(topic).is_some_and(|lock| lock.value == value) {
             return Ok(Proposal::Accepted);
         }
+
+        // Release our own shared lock first, because it would block the exclusive one.
         self.held.remove(topic);
         let path = with_suffix(&self.database.canonicalize()?, &format!("-{topic}"));
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
@@ -30,14 +41,15 @@ impl FileLocks {
             file.write_all_at(&value.to_be_bytes(), 0)?;
             file.unlock()?;
         }
+
         // Read the value even after writing it: another process may have written between the two locks.
         file.try_lock_shared()?;
-        let mut stored = [0; 4];
+        let mut stored = [0; size_of::<i32>()];
         file.read_exact_at(&mut stored, 0)?;
         if stored != value.to_be_bytes() {
             return Ok(Proposal::Refused);
         }
-        self.held.insert(topic, (value, file));
+        self.held.insert(topic, HeldLock { value, _file: file });
         Ok(Proposal::Accepted)
     }
 }

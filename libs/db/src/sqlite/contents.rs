@@ -14,7 +14,7 @@ use super::path::uri_of;
 pub enum SqliteContents {
     /// This file is missing, or has no table.
     NoSchema(PathBuf),
-    /// The table in question is missing or empty.
+    /// The table given to [`SqliteContents::of`] is missing or empty.
     NoRows,
     /// That table has at least one row.
     Rows,
@@ -30,18 +30,22 @@ impl SqliteContents {
         if !path.try_exists()? {
             return Ok(Self::NoSchema(path));
         }
+
         let mut connection =
             SqliteConnectOptions::new().filename(uri_of(&path)).read_only(true).connect().await?;
-        let tables = sqlx::query_scalar("select name from sqlite_schema where type = 'table'");
-        let tables: Vec<String> = tables.fetch_all(&mut connection).await?;
-        let any_row = sqlx::query(AssertSqlSafe(format!("select 1 from {table} limit 1")));
+        let list_tables = sqlx::query_scalar("select name from sqlite_schema where type = 'table'");
+        let tables: Vec<String> = list_tables.fetch_all(&mut connection).await?;
+        let select_one_row = sqlx::query(AssertSqlSafe(format!("select 1 from {table} limit 1")));
         let has_table = tables.iter().any(|name| name == table);
-        let has_rows = has_table && any_row.fetch_optional(&mut connection).await?.is_some();
+        let has_rows = has_table && select_one_row.fetch_optional(&mut connection).await?.is_some();
         connection.close().await?;
-        Ok(match (tables.is_empty(), has_rows) {
-            (true, _) => Self::NoSchema(path),
-            (false, false) => Self::NoRows,
-            (false, true) => Self::Rows,
-        })
+
+        if tables.is_empty() {
+            Ok(Self::NoSchema(path))
+        } else if has_rows {
+            Ok(Self::Rows)
+        } else {
+            Ok(Self::NoRows)
+        }
     }
 }

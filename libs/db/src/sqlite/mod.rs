@@ -29,7 +29,7 @@ use tokio::time::timeout;
 
 pub(crate) use self::agreement::FileLocks;
 pub use self::contents::SqliteContents;
-use self::files::{FileId, Files, id_of};
+use self::files::{FileId, Files, file_id};
 pub use self::path::sqlite_url;
 use self::path::{has_unused_query, path_of, uri_of, with_suffix};
 use crate::{
@@ -43,10 +43,12 @@ use crate::{
 /// How long a statement waits for another process's write lock before it fails as busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a readiness check waits for the write lock after a failed write.
-const LOCK_PROBE_MAX: Duration = Duration::from_secs(1);
+const LOCK_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many rows a reader's thread may prefetch. Once the buffer is full, each consumed row wakes the thread.
 /// But a buffer of thousands was slower, because each value is allocated on that thread and freed on another.
-const ROWS_AHEAD: usize = 128;
+const PREFETCH_ROWS: usize = 128;
+/// The size of the write pool. SQLite allows one writer at a time.
+const WRITERS_MAX: u32 = 1;
 /// The size of the read pool. Each connection has its own thread.
 const READERS_MAX: u32 = 4;
 /// SQLite cannot open a file with a longer absolute path.
@@ -63,6 +65,7 @@ pub struct SqliteDb {
 }
 
 impl SqliteDb {
+    /// Implements [`crate::Db::connect`].
     pub(crate) async fn open(url: &str, migrator: &Migrator) -> anyhow::Result<Self> {
         let path = absolute_path_of(url)?;
         writability::check_permissions(&path)?;
@@ -72,6 +75,7 @@ impl SqliteDb {
         if let Some(parent) = path.parent() {
             std::fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
         }
+
         let options = SqliteConnectOptions::new()
             .filename(uri_of(&path))
             .journal_mode(SqliteJournalMode::Wal)
@@ -83,30 +87,33 @@ impl SqliteDb {
 
         let lock = lock_for_migration(&path).await?;
         // With foreign keys, dropping a table would search for references to each of its rows.
-        let mut migrating = options.clone().create_if_missing(true).foreign_keys(false).connect().await?;
-        let migrated = migrate::run(&mut migrating, migrator).await;
-        migrating.close().await?;
-        migrated?;
-        let shared = Shared::of(&path, &options).await?;
+        let mut connection = options.clone().create_if_missing(true).foreign_keys(false).connect().await?;
+        let migration_result = migrate::run(&mut connection, migrator).await;
+        connection.close().await?;
+        migration_result?;
+        let shared = Shared::get_or_create(&path, &options).await?;
         drop(lock);
 
         // Not `read_only`: such a connection cannot recover a log that a killed process left behind.
-        let reading = options.pragma("query_only", "on").row_buffer_size(ROWS_AHEAD);
-        let readers = Pool::local(reading, READERS_MAX, shared.files.clone());
+        let reader_options = options.pragma("query_only", "on").row_buffer_size(PREFETCH_ROWS);
+        let readers = Pool::for_sqlite(reader_options, READERS_MAX, shared.files.clone());
         Ok(Self { path, readers, shared: Mutex::new(Some(shared)) })
     }
 
     /// Adds "the disk is full" to a startup error where that is true. SQLite may only report "disk I/O
     /// error".
     pub(crate) fn explain(url: &str, error: anyhow::Error) -> anyhow::Error {
-        match absolute_path_of(url).map(|path| writability::check(&path, false)) {
-            Ok(Err(why)) if why.kind() == std::io::ErrorKind::StorageFull => {
+        let Ok(path) = absolute_path_of(url) else { return error };
+        let force_probe = false;
+        match writability::check_disk(&path, force_probe) {
+            Err(probe_error) if probe_error.kind() == std::io::ErrorKind::StorageFull => {
                 error.context("the disk is full")
             }
             _ => error,
         }
     }
 
+    /// Implements [`crate::Db::check`].
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
         let path = absolute_path_of(url)?;
         // Only a first start that was killed leaves a rollback journal, and a reader cannot open the file
@@ -114,11 +121,13 @@ impl SqliteDb {
         if !path.exists() || with_suffix(&path, "-journal").exists() {
             return Ok(());
         }
+
         let _lock = lock_for_migration(&path).await?;
         let mut connection =
             SqliteConnectOptions::new().filename(uri_of(&path)).read_only(true).connect().await?;
-        let history = sqlx::query("select 1 from sqlite_schema where name = $1").bind(migrate::HISTORY);
-        if history.fetch_optional(&mut connection).await?.is_some() {
+        let find_history =
+            sqlx::query("select 1 from sqlite_schema where name = $1").bind(migrate::HISTORY_TABLE);
+        if find_history.fetch_optional(&mut connection).await?.is_some() {
             migrate::missing(&mut connection, migrator).await?;
         }
         Ok(connection.close().await?)
@@ -134,35 +143,38 @@ impl SqliteDb {
     }
 
     /// Begins a transaction. A single statement joins a group commit instead.
-    pub(crate) async fn begin(&self, is_single: bool) -> sqlx::Result<SqliteTx> {
+    pub(crate) async fn begin(&self, is_single_statement: bool) -> sqlx::Result<SqliteTx> {
         let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?;
-        Ok(match is_single {
-            true => SqliteTx::Shared(writer),
-            false => {
-                SqliteTx::Own { work: writer.connection.begin("begin immediate").await?, has_failed: false }
-            }
-        })
+        if is_single_statement {
+            return Ok(SqliteTx::Shared(writer));
+        }
+        let work = writer.pool.begin("begin immediate").await?;
+        Ok(SqliteTx::Own { work, has_failed: false })
     }
 
     /// Checks that the file is in place and readable, and that its disk has free space. After a rejected
     /// write, also probes the write lock.
     pub(crate) async fn ping(&self) -> sqlx::Result<()> {
         crate::__read!(self, c => sqlx::query("select 1").execute(c).await)?;
-        let writer = self.writer().ok_or(sqlx::Error::PoolClosed)?.connection;
+
+        let write_pool = self.writer().ok_or(sqlx::Error::PoolClosed)?.pool;
         let path = self.path.clone();
-        let has_rejected_write = writer.has_rejected_write();
-        let checked =
-            tokio::task::spawn_blocking(move || writability::check(&path, has_rejected_write)).await;
-        checked
+        let has_rejected_write = write_pool.has_rejected_write();
+        tokio::task::spawn_blocking(move || writability::check_disk(&path, has_rejected_write))
+            .await
             .map_err(|_| sqlx::Error::WorkerCrashed)?
             .map_err(|error| cannot_write(format!("cannot write to the disk: {error}")))?;
+
         if has_rejected_write {
-            let probe =
-                timeout(LOCK_PROBE_MAX, async { writer.begin("begin immediate").await?.finish(false).await });
-            probe
+            let probe = async {
+                let transaction = write_pool.begin("begin immediate").await?;
+                let should_commit = false;
+                transaction.finish(should_commit).await
+            };
+            timeout(LOCK_PROBE_TIMEOUT, probe)
                 .await
                 .map_err(|_| timed_out("another process holds the write lock on the database file"))??;
-            writer.set_rejected_write(false);
+            write_pool.set_rejected_write(false);
         }
         Ok(())
     }
@@ -170,22 +182,23 @@ impl SqliteDb {
     /// Records a rejected write for all instances in this process.
     pub(crate) fn note_write_rejection(&self) {
         if let Some(writer) = self.writer() {
-            writer.connection.set_rejected_write(true);
+            writer.pool.set_rejected_write(true);
         }
     }
 
+    /// Closes this instance's readers. The last instance in the process also closes the shared connections.
     pub(crate) async fn close(&self) {
         self.readers.close().await;
         let Some(shared) = self.shared.lock().take() else { return };
-        let connection = shared.writer.connection.clone();
+        let write_pool = shared.writer.pool.clone();
         match Arc::into_inner(shared) {
-            Some(Shared { anchor, .. }) => {
-                connection.close().await;
-                _ = anchor.into_inner().close().await;
+            Some(Shared { wal_keeper, .. }) => {
+                write_pool.close().await;
+                _ = wal_keeper.into_inner().close().await;
             }
             // Other instances still use the writer, so only wait for the transactions already begun.
             None => {
-                if let Ok(pooled) = connection.acquire().await {
+                if let Ok(pooled) = write_pool.acquire().await {
                     pooled.end(true);
                 }
             }
@@ -197,6 +210,7 @@ impl SqliteDb {
     }
 }
 
+/// Returns the file that `url` names. Fails if it names none, or if the path is too long for SQLite.
 fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
     let path = path_of(url);
     ensure!(
@@ -204,10 +218,12 @@ fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
         "a SQLite database must be a file, as in sqlite://data/shop.db"
     );
     let path = std::path::absolute(path)?;
+
     // SQLite follows symbolic links.
-    let real = path.parent().and_then(|folder| Some(folder.canonicalize().ok()?.join(path.file_name()?)));
+    let real_path =
+        path.parent().and_then(|folder| Some(folder.canonicalize().ok()?.join(path.file_name()?)));
     ensure!(
-        real.as_ref().unwrap_or(&path).as_os_str().len() <= PATH_LEN_MAX,
+        real_path.as_ref().unwrap_or(&path).as_os_str().len() <= PATH_LEN_MAX,
         "SQLite cannot open a file whose absolute path is longer than {PATH_LEN_MAX} bytes; use another \
          folder"
     );
@@ -216,11 +232,11 @@ fn absolute_path_of(url: &str) -> anyhow::Result<PathBuf> {
 
 /// Takes the cross-process migration lock for `path`. Closing the returned file releases it.
 async fn lock_for_migration(path: &Path) -> anyhow::Result<std::fs::File> {
-    let name = with_suffix(path, ".migrate.lock");
+    let lock_path = with_suffix(path, ".migrate.lock");
     tokio::task::spawn_blocking(move || {
-        let file =
-            std::fs::File::create(&name).with_context(|| format!("cannot create {}", name.display()))?;
-        file.lock().with_context(|| format!("cannot lock {}", name.display()))?;
+        let file = std::fs::File::create(&lock_path)
+            .with_context(|| format!("cannot create {}", lock_path.display()))?;
+        file.lock().with_context(|| format!("cannot lock {}", lock_path.display()))?;
         Ok(file)
     })
     .await
@@ -233,34 +249,39 @@ struct Shared {
     writer: Writer,
     files: Arc<Files>,
     /// Stays open and unused, because SQLite deletes the WAL files when the last connection closes.
-    anchor: Mutex<SqliteConnection>,
+    wal_keeper: Mutex<SqliteConnection>,
 }
 
 impl Shared {
-    async fn of(path: &Path, options: &SqliteConnectOptions) -> anyhow::Result<Arc<Self>> {
+    /// Returns the state of the file at `path`, creating it if no other instance has the file open.
+    async fn get_or_create(path: &Path, options: &SqliteConnectOptions) -> anyhow::Result<Arc<Self>> {
         /// Keyed by device and inode, so that a deleted and recreated file gets a new entry.
-        static ALL: Mutex<BTreeMap<FileId, Weak<Shared>>> = Mutex::new(BTreeMap::new());
+        static REGISTRY: Mutex<BTreeMap<FileId, Weak<Shared>>> = Mutex::new(BTreeMap::new());
 
         let cannot_read = || format!("cannot read {}", path.display());
-        let mut anchor = options.connect().await?;
+        let mut wal_keeper = options.connect().await?;
         // The first read creates the WAL.
-        sqlx::query("select count(*) from sqlite_schema").execute(&mut anchor).await?;
-        let id = id_of(path).with_context(cannot_read)?;
+        sqlx::query("select count(*) from sqlite_schema").execute(&mut wal_keeper).await?;
+        let id = file_id(path).with_context(cannot_read)?;
+
         let existing = {
-            let mut all = ALL.lock();
-            all.retain(|_, shared| shared.strong_count() > 0);
-            match all.get(&id).and_then(Weak::upgrade) {
+            let mut registry = REGISTRY.lock();
+            registry.retain(|_, shared| shared.strong_count() > 0);
+            match registry.get(&id).and_then(Weak::upgrade) {
                 Some(existing) => existing,
                 None => {
-                    let files = Arc::new(Files::of(path).with_context(cannot_read)?);
-                    let writer = Writer::start(Pool::local(options.clone(), 1, files.clone()));
-                    let shared = Arc::new(Self { writer, files, anchor: Mutex::new(anchor) });
-                    all.insert(id, Arc::downgrade(&shared));
+                    let files = Arc::new(Files::record(path).with_context(cannot_read)?);
+                    let write_pool = Pool::for_sqlite(options.clone(), WRITERS_MAX, files.clone());
+                    let writer = Writer::start(write_pool);
+                    let shared = Arc::new(Self { writer, files, wal_keeper: Mutex::new(wal_keeper) });
+                    registry.insert(id, Arc::downgrade(&shared));
                     return Ok(shared);
                 }
             }
         };
-        anchor.close().await?;
+
+        // The existing state already has a connection that keeps the WAL.
+        wal_keeper.close().await?;
         Ok(existing)
     }
 }

@@ -11,30 +11,38 @@ use std::{
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
-const ENCODED: &str = "path=encoded";
-const NOT_PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
+/// The query that marks the path of a URL as percent-encoded.
+const ENCODED_MARKER: &str = "path=encoded";
+const BYTES_TO_ENCODE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// Returns the URL of the SQLite database in this file. The path can have any bytes.
 pub fn sqlite_url(file: &Path) -> String {
     match file.to_str() {
         Some(text) if !text.contains('?') && text == text.trim() => format!("sqlite://{text}"),
-        _ => format!("sqlite://{}?{ENCODED}", percent_encode(file.as_os_str().as_bytes(), NOT_PLAIN)),
+        _ => format!(
+            "sqlite://{}?{ENCODED_MARKER}",
+            percent_encode(file.as_os_str().as_bytes(), BYTES_TO_ENCODE)
+        ),
     }
 }
 
-/// `sqlite://a/b.db?mode=rwc` → `a/b.db`.
+/// Returns the path in a URL: `a/b.db` for `sqlite://a/b.db?mode=rwc`.
 pub(super) fn path_of(url: &str) -> PathBuf {
     let rest = url.strip_prefix("sqlite:").unwrap_or(url);
     let rest = rest.strip_prefix("//").unwrap_or(rest);
-    match rest.split_once('?').unwrap_or((rest, "")) {
-        (path, ENCODED) => OsString::from_vec(percent_decode_str(path).collect()).into(),
-        (path, _) => path.into(),
+    let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
+    if query == ENCODED_MARKER {
+        let bytes = percent_decode_str(path).collect();
+        OsString::from_vec(bytes).into()
+    } else {
+        path.into()
     }
 }
 
-/// Whether the URL has query parameters that will be ignored.
+/// Whether the URL has query parameters that will be ignored. `mode=rwc` (read, write, create) does not
+/// count, because a database is opened that way anyway.
 pub(super) fn has_unused_query(url: &str) -> bool {
-    url.split_once('?').is_some_and(|(_, query)| !["", "mode=rwc", ENCODED].contains(&query))
+    url.split_once('?').is_some_and(|(_, query)| !["", "mode=rwc", ENCODED_MARKER].contains(&query))
 }
 
 /// Returns the `file:` URI to give SQLite. A plain path would be misread if it began with `file:`, and sqlx

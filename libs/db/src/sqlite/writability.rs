@@ -10,10 +10,10 @@ use rustix::{fs::Access, io::Errno};
 
 use super::path::with_suffix;
 
-/// With this much free space, the probe is skipped unless a write was rejected.
-const AMPLE_FREE_BYTES: u64 = 16 << 20;
+/// With this much free space, the probe is skipped unless the caller forces it.
+const AMPLE_FREE_BYTES: u64 = 16 * 1024 * 1024;
 /// The probe's size in bytes: more than a purchase adds to one database's WAL.
-const PROBE_LEN: usize = 256 << 10;
+const PROBE_LEN: usize = 256 * 1024;
 
 /// Fails if this user cannot write one of the database's files. SQLite would open it read-only, and reject
 /// every write later.
@@ -28,17 +28,20 @@ pub(super) fn check_permissions(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails if the disk that holds `file` cannot take another write.
-pub(super) fn check(file: &Path, has_rejected_write: bool) -> io::Result<()> {
+/// Fails if the disk that holds `file` cannot take another write. Set `force_probe` after a rejected write,
+/// when the reported free space cannot be trusted.
+pub(super) fn check_disk(file: &Path, force_probe: bool) -> io::Result<()> {
     let folder = file.parent().unwrap_or(file);
     let has_ample_space = rustix::fs::statvfs(folder).is_ok_and(|disk| {
-        !disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY)
-            && disk.f_bavail.saturating_mul(disk.f_frsize) >= AMPLE_FREE_BYTES
+        let is_read_only = disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY);
+        let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+        !is_read_only && free_bytes >= AMPLE_FREE_BYTES
     });
-    if has_ample_space && !has_rejected_write {
+    if has_ample_space && !force_probe {
         return Ok(());
     }
+
     // Write to an anonymous file at the offset where the WAL would grow, to hit any file size limit.
-    let log_len = with_suffix(file, "-wal").metadata().map_or(0, |log| log.len());
-    tempfile::tempfile_in(folder)?.write_all_at(&vec![1; PROBE_LEN], log_len)
+    let wal_len = with_suffix(file, "-wal").metadata().map_or(0, |wal| wal.len());
+    tempfile::tempfile_in(folder)?.write_all_at(&vec![1; PROBE_LEN], wal_len)
 }
