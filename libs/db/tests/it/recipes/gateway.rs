@@ -16,6 +16,7 @@ pub(super) enum Behavior {
     Rejects,
     /// A 400 error. Most of these also occur before the key lookup.
     FindsInvalid,
+    /// The call is handled normally, but the caller gets a timeout.
     LosesReply,
     #[default]
     Works,
@@ -23,6 +24,7 @@ pub(super) enum Behavior {
     IsSlow,
     /// A declined card, or a rejected refund.
     Refuses,
+    /// Returns 500, and does nothing.
     FailsWithoutEffect,
     /// Returns 500, and completes the work later.
     FailsAndCompletes,
@@ -46,31 +48,44 @@ pub(super) enum Reply {
     Done(String),
     CardDeclined,
     RefundRefused,
+    /// The key was first used for a different call.
     OtherParameters,
+    /// The first call with this key is still running.
     KeyInUse,
+    /// An error such as 429 or 401.
     Rejected,
+    /// A 400 error.
     Invalid,
     ServerError,
     Timeout,
 }
 
-/// A notification to the shop. The first field is the purchase id, which the shop sent as metadata.
+/// A notification to the shop. `purchase` is the purchase id, which the shop sent as metadata.
 #[derive(Clone, Debug)]
 pub(super) enum Webhook {
-    Charged(String, String),
-    RefundFailed(String),
+    Charged { purchase: String, charge_id: String },
+    RefundFailed { purchase: String },
 }
 
+#[derive(Clone)]
 pub(super) struct Charge {
     pub(super) id: String,
     pub(super) purchase: String,
     pub(super) is_refunded: bool,
 }
 
-struct Key {
+/// What the gateway stores for an idempotency key: its first call, and the reply to replay.
+struct KeyRecord {
     call: Call,
     reply: Reply,
     age_minutes: u32,
+}
+
+/// A call that takes effect only at [`Gateway::finish_work`].
+struct UnfinishedCall {
+    key: String,
+    purchase: String,
+    call: Call,
 }
 
 #[derive(Default)]
@@ -80,12 +95,12 @@ pub(super) struct Gateway {
     pub(super) charges: Vec<Charge>,
     /// The webhooks that the shop has not acknowledged yet.
     pub(super) webhooks: VecDeque<Webhook>,
-    keys: BTreeMap<String, Key>,
-    /// The calls that complete later, each with its key and purchase id.
-    unfinished: Vec<(String, String, Call)>,
+    keys: BTreeMap<String, KeyRecord>,
+    unfinished: Vec<UnfinishedCall>,
 }
 
 impl Gateway {
+    /// Handles a call with the idempotency key `key`, for the purchase with the id `purchase`.
     pub(super) fn call(&mut self, key: &str, purchase: &str, call: Call) -> Reply {
         let behavior = std::mem::take(&mut self.next);
         let reply = match (behavior, self.keys.get(key)) {
@@ -93,14 +108,14 @@ impl Gateway {
             (Behavior::Rejects, _) => Reply::Rejected,
             (Behavior::FindsInvalid, _) => Reply::Invalid,
             _ if call.is_invalid() => Reply::Invalid,
-            (_, Some(known)) if known.call != call => Reply::OtherParameters,
-            (_, Some(known)) => known.reply.clone(),
-            (_, None) => self.begin(behavior, key, purchase, call),
+            (_, Some(record)) if record.call != call => Reply::OtherParameters,
+            (_, Some(record)) => record.reply.clone(),
+            (_, None) => self.handle_new_key(behavior, key, purchase, call),
         };
         if matches!(behavior, Behavior::LosesReply | Behavior::IsSlow) { Reply::Timeout } else { reply }
     }
 
-    fn begin(&mut self, behavior: Behavior, key: &str, purchase: &str, call: Call) -> Reply {
+    fn handle_new_key(&mut self, behavior: Behavior, key: &str, purchase: &str, call: Call) -> Reply {
         let reply = match (behavior, &call) {
             (Behavior::IsSlow, _) => Reply::KeyInUse,
             (Behavior::Refuses, Call::Charge { .. }) => Reply::CardDeclined,
@@ -109,9 +124,13 @@ impl Gateway {
             _ => self.execute(purchase, &call),
         };
         if matches!(behavior, Behavior::IsSlow | Behavior::FailsAndCompletes) {
-            self.unfinished.push((key.into(), purchase.into(), call.clone()));
+            self.unfinished.push(UnfinishedCall {
+                key: key.into(),
+                purchase: purchase.into(),
+                call: call.clone(),
+            });
         }
-        self.keys.insert(key.into(), Key { call, reply: reply.clone(), age_minutes: 0 });
+        self.keys.insert(key.into(), KeyRecord { call, reply: reply.clone(), age_minutes: 0 });
         reply
     }
 
@@ -121,11 +140,12 @@ impl Gateway {
             Call::Charge { .. } => {
                 let id = format!("charge-{}", self.charges.len());
                 self.charges.push(Charge { id: id.clone(), purchase: purchase.into(), is_refunded: false });
-                self.webhooks.push_back(Webhook::Charged(purchase.into(), id.clone()));
+                self.webhooks
+                    .push_back(Webhook::Charged { purchase: purchase.into(), charge_id: id.clone() });
                 Reply::Done(id)
             }
             Call::Refund { charge_id } => {
-                match self.charges.iter_mut().find(|it| it.id == *charge_id && !it.is_refunded) {
+                match self.charges.iter_mut().find(|charge| charge.id == *charge_id && !charge.is_refunded) {
                     Some(charge) => charge.is_refunded = true,
                     None => return Reply::RefundRefused,
                 }
@@ -136,10 +156,12 @@ impl Gateway {
 
     /// Completes the unfinished calls. A key that returned 500 keeps replaying that 500.
     pub(super) fn finish_work(&mut self) {
-        for (key, purchase, call) in std::mem::take(&mut self.unfinished) {
+        for UnfinishedCall { key, purchase, call } in std::mem::take(&mut self.unfinished) {
             let reply = self.execute(&purchase, &call);
-            if let Some(key) = self.keys.get_mut(&key).filter(|key| key.reply == Reply::KeyInUse) {
-                key.reply = reply;
+            if let Some(record) = self.keys.get_mut(&key)
+                && record.reply == Reply::KeyInUse
+            {
+                record.reply = reply;
             }
         }
     }
@@ -148,13 +170,16 @@ impl Gateway {
     pub(super) fn fail_refunds(&mut self) {
         for charge in self.charges.iter_mut().filter(|charge| charge.is_refunded) {
             charge.is_refunded = false;
-            self.webhooks.push_back(Webhook::RefundFailed(charge.purchase.clone()));
+            self.webhooks.push_back(Webhook::RefundFailed { purchase: charge.purchase.clone() });
         }
     }
 
-    pub(super) fn pass(&mut self, minutes: u32) {
-        self.keys.values_mut().for_each(|key| key.age_minutes += minutes);
-        self.keys.retain(|_, key| key.age_minutes < KEY_LIFETIME_MINUTES);
+    /// Ages all keys, and forgets those that expire.
+    pub(super) fn advance_time(&mut self, minutes: u32) {
+        for record in self.keys.values_mut() {
+            record.age_minutes += minutes;
+        }
+        self.keys.retain(|_, record| record.age_minutes < KEY_LIFETIME_MINUTES);
     }
 
     pub(super) fn charges_of(&self, purchase: &str) -> Vec<&Charge> {
@@ -162,7 +187,7 @@ impl Gateway {
     }
 
     /// Returns how many charges of this purchase are not refunded.
-    pub(super) fn kept(&self, purchase: &str) -> usize {
+    pub(super) fn unrefunded_charges(&self, purchase: &str) -> usize {
         self.charges_of(purchase).iter().filter(|charge| !charge.is_refunded).count()
     }
 }
@@ -175,7 +200,7 @@ fn a_key_keeps_its_parameters_and_its_first_answer_for_a_day() {
     let charge = |card: &str| Call::Charge { card: card.into(), amount: "100".into() };
     // Each row has three replies (the first, an immediate retry's, and a retry's after the work finishes),
     // and the number of charges by then.
-    for (behavior, replies, charges) in [
+    let cases = [
         (Works, [done(0), done(0), done(0)], 1),
         (Unreachable, [Timeout, done(0), done(0)], 1),
         (Rejects, [Rejected, done(0), done(0)], 1),
@@ -185,14 +210,19 @@ fn a_key_keeps_its_parameters_and_its_first_answer_for_a_day() {
         (Refuses, [CardDeclined, CardDeclined, CardDeclined], 0),
         (FailsWithoutEffect, [ServerError, ServerError, ServerError], 0),
         (FailsAndCompletes, [ServerError, ServerError, ServerError], 1),
-    ] {
+    ];
+    for (behavior, replies, charges) in cases {
         let mut gateway = Gateway { next: behavior, ..Gateway::default() };
-        let [first, second] = [(); 2].map(|()| gateway.call("key", "id", charge("visa")));
+        let first = gateway.call("key", "id", charge("visa"));
+        let second = gateway.call("key", "id", charge("visa"));
         gateway.finish_work();
-        gateway.pass(KEY_LIFETIME_MINUTES - 1);
-        assert_eq!([first, second, gateway.call("key", "id", charge("visa"))], replies, "{behavior:?}");
+        gateway.advance_time(KEY_LIFETIME_MINUTES - 1);
+        let third = gateway.call("key", "id", charge("visa"));
+        assert_eq!([first, second, third], replies, "{behavior:?}");
         assert_eq!(gateway.call("key", "id", charge("amex")), OtherParameters, "{behavior:?}");
-        gateway.pass(1);
+
+        // Once the key has expired, the same call creates a new charge.
+        gateway.advance_time(1);
         assert_eq!(gateway.call("key", "id", charge("visa")), done(charges), "{behavior:?}");
     }
 }

@@ -25,6 +25,7 @@ use pages::Recipes;
 use scenarios::{SCENARIOS, Scenario};
 use shop::Technique;
 
+/// A correct sale that does not increment the version. Snippets must also be correct when they race with it.
 const WITHOUT_VERSION: &str =
     "update event set available = available - 1 where event_id = $event_id and available >= 1";
 
@@ -37,18 +38,22 @@ async fn the_invariants_hold_when_any_two_recipes_run_concurrently() {
     if testkit::postgres().await.is_none() {
         return;
     }
-    let verify = async |(number, scenario): (usize, &Scenario)| {
+    let verify = async |(index, scenario): (usize, &Scenario)| {
         let db = testkit::postgres().await.expect("another database");
-        let (mut harness, recipes) = (Harness::new(&db).await, pages::recipes());
+        let mut harness = Harness::new(&db).await;
+        let recipes = pages::recipes();
         tables::create_tables(&mut harness, &recipes).await;
         let pairs = scenario.technique_pairs();
-        let sample = number % pairs.len();
-        let mut tried = 0;
-        for &techniques in if thorough::enabled!() { &pairs[..] } else { &pairs[sample..=sample] } {
+        let sample = index % pairs.len();
+        let selected_pairs = if thorough::enabled!() { &pairs[..] } else { &pairs[sample..=sample] };
+
+        let mut run_count = 0;
+        for &techniques in selected_pairs {
             let result = scenario.verify(&mut harness, &recipes, techniques).await;
-            tried += result.unwrap_or_else(|why| panic!("{}, with {techniques:?}: {why}", scenario.name));
+            run_count +=
+                result.unwrap_or_else(|error| panic!("{}, with {techniques:?}: {error}", scenario.name));
         }
-        println!("{}: {tried} orders", scenario.name);
+        println!("{}: {run_count} orders", scenario.name);
     };
     futures::stream::iter(SCENARIOS.iter().enumerate()).for_each_concurrent(SCENARIOS_AT_ONCE, &verify).await;
 }
@@ -57,7 +62,8 @@ async fn the_invariants_hold_when_any_two_recipes_run_concurrently() {
 #[tokio::test]
 async fn the_job_recovers_from_a_crash_at_any_step() {
     let Some(db) = testkit::postgres().await else { return };
-    let (mut harness, recipes) = (Harness::new(&db).await, pages::recipes());
+    let mut harness = Harness::new(&db).await;
+    let recipes = pages::recipes();
     tables::create_tables(&mut harness, &recipes).await;
     let crashes = scenarios::crash_at_each_step(&mut harness, &recipes).await.unwrap();
     assert!(crashes > 30, "{crashes}");
@@ -71,11 +77,15 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
     use Technique::*;
     let Some(db) = testkit::postgres().await else { return };
     let mut harness = Harness::new(&db).await;
-    let (relative, absolute) = ("available = available", "available = $available_read");
-    let (version, rising) = (", version = version + 1", "by ascending event_id");
+    let relative = "available = available";
+    let absolute = "available = $available_read";
+    let version = ", version = version + 1";
+    let lock_order = "by ascending event_id";
     let free_seats = "seat from free_seat where event_id = $event_id order by seat limit $quantity";
     let counted_seat = "count(*) + 1 as seat from ticket where event_id = $event_id";
     let plain = [Plain; 2];
+
+    // Columns: block, rule, replacement, scenario, techniques, expected error.
     #[rustfmt::skip]
     let mutations = [
         ("tables", "purchase,\n  primary key (event_id, seat),", "purchase,", "a careless sale", plain, "oversold"),
@@ -88,7 +98,7 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
         ("take", " and $quantity between 1 and available", "", "the last seat", plain, "check constraint"),
         ("take", "$quantity between 1 and available", "available >= $quantity", "a cart of nothing", plain, "has the tickets"),
         ("take", " and status = 'new'", "", "a double click", plain, "has the tickets"),
-        ("take", rising, "", "opposite carts", plain, "deadlock"),
+        ("take", lock_order, "", "opposite carts", plain, "deadlock"),
         ("take", version, "", "two seats", [Plain, Version], "outdated"),
         ("take", free_seats, counted_seat, "a seat in the middle comes back", plain, "no answer"),
         ("take", "seat = $seat", "false", "two seats", plain, "free seats"),
@@ -98,7 +108,7 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
         ("invalid", " and status = 'reserved'", "", "an unknown card, twice", plain, "counter"),
         ("cancel", " and status = 'paid'", "", "two cancellations", plain, "counter"),
         ("cancel", relative, absolute, "a cancellation beside a purchase", plain, "counter"),
-        ("cancel", rising, "", "a cancellation beside a purchase", plain, "deadlock"),
+        ("cancel", lock_order, "", "a cancellation beside a purchase", plain, "deadlock"),
         ("cancel", version, "", "a cancellation beside a purchase", [Plain, Version], "outdated"),
         ("cancel", "seat from ticket where", "seat from ticket where false and", "two cancellations", plain, "free seats"),
         ("row", " for update", "", "two seats", [Plain, RowLock], "outdated"),
@@ -110,41 +120,47 @@ async fn the_shop_fails_without_any_one_of_its_rules() {
         ("token-write", relative, absolute, "two seats", [Plain, TokenFirst], "counter"),
         ("token-write", " and fencing_token = $token", "", "two seats", [TokenFirst; 2], "outdated"),
     ];
-    let mut findings = Vec::new();
-    for (block, rule, instead, scenario, techniques, finding) in mutations {
-        let recipes = mutated(block, rule, instead);
+    let mut failures = Vec::new();
+    for (block, rule, replacement, scenario, techniques, expected) in mutations {
+        let recipes = mutated(block, rule, replacement);
         tables::create_tables(&mut harness, &recipes).await;
         let result = Scenario::named(scenario).verify(&mut harness, &recipes, techniques).await;
-        if !result.as_ref().is_err_and(|why| why.contains(finding)) {
-            findings.push(format!("{block} without `{rule}`: {result:?}"));
+        if !result.as_ref().is_err_and(|error| error.contains(expected)) {
+            failures.push(format!("{block} without `{rule}`: {result:?}"));
         }
     }
-    assert!(findings.is_empty(), "{}", findings.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// Returns the manual's blocks with one rule replaced.
-fn mutated(block: &str, rule: &str, instead: &str) -> Recipes {
+fn mutated(block: &str, rule: &str, replacement: &str) -> Recipes {
     let mut recipes = pages::recipes();
     assert_eq!(recipes[block].matches(rule).count(), 1, "{block}: {rule}");
-    recipes.insert(block.into(), recipes[block].replace(rule, instead));
+    recipes.insert(block.into(), recipes[block].replace(rule, replacement));
     recipes
 }
 
 #[tokio::test]
 async fn each_purchase_ends_with_tickets_or_no_net_charge_or_a_manual_review() {
     let Some(db) = testkit::postgres().await else { return };
-    let (mut harness, recipes) = (Harness::new(&db).await, pages::recipes());
+    let mut harness = Harness::new(&db).await;
+    let recipes = pages::recipes();
     tables::create_tables(&mut harness, &recipes).await;
-    tables::watch_statuses(&mut harness).await;
+    tables::enforce_status_transitions(&mut harness).await;
+
+    // The fixed cases.
     for (name, events, status) in CASES {
         let result = money::verify(&mut harness, &recipes, AfterError::ChangesNothing, events).await;
         assert_eq!(result, Ok(vec![status.to_string()]), "{name}");
     }
+
+    // Random sequences of events.
     let mut statuses = BTreeSet::new();
-    for seed in 0..if thorough::enabled!() { 200 } else { 4 } {
+    let seed_count = if thorough::enabled!() { 200 } else { 4 };
+    for seed in 0..seed_count {
         let events = money::generate(seed);
         let result = money::verify(&mut harness, &recipes, AfterError::ChangesNothing, &events).await;
-        statuses.extend(result.unwrap_or_else(|why| panic!("seed {seed}: {why}, after {events:#?}")));
+        statuses.extend(result.unwrap_or_else(|error| panic!("seed {seed}: {error}, after {events:#?}")));
     }
     if thorough::enabled!() {
         let all = "cancelled cancelled* closed declined manual_refund* new paid refunded refused reserved \
@@ -160,21 +176,24 @@ async fn the_money_is_wrong_without_any_one_of_its_rules() {
     let Some(db) = testkit::postgres().await else { return };
     let mut harness = Harness::new(&db).await;
     tables::create_tables(&mut harness, &pages::recipes()).await;
-    let (in_time, new_hour) = (" and now() < retry_until", ", retry_until = now() + interval '1 hour'");
+    let deadline_check = " and now() < retry_until";
+    let deadline_reset = ", retry_until = now() + interval '1 hour'";
     let keeps_first = "do nothing";
     let overwrites = |column: &str| format!("(buyer, purchase_key) do update set {column} = ${column}");
+
+    // Columns: block, rule, replacement, case, expected result.
     #[rustfmt::skip]
     let mutations: [(_, _, &str, _, _); _] = [
         ("save", keeps_first, &overwrites("card"), "a retry with another card", "reserved"),
         ("save", keeps_first, &overwrites("amount"), "a retry with another card", "reserved"),
-        ("pay", in_time, "", "a forgotten key", "2 charges"),
+        ("pay", deadline_check, "", "a forgotten key", "2 charges"),
         ("pay", "tries + 1", "1", "a 400 after a lost reply", "card that was charged"),
         ("rejected", "tries - 1", "tries", "an unknown card", "reserved"),
         ("rejected", "tries - 1", "0", "a late 400", "card that was charged"),
         ("invalid", " and tries = 0", "", "a 400 beside a paused try", "card that was charged"),
         ("take", "'1 hour'", "'25 hours'", "a forgotten key", "2 charges"),
-        ("cancel", new_hour, "", "a late cancellation", "cancelled*"),
-        ("refund", in_time, "", "a refund that is in the list", "refunded"),
+        ("cancel", deadline_reset, "", "a late cancellation", "cancelled*"),
+        ("refund", deadline_check, "", "a refund that is in the list", "refunded"),
         ("refund", " and status = 'cancelled';", ";", "a refund fails before it is saved", "1 kept"),
         ("job", "'reserved', ", "", "an error that is not saved", "reserved"),
         ("job", ", 'cancelled'", "", "a late cancellation", "cancelled"),
@@ -189,37 +208,44 @@ async fn the_money_is_wrong_without_any_one_of_its_rules() {
         ("list", "'reserved', ", "", "a charge that fails for good", "is reserved"),
         ("list", ", 'cancelled'", "", "a refused refund", "1 kept"),
     ];
-    let mut wrong_shops = Vec::from(mutations.map(|(block, rule, instead, case, finding)| {
-        (mutated(block, rule, instead), AfterError::ChangesNothing, case, finding)
+    let mut mutants = Vec::from(mutations.map(|(block, rule, replacement, case, expected)| {
+        (mutated(block, rule, replacement), AfterError::ChangesNothing, case, expected)
     }));
+
+    // These two mutants keep the SQL, but handle gateway errors wrongly.
     for case in ["a retry while the key is in use", "an error that is not saved"] {
-        wrong_shops.push((pages::recipes(), AfterError::Declines, case, "declined"));
+        mutants.push((pages::recipes(), AfterError::Declines, case, "declined"));
     }
-    for (row, (recipes, after_error, case, finding)) in wrong_shops.into_iter().enumerate() {
+
+    for (row, (recipes, after_error, case, expected)) in mutants.into_iter().enumerate() {
         let (_, events, status) = CASES.iter().find(|(name, ..)| *name == case).expect(case);
         let result = money::verify(&mut harness, &recipes, after_error, events).await;
-        let found = result.map_or_else(|why| why, |statuses| statuses.concat());
-        assert_ne!(found, *status, "row {row}, {case}: {found}");
-        assert!(found.contains(finding), "row {row}, {case}: {found}");
+        let actual = match result {
+            Ok(statuses) => statuses.concat(),
+            Err(error) => error,
+        };
+        assert_ne!(actual, *status, "row {row}, {case}: {actual}");
+        assert!(actual.contains(expected), "row {row}, {case}: {actual}");
     }
 }
 
 #[tokio::test]
 async fn each_pair_of_snippets_sells_each_seat_once() {
     let Some(db) = testkit::postgres().await else { return };
-    let (mut harness, snippets) = (Harness::new(&db).await, pages::snippets());
+    let mut harness = Harness::new(&db).await;
+    let snippets = pages::snippets();
     assert!(snippets.len() >= 3, "{snippets:#?}");
-    let mut findings = Vec::new();
+    let mut failures = Vec::new();
     for (sql, files) in &snippets {
         for other in snippets.keys().map(String::as_str).chain([WITHOUT_VERSION]) {
             if sql.contains("coupon") == other.contains("coupon")
-                && let Err(why) = snippet::verify(&mut harness, [sql, other]).await
+                && let Err(error) = snippet::verify(&mut harness, [sql, other]).await
             {
-                findings.push(format!("{files:?}\n{sql}\nbeside {other}\n{why}"));
+                failures.push(format!("{files:?}\n{sql}\nbeside {other}\n{error}"));
             }
         }
     }
-    assert!(findings.is_empty(), "{}", findings.join("\n\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
 #[tokio::test]
@@ -230,17 +256,19 @@ async fn the_race_of_the_readme_oversells_and_the_short_answer_does_not() {
     let short = format!("{}{}", recipes["short-constraints"], recipes["short-sale"]);
     let without_condition = short.replace(" and available >= 1", "");
     let without_check = |sql: &str| sql.replace("available >= 0", "true");
-    for (sql, finding) in [
+    // Columns: the SQL, and a substring of its expected failure, if any.
+    let cases = [
         (&short, None),
         (&without_condition, None),
         (&without_check(&short), None),
         (&without_check(&without_condition), Some("one seat: too many")),
         (&short.replace("unique ", ""), Some("sent twice: too many")),
         (&recipes["race"], Some("one seat: too many")),
-    ] {
-        match (snippet::verify(&mut harness, [sql, sql]).await, finding) {
+    ];
+    for (sql, expected) in cases {
+        match (snippet::verify(&mut harness, [sql, sql]).await, expected) {
             (Ok(()), None) => {}
-            (Err(why), Some(finding)) if why.contains(finding) => {}
+            (Err(error), Some(expected)) if error.contains(expected) => {}
             other => panic!("{sql}: {other:?}"),
         }
     }
@@ -257,16 +285,20 @@ async fn generated_writes_get_the_right_verdict() {
     let conditions =
         ["event_id = $event_id", "available >= 1", "version = $version_read", "fencing_token <= $token"];
     for old_value in ["available", "$available_read"] {
-        for chosen in 0..16 {
-            let has = [0, 1, 2, 3].map(|bit| chosen >> bit & 1 == 1);
+        // Each bit of the mask selects one condition.
+        for mask in 0..(1 << conditions.len()) {
+            let selected = [0, 1, 2, 3].map(|bit| mask & (1 << bit) != 0);
             let mut sql = format!(
                 "update event set available = {old_value} - 1, version = version + 1, fencing_token = $token \
                  where true"
             );
-            sql.extend(
-                conditions.iter().zip(has).filter(|(_, has)| *has).map(|(part, _)| format!(" and {part}")),
-            );
-            let [has_id, has_stock, has_version, _] = has;
+            for (condition, is_selected) in conditions.iter().zip(selected) {
+                if is_selected {
+                    sql += &format!(" and {condition}");
+                }
+            }
+
+            let [has_id, has_stock, has_version, _] = selected;
             let is_relative = has_stock && old_value == "available";
             for (other, is_right) in [(&*sql, has_version || is_relative), (WITHOUT_VERSION, is_relative)] {
                 let verdict = snippet::verify(&mut harness, [&sql, other]).await;
@@ -283,7 +315,8 @@ async fn the_mistakes_that_the_manual_warns_of_are_found() {
     let insert = "insert into ticket (event_id, buyer) select $event_id, $buyer
         where (select count(*) from ticket where event_id = $event_id) < $capacity";
     let lock = "select capacity from event where event_id = $event_id for update";
-    for (page, finding) in [
+    // Columns: Markdown with faulty SQL, and a substring of its expected failure.
+    let cases = [
         ("`update stock set seats = seats - 1\nwhere seats >= 1`", "too few"),
         ("`update report set …, token = $1 where id = $2 and token <= $1`", "cannot run"),
         ("each write says `… and fencing_token <= {token}`", "cannot run"),
@@ -307,9 +340,10 @@ async fn the_mistakes_that_the_manual_warns_of_are_found() {
             insert into ticket (buyer, key) values ($buyer, $key);\n```",
             "one purchase, sent twice: too many",
         ),
-    ] {
+    ];
+    for (page, expected) in cases {
         let sql = &pages::snippets_in(page)[0];
-        let why = snippet::verify(&mut harness, [sql, sql]).await.expect_err(page);
-        assert!(why.contains(finding), "{page}: {why}");
+        let error = snippet::verify(&mut harness, [sql, sql]).await.expect_err(page);
+        assert!(error.contains(expected), "{page}: {error}");
     }
 }

@@ -1,5 +1,6 @@
-//! Runs sequences of crashes, retries, cancellations and gateway faults, and checks this invariant: every
-//! purchase ends with tickets, with no money kept, or on the list for manual review.
+//! Runs the manual's shop (`shop.rs`) through sequences of crashes, retries, cancellations and gateway
+//! faults, and checks this invariant: every purchase ends with tickets, with no money kept, or on the list
+//! for manual review.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -10,13 +11,16 @@ use Event::*;
 use super::gateway::Behavior::{self, *};
 use super::interleavings::Harness;
 use super::pages::Recipes;
-use super::payment::Payment;
+use super::payment::{Payment, Transfer};
 use super::scenarios::{UNKNOWN_CARD, order};
-use super::shop::{Order, Program, Stop, World};
+use super::shop::{Abort, Order, Program, World};
 use super::tables::{check_seats, open_events};
 
 const SEATS: i64 = 3;
-const DAY: u32 = 24 * 60;
+const DAY_MINUTES: u32 = 24 * 60;
+/// How long the shop retries a gateway call, before it lists the purchase for manual review.
+const RETRY_MINUTES: u32 = 60;
+const DEADLINE_PASSES: Event = Minutes(RETRY_MINUTES + 1);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Event {
@@ -30,14 +34,21 @@ pub(super) enum Event {
     /// is already paid, its cancellation is paused instead.
     PauseBeforeCall(Order),
     PauseAfterCall(Order),
+    /// All paused requests continue.
     Resume,
+    /// The background job retries unfinished payments and refunds.
     Job,
+    /// An operator resolves the purchases that are listed for review.
     Operator,
+    /// This much time passes.
     Minutes(u32),
+    /// The gateway completes its unfinished calls.
     GatewayFinishes,
+    /// The bank reverses every accepted refund.
     RefundsFail,
     /// Delivers the newest webhook without acknowledging it, so that it arrives again.
     EarlyWebhook,
+    /// Delivers and acknowledges all pending webhooks.
     Webhooks,
 }
 
@@ -54,46 +65,54 @@ pub(super) const CASES: &[(&str, &[Event], &str)] = &[
     ("an unknown card", &[Buy(UNKNOWN_CARD)], "declined"),
     ("the amount 0", &[Buy(Order { amount: 0, ..ANA })], "declined"),
     ("an unknown card after a rate limit", &[Next(Rejects), Buy(UNKNOWN_CARD), Job], "declined"),
-    ("an unknown card after a timeout", &[Next(Unreachable), Buy(UNKNOWN_CARD), Job, Minutes(61)], "reserved*"),
+    ("an unknown card after a timeout", &[Next(Unreachable), Buy(UNKNOWN_CARD), Job, DEADLINE_PASSES], "reserved*"),
     ("a 400 after a lost reply", &[Next(LosesReply), Buy(ANA), Next(FindsInvalid), Job, Job], "paid"),
     ("a 400 beside a paused try", &[PauseBeforeCall(ANA), Next(FindsInvalid), Buy(ANA), Resume], "paid"),
     ("a late 400", &[Next(FindsInvalid), PauseAfterCall(ANA), Next(LosesReply), Buy(ANA), Resume, Job], "paid"),
-    ("a charge that fails for good", &[Next(FailsWithoutEffect), Buy(ANA), Job, Cancel(ANA), Minutes(61)], "reserved*"),
-    ("a person frees the seat", &[Next(FailsWithoutEffect), Buy(ANA), Minutes(61), Operator], "declined"),
+    ("a charge that fails for good", &[Next(FailsWithoutEffect), Buy(ANA), Job, Cancel(ANA), DEADLINE_PASSES], "reserved*"),
+    ("a person frees the seat", &[Next(FailsWithoutEffect), Buy(ANA), DEADLINE_PASSES, Operator], "declined"),
     ("a charge succeeds after its error", &[Next(FailsAndCompletes), Buy(ANA), GatewayFinishes, Webhooks], "paid"),
-    ("a charge succeeds after the person", &[Next(FailsAndCompletes), Buy(ANA), Minutes(61), Operator, GatewayFinishes, Webhooks], "manual_refund*"),
-    ("a forgotten key", &[Next(LosesReply), Buy(ANA), Minutes(DAY), Buy(ANA), Job], "reserved*"),
-    ("a late retry of a saved purchase", &[CrashAfter(2), Buy(ANA), Minutes(DAY), Buy(ANA)], "paid"),
-    ("a late cancellation", &[Buy(ANA), Minutes(DAY), Next(Unreachable), Cancel(ANA), Job], "refunded"),
+    ("a charge succeeds after the person", &[Next(FailsAndCompletes), Buy(ANA), DEADLINE_PASSES, Operator, GatewayFinishes, Webhooks], "manual_refund*"),
+    ("a forgotten key", &[Next(LosesReply), Buy(ANA), Minutes(DAY_MINUTES), Buy(ANA), Job], "reserved*"),
+    ("a late retry of a saved purchase", &[CrashAfter(2), Buy(ANA), Minutes(DAY_MINUTES), Buy(ANA)], "paid"),
+    ("a late cancellation", &[Buy(ANA), Minutes(DAY_MINUTES), Next(Unreachable), Cancel(ANA), Job], "refunded"),
     ("a late webhook of the charge", &[Buy(ANA), Cancel(ANA), Webhooks], "refunded"),
-    ("a refused refund", &[Buy(ANA), Next(Refuses), Cancel(ANA), Job, Minutes(61), Job], "cancelled*"),
-    ("a refund that is in the list", &[Buy(ANA), Next(Unreachable), Cancel(ANA), Minutes(61), Job, Operator], "closed"),
-    ("a refund fails later", &[Buy(ANA), Cancel(ANA), Minutes(20 * DAY), RefundsFail, Webhooks], "manual_refund*"),
+    ("a refused refund", &[Buy(ANA), Next(Refuses), Cancel(ANA), Job, DEADLINE_PASSES, Job], "cancelled*"),
+    ("a refund that is in the list", &[Buy(ANA), Next(Unreachable), Cancel(ANA), DEADLINE_PASSES, Job, Operator], "closed"),
+    ("a refund fails later", &[Buy(ANA), Cancel(ANA), Minutes(20 * DAY_MINUTES), RefundsFail, Webhooks], "manual_refund*"),
     ("a refund fails before it is saved", &[Buy(ANA), PauseAfterCall(ANA), RefundsFail, Webhooks, Resume], "manual_refund*"),
     ("a webhook comes twice", &[Buy(ANA), Cancel(ANA), RefundsFail, EarlyWebhook, Operator, Webhooks], "closed"),
 ];
 
+/// Returns a random sequence of events. An entry that is repeated in a list is chosen more often.
 pub(super) fn generate(seed: u64) -> Vec<Event> {
     const BUYERS: [Order; 3] = [ANA, order("ben", &[(2, 1), (1, 2)]), order("cleo", &[(1, 1), (2, 1)])];
     #[rustfmt::skip]
     const FAULTS: [Behavior; 8] = [Unreachable, Rejects, FindsInvalid, LosesReply, IsSlow, Refuses, FailsWithoutEffect, FailsAndCompletes];
-    let random = &mut StdRng::seed_from_u64(seed);
+    let rng = &mut StdRng::seed_from_u64(seed);
     // A single buyer gets further in a purchase's lifecycle, and several compete for the seats.
-    let buyers = &BUYERS[..*[1, 1, 2, 3].choose(random).unwrap()];
+    let buyer_count = *[1, 1, 2, 3].choose(rng).unwrap();
+    let buyers = &BUYERS[..buyer_count];
+
     let mut events = Vec::new();
     for _ in 0..20 {
-        let (card, amount) = *[("visa", 100), ("visa", 100), ("amex", 120)].choose(random).unwrap();
-        let order = Order { card, amount, ..*buyers.choose(random).unwrap() };
-        events.extend(random.random_bool(0.5).then(|| Next(*FAULTS.choose(random).unwrap())));
-        events.extend(random.random_bool(0.2).then(|| CrashAfter(random.random_range(0..14))));
-        let minutes = *[1, 61, DAY].choose(random).unwrap();
+        let (card, amount) = *[("visa", 100), ("visa", 100), ("amex", 120)].choose(rng).unwrap();
+        let order = Order { card, amount, ..*buyers.choose(rng).unwrap() };
+        if rng.random_bool(0.5) {
+            events.push(Next(*FAULTS.choose(rng).unwrap()));
+        }
+        if rng.random_bool(0.2) {
+            events.push(CrashAfter(rng.random_range(0..14)));
+        }
+
+        let minutes = *[1, RETRY_MINUTES + 1, DAY_MINUTES].choose(rng).unwrap();
         #[rustfmt::skip]
         let choices = [
             Buy(order), Buy(order), Buy(order), Buy(order), Cancel(order), Cancel(order), Cancel(order),
             PauseBeforeCall(order), PauseAfterCall(order), Resume, Job, Operator, Operator, Minutes(minutes), Minutes(minutes),
             GatewayFinishes, RefundsFail, EarlyWebhook, Webhooks,
         ];
-        events.push(*choices.choose(random).unwrap());
+        events.push(*choices.choose(rng).unwrap());
     }
     events
 }
@@ -121,7 +140,7 @@ pub(super) async fn verify(
 
     // 1. The faults end, and an hour passes. Only the purchases listed for review may be unfinished.
     run.crash_after = None;
-    run.play(&[Next(Works), Resume, GatewayFinishes, Job, Webhooks, Minutes(61)]).await?;
+    run.play(&[Next(Works), Resume, GatewayFinishes, Job, Webhooks, DEADLINE_PASSES]).await?;
     run.check_invariant().await?;
     let needs_manual_refund = run.statuses().await.iter().any(|status| status == "manual_refund*");
 
@@ -137,13 +156,18 @@ pub(super) async fn verify(
     }
 }
 
+struct PausedPayment {
+    payment: Payment,
+    age_minutes: u32,
+}
+
+/// One execution of a sequence of events.
 struct Run<'a> {
     harness: &'a mut Harness,
     recipes: &'a Recipes,
     world: &'a World,
     after_error: AfterError,
-    /// The paused payments, each with its pause so far in minutes.
-    paused: Vec<(Payment, u32)>,
+    paused: Vec<PausedPayment>,
     crash_after: Option<usize>,
 }
 
@@ -155,59 +179,69 @@ impl Run<'_> {
                 CrashAfter(steps) => self.crash_after = Some(steps),
                 GatewayFinishes => self.world.gateway.borrow_mut().finish_work(),
                 RefundsFail => self.world.gateway.borrow_mut().fail_refunds(),
-                Minutes(minutes) => self.pass(minutes).await,
-                _ => self.act(event).await?,
+                Minutes(minutes) => self.advance_time(minutes).await,
+                _ => self.run_program(event).await?,
             }
         }
         Ok(())
     }
 
-    async fn pass(&mut self, minutes: u32) {
-        self.world.gateway.borrow_mut().pass(minutes);
+    async fn advance_time(&mut self, minutes: u32) {
+        self.world.gateway.borrow_mut().advance_time(minutes);
         let sql = format!("update purchase set retry_until = retry_until - interval '{minutes} minutes'");
-        self.harness.alone().write(&sql).await.unwrap();
+        self.harness.solo_session().write(&sql).await.unwrap();
         // The manual's limit: no request stays paused for a day.
-        self.paused.iter_mut().for_each(|(_, paused)| *paused += minutes);
-        self.paused.retain(|(_, paused)| *paused < DAY - 60);
+        for paused in &mut self.paused {
+            paused.age_minutes += minutes;
+        }
+        self.paused.retain(|paused| paused.age_minutes < DAY_MINUTES - RETRY_MINUTES);
     }
 
-    async fn act(&mut self, event: Event) -> Result<(), String> {
-        let mut program = Program::new(self.harness.alone(), self.recipes, self.world);
+    /// Handles an event that runs code of the shop. An injected crash is not an error.
+    async fn run_program(&mut self, event: Event) -> Result<(), String> {
+        let mut program = Program::new(self.harness.solo_session(), self.recipes, self.world);
         program.declines_after_any_error = self.after_error == AfterError::Declines;
         program.steps_until_crash = self.crash_after.take().unwrap_or(usize::MAX);
         let result = match event {
             Buy(order) => program.buy(order).await,
             Cancel(order) => program.cancel(order).await,
             Job => program.run_job().await,
-            Operator => program.work_through_list().await,
-            EarlyWebhook | Webhooks => deliver(&mut program, event).await,
+            Operator => program.resolve_review_list().await,
+            EarlyWebhook | Webhooks => deliver_webhooks(&mut program, event).await,
             _ => pause_or_resume(&mut program, &mut self.paused, event).await,
         };
         match result {
             Ok(()) => Ok(()),
-            Err(stop) => {
+            Err(abort) => {
                 program.roll_back().await;
-                if matches!(stop, Stop::Crash) { Ok(()) } else { Err(format!("{event:?}: {stop:?}")) }
+                if matches!(abort, Abort::Crash) { Ok(()) } else { Err(format!("{event:?}: {abort:?}")) }
             }
         }
     }
 
     /// Returns each purchase's status, sorted by buyer, with a star if it is listed for review.
     async fn statuses(&mut self) -> Vec<String> {
-        let list =
-            Program::new(self.harness.alone(), self.recipes, self.world).rows_of("list").await.unwrap();
-        let all = self.harness.alone().read("select id, status from purchase order by buyer").await.unwrap();
-        let star = |id: &str| if list.iter().any(|listed| listed["id"] == id) { "*" } else { "" };
-        all.iter().map(|purchase| format!("{}{}", purchase["status"], star(&purchase["id"]))).collect()
+        let review_list = Program::new(self.harness.solo_session(), self.recipes, self.world)
+            .rows_of("list")
+            .await
+            .unwrap();
+        let purchases =
+            self.harness.solo_session().read("select id, status from purchase order by buyer").await.unwrap();
+        let star = |id: &str| if review_list.iter().any(|listed| listed["id"] == id) { "*" } else { "" };
+        purchases.iter().map(|purchase| format!("{}{}", purchase["status"], star(&purchase["id"]))).collect()
     }
 
     async fn check_invariant(&mut self) -> Result<(), String> {
-        let mut purchases = check_seats(self.harness, SEATS, true).await?;
+        let trusts_counter = true;
+        let mut purchases = check_seats(self.harness, SEATS, trusts_counter).await?;
         purchases.sort_by(|a, b| a["buyer"].cmp(&b["buyer"]));
         for (purchase, status) in purchases.iter().zip(self.statuses().await) {
-            let (gateway, id) = (self.world.gateway.borrow(), &purchase["id"]);
-            let by_hand = self.world.returned_by_hand.borrow().iter().filter(|it| *it == id).count();
-            let (charges, kept) = (gateway.charges_of(id).len(), gateway.kept(id));
+            let gateway = self.world.gateway.borrow();
+            let id = &purchase["id"];
+            let by_hand =
+                self.world.manual_refunds.borrow().iter().filter(|refunded_id| *refunded_id == id).count();
+            let charges = gateway.charges_of(id).len();
+            let kept = gateway.unrefunded_charges(id);
             let is_right = match status.as_str() {
                 listed if listed.ends_with('*') => by_hand == 0,
                 "paid" => kept == 1 && by_hand == 0,
@@ -228,7 +262,7 @@ impl Run<'_> {
 }
 
 /// The gateway repeats a webhook until the shop has handled it.
-async fn deliver(program: &mut Program<'_>, event: Event) -> Result<(), Stop> {
+async fn deliver_webhooks(program: &mut Program<'_>, event: Event) -> Result<(), Abort> {
     let gateway = &program.world.gateway;
     let webhooks = gateway.borrow().webhooks.clone();
     if let (EarlyWebhook, Some(newest)) = (event, webhooks.back()) {
@@ -243,23 +277,25 @@ async fn deliver(program: &mut Program<'_>, event: Event) -> Result<(), Stop> {
 
 async fn pause_or_resume(
     program: &mut Program<'_>,
-    paused: &mut Vec<(Payment, u32)>,
+    paused: &mut Vec<PausedPayment>,
     event: Event,
-) -> Result<(), Stop> {
+) -> Result<(), Abort> {
     let (PauseBeforeCall(order) | PauseAfterCall(order)) = event else {
-        while let Some((payment, _)) = paused.pop() {
+        while let Some(PausedPayment { payment, .. }) = paused.pop() {
             program.complete(payment).await?;
         }
         return Ok(());
     };
+
+    // A new purchase gets as far as its payment. A paid one is cancelled, and gets as far as its refund.
     program.reserve(order).await?;
     program.return_seats(str::to_owned).await?;
-    for block in ["pay", "refund"] {
-        let Some(mut payment) = program.prepare(block).await? else { continue };
+    for transfer in [Transfer::Pay, Transfer::Refund] {
+        let Some(mut payment) = program.prepare(transfer).await? else { continue };
         if matches!(event, PauseAfterCall(_)) {
             program.send(&mut payment).await?;
         }
-        paused.push((payment, 0));
+        paused.push(PausedPayment { payment, age_minutes: 0 });
     }
     Ok(())
 }

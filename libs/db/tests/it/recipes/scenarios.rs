@@ -7,7 +7,7 @@ use Action::*;
 
 use super::interleavings::{Harness, Interleavings, Row, Session};
 use super::pages::Recipes;
-use super::shop::{Order, Program, Stop, Technique, World};
+use super::shop::{Abort, Order, Program, Technique, World};
 use super::tables::{check_seats, open_events};
 
 #[derive(Clone, Copy)]
@@ -24,10 +24,12 @@ pub(super) struct Scenario {
     pub(super) name: &'static str,
     /// The capacity of each of the two events.
     seats: i64,
-    before: &'static [Action],
-    together: [&'static [Action]; 2],
+    /// The actions that run first, without concurrency.
+    setup: &'static [Action],
+    /// The actions of the two concurrent programs.
+    sides: [&'static [Action]; 2],
     /// The acceptable outcomes, each as the sorted purchase statuses after all requests were retried.
-    ends: &'static [&'static str],
+    valid_outcomes: &'static [&'static str],
     techniques: &'static [Technique],
     /// Whether to also test the two sides with different techniques.
     mixes_techniques: bool,
@@ -42,6 +44,10 @@ const TECHNIQUES: [Technique; 6] = [
     Technique::WithoutVersion,
 ];
 
+/// All techniques except the last, `WithoutVersion`.
+const DEFAULT_TECHNIQUES: &[Technique] = TECHNIQUES.split_at(TECHNIQUES.len() - 1).0;
+
+/// Returns an order with a valid card. Each cart item is an event id and a quantity.
 pub(super) const fn order(buyer: &'static str, cart: &'static [(i64, i64)]) -> Order {
     Order { buyer, cart, card: "visa", amount: 100 }
 }
@@ -71,21 +77,22 @@ const NO_KEY: &str =
 const fn scenario(
     name: &'static str,
     seats: i64,
-    before: &'static [Action],
-    together: [&'static [Action]; 2],
-    ends: &'static [&'static str],
+    setup: &'static [Action],
+    sides: [&'static [Action]; 2],
+    valid_outcomes: &'static [&'static str],
 ) -> Scenario {
     Scenario {
         name,
         seats,
-        before,
-        together,
-        ends,
-        techniques: TECHNIQUES.split_at(5).0,
+        setup,
+        sides,
+        valid_outcomes,
+        techniques: DEFAULT_TECHNIQUES,
         mixes_techniques: false,
     }
 }
 
+/// Columns: name, seats per event, setup, the two concurrent sides, and the valid outcomes.
 #[rustfmt::skip]
 pub(super) const SCENARIOS: &[Scenario] = &[
     scenario("the last seat", 1, &[], [&[Buy(ANA)], &[Buy(BEN)]], &["paid refused"]).with_all_pairs(),
@@ -114,7 +121,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     scenario("an unknown card, twice", 1, &[Reserve(UNKNOWN_CARD)], [&[Buy(UNKNOWN_CARD)], &[Buy(UNKNOWN_CARD)]], &["declined"]).plain_only(),
 ];
 
-const CONTENT: &str = "select array(select e::text from event e order by 1) as events,
+const DUMP_TABLES: &str = "select array(select e::text from event e order by 1) as events,
     array(select (buyer, cart, status, tries)::text from purchase order by 1) as purchases,
     array(select (event_id, seat, buyer)::text from ticket join purchase on id = purchase_id order by 1) as tickets,
     array(select f::text from free_seat f order by 1) as free_seats";
@@ -137,14 +144,15 @@ impl Scenario {
 
     /// Returns the pairs of techniques to test. A side that does not buy always uses the plain one.
     pub(super) fn technique_pairs(&self) -> Vec<[Technique; 2]> {
-        let buys = self.together.map(|side| side.iter().any(|it| matches!(it, Buy(_) | Reserve(_))));
+        let buys = self.sides.map(|side| side.iter().any(|action| matches!(action, Buy(_) | Reserve(_))));
+        let both_buy = buys == [true, true];
+
         let mut pairs = Vec::new();
-        for (at, &technique) in self.techniques.iter().enumerate() {
-            match buys {
-                [true, true] if self.mixes_techniques => {
-                    pairs.extend(self.techniques[at..].iter().map(|&other| [technique, other]))
-                }
-                _ => pairs.push(buys.map(|buys| if buys { technique } else { Technique::Plain })),
+        for (index, &technique) in self.techniques.iter().enumerate() {
+            if both_buy && self.mixes_techniques {
+                pairs.extend(self.techniques[index..].iter().map(|&other| [technique, other]));
+            } else {
+                pairs.push(buys.map(|buys| if buys { technique } else { Technique::Plain }));
             }
         }
         pairs.dedup();
@@ -159,25 +167,29 @@ impl Scenario {
         techniques: [Technique; 2],
     ) -> Result<usize, String> {
         // Dead rows slow down every read.
-        harness.alone().write("vacuum event, seat, free_seat, purchase, ticket").await.unwrap();
-        let (mut interleavings, mut outcomes, mut tried) = (Interleavings::new(CONTENT), HashSet::new(), 0);
+        harness.solo_session().write("vacuum event, seat, free_seat, purchase, ticket").await.unwrap();
+        let mut interleavings = Interleavings::new(DUMP_TABLES);
+        let mut outcomes = HashSet::new();
+        let mut run_count = 0;
         while interleavings.advance() {
             let run = Run { scenario: self, recipes, world: World::default() };
             let result = async {
-                run.begin(harness).await?;
-                let program = async |who, session: Session<'_>| run.side(who, techniques, session).await;
-                harness.together(&mut interleavings, program).await.into_iter().collect::<Result<(), _>>()?;
-                run.check(harness).await?;
-                // The rest depends only on the content of the tables.
-                match outcomes.insert(harness.alone().read(CONTENT).await.unwrap()) {
-                    true => run.finish(harness, techniques).await,
-                    false => Ok(()),
+                run.set_up(harness).await?;
+                let program =
+                    async |side, session: Session<'_>| run.run_side(side, techniques, session).await;
+                for result in harness.run_interleaved(&mut interleavings, program).await {
+                    result?;
                 }
+                run.check_invariants(harness).await?;
+                // The rest depends only on the content of the tables.
+                let tables = harness.solo_session().read(DUMP_TABLES).await.unwrap();
+                let is_new_outcome = outcomes.insert(tables);
+                if is_new_outcome { run.check_recovery(harness, techniques).await } else { Ok(()) }
             };
-            result.await.map_err(|why| format!("{why}, in the order {:?}", interleavings.current))?;
-            tried += 1;
+            result.await.map_err(|error| format!("{error}, in the order {:?}", interleavings.current))?;
+            run_count += 1;
         }
-        Ok(tried)
+        Ok(run_count)
     }
 }
 
@@ -194,33 +206,34 @@ pub(super) async fn crash_at_each_step(harness: &mut Harness, recipes: &Recipes)
     for scenario in &CRASHES {
         for steps in 0.. {
             let run = Run { scenario, recipes, world: World::default() };
-            run.begin(harness).await?;
-            let mut program = Program::new(harness.alone(), recipes, &run.world);
+            run.set_up(harness).await?;
+            let mut program = Program::new(harness.solo_session(), recipes, &run.world);
             program.steps_until_crash = steps;
-            if act(&mut program, scenario.together[0]).await? {
+            let has_finished = run_actions(&mut program, scenario.sides[0]).await?;
+            if has_finished {
                 break;
             }
             crashes += 1;
-            run.finish(harness, [Technique::Plain; 2])
+            run.check_recovery(harness, [Technique::Plain; 2])
                 .await
-                .map_err(|why| format!("{why}, after {steps} steps"))?;
+                .map_err(|error| format!("{error}, after {steps} steps"))?;
         }
     }
     Ok(crashes)
 }
 
 /// Runs the actions. Returns whether every request got a response.
-async fn act(program: &mut Program<'_>, actions: &[Action]) -> Result<bool, String> {
+async fn run_actions(program: &mut Program<'_>, actions: &[Action]) -> Result<bool, String> {
     for action in actions {
         let result = match *action {
             Buy(order) => program.buy(order).await,
             Reserve(order) => program.reserve(order).await.map(drop),
             Cancel(order) => program.cancel(order).await,
-            Careless(sql) => program.be_careless(sql).await,
+            Careless(sql) => program.run_careless_sql(sql).await,
         };
-        if let Err(stop) = result {
+        if let Err(abort) = result {
             program.roll_back().await;
-            return if let Stop::Fault(why) = stop { Err(why) } else { Ok(false) };
+            return if let Abort::Fault(error) = abort { Err(error) } else { Ok(false) };
         }
     }
     Ok(true)
@@ -241,20 +254,28 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn begin(&self, harness: &mut Harness) -> Result<(), String> {
+    async fn set_up(&self, harness: &mut Harness) -> Result<(), String> {
         open_events(harness, self.recipes, self.scenario.seats).await;
-        self.alone(harness, Technique::Plain, self.scenario.before).await
+        self.run_alone(harness, Technique::Plain, self.scenario.setup).await
     }
 
-    async fn side(&self, who: usize, techniques: [Technique; 2], session: Session<'_>) -> Result<(), String> {
-        let (own, other) = (self.scenario.together[who], self.scenario.together[1 - who]);
+    /// Runs side 0 or 1 of the scenario.
+    async fn run_side(
+        &self,
+        side: usize,
+        techniques: [Technique; 2],
+        session: Session<'_>,
+    ) -> Result<(), String> {
+        let own = self.scenario.sides[side];
+        let other = self.scenario.sides[1 - side];
         let mut program = Program::new(session, self.recipes, &self.world);
-        program.technique = techniques[who];
+        program.technique = techniques[side];
         program.shares_purchase = orders_of(own).any(|a| orders_of(other).any(|b| a.buyer == b.buyer));
         program.meets_careless_writer = self.has_careless_writer();
+
         let returns_seats =
-            other.iter().any(|it| matches!(it, Cancel(_) | Buy(Order { card: "declined", .. })));
-        program.trusts_read = match (techniques[who], techniques[1 - who]) {
+            other.iter().any(|action| matches!(action, Cancel(_) | Buy(Order { card: "declined", .. })));
+        program.trusts_read = match (techniques[side], techniques[1 - side]) {
             (Technique::Version | Technique::TokenFirst, _) if self.has_careless_writer() => false,
             (Technique::Version, other) => other != Technique::WithoutVersion,
             (Technique::TokenFirst, other) => {
@@ -262,101 +283,107 @@ impl Run<'_> {
             }
             _ => true,
         };
-        act(&mut program, own).await.map(drop)
+        run_actions(&mut program, own).await.map(drop)
     }
 
-    async fn alone(
+    async fn run_alone(
         &self,
         harness: &mut Harness,
         technique: Technique,
         actions: &[Action],
     ) -> Result<(), String> {
-        let mut program = Program::new(harness.alone(), self.recipes, &self.world);
+        let mut program = Program::new(harness.solo_session(), self.recipes, &self.world);
         program.technique = technique;
-        let is_answered = act(&mut program, actions).await?;
-        is_answered.then_some(()).ok_or("a request that runs alone gets no answer".into())
+        let is_answered = run_actions(&mut program, actions).await?;
+        if !is_answered {
+            return Err("a request that runs alone gets no answer".into());
+        }
+        Ok(())
     }
 
     fn has_careless_writer(&self) -> bool {
-        self.scenario.together.concat().iter().any(|action| matches!(action, Careless(_)))
+        self.scenario.sides.concat().iter().any(|action| matches!(action, Careless(_)))
     }
 
     /// Checks recovery: the job runs, the buyers retry and cancel, and a last buyer takes all seats.
-    async fn finish(&self, harness: &mut Harness, techniques: [Technique; 2]) -> Result<(), String> {
-        let Scenario { seats, before, together, ends, .. } = *self.scenario;
-        let orders: Vec<_> = orders_of(&[before, together[0], together[1]].concat()).collect();
+    async fn check_recovery(&self, harness: &mut Harness, techniques: [Technique; 2]) -> Result<(), String> {
+        let Scenario { seats, setup, sides, valid_outcomes, .. } = *self.scenario;
+        let orders: Vec<_> = orders_of(&[setup, sides[0], sides[1]].concat()).collect();
 
         // 1. The job alone ends each purchase that holds seats or money.
-        Program::new(harness.alone(), self.recipes, &self.world).run_job().await.unwrap();
-        let statuses = self.check(harness).await?;
+        Program::new(harness.solo_session(), self.recipes, &self.world).run_job().await.unwrap();
+        let statuses = self.check_invariants(harness).await?;
         if statuses.contains("reserved") || statuses.contains("cancelled") {
             return Err(format!("the job leaves {statuses}"));
         }
 
         // 2. Each request is sent again.
-        for (side, technique) in together.into_iter().zip(techniques) {
+        for (side, technique) in sides.into_iter().zip(techniques) {
             let retries = side.iter().filter_map(|action| match *action {
                 Buy(order) | Reserve(order) => Some(Buy(order)),
                 Cancel(order) => Some(Cancel(order)),
                 Careless(_) => None,
             });
-            self.alone(harness, technique, &retries.collect::<Vec<_>>()).await?;
+            self.run_alone(harness, technique, &retries.collect::<Vec<_>>()).await?;
         }
-        let statuses = self.check(harness).await?;
-        if !ends.contains(&statuses.as_str()) {
+        let statuses = self.check_invariants(harness).await?;
+        if !valid_outcomes.contains(&statuses.as_str()) {
             return Err(format!("it ends with {statuses}"));
         }
 
         // 3. All buyers cancel. A late copy of a purchase must not buy, although there are seats now.
         let cancellations = orders.iter().map(|order| Cancel(*order));
         let late_copies = orders.iter().map(|order| Buy(*order));
-        self.alone(harness, techniques[0], &cancellations.chain(late_copies).collect::<Vec<_>>()).await?;
-        if self.check(harness).await?.contains("paid") {
+        self.run_alone(harness, techniques[0], &cancellations.chain(late_copies).collect::<Vec<_>>()).await?;
+        if self.check_invariants(harness).await?.contains("paid") {
             return Err("a late copy has bought a seat".into());
         }
 
         // 4. Each seat can be sold again.
-        const ALL: [&[(i64, i64)]; 3] = [&[(1, 1), (2, 1)], &[(1, 2), (2, 2)], &[(1, 3), (2, 3)]];
-        self.alone(harness, techniques[1], &[Buy(order("zoe", ALL[seats as usize - 1]))]).await?;
-        match self.check(harness).await?.contains("paid") || self.has_careless_writer() {
-            true => Ok(()),
-            false => Err("the seats cannot be sold again".into()),
+        const FULL_CARTS: [&[(i64, i64)]; 3] = [&[(1, 1), (2, 1)], &[(1, 2), (2, 2)], &[(1, 3), (2, 3)]];
+        self.run_alone(harness, techniques[1], &[Buy(order("zoe", FULL_CARTS[seats as usize - 1]))]).await?;
+        let is_sold = self.check_invariants(harness).await?.contains("paid");
+        if !is_sold && !self.has_careless_writer() {
+            return Err("the seats cannot be sold again".into());
         }
+        Ok(())
     }
 
     /// Checks the invariants that hold while no request is running. Returns the statuses of the buyers'
     /// purchases, sorted.
-    async fn check(&self, harness: &mut Harness) -> Result<String, String> {
+    async fn check_invariants(&self, harness: &mut Harness) -> Result<String, String> {
         let purchases = check_seats(harness, self.scenario.seats, !self.has_careless_writer()).await?;
         for purchase in &purchases {
-            self.check_purchase(purchase).map_err(|why| format!("{why}: {purchase:?}"))?;
+            self.check_purchase(purchase).map_err(|error| format!("{error}: {purchase:?}"))?;
         }
-        Ok(purchases.iter().map(|it| it["status"].as_str()).collect::<Vec<_>>().join(" "))
+        Ok(purchases.iter().map(|purchase| purchase["status"].as_str()).collect::<Vec<_>>().join(" "))
     }
 
+    /// Checks a purchase's status against the gateway's charges, and against the responses to its buyer.
     fn check_purchase(&self, purchase: &Row) -> Result<(), String> {
         let status = purchase["status"].as_str();
-        let paid = self.world.gateway.borrow().kept(&purchase["id"]);
+        let charges = self.world.gateway.borrow().unrefunded_charges(&purchase["id"]);
         let expected = match status {
             "paid" => 1..=1,
             "reserved" | "cancelled" => 0..=1, // the call to the gateway may be done
             _ => 0..=0,
         };
-        if !expected.contains(&paid) {
-            return Err(format!("the ledger has {paid} charges"));
+        if !expected.contains(&charges) {
+            return Err(format!("the ledger has {charges} charges"));
         }
-        for (order, told) in
-            self.world.answers.borrow().iter().filter(|(it, _)| it.buyer == purchase["buyer"])
+
+        for (order, reported_status) in
+            self.world.responses.borrow().iter().filter(|(order, _)| order.buyer == purchase["buyer"])
         {
-            let can_change = match told.as_str() {
+            let can_change = match reported_status.as_str() {
                 "new" | "reserved" => true,
                 "paid" | "cancelled" => matches!(status, "cancelled" | "refunded"),
                 _ => false,
             };
             if order.cart_as_json() != purchase["cart"] {
                 return Err("the buyer got the answer for another cart".into());
-            } else if told != status && !can_change {
-                return Err(format!("the buyer has received {told}"));
+            } else if reported_status != status && !can_change {
+                return Err(format!("the buyer has received {reported_status}"));
             }
         }
         Ok(())

@@ -1,10 +1,11 @@
-//! Verifies a snippet: Ana and Ben run it in every interleaving, and later buyers check which seats are left.
+//! Verifies a snippet, a piece of SQL in the documentation that sells a seat. Two buyers, Ana and Ben, run it
+//! in every interleaving, and later buyers check which seats are left.
 //!
 //! There is no mutual exclusion, because a holder can lose its lock at any moment. A `select` of the column
 //! `x` sets the parameter `x_read`. A buyer stops if a read finds no free seat, if a write changes no row, or
 //! if a constraint or the isolation level rejects a statement.
 
-use super::interleavings::{Harness, Interleavings, Row, Session, error_code, with_values};
+use super::interleavings::{Harness, Interleavings, Row, Session, error_code, substitute_parameters};
 use super::pages::statements;
 
 /// The tables that snippets may use. `stock` has the names of the example shops.
@@ -18,14 +19,14 @@ const TABLES: &str = "
     create table coupon (code bigint, used boolean default false)";
 
 /// The implied read for a snippet that shows only its write.
-const READ: &str = "select available, version from event where event_id = $event_id";
+const IMPLIED_READ: &str = "select available, version from event where event_id = $event_id";
 
-const CONTENT: &str = "select array(select e::text from event e order by 1) as events,
+const DUMP_TABLES: &str = "select array(select e::text from event e order by 1) as events,
     array(select (event_id, seat, buyer)::text from ticket order by 1) as tickets,
     array(select c::text from coupon c order by 1) as coupons";
 
 /// Serialization failure, unique violation and check violation.
-const REFUSALS: [&str; 3] = ["40001", "23505", "23514"];
+const REJECTION_CODES: [&str; 3] = ["40001", "23505", "23514"];
 
 /// A race between Ana, who wants a seat at event 1, and a second buyer.
 struct Case {
@@ -50,26 +51,33 @@ pub(super) async fn verify(harness: &mut Harness, snippets: [&str; 2]) -> Result
     let mut setup = vec![TABLES.to_owned()];
     setup.extend(statements(snippets[0]).into_iter().filter(is_setup));
     harness
-        .alone()
+        .solo_session()
         .write(&setup.join("; "))
         .await
         .map_err(|error| format!("cannot run its setup: {error}"))?;
     let steps = snippets.map(|sql| {
         let all = statements(sql);
-        steps_of(&all.iter().filter(|it| !is_setup(it)).map(String::as_str).collect::<Vec<_>>())
+        steps_of(&all.iter().filter(|statement| !is_setup(statement)).map(String::as_str).collect::<Vec<_>>())
     });
 
     let mut cases = vec![LAST_SEAT, TWO_EVENTS];
-    cases.extend((!snippets[0].contains("coupon")).then_some(TWO_SEATS));
-    cases.extend(snippets.iter().all(|sql| sql.contains("$key") || sql.contains(":key")).then_some(RETRY));
+    // A coupon can be used only once, so it has no equivalent of a second seat.
+    if !snippets[0].contains("coupon") {
+        cases.push(TWO_SEATS);
+    }
+    let uses_purchase_key = snippets.iter().all(|sql| sql.contains("$key") || sql.contains(":key"));
+    if uses_purchase_key {
+        cases.push(RETRY);
+    }
+
     for case in cases {
-        let mut interleavings = Interleavings::new(CONTENT);
+        let mut interleavings = Interleavings::new(DUMP_TABLES);
         while interleavings.advance() {
             let sales = sell(harness, &case, &steps, &mut interleavings).await?;
             if sales != case.sales {
-                let what = if sales > case.sales { "too many" } else { "too few" };
+                let direction = if sales > case.sales { "too many" } else { "too few" };
                 return Err(format!(
-                    "{}: {what} sales, {sales:?}, in the order {:?}",
+                    "{}: {direction} sales, {sales:?}, in the order {:?}",
                     case.name, interleavings.current
                 ));
             }
@@ -78,6 +86,7 @@ pub(super) async fn verify(harness: &mut Harness, snippets: [&str; 2]) -> Result
     Ok(())
 }
 
+/// Runs a case in the current interleaving. Returns the sales, in the order of [`Case::sales`].
 async fn sell(
     harness: &mut Harness,
     case: &Case,
@@ -89,26 +98,28 @@ async fn sell(
         "delete from ticket; delete from event; delete from coupon; insert into coupon values (1), (2);
         insert into event values (1, {capacity}, {capacity}), (2, {capacity}, {capacity})"
     );
-    harness.alone().write(&restock).await.unwrap();
+    harness.solo_session().write(&restock).await.unwrap();
+
     let ana = Buyer { name: "ana", event: 1, capacity, seat: 1, token: 7, steps: &steps[0] };
-    let buyers = [ana, Buyer { name, event, seat: capacity, token: 8, steps: &steps[1], ..ana }];
-    let has_seat = harness.together(interleavings, async |who, session| buyers[who].buy(session).await).await;
+    let second = Buyer { name, event, seat: capacity, token: ana.token + 1, steps: &steps[1], ..ana };
+    let buyers = [ana, second];
+    let has_seat =
+        harness.run_interleaved(interleavings, async |side, session| buyers[side].buy(session).await).await;
 
     // A rejected buyer retries with a new fencing token.
-    let mut token = 8;
-    let mut alone = async |buyer: Buyer<'_>| {
+    let mut token = second.token;
+    let mut buy_alone = async |buyer: Buyer<'_>| {
         token += 1;
-        Buyer { token, ..buyer }.buy(harness.alone()).await.map(usize::from)
+        Buyer { token, ..buyer }.buy(harness.solo_session()).await.map(usize::from)
     };
     let mut sold = 0;
     for (buyer, has_seat) in buyers.into_iter().zip(has_seat) {
-        sold += if has_seat? { 1 } else { alone(buyer).await? };
+        sold += if has_seat? { 1 } else { buy_alone(buyer).await? };
     }
-    Ok([
-        sold,
-        alone(Buyer { name: "cleo", ..ana }).await?,
-        alone(Buyer { name: "dan", event: 2, ..ana }).await?,
-    ])
+
+    let later_at_event_1 = buy_alone(Buyer { name: "cleo", ..ana }).await?;
+    let later_at_event_2 = buy_alone(Buyer { name: "dan", event: 2, ..ana }).await?;
+    Ok([sold, later_at_event_1, later_at_event_2])
 }
 
 #[derive(Clone, Copy)]
@@ -118,6 +129,7 @@ struct Buyer<'a> {
     capacity: i64,
     /// For snippets in which buyers choose their seat.
     seat: i64,
+    /// The fencing token.
     token: i64,
     steps: &'a [String],
 }
@@ -127,11 +139,11 @@ impl Buyer<'_> {
     async fn buy(self, mut session: Session<'_>) -> Result<bool, String> {
         let mut values = self.values();
         for step in self.steps {
-            session.turn().await;
-            let result = match run(&mut session, step, &mut values).await {
+            session.wait_until_scheduled().await;
+            let result = match run_step(&mut session, step, &mut values).await {
                 Ok(true) => continue,
                 Ok(false) => Ok(false),
-                Err(error) if REFUSALS.contains(&error_code(&error).as_str()) => Ok(false),
+                Err(error) if REJECTION_CODES.contains(&error_code(&error).as_str()) => Ok(false),
                 Err(error) => Err(format!("cannot run `{step}`: {error}")),
             };
             session.write("rollback").await.unwrap();
@@ -140,6 +152,7 @@ impl Buyer<'_> {
         Ok(true)
     }
 
+    /// Returns the parameter values, under each name that a snippet may use.
     fn values(self) -> Row {
         let numbers =
             [("capacity", self.capacity), ("seat", self.seat), ("token", self.token), ("quantity", 1)];
@@ -150,11 +163,15 @@ impl Buyer<'_> {
     }
 }
 
-/// Returns whether the buyer continues.
-async fn run(session: &mut Session<'_>, step: &str, values: &mut Row) -> sqlx::Result<bool> {
-    let (sql, statement) = (with_values(step, values), step.rsplit("; ").next().unwrap());
+/// Runs a step, and adds what it reads to `values`. Returns whether the buyer continues.
+async fn run_step(session: &mut Session<'_>, step: &str, values: &mut Row) -> sqlx::Result<bool> {
+    let sql = substitute_parameters(step, values);
+
+    // Skip a leading `begin`.
+    let statement = step.rsplit("; ").next().unwrap();
     if !statement.starts_with("select") {
-        return Ok(session.write(&sql).await? > 0 || statement == "commit");
+        let rows_changed = session.write(&sql).await?;
+        return Ok(rows_changed > 0 || statement == "commit");
     }
     for (name, value) in session.read(&sql).await?.into_iter().flatten() {
         if matches!(&*name, "available" | "seats") && value.parse::<i64>().unwrap() <= 0 {
@@ -170,16 +187,17 @@ async fn run(session: &mut Session<'_>, step: &str, values: &mut Row) -> sqlx::R
 fn steps_of(statements: &[&str]) -> Vec<String> {
     let mut steps = Vec::new();
     if statements.first().is_some_and(|first| first.contains("_read")) {
-        steps.push(READ.to_owned());
+        steps.push(IMPLIED_READ.to_owned());
     }
     // Even one statement is not visible at once: another buyer can act before its commit.
     let statements = if let &[only] = statements { &["begin", only, "commit"] } else { statements };
     let mut statements = statements.iter();
     while let Some(&statement) = statements.next() {
-        steps.push(match statement.starts_with("begin") {
-            true => format!("{statement}; {}", statements.next().unwrap()),
-            false => statement.to_owned(),
-        });
+        if statement.starts_with("begin") {
+            steps.push(format!("{statement}; {}", statements.next().unwrap()));
+        } else {
+            steps.push(statement.to_owned());
+        }
     }
     steps
 }

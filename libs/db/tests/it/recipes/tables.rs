@@ -1,14 +1,14 @@
-//! Creates and fills the tables of the manual's shop, and checks that their seats, tickets and counters
-//! agree.
+//! Creates and fills the tables of the manual's shop (docs/sql-shop.md), and checks that their seats, tickets
+//! and counters agree.
 
 use std::collections::HashSet;
 
 use super::interleavings::{Harness, Row};
-use super::pages::{Recipes, changes_of_status};
+use super::pages::{Recipes, status_transitions};
 use super::shop::{Program, World};
 
 /// A test-only trigger that detects a paused holder writing after its successor.
-const WATCH_TOKENS: &str = "
+const REJECT_OLDER_TOKENS: &str = "
     create function watch() returns trigger language plpgsql as $$ begin
         if new.fencing_token < old.fencing_token then raise 'an older token was accepted'; end if;
         return new;
@@ -16,13 +16,18 @@ const WATCH_TOKENS: &str = "
     create trigger watch before update on event for each row execute function watch()";
 
 pub(super) async fn create_tables(harness: &mut Harness, recipes: &Recipes) {
-    let drop = "drop table if exists ticket, free_seat, seat, purchase, event; drop function if exists watch";
-    harness.alone().write(&format!("{drop}; {}; {WATCH_TOKENS}", recipes["tables"])).await.unwrap();
+    let drop_all =
+        "drop table if exists ticket, free_seat, seat, purchase, event; drop function if exists watch";
+    harness
+        .solo_session()
+        .write(&format!("{drop_all}; {}; {REJECT_OLDER_TOKENS}", recipes["tables"]))
+        .await
+        .unwrap();
 }
 
 /// Installs a trigger that rejects any status transition missing from the manual's table.
-pub(super) async fn watch_statuses(harness: &mut Harness) {
-    let allowed = changes_of_status().join("', '");
+pub(super) async fn enforce_status_transitions(harness: &mut Harness) {
+    let allowed = status_transitions().join("', '");
     let sql = format!(
         "create function unlisted() returns trigger language plpgsql as $$ begin
             raise 'the table does not say that % can become %', old.status, new.status;
@@ -30,21 +35,21 @@ pub(super) async fn watch_statuses(harness: &mut Harness) {
         create trigger unlisted before update of status on purchase for each row
         when (old.status || '>' || new.status not in ('{allowed}')) execute function unlisted()"
     );
-    harness.alone().write(&sql).await.unwrap();
+    harness.solo_session().write(&sql).await.unwrap();
 }
 
 /// Empties the tables, and opens the events 1 and 2.
 pub(super) async fn open_events(harness: &mut Harness, recipes: &Recipes, seats: i64) {
-    let empty =
+    let deletes =
         ["ticket", "purchase", "free_seat", "seat", "event"].map(|table| format!("delete from {table};"));
-    harness.alone().write(&empty.concat()).await.unwrap();
+    harness.solo_session().write(&deletes.concat()).await.unwrap();
     for event in [1, 2] {
-        Program::new(harness.alone(), recipes, &World::default()).open(event, seats).await.unwrap();
+        Program::new(harness.solo_session(), recipes, &World::default()).open(event, seats).await.unwrap();
     }
 }
 
-/// Checks that the counters, the free seats and the tickets agree. Returns the buyers' purchases, sorted by
-/// status.
+/// Checks that the free seats and the tickets agree, and also each event's `available` counter if
+/// `trusts_counter` is set. Returns the buyers' purchases, sorted by status.
 pub(super) async fn check_seats(
     harness: &mut Harness,
     seats: i64,
@@ -56,27 +61,37 @@ pub(super) async fn check_seats(
     const PURCHASES: &str = "select id, buyer, cart, status, (select jsonb_object_agg(event_id, count) from
             (select event_id, count(*) from ticket where purchase_id = id group by 1) t) as tickets
         from purchase order by status";
-    for event in harness.alone().read(EVENTS).await.unwrap() {
+
+    for event in harness.solo_session().read(EVENTS).await.unwrap() {
         let [available, sold, free] =
             ["available", "sold", "free"].map(|name| event[name].parse::<i64>().unwrap());
         if sold > seats {
             return Err(format!("oversold: {event:?}"));
-        } else if available < 0 {
+        }
+        if available < 0 {
             return Err(format!("negative stock: {event:?}"));
-        } else if available + sold != seats && trusts_counter {
+        }
+        if available + sold != seats && trusts_counter {
             return Err(format!("the counter disagrees with the tickets: {event:?}"));
-        } else if free + sold != seats {
+        }
+        if free + sold != seats {
             return Err(format!("the free seats disagree with the tickets: {event:?}"));
         }
     }
-    let mut purchases = harness.alone().read(PURCHASES).await.unwrap();
-    if purchases.iter().map(|it| &it["buyer"]).collect::<HashSet<_>>().len() < purchases.len() {
+
+    let mut purchases = harness.solo_session().read(PURCHASES).await.unwrap();
+    // Each buyer uses a single purchase key.
+    let buyers: HashSet<_> = purchases.iter().map(|purchase| &purchase["buyer"]).collect();
+    if buyers.len() < purchases.len() {
         return Err("one key has two purchases".into());
     }
+
+    // Eve's purchases come from SQL that deliberately ignores the manual's rules.
     purchases.retain(|purchase| purchase["buyer"] != "eve");
     for purchase in &purchases {
         let has_seats = matches!(purchase["status"].as_str(), "reserved" | "paid");
-        if purchase.get("tickets") != has_seats.then_some(&purchase["cart"]) {
+        let expected_tickets = has_seats.then_some(&purchase["cart"]);
+        if purchase.get("tickets") != expected_tickets {
             return Err(format!("it has the tickets of another status or cart: {purchase:?}"));
         }
     }
