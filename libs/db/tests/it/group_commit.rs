@@ -16,7 +16,7 @@ use testkit::TestDb;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
-use crate::support::{NewAccount, ONE_ID, balance, connect, set_balance};
+use crate::support::{NewAccount, PRIMARY_KEY, balance, connect, set_balance};
 
 /// What a write does after its first statement.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,51 +39,60 @@ enum NextStep {
 /// stays open until the others are waiting. Returns the final balances.
 async fn write_concurrently(instances: &[Db], steps: &[NextStep]) -> Vec<(NextStep, i64)> {
     let accounts: Vec<NewAccount> =
-        steps.iter().map(|_| NewAccount { guarded: false, ..NewAccount::of("ann", 1) }).collect();
+        steps.iter().map(|_| NewAccount { guarded: false, ..NewAccount::new("ann", 1) }).collect();
     for account in &accounts {
         account.insert(&instances[0]).await.unwrap();
     }
-    let all_wait = Semaphore::new(0);
-    let writes = iter::zip(&accounts, steps).zip(instances.iter().cycle()).map(|((account, step), db)| {
-        let all_wait = &all_wait;
-        async move {
-            if let NextStep::CommitSingle | NextStep::FailSingle = step {
-                let balance: i64 = if *step == NextStep::CommitSingle { 1 } else { -1 };
-                return with_writer!(db, c => {
-                    sqlx::query("update account set balance = $1 where account_id = $2")
-                        .bind(balance)
-                        .bind(account.id)
-                        .execute(c)
-                        .await
-                        .map(|_| ())
-                });
-            }
-            let written = db.write(|mut tx| async move {
-                _ = all_wait.acquire().await;
-                set_balance(&mut tx, account.id, 1).await?;
-                match step {
-                    NextStep::Commit | NextStep::CommitSingle => return Ok(tx.commit(())),
-                    NextStep::RollBack => return Ok(tx.rollback(())),
-                    NextStep::Fail | NextStep::FailSingle => set_balance(&mut tx, account.id, -1).await?,
-                    NextStep::FillDisk => fill_disk(&mut tx).await?,
-                    NextStep::FillDiskAndContinue => {
-                        fill_disk(&mut tx).await.unwrap_err();
-                        _ = set_balance(&mut tx, account.id, 1).await;
-                    }
-                }
-                Ok(tx.rollback(()))
-            });
-            written.await
-        }
-    });
-    let (written, ()) = join(join_all(writes), async { all_wait.close() }).await;
+
+    // Closing the semaphore lets the transactions continue. `join` does that after it has polled the writes.
+    let gate = Semaphore::new(0);
+    let writes = iter::zip(&accounts, steps)
+        .zip(instances.iter().cycle())
+        .map(|((account, step), db)| write_balance(db, account.id, *step, &gate));
+    let (results, ()) = join(join_all(writes), async { gate.close() }).await;
+
     let mut balances = Vec::new();
-    for ((account, step), written) in iter::zip(&accounts, steps).zip(written) {
-        let fails = !matches!(step, NextStep::Commit | NextStep::CommitSingle | NextStep::RollBack);
-        assert_eq!(written.is_err(), fails, "{step:?}: {written:?}");
+    for ((account, step), result) in iter::zip(&accounts, steps).zip(results) {
+        let should_fail = !matches!(step, NextStep::Commit | NextStep::CommitSingle | NextStep::RollBack);
+        assert_eq!(result.is_err(), should_fail, "{step:?}: {result:?}");
         balances.push((*step, balance(&instances[0], account.id).await));
     }
     balances
+}
+
+/// Sets an account's balance to 1, and ends as `step` says. An explicit transaction first waits for `gate`.
+async fn write_balance(db: &Db, id: Uuid, step: NextStep, gate: &Semaphore) -> sqlx::Result<()> {
+    /// Violates the table's check constraint.
+    const INVALID_BALANCE: i64 = -1;
+
+    if let NextStep::CommitSingle | NextStep::FailSingle = step {
+        let balance = if step == NextStep::CommitSingle { 1 } else { INVALID_BALANCE };
+        return with_writer!(db, c => {
+            sqlx::query("update account set balance = $1 where account_id = $2")
+                .bind(balance)
+                .bind(id)
+                .execute(c)
+                .await
+                .map(|_| ())
+        });
+    }
+
+    db.write(|mut tx| async move {
+        _ = gate.acquire().await;
+        set_balance(&mut tx, id, 1).await?;
+        match step {
+            NextStep::Commit | NextStep::CommitSingle => return Ok(tx.commit(())),
+            NextStep::RollBack => return Ok(tx.rollback(())),
+            NextStep::Fail | NextStep::FailSingle => set_balance(&mut tx, id, INVALID_BALANCE).await?,
+            NextStep::FillDisk => fill_disk(&mut tx).await?,
+            NextStep::FillDiskAndContinue => {
+                fill_disk(&mut tx).await.unwrap_err();
+                _ = set_balance(&mut tx, id, 1).await;
+            }
+        }
+        Ok(tx.rollback(()))
+    })
+    .await
 }
 
 /// Inserts accounts with one statement, and returns their ids.
@@ -124,7 +133,8 @@ async fn fill_disk(tx: &mut Tx) -> sqlx::Result<()> {
 fn assert_only_commits_remain(balances: &[(NextStep, i64)]) {
     for (step, balance) in balances {
         let is_committed = matches!(step, NextStep::Commit | NextStep::CommitSingle);
-        assert_eq!(*balance, i64::from(is_committed), "{step:?} in {balances:?}");
+        let expected = if is_committed { 1 } else { 0 };
+        assert_eq!(*balance, expected, "{step:?} in {balances:?}");
     }
 }
 
@@ -141,32 +151,34 @@ testkit::for_each_engine! {
 
     async fn rows_that_wait_together_share_a_statement_and_a_refused_one_harms_no_other(database: TestDb) {
         let db = connect(database.url()).await;
-        let taken = NewAccount::of("ann", 0);
-        taken.insert(&db).await.unwrap();
+        let existing = NewAccount::new("ann", 0);
+        existing.insert(&db).await.unwrap();
         let statements = Arc::new(AtomicUsize::new(0));
         let batch = Batch::start((db.clone(), statements.clone()), |(db, statements), accounts| {
             statements.fetch_add(1, SeqCst);
             Box::pin(insert_all(db, accounts))
         });
-        for refused in [None, Some(7)] {
+
+        // In the second round, one row reuses the id of an existing account.
+        for duplicate_index in [None, Some(7)] {
             let mut accounts: Vec<NewAccount> =
-                (0..20).map(|_| NewAccount { guarded: false, ..NewAccount::of("eve", 0) }).collect();
-            if let Some(nth) = refused {
-                accounts[nth].id = taken.id;
+                (0..20).map(|_| NewAccount { guarded: false, ..NewAccount::new("eve", 0) }).collect();
+            if let Some(index) = duplicate_index {
+                accounts[index].id = existing.id;
             }
-            let written = join_all(accounts.iter().map(|account| batch.write(account.clone()))).await;
-            for (nth, (account, written)) in iter::zip(&accounts, written).enumerate() {
-                match refused == Some(nth) {
-                    true => {
-                        let error = written.unwrap_err();
-                        assert!(ONE_ID.violated_by(&error), "{error:?}");
-                    }
+
+            let results = join_all(accounts.iter().map(|account| batch.write(account.clone()))).await;
+            for (index, (account, result)) in iter::zip(&accounts, results).enumerate() {
+                if duplicate_index == Some(index) {
+                    let error = result.unwrap_err();
+                    assert!(PRIMARY_KEY.violated_by(&error), "{error:?}");
+                } else {
                     // Each caller gets the result for its own row.
-                    false => assert_eq!(written.unwrap(), account.id),
+                    assert_eq!(result.unwrap(), account.id);
                 }
                 assert_eq!(balance(&db, account.id).await, 0);
             }
-            if refused.is_none() {
+            if duplicate_index.is_none() {
                 assert!(statements.load(SeqCst) < accounts.len());
             }
         }
@@ -175,15 +187,19 @@ testkit::for_each_engine! {
     async fn a_rejection_is_based_only_on_committed_data(database: TestDb) {
         let db = connect(database.url()).await;
         for number in 0..50 {
-            let account = NewAccount::of("ann", number);
+            let account = NewAccount::new("ann", number);
+
+            // Of two identical inserts, the loser must be able to read the winner's row at once.
             let insert = async || {
                 let is_first = account.insert(&db).await.is_ok();
                 // This fails if the account is not there yet.
-                (is_first, balance(&db, account.id).await)
+                balance(&db, account.id).await;
+                is_first
             };
-            let ((one, _), (other, _)) = join(insert(), insert()).await;
-            assert!(one != other);
+            let (first_won, second_won) = join(insert(), insert()).await;
+            assert_ne!(first_won, second_won);
 
+            // A transaction that rolls back must not have seen an uncommitted balance.
             let read = async || {
                 let read = db.write(|mut tx| async move {
                     let select = "select balance from account where account_id = $1";
@@ -198,9 +214,9 @@ testkit::for_each_engine! {
                 set_balance(&mut tx, account.id, 1).await?;
                 Ok(tx.commit(()))
             });
-            let (written, (decided_from, committed)) = join(write, read()).await;
-            written.unwrap();
-            assert!(decided_from <= committed);
+            let (result, (seen_in_tx, committed)) = join(write, read()).await;
+            result.unwrap();
+            assert!(seen_in_tx <= committed);
         }
     }
 }
@@ -219,20 +235,28 @@ async fn a_full_disk_loses_nothing_acknowledged_and_commits_nothing_refused() {
 async fn single_statements_of_two_instances_that_wait_at_the_same_time_share_a_commit() {
     let database = testkit::sqlite();
     let instances = [connect(database.url()).await, connect(database.url()).await];
-    let log = format!("{}-wal", database.url().trim_start_matches("sqlite://"));
+    let wal_path = format!("{}-wal", database.url().trim_start_matches("sqlite://"));
+
     // The others wait for the first one.
     let steps: Vec<NextStep> = iter::once(NextStep::Commit).chain([NextStep::CommitSingle; 20]).collect();
     assert_only_commits_remain(&write_concurrently(&instances, &steps).await);
+
     // Subtract the commits that created the accounts, and the first transaction's.
-    let shared = commits(Path::new(&log)) - steps.len() - 1;
-    assert!((1..=2).contains(&shared), "{shared}");
+    let group_commits = count_commits(Path::new(&wal_path)) - steps.len() - 1;
+    assert!((1..=2).contains(&group_commits), "{group_commits}");
 }
 
 /// Counts the commits in a write-ahead log (<https://www.sqlite.org/fileformat.html#the_write_ahead_log>).
-fn commits(log: &Path) -> usize {
-    let log = std::fs::read(log).unwrap();
-    let number = |at: usize| u32::from_be_bytes(log[at..at + 4].try_into().unwrap()) as usize;
-    let frame = 24 + number(8);
-    // The second field of a frame header is nonzero only in a commit's last frame.
-    (32..log.len()).step_by(frame).filter(|at| number(at + 4) > 0).count()
+fn count_commits(path: &Path) -> usize {
+    const WAL_HEADER_LEN: usize = 32;
+    const PAGE_SIZE_OFFSET: usize = 8;
+    const FRAME_HEADER_LEN: usize = 24;
+    /// This field of a frame header is nonzero only in a commit's last frame.
+    const DATABASE_SIZE_OFFSET: usize = 4;
+
+    let wal = std::fs::read(path).unwrap();
+    let read_u32 = |offset: usize| u32::from_be_bytes(wal[offset..offset + 4].try_into().unwrap());
+    let frame_len = FRAME_HEADER_LEN + read_u32(PAGE_SIZE_OFFSET) as usize;
+    let frame_offsets = (WAL_HEADER_LEN..wal.len()).step_by(frame_len);
+    frame_offsets.filter(|frame| read_u32(frame + DATABASE_SIZE_OFFSET) > 0).count()
 }

@@ -2,34 +2,37 @@
 
 use service_db::per_service_url;
 
-use crate::support::{NewAccount, connect, open_error, owners};
+use crate::support::{NewAccount, connect, open_error, owners, suggested_sql};
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stray_slash_or_space_leads_to_the_same_data_or_to_a_refusal() {
     let Some(server) = testkit::postgres().await else { return };
-    let url = |end: &str| per_service_url(&format!("{}{end}", server.url()), "billing");
-    let has_the_data = async |url: String| {
+    let url = |suffix: &str| per_service_url(&format!("{}{suffix}", server.url()), "billing");
+    let assert_has_data = async |url: String| {
         let db = connect(&url).await;
         assert_eq!(owners(&db).await.len(), 1, "{url:?}");
         db.close().await;
     };
+
+    // All spellings lead to the database that the first one creates.
     let db = connect(&url("/")).await;
-    NewAccount::of("ana", 1).insert(&db).await.unwrap();
+    NewAccount::new("ana", 1).insert(&db).await.unwrap();
     db.close().await;
-    for end in ["", " ", "// ", "\u{a0}", "%20", "/?sslmode=disable"] {
-        has_the_data(url(end)).await;
+    for suffix in ["", " ", "// ", "\u{a0}", "%20", "/?sslmode=disable"] {
+        assert_has_data(url(suffix)).await;
     }
-    has_the_data(url("") + "/").await;
+    assert_has_data(url("") + "/").await;
 
     // Rename the database to what version 0.3.0 called it.
     server.administer(&[r#"alter database {db}_billing rename to "{db}/_billing""#]).await;
-    has_the_data(url("/")).await;
+    assert_has_data(url("/")).await;
     let advice = open_error(&url("")).await;
-    server.administer(&[advice.split('`').nth(1).expect(&advice)]).await;
-    has_the_data(url("")).await;
+    server.administer(&[suggested_sql(&advice)]).await;
+    assert_has_data(url("")).await;
 
+    // If both databases exist, only the mistyped URL is ambiguous.
     server.administer(&[r#"create database "{db} _billing""#]).await;
     assert!(open_error(&url(" ")).await.contains("has both"));
-    has_the_data(url("")).await;
+    assert_has_data(url("")).await;
 }

@@ -4,7 +4,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use service_db::{Db, with_reader, with_snapshot, with_writer};
 use testkit::{DEADLINE, eventually};
 
-use crate::support::{NewAccount, connect, open_error, owners, query_text, run};
+use crate::support::{NewAccount, connect, open_error, owners, query_text, run_sql};
 
 /// Each setting's name, the administrator's value, and the value expected in the shop's sessions.
 const SETTINGS: [(&str, &str, &str); 14] = [
@@ -26,7 +26,7 @@ const SETTINGS: [(&str, &str, &str); 14] = [
 ];
 
 /// Returns the value of a setting for reads and for writes.
-async fn in_force(db: &Db, name: &str) -> [String; 2] {
+async fn effective_values(db: &Db, name: &str) -> [String; 2] {
     const SQL: &str = "select current_setting($1)";
     let read = with_reader!(db, c => sqlx::query_scalar(SQL).bind(name).fetch_one(c).await);
     let write = with_writer!(db, c => sqlx::query_scalar(SQL).bind(name).fetch_one(c).await);
@@ -38,21 +38,28 @@ async fn the_server_the_database_the_role_and_the_url_change_no_setting_that_the
     let Some(database) = testkit::own_postgres().await else { return };
     database.administer(&["create database {db}"]).await;
     let options = SETTINGS.map(|(name, value, _)| format!("-c {name}={value}")).join(" ");
-    let with_options =
+    let url_with_options =
         format!("{}?options={}", database.url(), utf8_percent_encode(&options, NON_ALPHANUMERIC));
-    for source in ["url", "database {db}", "role postgres", "system"] {
-        if source != "url" {
-            let set = SETTINGS.map(|(name, value, _)| format!("alter {source} set {name} = '{value}'"));
-            database.administer(&["alter database {db} reset all", "alter role postgres reset all"]).await;
-            database.administer(&set.each_ref().map(String::as_str)).await;
-            database.administer(&["select pg_reload_conf()"]).await;
-            let is_set = async || (query_text(database.url(), "show work_mem").await == "7MB").then_some(());
-            eventually(DEADLINE, "the new settings", is_set).await;
-        }
-        let db = connect(if source == "url" { &with_options } else { database.url() }).await;
-        for (name, _, value) in SETTINGS {
-            assert_eq!(in_force(&db, name).await, [value; 2], "{name} of the {source}");
-        }
+
+    assert_expected_settings(&url_with_options, "url").await;
+
+    for source in ["database {db}", "role postgres", "system"] {
+        let statements = SETTINGS.map(|(name, value, _)| format!("alter {source} set {name} = '{value}'"));
+        database.administer(&["alter database {db} reset all", "alter role postgres reset all"]).await;
+        database.administer(&statements.each_ref().map(String::as_str)).await;
+        database.administer(&["select pg_reload_conf()"]).await;
+        let is_set = async || (query_text(database.url(), "show work_mem").await == "7MB").then_some(());
+        eventually(DEADLINE, "the new settings", is_set).await;
+
+        assert_expected_settings(database.url(), source).await;
+    }
+}
+
+/// Connects, and checks all [`SETTINGS`]. `source` says where the administrator's values were set.
+async fn assert_expected_settings(url: &str, source: &str) {
+    let db = connect(url).await;
+    for (name, _, expected) in SETTINGS {
+        assert_eq!(effective_values(&db, name).await, [expected; 2], "{name} of the {source}");
     }
 }
 
@@ -61,9 +68,10 @@ async fn a_snapshot_allows_custom_plans_and_the_next_read_does_not() {
     const SQL: &str = "select current_setting('plan_cache_mode')";
     let Some(database) = testkit::postgres().await else { return };
     let db = connect(database.url()).await;
+
     let in_snapshot: String = with_snapshot!(db, c => sqlx::query_scalar(SQL).fetch_one(c).await).unwrap();
     assert_eq!(in_snapshot, "auto");
-    assert_eq!(in_force(&db, "plan_cache_mode").await, ["force_generic_plan"; 2]);
+    assert_eq!(effective_values(&db, "plan_cache_mode").await, ["force_generic_plan"; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -71,7 +79,7 @@ async fn a_durable_synchronous_commit_level_is_preserved() {
     let Some(database) = testkit::postgres().await else { return };
     for value in ["local", "remote_apply"] {
         let db = connect(&format!("{}?options=-csynchronous_commit%3D{value}", database.url())).await;
-        assert_eq!(in_force(&db, "synchronous_commit").await, [value; 2]);
+        assert_eq!(effective_values(&db, "synchronous_commit").await, [value; 2]);
     }
 }
 
@@ -79,8 +87,9 @@ async fn a_durable_synchronous_commit_level_is_preserved() {
 async fn the_tables_are_found_after_the_search_path_has_changed() {
     let Some(database) = testkit::postgres().await else { return };
     let running = connect(database.url()).await;
-    NewAccount::of("ana", 1).insert(&running).await.unwrap();
-    run(database.url(), "create schema other; create schema authorization current_user").await;
+    NewAccount::new("ana", 1).insert(&running).await.unwrap();
+    run_sql(database.url(), "create schema other; create schema authorization current_user").await;
+
     for path in ["\"$user\", public", "other", "other, public", "missing", "''"] {
         database.administer(&[&format!("alter database {{db}} set search_path = {path}")]).await;
         database.end_sessions().await;
@@ -98,11 +107,12 @@ async fn the_search_path_chooses_the_schema_of_a_new_shop() {
     database
         .administer(&["create database {db}", r#"alter database {db} set search_path = "A \ shop""#])
         .await;
-    run(database.url(), r#"create schema "A \ shop"; create schema second"#).await;
-    NewAccount::of("ana", 1).insert(&connect(database.url()).await).await.unwrap();
+    run_sql(database.url(), r#"create schema "A \ shop"; create schema second"#).await;
+    NewAccount::new("ana", 1).insert(&connect(database.url()).await).await.unwrap();
+
     // A URL names another shop in the same database.
-    let with_path = |path: &str| format!("{}?options=-csearch_path%3D{path}", database.url());
-    assert_eq!(owners(&connect(&with_path("second")).await).await, []);
+    let url_with_path = |path: &str| format!("{}?options=-csearch_path%3D{path}", database.url());
+    assert_eq!(owners(&connect(&url_with_path("second")).await).await, []);
     assert_eq!(query_text(database.url(), SCHEMAS).await, r"A \ shop and second");
-    assert!(open_error(&with_path("missing")).await.contains("search_path"));
+    assert!(open_error(&url_with_path("missing")).await.contains("search_path"));
 }

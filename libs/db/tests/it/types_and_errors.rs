@@ -1,5 +1,6 @@
 //! Tests that both engines round-trip the same Rust types, and that their errors are classified alike.
 
+use futures::future::join_all;
 use service_db::{Db, is_retryable, problem, with_reader, with_writer};
 use sqlx::types::{
     Json,
@@ -7,40 +8,42 @@ use sqlx::types::{
 };
 use uuid::Uuid;
 
-use crate::support::{MIGRATIONS, NewAccount, ONE_GUARDED_NUMBER, ONE_ID, connect};
+use crate::support::{GUARDED_NUMBER_INDEX, MIGRATIONS, NewAccount, PRIMARY_KEY, connect};
 
+/// The columns `account_id`, `guarded`, `opened_at` and `note`.
 type Row = (Uuid, bool, DateTime<Utc>, Option<Json<Vec<String>>>);
 
 testkit::for_each_engine! {
     async fn uuids_times_booleans_and_json_round_trip(database: testkit::TestDb) {
         let db = connect(database.url()).await;
-        for note in [None, Some(Json(vec!["a".to_owned()]))] {
-            let new = NewAccount { note: note.clone(), ..NewAccount::of("ann", i64::from(note.is_some())) };
-            new.insert(&db).await.unwrap();
+        for (number, note) in [(0, None), (1, Some(Json(vec!["a".to_owned()])))] {
+            let account = NewAccount { note: note.clone(), ..NewAccount::new("ann", number) };
+            account.insert(&db).await.unwrap();
+
             const SQL: &str =
                 "select account_id, guarded, opened_at, note from account where account_id = $1";
             let row: Row =
-                with_reader!(db, c => sqlx::query_as(SQL).bind(new.id).fetch_one(c).await).unwrap();
-            assert_eq!(row, (new.id, true, new.opened_at, note));
+                with_reader!(db, c => sqlx::query_as(SQL).bind(account.id).fetch_one(c).await).unwrap();
+            assert_eq!(row, (account.id, true, account.opened_at, note));
         }
     }
 
     async fn a_violated_unique_index_is_known_by_name(database: testkit::TestDb) {
         let db = connect(database.url()).await;
-        let first = NewAccount::of("ann", 1);
+        let first = NewAccount::new("ann", 1);
         first.insert(&db).await.unwrap();
 
-        let same_number = NewAccount::of("ann", 1).insert(&db).await.unwrap_err();
-        assert!(ONE_GUARDED_NUMBER.violated_by(&same_number), "{same_number}");
-        assert!(!ONE_ID.violated_by(&same_number), "{same_number}");
+        let same_number = NewAccount::new("ann", 1).insert(&db).await.unwrap_err();
+        assert!(GUARDED_NUMBER_INDEX.violated_by(&same_number), "{same_number}");
+        assert!(!PRIMARY_KEY.violated_by(&same_number), "{same_number}");
         assert!(!is_retryable(&same_number), "{same_number}");
 
         let same_id = NewAccount { number: 2, ..first.clone() }.insert(&db).await.unwrap_err();
-        assert!(ONE_ID.violated_by(&same_id), "{same_id}");
-        assert!(!ONE_GUARDED_NUMBER.violated_by(&same_id), "{same_id}");
+        assert!(PRIMARY_KEY.violated_by(&same_id), "{same_id}");
+        assert!(!GUARDED_NUMBER_INDEX.violated_by(&same_id), "{same_id}");
 
         // The index is partial, so it allows an unguarded duplicate.
-        NewAccount { guarded: false, ..NewAccount::of("ann", 1) }.insert(&db).await.unwrap();
+        NewAccount { guarded: false, ..NewAccount::new("ann", 1) }.insert(&db).await.unwrap();
     }
 }
 
@@ -54,7 +57,8 @@ async fn an_unknown_kind_of_url_is_refused_without_its_password() {
 /// Raises a SQLSTATE of each class in PostgreSQL's appendix A, in an autocommit statement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_sqlstate_class_maps_to_its_problem() {
-    const ANSWERS: [(&str, &str); 3] = [
+    /// Each problem's slug (the API's error code), and the SQLSTATEs that must map to it.
+    const CODES_BY_SLUG: [(&str, &str); 3] = [
         (
             "database-busy",
             "25006 25P03 28000 28P01 3D000 40000 40001 40P01 42501 53000 53100 53200 53300 53400 55006 55P03 \
@@ -69,12 +73,17 @@ async fn each_sqlstate_class_maps_to_its_problem() {
     ];
     let Some(database) = testkit::postgres().await else { return };
     let db = &connect(database.url()).await;
-    let cases = ANSWERS.iter().flat_map(|(slug, codes)| codes.split(' ').map(move |code| (*slug, code)));
-    let wrong = futures::future::join_all(cases.map(async |(slug, code)| {
+    let cases = CODES_BY_SLUG
+        .iter()
+        .flat_map(|(expected, codes)| codes.split(' ').map(move |code| (*expected, code)));
+
+    let checks = cases.map(async |(expected, code)| {
         let raise = || sqlx::AssertSqlSafe(format!("do $$ begin raise sqlstate '{code}'; end $$"));
         let error = with_writer!(db, c => sqlx::query(raise()).execute(c).await.map(drop)).unwrap_err();
-        let answer = problem(&error).slug.clone();
-        (answer != slug).then(|| format!("{code}: {answer}, not {slug}"))
-    }));
-    assert_eq!(wrong.await.into_iter().flatten().collect::<Vec<_>>(), [""; 0]);
+        let actual = problem(&error).slug.clone();
+        (actual != expected).then(|| format!("{code}: {actual}, not {expected}"))
+    });
+    let mismatches: Vec<_> = join_all(checks).await.into_iter().flatten().collect();
+
+    assert!(mismatches.is_empty(), "{mismatches:?}");
 }

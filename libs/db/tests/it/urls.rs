@@ -9,14 +9,15 @@ use service_db::{per_service_url, with_reader};
 use testkit::{DEADLINE, Relay, TestDb, eventually, free_ports, repeat_until};
 use tokio::net::TcpListener;
 
-use crate::support::{address_of, connect, query_text, try_connect};
+use crate::support::{address_of, connect, open_error, query_text, run_sql, try_connect};
 
-const SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
+/// Describes a session in one line, for comparison. It omits the two clients' default application names.
+const DESCRIBE_SESSION: &str = "select concat_ws(' | ', current_user, current_database(), inet_server_port(),
     current_setting('work_mem'), nullif(nullif(current_setting('application_name'), 'psql'), 'last-ticket'))";
 
 /// URLs that work. `{closed}` refuses connections, `{silent}` never responds, `{ipv6}` is the server on
 /// `[::1]`.
-const SAME: &[&str] = &[
+const BOTH_ACCEPT: &[&str] = &[
     "postgresql://postgres@{server}/shop",
     "postgres://postgres@{server}",
     "postgres://postgres@{server}/?",
@@ -51,7 +52,7 @@ const SAME: &[&str] = &[
 ];
 
 /// URLs that psql accepts and the shop does not, each with an expected error substring.
-const ONLY_PSQL: &[(&str, &str)] = &[
+const ONLY_PSQL_ACCEPTS: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?target_session_attrs=prefer-standby", "target_session_attrs"),
     ("postgres://postgres@{server}/shop?replication=database", "replication"),
     ("postgres://postgres@{server}/shop?sslcrl={folder}/revoked", "sslcrl"),
@@ -62,7 +63,7 @@ const ONLY_PSQL: &[(&str, &str)] = &[
 ];
 
 /// URLs that both reject.
-const NEITHER: &[(&str, &str)] = &[
+const BOTH_REJECT: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?sslmod=require", "sslmod"),
     ("postgres://postgres@{server}/shop?sslmode=required", "sslmode"),
     ("postgres://postgres@{server}/shop?sslmode", "="),
@@ -83,8 +84,51 @@ const NEITHER: &[(&str, &str)] = &[
     ("postgres://ana:wrong@{server}/anas", "password"),
 ];
 
-/// A server with the databases of the URLs above, and a role that needs a password.
-async fn server() -> Option<TestDb> {
+/// A URL of the tables above, with the expected results.
+struct Case {
+    url: &'static str,
+    psql_accepts: bool,
+    /// A substring of the shop's error, or `None` if the shop must get the same session as psql.
+    shop_error: Option<&'static str>,
+}
+
+impl Case {
+    fn all() -> Vec<Self> {
+        let mut cases = Vec::new();
+        for &url in BOTH_ACCEPT {
+            cases.push(Self { url, psql_accepts: true, shop_error: None });
+        }
+        for &(url, error) in ONLY_PSQL_ACCEPTS {
+            cases.push(Self { url, psql_accepts: true, shop_error: Some(error) });
+        }
+        for &(url, error) in BOTH_REJECT {
+            cases.push(Self { url, psql_accepts: false, shop_error: Some(error) });
+        }
+        cases
+    }
+
+    /// Connects with psql and with the shop. Describes both results if either is unexpected.
+    async fn find_mismatch(self, placeholders: &[(&str, String)]) -> Option<String> {
+        let mut url = self.url.to_owned();
+        for (name, value) in placeholders {
+            url = url.replace(name, value);
+        }
+        let [psql, shop] = psql_and_shop(&url, self.psql_accepts).await;
+
+        let is_psql_right = psql.is_ok() == self.psql_accepts;
+        let is_shop_right = match self.shop_error {
+            None => shop == psql,
+            Some(expected) => shop.as_ref().is_err_and(|error| error.contains(expected)),
+        };
+        if is_psql_right && is_shop_right {
+            return None;
+        }
+        Some(format!("{url}\n  psql: {psql:?}\n  shop: {shop:?}"))
+    }
+}
+
+/// Starts a server with the databases of the URLs above, and a role that needs a password.
+async fn start_server() -> Option<TestDb> {
     let db = testkit::own_postgres().await?;
     db.administer(&[
         "create role ana login password 'a?b#c:d+e=f'",
@@ -100,35 +144,43 @@ async fn server() -> Option<TestDb> {
     ])
     .await;
     let without_password = format!("postgres://ana@{}/anas", address_of(&db));
-    eventually(DEADLINE, "the new rules for passwords", async || psql(&without_password).await.err()).await;
+    eventually(DEADLINE, "the new rules for passwords", async || psql_session(&without_password).await.err())
+        .await;
     Some(db)
 }
 
-async fn psql(url: &str) -> Result<String, String> {
+/// Returns the description of psql's session, or its error.
+async fn psql_session(url: &str) -> Result<String, String> {
     let mut psql = testkit::command(service_db::installed_postgres().unwrap().join("psql"));
-    let output =
-        psql.args(["-XAtw", "-c", SESSION, url]).env("PGCLIENTENCODING", "UTF8").output().await.unwrap();
+    let output = psql
+        .args(["-XAtw", "-c", DESCRIBE_SESSION, url])
+        .env("PGCLIENTENCODING", "UTF8")
+        .output()
+        .await
+        .unwrap();
     let text = |bytes| String::from_utf8_lossy(bytes).trim_end().to_owned();
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
-async fn shop(url: &str) -> Result<String, String> {
+/// Returns the description of the shop's session, or its error without the outermost context, which may
+/// repeat the URL.
+async fn shop_session(url: &str) -> Result<String, String> {
     let db = try_connect(url)
         .await
         .map_err(|error| error.chain().skip(1).map(|cause| format!("{cause}. ")).collect::<String>())?;
-    let session = with_reader!(db, c => sqlx::query_scalar(SESSION).fetch_one(c).await);
+    let session = with_reader!(db, c => sqlx::query_scalar(DESCRIBE_SESSION).fetch_one(c).await);
     session.map_err(|error| error.to_string())
 }
 
 /// Returns what psql and the shop make of a URL: the session, or the error.
 async fn psql_and_shop(url: &str, has_live_host: bool) -> [Result<String, String>; 2] {
     repeat_until(&format!("a host of {url} answers in time"), async || {
-        let (psql, shop) = tokio::join!(psql(url), tokio::time::timeout(DEADLINE, shop(url)));
+        let (psql, shop) = tokio::join!(psql_session(url), tokio::time::timeout(DEADLINE, shop_session(url)));
         let shop = shop.expect(url);
         // The short timeout is meant for the silent host, but during a stall it also expires for a live one.
         let may_be_late = has_live_host && url.contains("connect_timeout=2");
-        let psql_gave_up = psql.as_ref().is_err_and(|why| why.contains("timeout expired"));
-        let shop_gave_up = shop.as_ref().is_err_and(|why| why.contains("did not respond"));
+        let psql_gave_up = psql.as_ref().is_err_and(|error| error.contains("timeout expired"));
+        let shop_gave_up = shop.as_ref().is_err_and(|error| error.contains("did not respond"));
         let was_late = may_be_late && (psql_gave_up || shop_gave_up);
         (!was_late).then_some([psql, shop])
     })
@@ -142,12 +194,15 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     if !testkit::shell_lacks(&["PGAPPNAME", "PGDATABASE", "PGPASSWORD"]) {
         return;
     }
-    let Some(db) = server().await else { return };
-    let (server, silent) = (address_of(&db), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let Some(db) = start_server().await else { return };
+
+    // Set up what the placeholders in the URLs stand for.
+    let server = address_of(&db);
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let folder =
         query_text(&format!("postgres://postgres@{server}/postgres"), "show unix_socket_directories").await;
-    let owner = std::fs::metadata(&folder).unwrap().uid().to_string();
-    let owner = testkit::command("id").args(["-nu", &owner]).output().await.unwrap().stdout;
+    let owner_uid = std::fs::metadata(&folder).unwrap().uid().to_string();
+    let owner = testkit::command("id").args(["-nu", &owner_uid]).output().await.unwrap().stdout;
     let ipv6 = Relay::start("[::1]:0", server).await.map(|relay| relay.address).unwrap_or_else(|_| {
         testkit::skip_on_this_system("IPv6, for two of its URLs");
         server
@@ -155,7 +210,7 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     let passwords = tempfile::NamedTempFile::new().unwrap();
     let lines = [&folder, "localhost"].map(|host| format!("{host}:*:anas:ana:a?b#c\\:d+e=f\r\n"));
     std::fs::write(&passwords, format!("# a comment\n*:1:*:*:wrong\n{}", lines.concat())).unwrap();
-    let values = [
+    let placeholders = [
         ("{passwords}", passwords.path().display().to_string()),
         ("{server}", server.to_string()),
         ("{port}", server.port().to_string()),
@@ -166,26 +221,13 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
         ("{folder}", folder),
         ("{owner}", String::from_utf8(owner).unwrap().trim().to_owned()),
     ];
-    let same = SAME.iter().map(|url| (*url, true, None));
-    let only_psql = ONLY_PSQL.iter().map(|(url, cause)| (*url, true, Some(*cause)));
-    let neither = NEITHER.iter().map(|(url, cause)| (*url, false, Some(*cause)));
-    let check = async |(url, psql_accepts, cause): (&str, bool, Option<&str>)| {
-        let url = values.iter().fold(url.to_owned(), |url, (name, value)| url.replace(name, value));
-        let [psql, shop] = psql_and_shop(&url, psql_accepts).await;
-        let is_right = match (cause, &shop) {
-            (None, _) => shop == psql,
-            (Some(cause), Err(open_error)) => open_error.contains(cause),
-            _ => false,
-        };
-        (!is_right || psql.is_ok() != psql_accepts)
-            .then(|| format!("{url}\n  psql: {psql:?}\n  shop: {shop:?}"))
-    };
+
+    let mut cases = Case::all();
     // Two URLs wait for a silent host. They come first, and the others are checked meanwhile.
-    let mut cases: Vec<_> = same.chain(only_psql).chain(neither).collect();
-    cases.sort_by_key(|(url, ..)| !url.contains("{silent}"));
-    let checked = stream::iter(cases).map(check).buffer_unordered(3);
-    let wrong: Vec<_> = checked.filter_map(ready).collect().await;
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    cases.sort_by_key(|case| !case.url.contains("{silent}"));
+    let results = stream::iter(cases).map(|case| case.find_mismatch(&placeholders)).buffer_unordered(3);
+    let mismatches: Vec<_> = results.filter_map(ready).collect().await;
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 /// psql rejects these, and earlier releases accept them.
@@ -198,8 +240,9 @@ async fn the_spellings_of_sqlx_work() {
         "options=-cwork_mem%3D7MB&options=-cjit%3Doff",
         "options=-cwork_mem%3D7\nMB\n",
     ] {
-        let session = shop(&format!("{}?{query}", db.url())).await.unwrap();
-        assert_eq!(session.split(" | ").nth(3), Some("7MB"), "{query}: {session}");
+        let session = shop_session(&format!("{}?{query}", db.url())).await.unwrap();
+        let work_mem = session.split(" | ").nth(3);
+        assert_eq!(work_mem, Some("7MB"), "{query}: {session}");
     }
 }
 
@@ -208,14 +251,15 @@ async fn a_prefix_that_leaves_no_room_for_the_name_of_a_service_is_named_as_the_
     let Some(db) = testkit::postgres().await else { return };
     let prefix = format!("{}{}", db.url(), "x".repeat(30));
     connect(&per_service_url(&prefix, "gateway")).await;
-    crate::support::run(&prefix, "update _sqlx_migrations set checksum = 'of another service'").await;
-    let open_error = crate::support::open_error(&per_service_url(&prefix, "inventory")).await;
-    assert!(open_error.contains("63 bytes"), "{open_error}");
+    run_sql(&prefix, "update _sqlx_migrations set checksum = 'of another service'").await;
+    let error = open_error(&per_service_url(&prefix, "inventory")).await;
+    assert!(error.contains("63 bytes"), "{error}");
 }
 
 #[test]
 fn every_service_gets_a_database_of_its_own() {
-    for (server, billing) in [
+    // Columns: the shop's URL, and the URL that billing gets.
+    let cases = [
         ("postgres://u@h:5", "postgres://u@h:5/billing"),
         ("postgres://u@h:5/", "postgres://u@h:5/billing"),
         ("postgres://u@h/demo", "postgres://u@h/demo_billing"),
@@ -227,7 +271,8 @@ fn every_service_gets_a_database_of_its_own() {
         ("postgres://h?dbname=demo&user=u", "postgres://h/billing?dbname=demo_billing&user=u"),
         ("postgres://h/a?db%6Eame=demo", "postgres://h/a_billing?db%6Eame=demo_billing"),
         ("sqlite:///data/shop?mode=rwc", "sqlite:///data/shop_billing?mode=rwc"),
-    ] {
+    ];
+    for (server, billing) in cases {
         assert_eq!(per_service_url(server, "billing"), billing);
     }
 }
