@@ -1,4 +1,7 @@
 //! Billing's settings and command-line flags.
+//!
+//! The two `settle_*` settings configure the reconciler (`workers/reconciler.rs`), the background worker that
+//! finishes payments whose outcome is unknown.
 
 use std::time::Duration;
 

@@ -49,10 +49,10 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 /// # Errors
 /// The address is taken, the database cannot be reached, or an instance with another lock cluster uses it.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
-    Box::pin(start_parts(config, shutdown))
+    Box::pin(start_instance(config, shutdown))
 }
 
-async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
+async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let Config {
         service,
         strategy,
@@ -63,6 +63,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         settle_after,
         settle_every,
     } = config;
+
+    // Connect to the dependencies.
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
     let gateway =
@@ -79,6 +81,8 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
     };
+
+    // Build the HTTP API, with its metrics and readiness checks.
     let state = http::AppState { payments: payments.clone(), default_strategy: strategy };
     let http = HttpService::new("billing", &service.instance);
     guards.register(&http.metrics);
@@ -90,13 +94,16 @@ async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Res
         .with_long_bodies(&["/v1/captures", "/v1/audit-records"])
         .router(http::routes().with_state(state).split_for_parts());
 
+    // Start the background work.
     let tasks = payments.tasks.clone();
     tasks.spawn(fence::delete_all_unused(db.clone()));
-    let reconciler = Reconciler { payments, stale_after: settle_after, every: settle_every };
+    let reconciler = Reconciler { payments, stale_after: settle_after, scan_interval: settle_every };
     let reconciler = tokio::spawn(reconciler.run(shutdown.clone()));
-    Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(reconciler).finally(async move {
+
+    let cleanup = async move {
         tasks.drain(SHUTDOWN_GRACE).await;
         guards.close().await;
         db.close().await;
-    }))
+    };
+    Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(reconciler).finally(cleanup))
 }

@@ -14,6 +14,7 @@ use super::error::PaymentError;
 use super::payment::Payment;
 use super::{CRITICAL_SECTION, Payments, Terms};
 
+/// Describes this critical section to its [`Observer`].
 const SECTION: ObservedSection = ObservedSection {
     fault_point: CRITICAL_SECTION,
     has_breakpoints: false,
@@ -42,7 +43,8 @@ impl Payments {
         let strategy = terms.charge_strategy;
         let mut observer = Observer::new(SECTION, &self.faults, &terms.context, id.as_str());
 
-        // 1. Lock the payment. Its release starts on return, so a slow gateway does not keep it locked.
+        // 1. Lock the payment. `entry` holds the lock. Its release starts on return, so a slow gateway does
+        //    not keep the payment locked.
         let lock = self.guards.enter_charge(strategy, format!("payment/{id}"), self.lock_wait);
         let mut entry = client.waits_for(lock).await?;
         observer.after_lock(&mut entry).await;

@@ -36,15 +36,19 @@ impl Request {
         Ok(Executed::Now(recorded))
     }
 
+    /// Asks the gateway to reserve the amount on the card.
     async fn send_authorize(&self, row: Payment, request: AuthorizePayment) -> Result<Payment, PaymentError> {
         let AuthorizePayment { card, amount, .. } = request;
+
+        // The attempts are counted only for the log.
         let attempts = AtomicU32::new(0);
-        let body = || {
+        let build_body = || {
             attempts.fetch_add(1, Ordering::Relaxed);
-            Authorize { key: self.key("authorize"), reference: self.id.clone(), card, amount }
+            Authorize { key: self.idempotency_key("authorize"), reference: self.id.clone(), card, amount }
         };
-        let response = self.post("/v1/authorizations", body).await;
-        let injected = self.fault_point(AFTER_AUTHORIZE).await;
+        let response = self.post("/v1/authorizations", build_body).await;
+        let injected_fault = self.fault_point(AFTER_AUTHORIZE).await;
+
         let recorded = match response {
             Ok(entry) => {
                 self.log_decision(&request, attempts.into_inner(), "payment authorized");
@@ -65,15 +69,18 @@ impl Request {
             }
             Err(other) => self.record_failure(row, Status::Authorizing, other.into_retryable(&self.id)).await,
         };
+
         // An injected error replaces only the response. The recorded result stays.
-        injected?;
+        injected_fault?;
         recorded
     }
 
+    /// Asks the gateway to take the reserved money.
     async fn send_capture(&self, row: Payment) -> Result<Payment, PaymentError> {
         // A row with the status `capturing` has an authorization, so the body is never `None` here.
         let response = self.post("/v1/captures", || capture_body(&row, self.terms.payment_key)).await;
-        let injected = self.fault_point(AFTER_CAPTURE).await;
+        let injected_fault = self.fault_point(AFTER_CAPTURE).await;
+
         let recorded = match response {
             Ok(entry) => {
                 let captured_minor = entry.amount.amount_minor();
@@ -86,13 +93,16 @@ impl Request {
             // and giving up would revoke sold tickets.
             Err(other) => self.record_failure(row, Status::Capturing, other.into_retryable(&self.id)).await,
         };
-        injected?;
+        injected_fault?;
         recorded
     }
 
+    /// Asks the gateway to release any reserved money, and to reject later authorizations of this payment.
     async fn send_void(&self, row: Payment) -> Result<Payment, PaymentError> {
-        let body = || Void { key: self.key("void"), reference: self.id.clone(), authorization_id: None };
-        let response = self.post("/v1/voids", body).await;
+        let build_body =
+            || Void { key: self.idempotency_key("void"), reference: self.id.clone(), authorization_id: None };
+        let response = self.post("/v1/voids", build_body).await;
+
         match response {
             Ok(_) => self.record(row, Status::Voided).await,
             Err(GatewayError::AlreadyCaptured) => {
@@ -125,16 +135,16 @@ impl Request {
         Err(error)
     }
 
-    /// Posts with retries. `body` runs once per attempt, so that each attempt can have a fresh key.
+    /// Posts with retries. `build_body` runs once per attempt, so that each attempt can have a fresh key.
     async fn post<B: Serialize>(
         &self,
         path: &str,
-        body: impl Fn() -> B,
+        build_body: impl Fn() -> B,
     ) -> Result<LedgerEntry, GatewayError> {
-        self.payments.post(path, &self.terms.context, slice::from_ref(&self.id), body).await
+        self.payments.post(path, &self.terms.context, slice::from_ref(&self.id), build_body).await
     }
 
-    fn key(&self, step: &str) -> String {
+    fn idempotency_key(&self, step: &str) -> String {
         gateway_key(&self.id, step, self.terms.payment_key)
     }
 }

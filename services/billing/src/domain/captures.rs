@@ -22,8 +22,8 @@ impl Payments {
         payment_key: PaymentKey,
         ids: Vec<PaymentId>,
     ) -> Result<Vec<PaymentId>, PaymentError> {
-        let this = self.clone();
-        self.tasks.finish(async move { this.claim_and_capture(&context, payment_key, &ids).await }).await
+        let payments = self.clone();
+        self.tasks.finish(async move { payments.claim_and_capture(&context, payment_key, &ids).await }).await
     }
 
     async fn claim_and_capture(
@@ -32,10 +32,11 @@ impl Payments {
         payment_key: PaymentKey,
         ids: &[PaymentId],
     ) -> Result<Vec<PaymentId>, PaymentError> {
-        let scopes = || ids.iter().map(PaymentId::as_str);
+        // An injected fault can be limited to one payment id, which is its scope.
+        let fault_scopes = || ids.iter().map(PaymentId::as_str);
 
-        // 1. Claim the payments that are authorized.
-        self.faults.hit_all(CRITICAL_SECTION, context, scopes()).await?;
+        // 1. Claim the payments that are authorized: a lease keeps other requests from capturing them.
+        self.faults.hit_all(CRITICAL_SECTION, context, fault_scopes()).await?;
         let rows = self.store.claim_captures(ids, lease::new_expiry()).await?;
         if rows.is_empty() {
             return Ok(Vec::new());
@@ -43,20 +44,22 @@ impl Payments {
         let claimed: Vec<_> = rows.iter().map(|row| row.payment_id.clone()).collect();
 
         // 2. Call the gateway. If that fails, the leases expire, and the captures are retried later.
-        let body =
-            || Captures { captures: rows.iter().filter_map(|row| capture_body(row, payment_key)).collect() };
-        let response = self.post("/v1/captures/many", context, &claimed, body).await;
-        let injected = self.faults.hit_all(AFTER_CAPTURE, context, scopes()).await;
+        let build_body = || {
+            let captures = rows.iter().filter_map(|row| capture_body(row, payment_key)).collect();
+            Captures { captures }
+        };
+        let response = self.post("/v1/captures/many", context, &claimed, build_body).await;
+        let injected_fault = self.faults.hit_all(AFTER_CAPTURE, context, fault_scopes()).await;
         let entries: Vec<LedgerEntry> = response.map_err(|_| PaymentError::Unknown)?;
 
         // 3. Record the captures. Release the other leases, so that individual captures need not wait.
         let captured: Vec<_> = entries.into_iter().map(|entry| entry.reference).collect();
-        let left_out: Vec<_> = claimed.into_iter().filter(|id| !captured.contains(id)).collect();
+        let not_captured: Vec<_> = claimed.into_iter().filter(|id| !captured.contains(id)).collect();
         self.store.mark_captured(&captured).await?;
-        self.store.set_lease_expiry(&left_out, Utc::now()).await?;
+        self.store.set_lease_expiry(&not_captured, Utc::now()).await?;
 
         // An injected error replaces only the response. The recorded result stays.
-        injected?;
+        injected_fault?;
         Ok(captured)
     }
 }

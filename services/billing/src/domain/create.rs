@@ -16,29 +16,37 @@ use super::payments::Request;
 impl Request {
     /// Writes the first row of the payment, unless another request was first.
     pub(super) async fn create_row(&self) -> Result<BeginOutcome, PaymentError> {
-        let error = match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
+        match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
             Ok(BeginOutcome::WriteRejected) => {
                 self.log_rejected_write();
-                return Ok(BeginOutcome::WriteRejected);
+                Ok(BeginOutcome::WriteRejected)
             }
-            Ok(begun) => return Ok(begun),
-            Err(error) => error,
-        };
-        if !matches!(error, PaymentError::Guard(_)) {
+            Ok(outcome) => Ok(outcome),
+            Err(error) => self.handle_begin_error(error).await,
+        }
+    }
+
+    /// Cleans up after a failed critical section. Recovers if the section has certainly written no payment,
+    /// but another request has.
+    async fn handle_begin_error(&self, error: PaymentError) -> Result<BeginOutcome, PaymentError> {
+        let is_lock_error = matches!(error, PaymentError::Guard(_));
+        if !is_lock_error {
             // The section's read may have added a `fence` row that no payment will use. Delete it in the
             // background, because the database may be down and the response should not wait.
             let db = self.payments.store.db.clone();
             let id = self.id.clone();
             self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
         }
-        let if_missing = match error {
+
+        let error_if_no_payment = match error {
             PaymentError::Database(error) if !is_outcome_unknown(&error) => PaymentError::NothingDone(error),
             PaymentError::Guard(_) => error,
             _ => return Err(error),
         };
+
         // This request has written nothing. But if the payment exists, it is a retry, and needs no lock.
         let rows = self.payments.store.find(&self.id).await?;
-        if rows.is_empty() { Err(if_missing) } else { Ok(BeginOutcome::IdInUse) }
+        if rows.is_empty() { Err(error_if_no_payment) } else { Ok(BeginOutcome::IdInUse) }
     }
 
     /// Builds a new payment's row. A void can overtake the authorization that it cancels. The void then
@@ -49,6 +57,7 @@ impl Request {
             _ => (Status::Voiding, None),
         };
         let amount = request.map(|request| request.amount);
+
         Payment {
             attempt_id: Uuid::now_v7().to_string(),
             payment_id: self.id.clone(),

@@ -4,6 +4,7 @@ use guard::GuardError;
 use service_kit::Problem;
 use ticketing_types::billing::GATEWAY_HAS_REFUSED;
 
+/// The error of any operation on a payment or refund.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PaymentError {
     #[error("this payment does not exist")]
@@ -28,8 +29,10 @@ pub(crate) enum PaymentError {
     InProgress,
     #[error("the payment gateway did not respond; the payment may have been executed")]
     Unknown,
+    /// The gateway rejected a call for this reason, which billing cannot resolve by itself.
     #[error("{GATEWAY_HAS_REFUSED}: {0}")]
     GatewayRefused(String),
+    /// The payment's lock could not be acquired.
     #[error(transparent)]
     Guard(#[from] GuardError),
     /// A database error when the gateway may already have been called, by this request or an earlier attempt.
@@ -39,6 +42,7 @@ pub(crate) enum PaymentError {
     /// A database error with no side effects: the request is read-only, or its payment is known not to exist.
     #[error(transparent)]
     NothingDone(sqlx::Error),
+    /// An error from fault injection.
     #[error("{0}")]
     Injected(#[from] Problem),
 }

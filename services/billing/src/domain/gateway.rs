@@ -24,8 +24,9 @@ pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout after an attempt has timed out. If the gateway is always slower than this, nothing is sold.
 const LONG_TIMEOUT: Duration = lease::ATTEMPT_TIMEOUT_MAX;
 /// How long an extended lease outlasts its attempt, so that the response can be recorded.
-const TIME_TO_RECORD: Duration = Duration::from_secs(1);
-/// [`Attempts::few`] also has a time limit, so a long attempt that times out is the last one.
+const LEASE_MARGIN: Duration = Duration::from_secs(1);
+/// The most attempts per call. [`Attempts::few`] also has a time limit, so a long attempt that times out is
+/// the last one.
 const ATTEMPTS_MAX: u32 = 4;
 
 /// Why a gateway call failed.
@@ -86,31 +87,32 @@ impl GatewayError {
 
 impl Payments {
     /// Returns the gateway's ledger entries of a payment.
-    pub(super) async fn ledger_of(&self, id: &PaymentId) -> Result<Vec<LedgerEntry>, GatewayError> {
-        Ok(self.gateway.get(format!("/v1/ledger/{id}")).timeout(LONG_TIMEOUT).send().await?.body)
+    pub(super) async fn fetch_ledger(&self, id: &PaymentId) -> Result<Vec<LedgerEntry>, GatewayError> {
+        let response = self.gateway.get(format!("/v1/ledger/{id}")).timeout(LONG_TIMEOUT).send().await?;
+        Ok(response.body)
     }
 
-    /// Posts with retries, and extends the leases of the `claimed` payments as needed. `request` runs once
-    /// per attempt, so that each attempt can have a fresh idempotency key.
-    pub(super) async fn post<B: Serialize, A: DeserializeOwned>(
+    /// Posts with retries, and extends the leases of the `claimed` payments as needed. `build_body` runs
+    /// once per attempt, so that each attempt can have a fresh idempotency key.
+    pub(super) async fn post<B: Serialize, R: DeserializeOwned>(
         &self,
         path: &str,
         context: &CallContext,
         claimed: &[PaymentId],
-        request: impl Fn() -> B,
-    ) -> Result<A, GatewayError> {
+        build_body: impl Fn() -> B,
+    ) -> Result<R, GatewayError> {
         let mut attempts = Attempts::few(ATTEMPTS_MAX);
         let mut timeout = self.gateway_timeout;
         loop {
             // 1. Send. A rejection, such as a declined card, is not retried here.
-            let sent = Instant::now();
-            let call = self.gateway.post(path).context(context).json(&request()).timeout(timeout);
+            let sent_at = Instant::now();
+            let call = self.gateway.post(path).context(context).json(&build_body()).timeout(timeout);
             let error = match call.send().await {
                 Ok(response) => return Ok(response.body),
                 Err(error @ CallError::Refused { .. }) => return Err(error.into()),
                 Err(error) => error,
             };
-            let has_timed_out = sent.elapsed() >= timeout;
+            let has_timed_out = sent_at.elapsed() >= timeout;
 
             // 2. Back off, or give up.
             if !attempts.again().await {
@@ -132,7 +134,7 @@ impl Payments {
     /// Extends the leases to cover an attempt with this timeout. They already cover a short one.
     async fn extend_leases_for(&self, timeout: Duration, claimed: &[PaymentId]) -> sqlx::Result<()> {
         if timeout > SHORT_TIMEOUT {
-            self.store.extend_leases(claimed, Utc::now() + timeout + TIME_TO_RECORD).await?;
+            self.store.extend_leases(claimed, Utc::now() + timeout + LEASE_MARGIN).await?;
         }
         Ok(())
     }

@@ -20,5 +20,6 @@ pub(super) fn new_expiry() -> DateTime<Utc> {
 /// Whether a lease is still held. If the clock was set back, `expiry` can be hours away.
 /// No real lease is that long, so it counts as expired.
 pub(super) fn is_valid(expiry: DateTime<Utc>, now: DateTime<Utc>) -> bool {
-    now < expiry && expiry <= now + TTL + ATTEMPT_TIMEOUT_MAX
+    let latest_plausible_expiry = now + TTL + ATTEMPT_TIMEOUT_MAX;
+    now < expiry && expiry <= latest_plausible_expiry
 }

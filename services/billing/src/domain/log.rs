@@ -1,4 +1,4 @@
-//! Billing's log lines about purchases.
+//! Billing's log lines about individual purchases: the gateway's decision, and writes that fencing rejected.
 
 use service_kit::log_purchase;
 use ticketing_types::ChargeStrategy;
@@ -14,16 +14,21 @@ impl Request {
         let trace_id = self.terms.context.trace_id();
         let buyer = payment.buyer.as_str();
         let amount = payment.amount;
+
+        // These two fields are `None`, and thus omitted, unless the call was retried.
         let attempts = (attempts > 1).then_some(attempts);
         let payment_key = attempts.map(|_| self.terms.payment_key.name());
+
         log_purchase!(INFO, instance, trace_id, buyer, %amount, attempts, payment_key, "{message}");
     }
 
+    /// Warns that the database rejected the insert of a payment whose write was fenced.
     pub(super) fn log_rejected_write(&self) {
         // Without a fencing token, a rejected write only means that a duplicate request wrote first.
         if self.terms.charge_strategy != ChargeStrategy::Raft {
             return;
         }
+
         let buyer = match &self.operation {
             Operation::Authorize(payment) => Some(payment.buyer.as_str()),
             _ => None,

@@ -36,31 +36,39 @@ use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
 
 use crate::store::Store;
 
+/// The places at which an experiment can inject a delay, an error or a crash.
 pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_AUTHORIZE, AFTER_CAPTURE];
 /// Between the read and the write of a request.
 const CRITICAL_SECTION: &str = "billing.critical-section";
 /// After the gateway call, before its result is recorded. An injected error is returned only after recording.
 const AFTER_AUTHORIZE: &str = "billing.after-authorize";
+/// Like [`AFTER_AUTHORIZE`], for a capture.
 const AFTER_CAPTURE: &str = "billing.after-capture";
 
 /// The shared state of a billing instance.
 #[derive(Debug, Clone)]
 pub(crate) struct Payments {
     pub(crate) store: Store,
+    /// The payment gateway's HTTP client.
     pub(crate) gateway: Peer,
     /// The timeout of a gateway call's first attempt.
     pub(crate) gateway_timeout: Duration,
+    /// Acquires the lock that a charge strategy needs.
     pub(crate) guards: Guards,
     /// The lock wait timeout.
     pub(crate) lock_wait: Duration,
     pub(crate) faults: Faults,
+    /// Runs work that must finish even if its client disconnects.
     pub(crate) tasks: Tasks,
 }
 
 /// A request's context, and the strategies that apply to it.
 #[derive(Debug, Clone)]
 pub(crate) struct Terms {
+    /// The headers that are propagated between services.
     pub(crate) context: CallContext,
+    /// How concurrent duplicates are kept from saving the payment twice.
     pub(crate) charge_strategy: ChargeStrategy,
+    /// Whether the retries of a gateway call reuse its idempotency key.
     pub(crate) payment_key: PaymentKey,
 }

@@ -23,6 +23,7 @@ use ticketing_types::{Buyer, Currency, Money, PaymentId};
 use super::error::PaymentError;
 use super::lease;
 
+/// The stored status of a payment's row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Authorizing,
@@ -65,14 +66,19 @@ pub(crate) struct Payment {
     /// The id of this row.
     pub(crate) attempt_id: String,
     pub(crate) payment_id: PaymentId,
+    /// `None`, like the next three fields, if a void arrived before any authorization.
     pub(crate) buyer: Option<Buyer>,
     pub(crate) card: Option<Card>,
+    /// In the currency's minor unit, such as cents.
     pub(crate) amount_minor: Option<i64>,
     pub(crate) currency: Option<Currency>,
     pub(crate) status: Status,
+    /// The id of the authorization's entry in the gateway's ledger.
     pub(crate) authorization_id: Option<String>,
     pub(crate) captured_minor: i64,
+    /// Includes pending refunds.
     pub(crate) refunded_minor: i64,
+    /// Lets an update detect that the row has changed since it was read.
     pub(crate) version: i64,
     /// The lease expiry. Until then, a task may be calling the gateway for this row.
     pub(crate) claimed_until: Option<DateTime<Utc>>,
@@ -90,6 +96,7 @@ impl Payment {
         self.captured_minor - self.refunded_minor
     }
 
+    /// Returns the payment as the API shows it.
     pub(crate) fn view(&self) -> PaymentView {
         PaymentView {
             id: self.payment_id.clone(),
@@ -116,6 +123,7 @@ pub(crate) fn primary_row(rows: &[Payment]) -> Option<&Payment> {
     })
 }
 
+/// What a request, or the reconciler, wants to do with a payment.
 #[derive(Debug, Clone)]
 pub(crate) enum Operation {
     Authorize(AuthorizePayment),
@@ -189,7 +197,7 @@ impl Operation {
         };
 
         // 4. Do not call the gateway while another request holds the lease.
-        if row.claimed_until.is_some_and(|end| lease::is_valid(end, now)) {
+        if row.claimed_until.is_some_and(|expiry| lease::is_valid(expiry, now)) {
             return Err(PaymentError::InProgress);
         }
         Ok(Next::Write(row.clone(), status))
@@ -203,7 +211,7 @@ pub(crate) mod tests {
     use super::*;
 
     const NOW: DateTime<Utc> = DateTime::UNIX_EPOCH;
-    const ALL: [Status; 7] = [
+    const ALL_STATUSES: [Status; 7] = [
         Status::Authorizing,
         Status::Authorized,
         Status::Capturing,
@@ -218,6 +226,7 @@ pub(crate) mod tests {
         Operation::Authorize(AuthorizePayment { card, ..request })
     }
 
+    /// Returns an unclaimed row for Alice's payment of 5.00 EUR.
     pub(crate) fn row(status: Status) -> Payment {
         Payment {
             attempt_id: "a-1".into(),
@@ -239,8 +248,8 @@ pub(crate) mod tests {
     /// Returns a short label for the decision, to keep the table below readable.
     fn label(operation: &Operation, rows: &[Payment], now: DateTime<Utc>) -> &'static str {
         match operation.next(rows, now) {
-            Ok(Next::Respond(_)) => "answer",
-            Ok(Next::Create) => "begin",
+            Ok(Next::Respond(_)) => "respond",
+            Ok(Next::Create) => "create",
             Ok(Next::Write(_, Status::Authorizing)) => "authorize",
             Ok(Next::Write(_, Status::Capturing)) => "capture",
             Ok(Next::Write(_, _)) => "void",
@@ -258,35 +267,35 @@ pub(crate) mod tests {
     #[test]
     fn each_operation_has_a_defined_result_in_each_status() {
         let operations = [authorize(Card::CardOk), Operation::Capture, Operation::Void];
-        for (status, expected) in [
+        // A status, and the decision for each of the three operations.
+        let cases = [
             (Status::Authorizing, ["authorize", "not authorized", "void"]),
-            (Status::Authorized, ["answer", "capture", "void"]),
-            (Status::Capturing, ["answer", "capture", "capture"]),
-            (Status::Captured, ["answer", "answer", "captured"]),
+            (Status::Authorized, ["respond", "capture", "void"]),
+            (Status::Capturing, ["respond", "capture", "capture"]),
+            (Status::Captured, ["respond", "respond", "captured"]),
             (Status::Voiding, ["voided", "voided", "void"]),
-            (Status::Voided, ["voided", "voided", "answer"]),
-            (Status::Declined, ["declined", "declined", "answer"]),
-        ] {
+            (Status::Voided, ["voided", "voided", "respond"]),
+            (Status::Declined, ["declined", "declined", "respond"]),
+        ];
+        for (status, expected) in cases {
             let rows = [row(status)];
-            assert_eq!(
-                operations.each_ref().map(|operation| label(operation, &rows, NOW)),
-                expected,
-                "{status:?}"
-            );
+            let decisions = operations.each_ref().map(|operation| label(operation, &rows, NOW));
+            assert_eq!(decisions, expected, "{status:?}");
         }
-        assert_eq!(operations.map(|operation| label(&operation, &[], NOW)), ["begin", "not found", "begin"]);
+
+        let decisions_without_row = operations.map(|operation| label(&operation, &[], NOW));
+        assert_eq!(decisions_without_row, ["create", "not found", "create"]);
     }
 
     #[test]
     fn a_gateway_call_is_not_repeated_until_its_lease_expires() {
-        let claimed = |status| {
-            let until = NOW + Duration::from_secs(1);
-            [Payment { claimed_until: Some(until), ..row(status) }]
-        };
+        let expiry = NOW + Duration::from_secs(1);
+        let claimed = |status| [Payment { claimed_until: Some(expiry), ..row(status) }];
         let authorize = authorize(Card::CardOk);
         let authorizing = claimed(Status::Authorizing);
+
         assert_eq!(label(&authorize, &authorizing, NOW), "in progress");
-        assert_eq!(label(&authorize, &authorizing, NOW + Duration::from_secs(1)), "authorize");
+        assert_eq!(label(&authorize, &authorizing, expiry), "authorize");
         assert_eq!(label(&Operation::Void, &authorizing, NOW), "void", "a void may overtake");
         assert_eq!(label(&Operation::Capture, &claimed(Status::Capturing), NOW), "in progress");
         assert_eq!(label(&Operation::Void, &claimed(Status::Capturing), NOW), "in progress");
@@ -294,12 +303,13 @@ pub(crate) mod tests {
 
     #[test]
     fn another_body_is_a_mismatch_in_every_status() {
-        let other = authorize(Card::CardSlow);
-        for status in ALL {
-            assert_eq!(label(&other, &[row(status)], NOW), "mismatch", "{status:?}");
+        let other_card = authorize(Card::CardSlow);
+        for status in ALL_STATUSES {
+            assert_eq!(label(&other_card, &[row(status)], NOW), "mismatch", "{status:?}");
         }
-        let closed = Payment { buyer: None, ..row(Status::Voided) };
-        assert_eq!(label(&other, &[closed], NOW), "voided");
+
+        let voided_before_authorization = Payment { buyer: None, ..row(Status::Voided) };
+        assert_eq!(label(&other_card, &[voided_before_authorization], NOW), "voided");
     }
 
     #[test]

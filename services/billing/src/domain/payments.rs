@@ -24,7 +24,7 @@ use super::payment::{Operation, Payment};
 use super::{CRITICAL_SECTION, Payments, Terms};
 
 /// How long a request waits for another request's lease on its payment before it fails with 503.
-const LEASE_WAIT: Duration = Duration::from_secs(4);
+const LEASE_WAIT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The payment after a successful operation.
 pub(crate) enum Executed {
@@ -36,7 +36,9 @@ pub(crate) enum Executed {
 
 /// A request for one payment.
 pub(super) struct Request {
+    /// The instance's shared state.
     pub(super) payments: Payments,
+    /// The request's context and strategies.
     pub(super) terms: Terms,
     pub(super) id: PaymentId,
     pub(super) client: ClientConnection,
@@ -56,23 +58,23 @@ impl Payments {
         // for the payment's lock, and so has done nothing.
         let client = ClientConnection::default();
         let request = Request { payments: self.clone(), terms, id, client: client.clone(), operation };
-        let task = self.tasks.finish(async move { request.execute_when_free().await });
+        let task = self.tasks.finish(async move { request.execute_with_retries().await });
         client.watch_during(task).await
     }
 }
 
 impl Request {
     /// Executes the operation, and tries again while another request works on the same payment.
-    async fn execute_when_free(&self) -> Result<Executed, PaymentError> {
-        let mut result = self.execute().await;
-        let mut attempts = Attempts::within(LEASE_WAIT);
+    async fn execute_with_retries(&self) -> Result<Executed, PaymentError> {
+        let mut result = self.execute_once().await;
+        let mut attempts = Attempts::within(LEASE_WAIT_TIMEOUT);
         while matches!(result, Err(PaymentError::InProgress)) && attempts.again().await {
-            result = self.execute().await;
+            result = self.execute_once().await;
         }
         result
     }
 
-    async fn execute(&self) -> Result<Executed, PaymentError> {
+    async fn execute_once(&self) -> Result<Executed, PaymentError> {
         match self.operation {
             Operation::Authorize(_) => self.authorize().await,
             Operation::Capture => self.capture().await,
@@ -92,8 +94,9 @@ impl Request {
     /// Claims an authorized payment, and captures its money.
     async fn capture(&self) -> Result<Executed, PaymentError> {
         self.fault_point(CRITICAL_SECTION).await?;
-        let mut claimed =
-            self.payments.store.claim_captures(slice::from_ref(&self.id), lease::new_expiry()).await?;
+
+        let ids = slice::from_ref(&self.id);
+        let mut claimed = self.payments.store.claim_captures(ids, lease::new_expiry()).await?;
         match claimed.pop() {
             Some(row) => self.call_gateway(row).await,
             // The payment is not simply `authorized`. For example, it is already captured.

@@ -6,8 +6,9 @@ use testkit::check_documented;
 
 use crate::domain::error::PaymentError;
 
-fn problems() -> Vec<Problem> {
-    let problems: Vec<PaymentError> = vec![
+/// Returns the error response ("problem") for each kind of failure, except injected faults.
+fn all_problems() -> Vec<Problem> {
+    let errors: Vec<PaymentError> = vec![
         PaymentError::NotFound,
         PaymentError::Mismatch,
         PaymentError::Declined,
@@ -25,12 +26,14 @@ fn problems() -> Vec<Problem> {
         PaymentError::Database(sqlx::Error::PoolTimedOut),
         PaymentError::NothingDone(sqlx::Error::PoolTimedOut),
     ];
-    problems.into_iter().map(Problem::from).collect()
+    errors.into_iter().map(Problem::from).collect()
 }
 
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
+
+    // This error comes from parsing the headers, so it is not a `PaymentError`.
     let header_errors = [(400, "unknown-strategy")];
-    check_documented(&openapi, problems(), header_errors);
+    check_documented(&openapi, all_problems(), header_errors);
 }

@@ -1,4 +1,4 @@
-//! Turns a [`PaymentError`] into a response. The handlers choose the status of a success.
+//! Turns a [`PaymentError`] into a [`Problem`], the JSON error response.
 
 use std::time::Duration;
 
@@ -9,10 +9,14 @@ use ticketing_types::billing::GATEWAY_REFUSED_FIELD;
 
 use crate::domain::error::PaymentError;
 
+/// How long a client should wait before it retries after a 503.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
 impl From<PaymentError> for Problem {
     fn from(error: PaymentError) -> Self {
         let detail = error.to_string();
         let is_gateway_refusal = matches!(error, PaymentError::GatewayRefused(_));
+
         let kind = match error {
             PaymentError::NotFound => ProblemKind::PaymentNotFound,
             PaymentError::Mismatch => ProblemKind::PaymentMismatch,
@@ -34,9 +38,10 @@ impl From<PaymentError> for Problem {
             PaymentError::NothingDone(error) => return service_db::problem(&error),
             PaymentError::Injected(problem) => return problem,
         };
+
         let mut problem = kind.problem().detail(detail);
         if kind.status() == StatusCode::SERVICE_UNAVAILABLE {
-            problem = problem.retry_after(Duration::from_secs(1)).with_unknown_outcome();
+            problem = problem.retry_after(RETRY_AFTER).with_unknown_outcome();
         }
         if is_gateway_refusal {
             problem = problem.with(GATEWAY_REFUSED_FIELD, true);

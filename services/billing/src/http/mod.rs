@@ -28,7 +28,7 @@ use crate::domain::payments::Executed;
 use crate::domain::{Payments, Terms};
 
 /// The most payment ids in a batch request.
-const PAYMENTS_MAX: usize = 1000;
+const BATCH_SIZE_MAX: usize = 1000;
 
 /// What the handlers share.
 #[derive(Debug, Clone)]
@@ -50,15 +50,20 @@ impl AppState {
         let span = tracing::Span::current();
         span.record("payment.id", id.as_str());
         span.record("strategy", strategy.name());
+
         let payment_key = context.payment_key_or(strategy);
         let charge_strategy = self.payments.guards.charge_strategy(context.charge_strategy_or(strategy));
         let terms = Terms { context, charge_strategy, payment_key };
+
         let is_authorize = matches!(operation, Operation::Authorize(_));
         let (status, payment) = match self.payments.run(terms, id, operation).await? {
             Executed::Now(payment) if is_authorize => (StatusCode::CREATED, payment),
             Executed::Now(payment) | Executed::Before(payment) => (StatusCode::OK, payment),
         };
-        Ok((status, [(CHARGE_STRATEGY, charge_strategy.name())], Json(payment.view())).into_response())
+
+        // Report the strategy that was used, which can differ from the requested one.
+        let headers = [(CHARGE_STRATEGY, charge_strategy.name())];
+        Ok((status, headers, Json(payment.view())).into_response())
     }
 }
 
@@ -172,7 +177,7 @@ async fn capture_many(
     context: CallContext,
     ApiJson(PaymentIds { payment_ids }): ApiJson<PaymentIds>,
 ) -> Result<Json<PaymentIds>, Problem> {
-    check_count(&payment_ids)?;
+    check_batch_size(&payment_ids)?;
     let payment_key = context.payment_key_or(context.strategy_or(state.default_strategy));
     let payment_ids = state.payments.capture_many(context, payment_key, payment_ids).await?;
     Ok(Json(PaymentIds { payment_ids }))
@@ -229,10 +234,11 @@ async fn refund(
     if request.amount.is_some_and(|amount| amount.amount_minor() == 0) {
         return Err(Problem::invalid("/amount/amount_minor", "a refund amount must be at least 1"));
     }
+
     tracing::Span::current().record("payment.id", id.as_str());
-    let (view, is_new) = state.payments.refund(context, id, request).await?;
-    let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-    Ok((status, Json(view)))
+    let outcome = state.payments.refund(context, id, request).await?;
+    let status = if outcome.is_new { StatusCode::CREATED } else { StatusCode::OK };
+    Ok((status, Json(outcome.view)))
 }
 
 /// Look up payment records for the audit.
@@ -247,7 +253,7 @@ async fn audit_records(
     State(state): State<AppState>,
     ApiJson(lookup): ApiJson<PaymentIds>,
 ) -> Result<Json<BillingRecords>, Problem> {
-    check_count(&lookup.payment_ids)?;
+    check_batch_size(&lookup.payment_ids)?;
     let records = state.payments.store.audit(&lookup.payment_ids).await.map_err(PaymentError::NothingDone)?;
     Ok(Json(records))
 }
@@ -255,12 +261,13 @@ async fn audit_records(
 /// List all payment ids for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
-    Ok(Json(state.payments.store.stored_ids().await.map_err(PaymentError::NothingDone)?))
+    let ids = state.payments.store.stored_ids().await.map_err(PaymentError::NothingDone)?;
+    Ok(Json(ids))
 }
 
-fn check_count(payment_ids: &[PaymentId]) -> Result<(), Problem> {
-    match payment_ids.len() {
-        0..=PAYMENTS_MAX => Ok(()),
-        _ => Err(Problem::invalid("/payment_ids", "a batch can have at most 1000 payments")),
+fn check_batch_size(payment_ids: &[PaymentId]) -> Result<(), Problem> {
+    if payment_ids.len() > BATCH_SIZE_MAX {
+        return Err(Problem::invalid("/payment_ids", "a batch can have at most 1000 payments"));
     }
+    Ok(())
 }

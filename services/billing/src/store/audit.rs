@@ -1,6 +1,9 @@
 //! Reads payment records for the audit, and checks that billing's tables are consistent with each other.
 //!
 //! Payments and refunds are read from one snapshot, so they agree even while a refund is in progress.
+//!
+//! A *conflict* is an inconsistency, described in a sentence for the audit. The table `fence` has one row per
+//! payment id, whose `owner` names the payment row that was saved under that id.
 
 use std::collections::HashMap;
 
@@ -16,11 +19,15 @@ use super::payments::push_ids;
 use super::{Refund, RefundStatus, Store};
 use crate::domain::payment::Payment;
 
-/// Uses a subquery, because with a join PostgreSQL would scan `fence` from its start for each lookup.
+/// Selects [`PaymentRow`]s. It ends in `where true`, so that [`push_ids`] can append its condition.
+///
+/// It uses a subquery, because with a join PostgreSQL would scan `fence` from its start for each lookup.
 const PAYMENTS: &str = "
     select payment_id, attempt_id, buyer, card, amount_minor, currency, status, authorization_id, captured_minor,
         refunded_minor, version, claimed_until, created_at, (select f.owner from fence f where f.name = p.payment_id) as owner
     from payment p where true";
+/// Selects the payment ids of all three tables.
+///
 /// Omits payments that were voided before any authorization arrived. They moved no money, and their carts may
 /// name unknown events.
 const PAYMENT_IDS: &str = "
@@ -63,81 +70,103 @@ impl Store {
             Ok((payments, refunds))
         })?;
 
-        let mut payments = Vec::new();
-        let mut conflicts = Vec::new();
-        let mut refunds: HashMap<String, Vec<RefundRow>> = HashMap::new();
-        for row in refund_rows.into_iter().filter_map(|row| row.or_note("refund", &mut conflicts)) {
-            refunds.entry(row.refund.attempt_id.clone()).or_default().push(row);
-        }
-        let mut rows: Vec<_> =
-            payment_rows.into_iter().filter_map(|row| row.or_note("payment", &mut conflicts)).collect();
-        rows.sort_by(|one, other| one.payment.attempt_id.cmp(&other.payment.attempt_id));
-        let has_fence = |row: &PaymentRow| {
-            let owner =
-                rows.binary_search_by_key(&row.owner.as_ref(), |other| Some(&other.payment.attempt_id));
-            owner.is_ok_and(|at| rows[at].payment.payment_id == row.payment.payment_id)
-        };
-        for PaymentRow { payment, .. } in rows.iter().filter(|row| !has_fence(row)) {
-            conflicts.push(format!(
-                "the payment {} is not the owner of its name in the table fence",
-                payment.payment_id
-            ));
-        }
-        for row in rows {
-            let refunds = refunds.remove(&row.payment.attempt_id).unwrap_or_default();
-            conflicts.extend(
-                row.conflict(&refunds).map(|what| format!("the payment {} {what}", row.payment.payment_id)),
-            );
-            payments.push(record(row.payment, refunds));
-        }
-        for RefundRow { refund, .. } in refunds.into_values().flatten() {
-            conflicts.push(format!("a refund of {} belongs to no row of this payment", refund.payment_id));
-        }
-        Ok(BillingRecords { payments, conflicts })
+        Ok(build_records(payment_rows, refund_rows))
     }
+}
+
+/// Matches the refunds to their payment rows, and collects all conflicts.
+fn build_records(
+    payment_rows: Vec<Checked<PaymentRow>>,
+    refund_rows: Vec<Checked<RefundRow>>,
+) -> BillingRecords {
+    let mut conflicts = Vec::new();
+
+    // 1. Keep the rows that could be decoded. `or_note` adds a conflict for each of the others.
+    let mut refunds_by_attempt: HashMap<String, Vec<RefundRow>> = HashMap::new();
+    for row in refund_rows {
+        let Some(row) = row.or_note("refund", &mut conflicts) else { continue };
+        refunds_by_attempt.entry(row.refund.attempt_id.clone()).or_default().push(row);
+    }
+    let mut rows: Vec<_> =
+        payment_rows.into_iter().filter_map(|row| row.or_note("payment", &mut conflicts)).collect();
+    rows.sort_by(|a, b| a.payment.attempt_id.cmp(&b.payment.attempt_id));
+
+    // 2. Check each payment against `fence`.
+    for row in &rows {
+        if !row.has_valid_owner(&rows) {
+            let id = &row.payment.payment_id;
+            conflicts.push(format!("the payment {id} is not the owner of its name in the table fence"));
+        }
+    }
+
+    // 3. Check each payment against its refunds.
+    let mut payments = Vec::new();
+    for PaymentRow { payment, .. } in rows {
+        let refunds = refunds_by_attempt.remove(&payment.attempt_id).unwrap_or_default();
+        if let Some(conflict) = find_conflict(&payment, &refunds) {
+            conflicts.push(format!("the payment {} {conflict}", payment.payment_id));
+        }
+        payments.push(build_record(payment, refunds));
+    }
+
+    // 4. Any remaining refund is an orphan.
+    for RefundRow { refund, .. } in refunds_by_attempt.into_values().flatten() {
+        conflicts.push(format!("a refund of {} belongs to no row of this payment", refund.payment_id));
+    }
+    BillingRecords { payments, conflicts }
 }
 
 impl PaymentRow {
-    fn conflict(&self, refunds: &[RefundRow]) -> Option<String> {
-        let payment = &self.payment;
-        let refunds = refunds.iter().map(|row| &row.refund);
-        let accepted = refunds.clone().filter(|refund| refund.status != RefundStatus::Refused);
-        let sum =
-            accepted.clone().fold(0_i64, |sum, refund| sum.saturating_add(refund.amount.amount_minor()));
-        // While a refund is pending, it lowers the `refundable_minor` stored with later refunds, and a
-        // rejection does not correct those. So that column is checked only if no refund was rejected.
-        let least_left = accepted.clone().map(|refund| refund.refundable_minor).min();
-        let none_refused = accepted.count() == refunds.len();
-        if payment.buyer.is_some() && request(payment).is_none() {
-            Some("has no valid buyer or amount".to_owned())
-        } else if refunds.clone().any(|refund| refund.payment_id != payment.payment_id) {
-            Some("has a refund of another payment".to_owned())
-        } else if sum != payment.refunded_minor {
-            Some(format!(
-                "says that {} were refunded, but its refunds add up to {sum}",
-                payment.refunded_minor
-            ))
-        } else if none_refused && least_left.is_some_and(|left| left != payment.refundable_minor()) {
-            Some(format!(
-                "has {} left to refund, but its last refund says otherwise",
-                payment.refundable_minor()
-            ))
-        } else {
-            None
-        }
+    /// Whether `owner` names a row of the same payment. `rows` must be sorted by `attempt_id`.
+    fn has_valid_owner(&self, rows: &[PaymentRow]) -> bool {
+        let Some(owner) = &self.owner else { return false };
+        let owner_index = rows.binary_search_by(|row| row.payment.attempt_id.cmp(owner));
+        owner_index.is_ok_and(|index| rows[index].payment.payment_id == self.payment.payment_id)
     }
 }
 
-fn record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
-    let done = refunds.into_iter().filter(|row| row.refund.status == RefundStatus::Done);
-    let refunds =
-        done.map(|row| RefundRecord { entry_id: row.gateway_entry_id, amount: row.refund.amount }).collect();
+/// Returns a payment's first conflict, worded to follow "the payment ID".
+fn find_conflict(payment: &Payment, refunds: &[RefundRow]) -> Option<String> {
+    if payment.buyer.is_some() && valid_request(payment).is_none() {
+        return Some("has no valid buyer or amount".to_owned());
+    }
+    if refunds.iter().any(|row| row.refund.payment_id != payment.payment_id) {
+        return Some("has a refund of another payment".to_owned());
+    }
+
+    let accepted = refunds.iter().filter(|row| row.refund.status != RefundStatus::Refused);
+    let sum = accepted.map(|row| row.refund.amount.amount_minor()).fold(0, i64::saturating_add);
+    let refunded = payment.refunded_minor;
+    if sum != refunded {
+        return Some(format!("says that {refunded} were refunded, but its refunds add up to {sum}"));
+    }
+
+    // While a refund is pending, it lowers the `refundable_minor` stored with later refunds, and a refusal
+    // does not correct those. So that column is checked only if no refund was refused.
+    if refunds.iter().any(|row| row.refund.status == RefundStatus::Refused) {
+        return None;
+    }
+    let refundable_after_last_refund = refunds.iter().map(|row| row.refund.refundable_minor).min()?;
+    let refundable = payment.refundable_minor();
+    if refundable_after_last_refund != refundable {
+        return Some(format!("has {refundable} left to refund, but its last refund says otherwise"));
+    }
+    None
+}
+
+/// Builds a payment's audit record, which lists only its completed refunds.
+fn build_record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
+    let refunds = refunds
+        .into_iter()
+        .filter(|row| row.refund.status == RefundStatus::Done)
+        .map(|row| RefundRecord { entry_id: row.gateway_entry_id, amount: row.refund.amount })
+        .collect();
     PaymentRecord {
         status: payment.status.public(),
         captured_minor: payment.captured_minor,
         refunded_minor: payment.refunded_minor,
         details: Some(PaymentDetails {
-            request: request(&payment),
+            request: valid_request(&payment),
             authorization_id: payment.authorization_id,
             refunds,
         }),
@@ -147,6 +176,6 @@ fn record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
 
 /// Returns a payment's authorization request, unless its buyer is invalid. The front door could not parse
 /// such a record.
-fn request(payment: &Payment) -> Option<AuthorizePayment> {
+fn valid_request(payment: &Payment) -> Option<AuthorizePayment> {
     payment.request().filter(|request| Buyer::parse(request.buyer.as_str()).is_ok())
 }

@@ -15,10 +15,13 @@ pub(crate) use refunds::{NotReserved, Refund, RefundStatus};
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = ticketing_migrations::BILLING;
 
+/// A handle to the database. Clones share its connections and batches.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     pub(crate) db: Db,
+    /// Combines concurrent calls of [`Store::update`] into one statement.
     updates: Arc<Batch<Payment, Option<Payment>>>,
+    /// Does the same for [`Store::extend_leases`].
     extensions: Arc<Batch<payments::LeaseExtension, ()>>,
 }
 

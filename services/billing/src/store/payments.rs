@@ -1,4 +1,7 @@
 //! The statements for the table `payment`.
+//!
+//! A request *claims* a row before it calls the payment gateway: it stores the expiry of its lease in
+//! `claimed_until`. A payment has one row, unless a race without a lock has inserted several.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -123,13 +126,16 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
         from change
         where attempt_id = change.id and version = version_read";
     let now = &Utc::now();
+
     // If two requests have read the same version of a row, the first one changes it.
     let mut seen = BTreeSet::new();
-    let once: Vec<_> = rows.iter().filter(|row| seen.insert((&row.attempt_id, row.version))).collect();
-    let once = &once;
+    let distinct_rows: Vec<_> =
+        rows.iter().filter(|row| seen.insert((&row.attempt_id, row.version))).collect();
+    let distinct_rows = &distinct_rows;
+
     let mut updated: Vec<Payment> = with_writer!(db, c => {
         let mut sql = QueryBuilder::new(CHANGES);
-        sql.push_values(once.iter().copied(), |mut values, row| {
+        sql.push_values(distinct_rows.iter().copied(), |mut values, row| {
             values
                 .push_bind(&row.attempt_id)
                 .push_bind(row.status)
@@ -142,16 +148,21 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
         // Filter by id as well. With only the join, a plan that PostgreSQL cached for a small table would
         // scan the whole table.
         let mut ids = sql.push(")").push(UPDATE).push(" and attempt_id in (").separated(", ");
-        for row in once {
+        for row in distinct_rows {
             ids.push_bind(&row.attempt_id);
         }
         sql.push(") returning *").build_query_as().fetch_all(c).await
     })?;
-    let take = |row: &Payment| {
-        let is_from = |new: &Payment| new.attempt_id == row.attempt_id && new.version == row.version + 1;
-        updated.iter().position(is_from).map(|at| updated.swap_remove(at))
-    };
-    Ok(rows.iter().map(take).collect())
+
+    // Match the returned rows to the requests. Each is handed out once, so a duplicate request gets `None`.
+    let mut results = Vec::with_capacity(rows.len());
+    for row in rows {
+        let is_next_version =
+            |new: &Payment| new.attempt_id == row.attempt_id && new.version == row.version + 1;
+        let index = updated.iter().position(is_next_version);
+        results.push(index.map(|index| updated.swap_remove(index)));
+    }
+    Ok(results)
 }
 
 /// Adds the condition that a row belongs to one of these payments.
@@ -176,8 +187,9 @@ pub(super) struct LeaseExtension {
 
 /// Extends every lease in the batch to the latest requested expiry. The expiries are nearly identical.
 pub(super) async fn extend(db: &Db, extensions: &[LeaseExtension]) -> sqlx::Result<Vec<()>> {
-    let payment_ids: Vec<_> = extensions.iter().flat_map(|it| &it.payment_ids).cloned().collect();
-    let until = extensions.iter().map(|it| it.until).max().expect("a batch is never empty");
+    let payment_ids: Vec<_> =
+        extensions.iter().flat_map(|extension| &extension.payment_ids).cloned().collect();
+    let until = extensions.iter().map(|extension| extension.until).max().expect("a batch is never empty");
     set_lease_expiry(db, &payment_ids, until).await?;
     Ok(vec![(); extensions.len()])
 }
@@ -207,10 +219,9 @@ mod tests {
             let db = Db::connect(db.url(), MIGRATIONS).await.expect("a database");
             let old = row(Status::Authorizing);
             Store::new(db.clone()).insert(WriteRule::Conditional, &old).await.expect("an insert");
-            let new = update(
-                &db,
-                std::slice::from_ref(&old)
-            ).await.expect("an update").remove(0).expect("a row");
+            let mut first_update = update(&db, std::slice::from_ref(&old)).await.expect("an update");
+            let new = first_update.remove(0).expect("a row");
+
             let updated = update(&db, &[old, new]).await.expect("an update");
             let versions: Vec<_> = updated.iter().map(|row| row.as_ref().map(|row| row.version)).collect();
             assert_eq!(versions, [None, Some(2)]);
@@ -220,31 +231,40 @@ mod tests {
             let db = Db::connect(db.url(), MIGRATIONS).await.unwrap();
             let at = |second| DateTime::from_timestamp(second, 0).unwrap();
             let mut extensions = Vec::new();
-            for (id, claimed_until, until) in [("a", Some(at(1)), 5), ("b", Some(at(1)), 7), ("c", None, 6)] {
+            // The payment id, its current lease expiry, and the requested expiry.
+            let leases = [("a", Some(at(1)), at(5)), ("b", Some(at(1)), at(7)), ("c", None, at(6))];
+            for (id, claimed_until, until) in leases {
                 let payment_id = PaymentId::parse(id).unwrap();
-                extensions.push(LeaseExtension { payment_ids: vec![payment_id.clone()], until: at(until) });
+                extensions.push(LeaseExtension { payment_ids: vec![payment_id.clone()], until });
                 let payment =
                     Payment { attempt_id: id.into(), payment_id, claimed_until, ..row(Status::Authorizing) };
                 Store::new(db.clone()).insert(WriteRule::Conditional, &payment).await.unwrap();
             }
+
             extend(&db, &extensions).await.unwrap();
-            let ends: Vec<Option<DateTime<Utc>>> = with_writer!(db, c => {
+
+            // Both held leases get the latest expiry of the batch.
+            let expiries: Vec<Option<DateTime<Utc>>> = with_writer!(db, c => {
                 sqlx::query_scalar("select claimed_until from payment order by payment_id").fetch_all(c).await
             })
             .unwrap();
-            assert_eq!(ends, [Some(at(7)), Some(at(7)), None]);
+            assert_eq!(expiries, [Some(at(7)), Some(at(7)), None]);
         }
     }
 
     #[tokio::test]
     async fn a_batch_update_uses_the_index_even_if_planned_for_a_small_table() {
-        const FILL: &str = "insert into payment (attempt_id, payment_id, status, created_at, updated_at)
+        const INSERT_20_ROWS: &str =
+            "insert into payment (attempt_id, payment_id, status, created_at, updated_at)
             select n, n, 'voiding', now(), now() from generate_series(1, 20) as n returning *";
         let Some(database) = testkit::postgres().await else { return };
         let db = Db::connect(database.url(), MIGRATIONS).await.unwrap();
-        let rows: Vec<Payment> = with_writer!(db, c => sqlx::query_as(FILL).fetch_all(c).await).unwrap();
+        let rows: Vec<Payment> =
+            with_writer!(db, c => sqlx::query_as(INSERT_20_ROWS).fetch_all(c).await).unwrap();
         with_writer!(db, c => sqlx::query("analyze payment").execute(c).await.map(drop)).unwrap();
+
         assert_eq!(update(&db, &rows).await.unwrap().iter().flatten().count(), 20);
+
         let plan: Vec<String> = with_writer!(db, c => {
             let explain: String =
                 sqlx::query_scalar(EXPLAIN_PREPARED).bind("with change").fetch_one(&mut *c).await?;

@@ -18,16 +18,20 @@ use crate::domain::payment::{Payment, Status};
 pub(crate) enum RefundStatus {
     /// The amount is reserved, and the gateway's response is not known yet.
     Pending,
+    /// The money was returned.
     Done,
+    /// The gateway rejected the amount, which is no longer reserved.
     Refused,
 }
 
 ticketing_types::text_column!(RefundStatus { Pending = "pending", Done = "done", Refused = "refused" });
 
+/// A row of the table `refund`.
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
 pub(crate) struct Refund {
     pub(crate) payment_id: PaymentId,
     pub(crate) refund_id: RefundId,
+    /// The id of the payment row that is refunded.
     pub(crate) attempt_id: String,
     #[sqlx(flatten)]
     pub(crate) amount: Money,
@@ -42,7 +46,7 @@ pub(crate) struct Refund {
 /// Why no refund was written.
 pub(crate) enum NotReserved {
     /// Only this amount can be refunded.
-    TooMuch(i64),
+    TooMuch { refundable_minor: i64 },
     /// The remainder is not known yet, because the gateway may still reject a pending refund.
     OthersPending,
 }
@@ -58,9 +62,13 @@ impl Store {
     ) -> sqlx::Result<Result<Refund, NotReserved>> {
         const FIND: &str = "select * from refund where payment_id = $1 and refund_id = $2";
         const DELETE: &str = "delete from refund where payment_id = $1 and refund_id = $2";
-        const PENDING: &str = "select count(*) from refund where payment_id = $1 and status = 'pending'";
+        const COUNT_PENDING: &str =
+            "select count(*) from refund where payment_id = $1 and status = 'pending'";
+
         let reserve = |mut tx: Tx| async move {
             let payment = lock(&mut tx, &payment.attempt_id).await?;
+
+            // 1. Look for an earlier refund with this id.
             let existing: Option<Refund> = with_tx!(tx, c => {
                 sqlx::query_as(FIND).bind(&payment.payment_id).bind(&request.id).fetch_optional(c).await
             })?;
@@ -69,36 +77,36 @@ impl Store {
                 // remainder.
                 Some(refund) if refund.status == RefundStatus::Refused && request.amount.is_none() => {
                     with_tx!(tx, c => {
-                        sqlx::query(DELETE)
-                            .bind(&payment.payment_id)
-                            .bind(&request.id)
-                            .execute(c)
-                            .await
-                            .map(|_| ())
+                        let delete = sqlx::query(DELETE).bind(&payment.payment_id).bind(&request.id);
+                        delete.execute(c).await.map(|_| ())
                     })?
                 }
                 Some(refund) => return Ok(tx.rollback(Ok(refund))),
                 None => {}
             }
+
+            // 2. Determine the amount, and check that it is refundable.
             if request.amount.is_none() {
                 let pending: i64 = with_tx!(tx, c => {
-                    sqlx::query_scalar(PENDING).bind(&payment.payment_id).fetch_one(c).await
+                    sqlx::query_scalar(COUNT_PENDING).bind(&payment.payment_id).fetch_one(c).await
                 })?;
                 if pending > 0 {
                     return Ok(tx.rollback(Err(NotReserved::OthersPending)));
                 }
             }
-            let left = payment.refundable_minor();
-            let amount_minor = request.amount.map_or(left, Money::amount_minor);
-            if payment.status != Status::Captured || amount_minor > left {
-                return Ok(tx.rollback(Err(NotReserved::TooMuch(left))));
+            let refundable_minor = payment.refundable_minor();
+            let amount_minor = request.amount.map_or(refundable_minor, Money::amount_minor);
+            if payment.status != Status::Captured || amount_minor > refundable_minor {
+                return Ok(tx.rollback(Err(NotReserved::TooMuch { refundable_minor })));
             }
+
+            // 3. Save the refund. A remainder of zero needs neither a row nor a gateway call.
             let mut refund = Refund {
                 payment_id: payment.payment_id,
                 refund_id: request.id.clone(),
                 attempt_id: payment.attempt_id,
                 amount: Money::new(amount_minor, currency).unwrap_or(Money::zero(currency)),
-                refundable_minor: left - amount_minor,
+                refundable_minor: refundable_minor - amount_minor,
                 status: RefundStatus::Pending,
                 tries: 0,
             };
@@ -115,32 +123,35 @@ impl Store {
     /// Copies refunds that were made directly at the gateway, skipping known ones. Returns the refundable
     /// remainder.
     pub(crate) async fn copy_refunds(&self, attempt_id: &str, entries: &[LedgerEntry]) -> sqlx::Result<i64> {
-        const KNOWN: &str =
+        const KNOWN_ENTRY_IDS: &str =
             "select gateway_entry_id from refund where payment_id = $1 and gateway_entry_id is not null";
+
         let copy = |mut tx: Tx| async move {
             let payment = lock(&mut tx, attempt_id).await?;
-            let known: Vec<String> =
-                with_tx!(tx, c => sqlx::query_scalar(KNOWN).bind(&payment.payment_id).fetch_all(c).await)?;
-            let mut left = payment.refundable_minor();
-            for entry in entries.iter().filter(|entry| !known.contains(&entry.id)) {
+            let known_entry_ids: Vec<String> = with_tx!(tx, c => {
+                sqlx::query_scalar(KNOWN_ENTRY_IDS).bind(&payment.payment_id).fetch_all(c).await
+            })?;
+
+            let mut refundable_minor = payment.refundable_minor();
+            for entry in entries.iter().filter(|entry| !known_entry_ids.contains(&entry.id)) {
                 let Ok(refund_id) = RefundId::parse(format!("gateway-{}", entry.id)) else { continue };
                 // The entry may exceed the remainder while other refunds are pending. The gateway will reject
                 // one of those, which runs this again.
-                if (1..=left).contains(&entry.amount.amount_minor()) {
-                    left -= entry.amount.amount_minor();
+                if (1..=refundable_minor).contains(&entry.amount.amount_minor()) {
+                    refundable_minor -= entry.amount.amount_minor();
                     let refund = Refund {
                         payment_id: payment.payment_id.clone(),
                         refund_id,
                         attempt_id: attempt_id.to_owned(),
                         amount: entry.amount,
-                        refundable_minor: left,
+                        refundable_minor,
                         status: RefundStatus::Done,
                         tries: 0,
                     };
                     insert(&mut tx, &refund, Some(&entry.id)).await?;
                 }
             }
-            Ok(tx.commit(left))
+            Ok(tx.commit(refundable_minor))
         };
         self.db.write(copy).await
     }
@@ -153,14 +164,15 @@ impl Store {
         gateway_entry_id: Option<&str>,
     ) -> sqlx::Result<()> {
         // Match the amount too, because `reserve_refund` may have reused the id for a lower one.
-        const END: &str = "update refund set status = $3, gateway_entry_id = $4, updated_at = $5 \
+        const FINISH: &str = "update refund set status = $3, gateway_entry_id = $4, updated_at = $5 \
             where payment_id = $1 and refund_id = $2 and status = 'pending' and amount_minor = $6";
-        const RETURN: &str = "update payment \
+        const FREE_AMOUNT: &str = "update payment \
             set refunded_minor = refunded_minor - $2, version = version + 1, updated_at = $3 \
             where attempt_id = $1";
+
         let status = if gateway_entry_id.is_some() { RefundStatus::Done } else { RefundStatus::Refused };
-        let end = |mut tx: Tx| async move {
-            let ended = with_tx!(tx, c => sqlx::query(END)
+        let finish = |mut tx: Tx| async move {
+            let rows_finished = with_tx!(tx, c => sqlx::query(FINISH)
                 .bind(&refund.payment_id)
                 .bind(&refund.refund_id)
                 .bind(status)
@@ -169,11 +181,12 @@ impl Store {
                 .bind(refund.amount.amount_minor())
                 .execute(c)
                 .await
-                .map(|done| done.rows_affected())
+                .map(|result| result.rows_affected())
             )?;
+
             // Only the request that changed the status frees the amount, or it would be freed twice.
-            if ended > 0 && status == RefundStatus::Refused {
-                with_tx!(tx, c => sqlx::query(RETURN)
+            if rows_finished > 0 && status == RefundStatus::Refused {
+                with_tx!(tx, c => sqlx::query(FREE_AMOUNT)
                     .bind(&refund.attempt_id)
                     .bind(refund.amount.amount_minor())
                     .bind(Utc::now())
@@ -184,7 +197,7 @@ impl Store {
             }
             Ok(tx.commit(()))
         };
-        self.db.write(end).await
+        self.db.write(finish).await
     }
 
     /// Returns pending refunds whose last write is outside `recent`, and whose next attempt is outside
@@ -199,8 +212,8 @@ impl Store {
             and $2 and (next_try_at is null or next_try_at not between $3 and $4) \
             order by coalesce(next_try_at, updated_at) limit $5";
         with_reader!(self.db, c => {
-            let refunds = sqlx::query_as(SQL).bind(recent.start).bind(recent.end);
-            refunds.bind(postponed.start).bind(postponed.end).bind(limit).fetch_all(c).await
+            let query = sqlx::query_as(SQL).bind(recent.start).bind(recent.end);
+            query.bind(postponed.start).bind(postponed.end).bind(limit).fetch_all(c).await
         })
     }
 
@@ -234,14 +247,16 @@ async fn lock(tx: &mut Tx, attempt_id: &str) -> sqlx::Result<Payment> {
 
 /// Writes a refund, and adds its amount to the row of its payment.
 async fn insert(tx: &mut Tx, refund: &Refund, gateway_entry_id: Option<&str>) -> sqlx::Result<()> {
-    const TAKE: &str = "update payment set refunded_minor = refunded_minor + $2 where attempt_id = $1";
+    const RESERVE_AMOUNT: &str =
+        "update payment set refunded_minor = refunded_minor + $2 where attempt_id = $1";
     const INSERT: &str = "insert into refund (payment_id, refund_id, attempt_id, amount_minor, currency, \
         refundable_minor, status, gateway_entry_id, created_at, updated_at) \
         values ($1, $2, $3, $4, $5, $6, $7, $8, $9, $9)";
+
     let amount_minor = refund.amount.amount_minor();
     let currency = refund.amount.currency();
     with_tx!(tx, c => {
-        sqlx::query(TAKE).bind(&refund.attempt_id).bind(amount_minor).execute(c).await.map(|_| ())
+        sqlx::query(RESERVE_AMOUNT).bind(&refund.attempt_id).bind(amount_minor).execute(c).await.map(|_| ())
     })?;
     with_tx!(tx, c => sqlx::query(INSERT)
         .bind(&refund.payment_id)

@@ -11,8 +11,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use service_kit::pause_after;
-use service_kit::repeat;
+use service_kit::{pause_after, repeat};
 use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
 use tokio_util::sync::CancellationToken;
 
@@ -30,24 +29,30 @@ pub(crate) struct Reconciler {
     pub(crate) payments: Payments,
     /// How long a row must be unchanged before the reconciler takes it over.
     pub(crate) stale_after: Duration,
-    pub(crate) every: Duration,
+    pub(crate) scan_interval: Duration,
 }
 
 impl Reconciler {
     /// Runs until `shutdown` is cancelled.
     pub(crate) async fn run(self, shutdown: CancellationToken) {
         let reconciler = &self;
-        repeat(self.every, shutdown, move || reconciler.reconcile()).await;
+        repeat(self.scan_interval, shutdown, move || reconciler.reconcile()).await;
     }
 
+    /// Runs one scan.
     async fn reconcile(&self) -> Result<(), PaymentError> {
-        // A row dated after this range was written before the clock was set back, so treat it as stale.
-        let recent = Utc::now() - self.stale_after..Utc::now() + self.stale_after;
-        let payments = self.reconcile_payments(&recent).await;
+        // Rows that were written in this range are left to their requests. A row dated after it was written
+        // before the clock was set back, so it counts as stale.
+        let recent = (Utc::now() - self.stale_after)..(Utc::now() + self.stale_after);
+
+        let payments_result = self.reconcile_payments(&recent).await;
         // Reconcile the refunds even if a payment has failed.
-        self.reconcile_refunds(&recent).await.and(payments)
+        self.reconcile_refunds(&recent).await?;
+        payments_result
     }
 
+    /// Repeats the pending call of each stale payment.
+    ///
     /// Stops early if the gateway does not respond, because the next payment would wait just as long.
     async fn reconcile_payments(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
         for row in self.payments.store.unfinished_payments(recent, BATCH_MAX).await? {
@@ -58,28 +63,33 @@ impl Reconciler {
                 payment_key: PaymentKey::Stable,
             };
             let operation = Operation::Reconcile { attempt_id: row.attempt_id };
-            // Any other result concerns only this payment, so the scan continues.
-            if let Err(error @ (PaymentError::Unknown | PaymentError::Database(_))) =
-                self.payments.run(terms, row.payment_id, operation).await
-            {
-                return Err(error);
+            match self.payments.run(terms, row.payment_id, operation).await {
+                Err(error @ (PaymentError::Unknown | PaymentError::Database(_))) => return Err(error),
+                // Any other result concerns only this payment, so the scan continues.
+                _ => {}
             }
         }
         Ok(())
     }
 
+    /// Resends each stale refund that is due. The first one that the gateway leaves unresolved is postponed,
+    /// and ends the scan.
     async fn reconcile_refunds(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
+        // Skip refunds whose next attempt is in this range. No backoff ends later than that, unless the clock
+        // was set back.
         let postponed = Utc::now()..recent.end + BACKOFF_MAX;
         for refund in self.payments.store.pending_refunds(recent, &postponed, BATCH_MAX).await? {
             match self.payments.send_refund(&CallContext::default(), refund.clone()).await {
                 Err(
                     PaymentError::Unknown | PaymentError::RefundMismatch | PaymentError::GatewayRefused(_),
                 ) => {
-                    let pause = pause_after(refund.tries.unsigned_abs() + 1, self.stale_after, BACKOFF_MAX);
-                    self.payments.store.postpone_refund(&refund, Utc::now() + pause).await?;
+                    let failures = refund.tries.unsigned_abs() + 1;
+                    let backoff = pause_after(failures, self.stale_after, BACKOFF_MAX);
+                    self.payments.store.postpone_refund(&refund, Utc::now() + backoff).await?;
                     return Err(PaymentError::Unknown);
                 }
                 Err(error @ PaymentError::Database(_)) => return Err(error),
+                // The refund has ended: the gateway executed it, or rejected its amount.
                 _ => {}
             }
         }
