@@ -1,4 +1,7 @@
 //! The test cards under four strategies that need no lock cluster, with stable and fresh idempotency keys.
+//!
+//! A test card's name tells the simulated gateway how to behave. A *stable* key is the same for each attempt
+//! of a gateway call. A *fresh* key is new each time, so the gateway cannot recognize a retry.
 
 use std::time::Duration;
 
@@ -13,20 +16,22 @@ testkit::for_each_engine! {
 
     async fn every_card_that_pays_is_charged_once_with_stable_keys(db: TestDb) {
         let fixture = Fixture::start(&db).await;
+
         let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky"];
         let cases = STRATEGIES.into_iter().flat_map(|strategy| cards.map(|card| (strategy, card)));
         futures::future::join_all(cases.map(async |(strategy, card)| {
             let id = format!("{strategy}-{}", card.replace('_', "-"));
-            let headers = |call: reqwest::RequestBuilder| {
-                call.header("lock-strategy", strategy).header("payment-key", "stable")
-            };
-            let authorized = headers(fixture.put(&id, card)).reply().await;
+            let with_headers =
+                |request: reqwest::RequestBuilder| request.strategy(strategy).header("payment-key", "stable");
+
+            let authorized = with_headers(fixture.authorize(&id, card)).reply().await;
             assert_eq!(authorized.status, 201, "{id}: {authorized:?}");
             assert_eq!(authorized.state(), "authorized");
-            let again = headers(fixture.put(&id, card)).reply().await;
-            assert_eq!(again.status, 200, "{id}: {again:?}");
+            let retry = with_headers(fixture.authorize(&id, card)).reply().await;
+            assert_eq!(retry.status, 200, "{id}: {retry:?}");
+
             for _ in 0..2 {
-                let captured = headers(fixture.capture(&id)).reply().await;
+                let captured = with_headers(fixture.capture(&id)).reply().await;
                 assert_eq!(captured.status, 200, "{id}: {captured:?}");
                 assert_eq!(captured.state(), "captured");
             }
@@ -38,14 +43,15 @@ testkit::for_each_engine! {
 
     async fn a_decline_is_final_and_is_replayed(db: TestDb) {
         let fixture = Fixture::start(&db).await;
+
         for strategy in STRATEGIES {
             let id = format!("{strategy}-declined");
             for _ in 0..2 {
-                let declined =
-                    fixture.put(&id, "card_declined").header("lock-strategy", strategy).reply().await;
+                let declined = fixture.authorize(&id, "card_declined").strategy(strategy).reply().await;
                 assert_eq!(declined.outcome(), (402, "payment-declined"), "{strategy}");
             }
-            let captured = fixture.capture(&id).header("lock-strategy", strategy).reply().await;
+
+            let captured = fixture.capture(&id).strategy(strategy).reply().await;
             assert_eq!(captured.outcome(), (402, "payment-declined"));
             assert_eq!(fixture.get(&id).await.state(), "declined");
             assert_eq!(fixture.ledger(&id).await, Totals::default());
@@ -59,13 +65,15 @@ testkit::for_each_engine! {
             Fixture::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in STRATEGIES {
             let id = format!("{strategy}-fresh");
-            let headers = |call: reqwest::RequestBuilder| {
-                call.header("lock-strategy", strategy).header("payment-key", "fresh")
-            };
-            assert_eq!(headers(fixture.put(&id, "card_lost_reply")).reply().await.status, 201);
-            assert_eq!(headers(fixture.capture(&id)).reply().await.status, 200);
-            let twice = Totals { authorizations: 2, captures: 2, captured_minor: 1000, refunded_minor: 0 };
-            assert_eq!(fixture.ledger(&id).await, twice, "{strategy}");
+            let with_headers =
+                |request: reqwest::RequestBuilder| request.strategy(strategy).header("payment-key", "fresh");
+
+            assert_eq!(with_headers(fixture.authorize(&id, "card_lost_reply")).reply().await.status, 201);
+            assert_eq!(with_headers(fixture.capture(&id)).reply().await.status, 200);
+
+            let charged_twice =
+                Totals { authorizations: 2, captures: 2, captured_minor: 1000, refunded_minor: 0 };
+            assert_eq!(fixture.ledger(&id).await, charged_twice, "{strategy}");
         }
         fixture.stop().await;
     }
@@ -75,15 +83,23 @@ testkit::for_each_engine! {
     #[thorough::only]
     async fn one_request_can_name_a_thousand_payments_with_the_longest_ids(db: TestDb) {
         let fixture = Fixture::start(&db).await;
+
+        // Each id has 64 characters. Only some of the payments exist.
         let ids: Vec<_> = (0..1000).map(|number| format!("{number:064}")).collect();
-        for some in ids[..400].chunks(50) {
-            let puts = some.iter().map(|id| fixture.put(id, "card_ok").reply_retrying());
-            futures::future::join_all(puts).await;
+        let authorized_count = 400;
+        for chunk in ids[..authorized_count].chunks(50) {
+            let authorizations = chunk.iter().map(|id| fixture.authorize(id, "card_ok").reply_retrying());
+            futures::future::join_all(authorizations).await;
         }
-        let all = serde_json::json!({ "payment_ids": ids });
-        let captured = fixture.call(reqwest::Method::POST, "/v1/captures").json(&all).reply().await;
-        assert_eq!(captured.body["payment_ids"].as_array().map(Vec::len), Some(400), "{captured:?}");
-        assert_eq!(fixture.ledger(&ids[399]).await, CHARGED_ONCE);
+
+        let body = serde_json::json!({ "payment_ids": ids });
+        let captured = fixture.request(reqwest::Method::POST, "/v1/captures").json(&body).reply().await;
+        assert_eq!(
+            captured.body["payment_ids"].as_array().map(Vec::len),
+            Some(authorized_count),
+            "{captured:?}"
+        );
+        assert_eq!(fixture.ledger(&ids[authorized_count - 1]).await, CHARGED_ONCE);
         fixture.stop().await;
     }
 }

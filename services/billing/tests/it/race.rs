@@ -1,4 +1,5 @@
-//! Many requests for one payment at the same time.
+//! Concurrent requests for one payment: duplicates, and voids that race with an authorization or a capture. A
+//! strategy is *guarded* if it protects billing's critical section across instances.
 
 use std::time::Duration;
 
@@ -10,23 +11,27 @@ use crate::support::{CHARGED_ONCE, Fixture, RequestExt};
 
 /// The fault point between the read and the write.
 const SECTION: &str = "billing.critical-section";
+/// How many copies of a request are sent at once.
+const DUPLICATES: usize = 30;
 
-/// 30 parallel authorizations of one payment over both instances, then 30 parallel captures; every caller
+/// Sends concurrent authorizations of one payment to both instances, then concurrent captures. Every caller
 /// retries while the payment is in progress.
 ///
 /// The idempotency keys are *fresh*. With stable ones, the gateway would deduplicate the charges, and a
 /// broken guard would pass. The race window between read and write is widened for the same reason.
 async fn assert_duplicates_charge_once(fixture: &Fixture, id: &str, strategies: &[&str]) {
-    let call = |at: usize, call: RequestBuilder| {
-        let strategy = strategies[at % strategies.len()];
-        let call = call.header("lock-strategy", strategy).header("payment-key", "fresh");
-        call.header("fault", "billing.critical-section=delay=30ms").reply_retrying()
+    let send = |index: usize, request: RequestBuilder| {
+        let strategy = strategies[index % strategies.len()];
+        let request = request.strategy(strategy).header("payment-key", "fresh");
+        request.header("fault", "billing.critical-section=delay=30ms").reply_retrying()
     };
-    let puts = join_all((0..30).map(|at| call(at, fixture.put(id, "card_ok")))).await;
-    let created = puts.iter().filter(|reply| reply.status == 201).count();
+
+    let replies = join_all((0..DUPLICATES).map(|index| send(index, fixture.authorize(id, "card_ok")))).await;
+    let created = replies.iter().filter(|reply| reply.status == 201).count();
     assert_eq!(created, 1, "{strategies:?}: one of them authorized it");
-    assert!(puts.iter().all(|reply| reply.is_success()), "{strategies:?}: {puts:?}");
-    let captures = join_all((0..30).map(|at| call(at, fixture.capture(id)))).await;
+    assert!(replies.iter().all(|reply| reply.is_success()), "{strategies:?}: {replies:?}");
+
+    let captures = join_all((0..DUPLICATES).map(|index| send(index, fixture.capture(id)))).await;
     assert!(captures.iter().all(|reply| reply.state() == "captured"), "{strategies:?}: {captures:?}");
     assert_eq!(fixture.ledger(id).await, CHARGED_ONCE, "{strategies:?}");
 }
@@ -39,7 +44,10 @@ testkit::for_each_engine! {
         for strategy in ["raft", "raft-unfenced", "atomic", "optimistic"] {
             assert_duplicates_charge_once(&fixture, &format!("p-{strategy}"), &[strategy]).await;
         }
-        for round in 0..if thorough::enabled!() { 5 } else { 1 } {
+
+        // The duplicates of one payment may also use different strategies.
+        let rounds = if thorough::enabled!() { 5 } else { 1 };
+        for round in 0..rounds {
             let id = format!("p-mixed-{round}");
             assert_duplicates_charge_once(&fixture, &id, &["raft", "atomic", "optimistic"]).await;
         }
@@ -51,12 +59,16 @@ testkit::for_each_engine! {
             Fixture::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in ["none", "process"] {
             // Fresh keys, so that the gateway does not recognise the second charge.
-            let call =
-                |call: RequestBuilder| call.header("lock-strategy", strategy).header("payment-key", "fresh");
-            let puts = send_racing_duplicates(&fixture, || call(fixture.put(strategy, "card_ok"))).await;
-            assert!(puts.iter().all(|reply| reply.is_success()), "{puts:?}");
-            let captures = send_racing_duplicates(&fixture, || call(fixture.capture(strategy))).await;
+            let with_headers =
+                |request: RequestBuilder| request.strategy(strategy).header("payment-key", "fresh");
+
+            let replies =
+                send_racing_duplicates(&fixture, || with_headers(fixture.authorize(strategy, "card_ok")))
+                    .await;
+            assert!(replies.iter().all(|reply| reply.is_success()), "{replies:?}");
+            let captures = send_racing_duplicates(&fixture, || with_headers(fixture.capture(strategy))).await;
             assert!(captures.iter().all(|reply| reply.is_success()), "{captures:?}");
+
             let totals = fixture.ledger(strategy).await;
             assert!(totals.authorizations > 1, "{strategy}: {totals:?}");
             assert_eq!(totals.captures, 1, "{strategy}: {totals:?}");
@@ -66,25 +78,29 @@ testkit::for_each_engine! {
 
     async fn without_a_lock_cluster_the_response_reports_the_fallback_to_unique(db: TestDb) {
         let fixture = Fixture::start(&db).await;
-        let reply = fixture.put("p-1", "card_ok").header("charge-strategy", "raft").reply().await;
+
+        let reply = fixture.authorize("p-1", "card_ok").header("charge-strategy", "raft").reply().await;
         assert_eq!(reply.status, 201, "{reply:?}");
         assert_eq!(reply.headers["charge-strategy"], "unique");
-        let unknown = fixture.put("p-2", "card_ok").header("charge-strategy", "etcd").reply().await;
+
+        let unknown = fixture.authorize("p-2", "card_ok").header("charge-strategy", "etcd").reply().await;
         assert_eq!(unknown.outcome(), (400, "unknown-strategy"));
         fixture.stop().await;
     }
 
     async fn a_void_and_a_payment_at_once_never_leave_money_taken(db: TestDb) {
         let fixture = Fixture::start(&db).await;
+
         for round in 0..8 {
             for strategy in ["atomic", "optimistic"] {
                 let id = format!("p-{strategy}-{round}");
-                let call = |call: RequestBuilder| call.header("lock-strategy", strategy).reply_retrying();
+                let send = |request: RequestBuilder| request.strategy(strategy).reply_retrying();
                 let (authorized, voided) =
-                    futures::join!(call(fixture.put(&id, "card_ok")), call(fixture.void(&id)));
+                    futures::join!(send(fixture.authorize(&id, "card_ok")), send(fixture.void(&id)));
+
                 assert_eq!(voided.status, 200, "{voided:?}");
                 assert!([201, 409].contains(&authorized.status), "{authorized:?}");
-                assert_eq!(call(fixture.capture(&id)).await.outcome(), (409, "payment-voided"));
+                assert_eq!(send(fixture.capture(&id)).await.outcome(), (409, "payment-voided"));
                 assert_eq!(fixture.ledger(&id).await.captures, 0);
             }
         }
@@ -93,21 +109,25 @@ testkit::for_each_engine! {
 
     async fn a_capture_is_not_overwritten_by_a_void_that_read_before_it(db: TestDb) {
         let fixture = Fixture::start(&db).await;
-        let raft = |call: RequestBuilder| call.header("lock-strategy", "raft");
-        let authorized = fixture.put("p-1", "card_ok").header("lock-strategy", "atomic").reply().await;
+
+        let authorized = fixture.authorize("p-1", "card_ok").strategy("atomic").reply().await;
         assert_eq!(authorized.status, 201, "{authorized:?}");
+
         // The void reads first and writes while the capture is at the gateway.
-        let voids_stop = Breakpoint::at(&fixture.urls, SECTION).await;
-        let void = tokio::spawn(voids_stop.holds(raft(fixture.void("p-1"))).reply());
-        voids_stop.reached_by(1).await;
-        let captures_stop = Breakpoint::at(&fixture.urls, "billing.after-capture").await;
-        let capture = tokio::spawn(captures_stop.holds(raft(fixture.capture("p-1"))).reply());
-        captures_stop.reached_by(1).await;
-        voids_stop.release().await;
+        let void_breakpoint = Breakpoint::at(&fixture.urls, SECTION).await;
+        let void = tokio::spawn(void_breakpoint.holds(fixture.void("p-1").strategy("raft")).reply());
+        void_breakpoint.reached_by(1).await;
+        let capture_breakpoint = Breakpoint::at(&fixture.urls, "billing.after-capture").await;
+        let capture = tokio::spawn(capture_breakpoint.holds(fixture.capture("p-1").strategy("raft")).reply());
+        capture_breakpoint.reached_by(1).await;
+
+        void_breakpoint.release().await;
         // Give a faulty implementation time to write the void. A correct one passes without this sleep.
         tokio::time::sleep(Duration::from_millis(200)).await;
-        captures_stop.release().await;
-        let (void, capture) = (void.await.expect("no panic"), capture.await.expect("no panic"));
+        capture_breakpoint.release().await;
+
+        let void = void.await.expect("no panic");
+        let capture = capture.await.expect("no panic");
         assert_eq!(capture.state(), "captured", "{capture:?}");
         assert_eq!(void.outcome(), (409, "payment-captured"));
         assert_eq!(fixture.get("p-1").await.state(), "captured");
@@ -116,13 +136,14 @@ testkit::for_each_engine! {
     }
 }
 
-/// Sends a request thirty times. The first two wait for each other between their read and their write.
+/// Sends concurrent copies of a request. The first two wait for each other between their read and write.
 async fn send_racing_duplicates(fixture: &Fixture, request: impl Fn() -> RequestBuilder) -> Vec<Reply> {
-    let stop = Breakpoint::at(&fixture.urls, SECTION).await;
-    let replies: Vec<_> = (0..30).map(|_| stop.holds(request()).reply_retrying()).collect();
-    let both_write = async {
-        stop.reached_by(2).await;
-        stop.release().await;
+    let breakpoint = Breakpoint::at(&fixture.urls, SECTION).await;
+    let requests: Vec<_> = (0..DUPLICATES).map(|_| breakpoint.holds(request()).reply_retrying()).collect();
+    let release_after_two_reads = async {
+        breakpoint.reached_by(2).await;
+        breakpoint.release().await;
     };
-    futures::join!(join_all(replies), both_write).0
+    let (replies, ()) = futures::join!(join_all(requests), release_after_two_reads);
+    replies
 }

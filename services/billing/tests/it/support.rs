@@ -13,9 +13,11 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) struct Fixture {
     pub(crate) gateway_url: String,
+    /// The base URLs of the billing instances.
     pub(crate) urls: Vec<String>,
     pub(crate) http: reqwest::Client,
-    next: AtomicUsize,
+    /// Selects the instance for the next request.
+    request_count: AtomicUsize,
     shutdown: CancellationToken,
     running: Vec<Running>,
 }
@@ -26,16 +28,20 @@ impl Fixture {
         Self::start_with(db, |_| {}).await
     }
 
-    pub(crate) async fn start_with(db: &TestDb, change: impl Fn(&mut Config)) -> Self {
+    /// Like [`Self::start`], but `configure` changes each billing instance's settings.
+    pub(crate) async fn start_with(db: &TestDb, configure: impl Fn(&mut Config)) -> Self {
         let shutdown = CancellationToken::new();
         let service = |name: &str, instance: u8| ServiceArgs {
             enable_faults: true,
             ..ServiceArgs::new(format!("{name}-{instance}"), db.url_for(name))
         };
+
         let gateway = card_gateway::Config { service: service("gateway", 1), ..defaults() };
         let gateway = card_gateway::start(gateway, shutdown.clone()).await.expect("the gateway starts");
         let gateway_url = format!("http://{}", gateway.addr);
-        let (mut urls, mut running) = (Vec::new(), vec![gateway]);
+
+        let mut urls = Vec::new();
+        let mut running = vec![gateway];
         for instance in 1..=2 {
             let mut config = Config {
                 service: service("billing", instance),
@@ -43,14 +49,16 @@ impl Fixture {
                 settle_after: Duration::from_secs(600),
                 ..defaults()
             };
-            change(&mut config);
+            configure(&mut config);
             let billing = billing::start(config, shutdown.clone()).await.expect("billing starts");
             urls.push(format!("http://{}", billing.addr));
             running.push(billing);
         }
-        Self { gateway_url, urls, http: http_client(), next: AtomicUsize::new(0), shutdown, running }
+
+        Self { gateway_url, urls, http: http_client(), request_count: AtomicUsize::new(0), shutdown, running }
     }
 
+    /// Stops all services, and panics if one has failed.
     pub(crate) async fn stop(self) {
         self.shutdown.cancel();
         for running in self.running {
@@ -59,38 +67,38 @@ impl Fixture {
     }
 
     /// Builds a request to the next instance, round-robin.
-    pub(crate) fn call(&self, method: Method, path: &str) -> RequestBuilder {
-        let at = self.next.fetch_add(1, Relaxed);
-        self.http.request(method, format!("{}{path}", self.urls[at % self.urls.len()]))
+    pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        let instance = self.request_count.fetch_add(1, Relaxed) % self.urls.len();
+        self.http.request(method, format!("{}{path}", self.urls[instance]))
     }
 
-    pub(crate) fn put(&self, id: &str, card: &str) -> RequestBuilder {
-        self.call(Method::PUT, &format!("/v1/payments/{id}")).json(&payment(card))
+    pub(crate) fn authorize(&self, id: &str, card: &str) -> RequestBuilder {
+        self.request(Method::PUT, &format!("/v1/payments/{id}")).json(&payment_body(card))
     }
 
     pub(crate) fn capture(&self, id: &str) -> RequestBuilder {
-        self.call(Method::POST, &format!("/v1/payments/{id}/capture"))
+        self.request(Method::POST, &format!("/v1/payments/{id}/capture"))
     }
 
     pub(crate) fn void(&self, id: &str) -> RequestBuilder {
-        self.call(Method::POST, &format!("/v1/payments/{id}/void"))
+        self.request(Method::POST, &format!("/v1/payments/{id}/void"))
     }
 
     pub(crate) fn refund(&self, id: &str, refund_id: &str, amount_minor: i64) -> RequestBuilder {
         let body = json!({"id": refund_id, "amount": eur(amount_minor)});
-        self.call(Method::POST, &format!("/v1/payments/{id}/refunds")).json(&body)
+        self.request(Method::POST, &format!("/v1/payments/{id}/refunds")).json(&body)
     }
 
     pub(crate) async fn get(&self, id: &str) -> Reply {
-        self.call(Method::GET, &format!("/v1/payments/{id}")).reply().await
+        self.request(Method::GET, &format!("/v1/payments/{id}")).reply().await
     }
 
-    /// Authorizes and captures a payment.
-    pub(crate) async fn captured(&self, id: &str) {
+    /// Authorizes and captures a payment of 500 cents.
+    pub(crate) async fn authorize_and_capture(&self, id: &str) {
         let strategy = "atomic";
-        let authorized = self.put(id, "card_ok").header("lock-strategy", strategy).reply().await;
+        let authorized = self.authorize(id, "card_ok").strategy(strategy).reply().await;
         assert_eq!(authorized.status, 201, "{authorized:?}");
-        let captured = self.capture(id).header("lock-strategy", strategy).reply().await;
+        let captured = self.capture(id).strategy(strategy).reply().await;
         assert_eq!(captured.status, 200, "{captured:?}");
     }
 
@@ -108,14 +116,17 @@ impl Fixture {
         }
     }
 
-    /// Arms a fault of the gateway for all requests, or disarms it.
-    pub(crate) async fn gateway_fault(&self, point: &str, effect: Option<&str>) {
+    /// Injects a fault into all gateway requests that reach `point`.
+    pub(crate) async fn inject_gateway_fault(&self, point: &str, effect: &str) {
         let url = format!("{}/v1/faults/{point}", self.gateway_url);
-        let request = match effect {
-            Some(effect) => self.http.put(url).json(&json!({"effect": effect})),
-            None => self.http.delete(url),
-        };
-        let response = request.send().await.expect("an answer");
+        let response = self.http.put(url).json(&json!({"effect": effect})).send().await.expect("an answer");
+        assert!(response.status().is_success(), "{response:?}");
+    }
+
+    /// Removes the gateway's fault at `point`.
+    pub(crate) async fn clear_gateway_fault(&self, point: &str) {
+        let url = format!("{}/v1/faults/{point}", self.gateway_url);
+        let response = self.http.delete(url).send().await.expect("an answer");
         assert!(response.status().is_success(), "{response:?}");
     }
 
@@ -137,7 +148,7 @@ pub(crate) struct Totals {
     pub(crate) refunded_minor: i64,
 }
 
-/// One authorization and one capture of the usual amount.
+/// One authorization and one capture of the amount in [`payment_body`].
 pub(crate) const CHARGED_ONCE: Totals =
     Totals { authorizations: 1, captures: 1, captured_minor: 500, refunded_minor: 0 };
 
@@ -146,14 +157,22 @@ pub(crate) fn is_busy(reply: &Reply) -> bool {
     reply.status == 503 && reply.headers.contains_key("retry-after")
 }
 
+/// Shorthands for building and sending requests.
 pub(crate) trait RequestExt {
+    /// Selects the locking strategy of this request.
+    fn strategy(self, name: &str) -> Self;
     /// Sends the request once, and panics unless it gets a JSON response.
     async fn reply(self) -> Reply;
-    /// Retries while another request works on the payment. Any other 503 is retried only after a stall.
+    /// Retries while another request works on the payment. Any other 503 is retried only if the test
+    /// machine has stalled.
     async fn reply_retrying(self) -> Reply;
 }
 
 impl RequestExt for RequestBuilder {
+    fn strategy(self, name: &str) -> Self {
+        self.header("lock-strategy", name)
+    }
+
     async fn reply(self) -> Reply {
         send(self).await.has_json()
     }
@@ -170,7 +189,7 @@ impl RequestExt for RequestBuilder {
     }
 }
 
-/// A test provokes this with several requests for one payment.
+/// Whether another request is working on the payment, which tests provoke by sending duplicates.
 fn is_in_progress(reply: &Reply) -> bool {
     is_busy(reply) && reply.slug() == "payment-in-progress"
 }
@@ -179,6 +198,7 @@ pub(crate) fn eur(amount_minor: i64) -> Value {
     json!({"amount_minor": amount_minor, "currency": "EUR"})
 }
 
-pub(crate) fn payment(card: &str) -> Value {
+/// Builds the body of an authorization: Alice pays 500 cents with this test card.
+pub(crate) fn payment_body(card: &str) -> Value {
     json!({"buyer": "alice", "amount": eur(500), "card": card})
 }
