@@ -52,18 +52,21 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 /// # Errors
 /// The same errors as [`start`].
 pub fn start_in(shop: Option<ShopRun>, config: Config, shutdown: CancellationToken) -> Starting {
-    Box::pin(start_parts(shop, config, shutdown))
+    Box::pin(start_instance(shop, config, shutdown))
 }
 
-async fn start_parts(
+async fn start_instance(
     shop: Option<ShopRun>,
     config: Config,
     shutdown: CancellationToken,
 ) -> anyhow::Result<Running> {
     let Config { service, guard, hold_ttl, expiry_every } = config;
+
+    // Connect to the dependencies.
     let listener = service_kit::bind(service.listen)?;
     let store = Store::connect(&service.database_url).await?;
-    let guards = guard.guards(&service.instance, store.highest_token().await?, store.db.clone())?;
+    let token_floor = store.highest_token().await?;
+    let guards = guard.guards(&service.instance, token_floor, store.db.clone())?;
     guards.require_one_cluster(&store.db, shop).await?;
     let inventory = Inventory {
         store: store.clone(),
@@ -73,6 +76,8 @@ async fn start_parts(
         settings: Settings { hold_ttl, lock_wait: guard.lock_wait },
         tasks: Tasks::default(),
     };
+
+    // Build the HTTP API, with its metrics and readiness checks.
     let state = http::AppState { inventory: inventory.clone(), default_strategy: guard.strategy };
     let mut http = HttpService::new("inventory", &service.instance);
     if let Some(probe) = guard.server_probe(&service.instance)? {
@@ -87,15 +92,16 @@ async fn start_parts(
 
     let tasks = inventory.tasks.clone();
     // Every instance runs the expiry worker. A conditional update ensures that only one ends each hold.
-    let expiry = repeat(expiry_every, shutdown.clone(), move || {
+    let expiry_worker = repeat(expiry_every, shutdown.clone(), move || {
         let inventory = inventory.clone();
         async move { inventory.expire().await }
     });
-    Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(tokio::spawn(expiry)).finally(
-        async move {
-            tasks.drain(SHUTDOWN_GRACE).await;
-            guards.close().await;
-            store.db.close().await;
-        },
-    ))
+
+    let cleanup = async move {
+        tasks.drain(SHUTDOWN_GRACE).await;
+        guards.close().await;
+        store.db.close().await;
+    };
+    let server = service_kit::serve(listener, router, service.hosts, shutdown);
+    Ok(server.also(tokio::spawn(expiry_worker)).finally(cleanup))
 }

@@ -1,6 +1,8 @@
 //! Decides whether a cart can be held, and computes its price: step 3 of the critical section
 //! (`last_ticket_race.rs`).
 //!
+//! To *hold* a cart is to reserve its seats while the buyer pays.
+//!
 //! These functions are pure: they use only what step 2 has read.
 
 use ticketing_types::inventory::ShortLine;
@@ -14,7 +16,9 @@ pub(crate) struct Stock {
     #[sqlx(flatten)]
     pub(crate) price: Money,
     pub(crate) max_per_buyer: Option<i64>,
+    /// The number of free seats.
     pub(crate) available: i64,
+    /// Incremented by every write of the stock.
     pub(crate) version: i64,
     /// The highest fencing token that has written the stock.
     pub(crate) fencing_token: i64,
@@ -55,8 +59,10 @@ pub(crate) fn price_if_available(cart: &[CartEvent<'_>]) -> Result<Money, Invent
 
     // 2. Price errors and the per-buyer limit take precedence over missing seats, because waiting for seats
     //    would not help this buyer.
-    let price = total(cart.iter().map(|event| (event.stock.price, event.quantity)))?;
-    cart.iter().try_for_each(check_limit)?;
+    let price = total_price(cart.iter().map(|event| (event.stock.price, event.quantity)))?;
+    for event in cart {
+        check_limit(event)?;
+    }
 
     // 3. Every event must have enough free seats.
     if short.is_empty() { Ok(price) } else { Err(InventoryError::SoldOut(short)) }
@@ -87,16 +93,16 @@ fn check_limit(event: &CartEvent<'_>) -> Result<(), InventoryError> {
     }
 }
 
-/// Adds up (price, quantity). All prices must have the same currency.
-fn total(lines: impl IntoIterator<Item = (Money, u32)>) -> Result<Money, InventoryError> {
+/// Adds up lines of (unit price, quantity). All prices must have the same currency.
+fn total_price(lines: impl IntoIterator<Item = (Money, u32)>) -> Result<Money, InventoryError> {
     let mut total: Option<Money> = None;
     for (price, quantity) in lines {
         let sum = total.unwrap_or(Money::zero(price.currency()));
         if sum.currency() != price.currency() {
             return Err(InventoryError::MixedCurrencies);
         }
-        let line = price.times(quantity).ok_or(InventoryError::AmountTooLarge)?;
-        total = Some(sum.plus(line).ok_or(InventoryError::AmountTooLarge)?);
+        let line_price = price.times(quantity).ok_or(InventoryError::AmountTooLarge)?;
+        total = Some(sum.plus(line_price).ok_or(InventoryError::AmountTooLarge)?);
     }
     Ok(total.expect("a cart has at least one line"))
 }
@@ -106,11 +112,12 @@ mod tests {
     use super::*;
     use ticketing_types::Currency;
 
-    fn event(id: &str) -> EventId {
+    fn event_id(id: &str) -> EventId {
         EventId::parse(id).expect("an id")
     }
 
-    fn wanted(id: &EventId, quantity: u32, available: i64) -> CartEvent<'_> {
+    /// Returns a request for `quantity` seats of an event that has `available` free seats and no limit.
+    fn cart_event(id: &EventId, quantity: u32, available: i64) -> CartEvent<'_> {
         let stock = Stock {
             price: money(1, "EUR"),
             max_per_buyer: None,
@@ -125,7 +132,7 @@ mod tests {
     }
 
     /// The events that are short, as (event, requested, available).
-    fn short(cart: &[CartEvent<'_>]) -> Vec<(String, u32, i64)> {
+    fn shortages(cart: &[CartEvent<'_>]) -> Vec<(String, u32, i64)> {
         match price_if_available(cart) {
             Ok(_) => Vec::new(),
             Err(InventoryError::SoldOut(short)) => short
@@ -138,39 +145,42 @@ mod tests {
 
     #[test]
     fn the_last_ticket_can_be_bought_and_no_more() {
-        let a = event("a");
-        assert_eq!(short(&[wanted(&a, 1, 1)]), []);
-        assert_eq!(short(&[wanted(&a, 2, 1)]), [("a".to_owned(), 2, 1)]);
-        assert_eq!(short(&[wanted(&a, 1, -3)]), [("a".to_owned(), 1, -3)]);
+        let a = event_id("a");
+        assert_eq!(shortages(&[cart_event(&a, 1, 1)]), []);
+        assert_eq!(shortages(&[cart_event(&a, 2, 1)]), [("a".to_owned(), 2, 1)]);
+        assert_eq!(shortages(&[cart_event(&a, 1, -3)]), [("a".to_owned(), 1, -3)]);
     }
 
     #[test]
     fn one_short_event_refuses_the_whole_cart_and_only_it_is_named() {
-        let (a, b) = (event("a"), event("b"));
-        assert_eq!(short(&[wanted(&a, 1, 10), wanted(&b, 2, 1)]), [("b".to_owned(), 2, 1)]);
+        let a = event_id("a");
+        let b = event_id("b");
+        assert_eq!(shortages(&[cart_event(&a, 1, 10), cart_event(&b, 2, 1)]), [("b".to_owned(), 2, 1)]);
     }
 
     #[test]
     fn what_a_buyer_has_already_counts_against_the_limit() {
-        let a = event("a");
-        let mut line = wanted(&a, 2, 10);
+        let a = event_id("a");
+        let mut line = cart_event(&a, 2, 10);
         line.stock.max_per_buyer = Some(3);
         line.stock.held_or_owned = 1;
         assert!(price_if_available(std::slice::from_ref(&line)).is_ok());
+
         line.stock.held_or_owned = 2;
-        let refusal = price_if_available(&[line]);
+        let result = price_if_available(&[line]);
         assert!(matches!(
-            refusal,
+            result,
             Err(InventoryError::LimitReached { limit: 3, held_or_owned: 2, requested: 2, .. })
         ));
     }
 
     #[test]
     fn the_limit_comes_before_missing_seats_unless_the_cart_is_sold_out_forever() {
-        let a = event("a");
-        let mut line = wanted(&a, 2, 0);
+        let a = event_id("a");
+        let mut line = cart_event(&a, 2, 0);
         line.stock.max_per_buyer = Some(1);
-        assert_eq!(short(std::slice::from_ref(&line)), [("a".to_owned(), 2, 0)]);
+        assert_eq!(shortages(std::slice::from_ref(&line)), [("a".to_owned(), 2, 0)]);
+
         line.stock.may_return = true;
         assert!(matches!(price_if_available(&[line]), Err(InventoryError::LimitReached { .. })));
     }
@@ -181,17 +191,19 @@ mod tests {
 
     #[test]
     fn lines_are_multiplied_and_summed() {
-        let sum = total([(money(250, "EUR"), 2), (money(1, "EUR"), 3)]).expect("it fits");
+        let sum = total_price([(money(250, "EUR"), 2), (money(1, "EUR"), 3)]).expect("it fits");
         assert_eq!(sum, money(503, "EUR"));
     }
 
     #[test]
     fn mixed_currencies_and_overflows_are_refused() {
-        let mixed = total([(money(1, "EUR"), 1), (money(1, "USD"), 1)]);
+        let mixed = total_price([(money(1, "EUR"), 1), (money(1, "USD"), 1)]);
         assert!(matches!(mixed, Err(InventoryError::MixedCurrencies)), "{mixed:?}");
-        let product = total([(money(i64::MAX, "EUR"), 2)]);
+
+        let product = total_price([(money(i64::MAX, "EUR"), 2)]);
         assert!(matches!(product, Err(InventoryError::AmountTooLarge)), "{product:?}");
-        let sum = total([(money(i64::MAX, "EUR"), 1), (money(1, "EUR"), 1)]);
+
+        let sum = total_price([(money(i64::MAX, "EUR"), 1), (money(1, "EUR"), 1)]);
         assert!(matches!(sum, Err(InventoryError::AmountTooLarge)), "{sum:?}");
     }
 }

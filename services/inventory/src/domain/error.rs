@@ -5,8 +5,10 @@ use service_kit::Problem;
 use ticketing_types::EventId;
 use ticketing_types::inventory::ShortLine;
 
+/// The error of any operation on an event or a hold (a temporary reservation of seats).
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InventoryError {
+    // Creating and reading events.
     #[error("the event {0} does not exist; GET /v1/events lists the events")]
     EventNotFound(EventId),
     #[error(
@@ -15,6 +17,7 @@ pub(crate) enum InventoryError {
     )]
     EventExists,
 
+    // Placing a hold.
     #[error("the cart contains the event {0}, which does not exist")]
     UnknownEvent(EventId),
     #[error("the events are sold in different currencies")]
@@ -29,9 +32,11 @@ pub(crate) enum InventoryError {
     HoldMismatch,
     #[error("the lock was lost, and another request has written since; no seats were held")]
     StaleToken(EventId),
+    /// Concurrent writes made every attempt fail until the deadline.
     #[error("too many concurrent buyers; no seats were held")]
     Contended,
 
+    // Using an existing hold.
     #[error("this hold does not exist")]
     HoldNotFound,
     #[error("the hold was released")]
@@ -41,8 +46,10 @@ pub(crate) enum InventoryError {
     #[error("the hold is confirmed: its seats are sold")]
     HoldConfirmed,
 
+    /// The strategy's lock or transaction could not be acquired.
     #[error(transparent)]
     Guard(#[from] GuardError),
+    /// An error from fault injection.
     #[error("{0}")]
     Injected(#[from] Problem),
     #[error(transparent)]
@@ -57,6 +64,7 @@ pub(super) enum NotPlaced {
     Failed(InventoryError),
 }
 
+/// Lets `?` wrap any error in [`NotPlaced::Failed`].
 impl<E: Into<InventoryError>> From<E> for NotPlaced {
     fn from(error: E) -> Self {
         Self::Failed(error.into())

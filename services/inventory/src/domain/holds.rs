@@ -1,4 +1,4 @@
-//! Ends holds. A hold ends exactly once: it is confirmed, is released, or expires.
+//! Ends holds, the temporary reservations of seats. Each ends once: it is confirmed, is released, or expires.
 //!
 //! None of this takes a lock. Confirming does not change `available`, because the hold has already taken the
 //! seats. Releasing adds to `available` and increments the version, in the transaction that ends the hold. So
@@ -26,8 +26,10 @@ impl Inventory {
             self.faults.at(AFTER_CONFIRM, context).scope(id.as_str()).hit().await?;
             return Ok(ConfirmedHold { id, tickets });
         }
+
         // This request did not confirm the hold. The hold's status says why.
-        match self.store.find_hold(&id).await?.ok_or(InventoryError::HoldNotFound)?.status {
+        let hold = self.store.find_hold(&id).await?.ok_or(InventoryError::HoldNotFound)?;
+        match hold.status {
             HoldStatus::Confirmed => Ok(ConfirmedHold { tickets: self.store.tickets(&id).await?, id }),
             HoldStatus::Closed | HoldStatus::Released => Err(InventoryError::HoldClosed),
             // A placed hold that could not be confirmed is past its expiry.
@@ -35,11 +37,14 @@ impl Inventory {
         }
     }
 
-    /// Releases a hold. An unused id gets a tombstone, which records `strategy`.
+    /// Releases a hold. An unused id gets a tombstone, so that a delayed request cannot place the hold
+    /// afterwards. The tombstone records `strategy`.
     pub(crate) async fn release(&self, id: &HoldId, strategy: Strategy) -> Result<(), InventoryError> {
-        if self.store.release(id, strategy, store::now()).await? {
+        let is_released = self.store.release(id, strategy, store::now()).await?;
+        if is_released {
             return Ok(());
         }
+
         // The hold had already ended. That is an error only if its seats are sold.
         match self.store.find_hold(id).await?.map(|hold| hold.status) {
             Some(HoldStatus::Confirmed) => Err(InventoryError::HoldConfirmed),
@@ -61,7 +66,12 @@ impl Inventory {
     pub(crate) async fn expire(&self) -> sqlx::Result<()> {
         // If the clock was set back, a hold would last too long, so restart its TTL.
         self.store.restart_holds_from_the_future(store::now(), HOLDS_PER_TRANSACTION).await?;
-        while self.store.expire(store::now(), HOLDS_PER_TRANSACTION).await? > 0 {}
-        Ok(())
+
+        loop {
+            let expired_count = self.store.expire(store::now(), HOLDS_PER_TRANSACTION).await?;
+            if expired_count == 0 {
+                return Ok(());
+            }
+        }
     }
 }

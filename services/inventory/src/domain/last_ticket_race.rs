@@ -24,7 +24,7 @@ use tracing::{Instrument as _, debug_span};
 use super::Inventory;
 use super::cart::price_if_available;
 use super::error::{InventoryError, NotPlaced};
-use super::observing::{attempts_until, step_of_read};
+use super::observing::{attempts_until, describe_read};
 use super::request::HoldRequest;
 use crate::store::{HoldWrite, now};
 
@@ -39,11 +39,12 @@ impl Inventory {
         // Run the other steps in their own task. A client disconnect cancels this function, and the lock must
         // not be released while the write is on its way to the database.
         let inventory = self.clone();
-        let log = self.hold_logger(&request, &entry);
+        let log_hold = self.hold_logger(&request, &entry);
         let section = async move { inventory.read_decide_write(entry, &request, deadline).await };
-        self.tasks.finish(section.inspect_ok(log).instrument(debug_span!("critical section"))).await
+        self.tasks.finish(section.inspect_ok(log_hold).instrument(debug_span!("critical section"))).await
     }
 
+    /// Runs steps 2 to 4, and repeats them if the stock changes between the read and the write.
     async fn read_decide_write(
         &self,
         mut entry: Entry,
@@ -57,7 +58,7 @@ impl Inventory {
         loop {
             // 2. Read the stock of each event. Some strategies open a transaction, in which they also write.
             let (cart, transaction) = self.read_in_section(request, &mut entry, &mut attempts).await?;
-            observer.after_read(&mut entry, step_of_read(&cart)).await;
+            observer.after_read(&mut entry, describe_read(&cart)).await;
 
             // 3. Decide. If too few seats are free, the request ends here with "sold out".
             let price = price_if_available(&cart)?;

@@ -20,12 +20,13 @@ pub(crate) fn lock_name(id: &EventId) -> String {
 }
 
 impl Inventory {
-    /// Acquires the locks, and returns the entry to the critical section.
+    /// Acquires the locks. The returned [`Entry`] holds them until it is dropped.
     pub(super) async fn lock(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, NotPlaced> {
         if !request.strategy.takes_lock() {
             // A strategy without a lock has no queue, so this returns at once.
             return Ok(self.enter(request, deadline).await?);
         }
+
         // This loop repeats only if the lock cluster has lost its data. Its tokens then restart below those
         // in our database, which would reject the write. `learn_token` detects that, and raises the token for
         // the next acquire.
@@ -70,10 +71,10 @@ impl Inventory {
     /// Waits for the lock of each event in the cart.
     async fn enter(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, GuardError> {
         let names: Vec<_> = request.body.items.by_event().into_keys().map(lock_name).collect();
-        let wait = deadline.saturating_duration_since(Instant::now());
+        let timeout = deadline.saturating_duration_since(Instant::now());
         tokio::select! {
             biased;
-            entry = self.guards.enter(request.strategy, &names, wait) => entry,
+            entry = self.guards.enter(request.strategy, &names, timeout) => entry,
             // This happens only during a demonstration, which can hold a lock for minutes (`observing.rs`).
             () = self.abort_wait_for_breakpoints(&request.context, &names) => Err(GuardError::WaitTimeout),
         }

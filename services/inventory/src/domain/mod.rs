@@ -11,6 +11,8 @@
 //! | [`holds`] | ends holds: confirm, release, expire |
 //! | [`observing`] | breakpoints, logs and metrics for the critical section |
 //! | [`error`] | why a request failed |
+//!
+//! A *hold* reserves the seats of a cart for a short time, while the buyer pays.
 
 pub(crate) mod cart;
 pub(crate) mod error;
@@ -34,13 +36,16 @@ use crate::store::Store;
 #[derive(Clone, Debug)]
 pub(crate) struct Inventory {
     pub(crate) store: Store,
+    /// Acquires the locks that a strategy needs.
     pub(crate) guards: Guards,
     pub(crate) notifier: sold_out::SoldOutNotifier,
     pub(crate) faults: Faults,
     pub(crate) settings: Settings,
+    /// Runs work that must finish even if its client disconnects.
     pub(crate) tasks: Tasks,
 }
 
+/// The part of the configuration that the business logic uses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
     /// The default TTL of a hold.
@@ -49,6 +54,7 @@ pub(crate) struct Settings {
     pub(crate) lock_wait: Duration,
 }
 
+/// The places at which an experiment can inject a delay, an error or a crash.
 pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_HOLD, AFTER_CONFIRM];
 /// Between the read and the write of the section.
 const CRITICAL_SECTION: &str = "inventory.critical-section";

@@ -1,7 +1,8 @@
 //! Instruments inventory's critical section for the presenter, the log, the metrics and the audit.
 //!
 //! The presenter can run a request step by step. It then stops at a *breakpoint* after each step, and reports
-//! what it has done. It keeps its lock meanwhile, possibly for minutes, so two time limits change.
+//! what it has done. It keeps its lock meanwhile, possibly for minutes, so it may retry for longer, and
+//! other carts with several events stop waiting for their locks.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,16 +19,18 @@ use super::request::HoldRequest;
 use super::{CRITICAL_SECTION, Inventory};
 use crate::store::{HoldWrite, statement};
 
+/// Describes this critical section to its [`Observer`].
 const SECTION: ObservedSection =
     ObservedSection { fault_point: CRITICAL_SECTION, has_breakpoints: true, write_statement: statement };
 
 /// How often a cart that waits for several locks checks for breakpoints. If any are set, it stops waiting.
-const BREAKPOINT_CHECK_EVERY: Duration = Duration::from_millis(250);
+const BREAKPOINT_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a step-by-step request may retry a rejected write.
-const RETRY_STEP_BY_STEP: Duration = Duration::from_secs(3600);
+const STEP_BY_STEP_RETRY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 impl Inventory {
+    /// Returns the observer that the critical section calls after each step.
     pub(super) fn observer<'a>(&'a self, request: &'a HoldRequest) -> Observer<'a> {
         Observer::new(SECTION, &self.faults, &request.context, request.first_event().as_str())
     }
@@ -81,7 +84,7 @@ impl Inventory {
             return std::future::pending().await;
         }
         loop {
-            tokio::time::sleep(BREAKPOINT_CHECK_EVERY).await;
+            tokio::time::sleep(BREAKPOINT_POLL_INTERVAL).await;
             if self.faults.has_breakpoints() {
                 return;
             }
@@ -93,14 +96,14 @@ impl Inventory {
 /// presenter can pause it for longer.
 pub(super) fn attempts_until(deadline: Instant, request: &HoldRequest) -> Attempts {
     if request.context.is_step_by_step() {
-        Attempts::within(RETRY_STEP_BY_STEP)
+        Attempts::within(STEP_BY_STEP_RETRY_TIMEOUT)
     } else {
         Attempts::within(deadline.saturating_duration_since(Instant::now()))
     }
 }
 
 /// Describes the read for a breakpoint. The presenter's page shows only the first event of a cart.
-pub(super) fn step_of_read(cart: &[CartEvent<'_>]) -> Step {
+pub(super) fn describe_read(cart: &[CartEvent<'_>]) -> Step {
     let stock = &cart[0].stock;
     Step::ReadStock { available: stock.available, version: stock.version }
 }

@@ -32,14 +32,14 @@ impl Inventory {
                 self.faults.at(AFTER_HOLD, &request.context).scope(request.id.as_str()).hit().await?;
                 Ok(Placed::Now(hold))
             }
-            Err(NotPlaced::IdInUse) => self.placed_before(&request).await.map(Placed::Before),
+            Err(NotPlaced::IdInUse) => self.find_earlier_hold(&request).await.map(Placed::Before),
             Err(NotPlaced::Failed(error)) => Err(error),
         }
     }
 
     /// Returns the hold that has this request's id. Fails unless it is still valid and the request
     /// is its retry.
-    async fn placed_before(&self, request: &HoldRequest) -> Result<HoldView, InventoryError> {
+    async fn find_earlier_hold(&self, request: &HoldRequest) -> Result<HoldView, InventoryError> {
         let hold = self.store.find_hold(&request.id).await?.ok_or(sqlx::Error::RowNotFound)?;
         match hold.status {
             HoldStatus::Closed | HoldStatus::Released => return Err(InventoryError::HoldClosed),
@@ -48,6 +48,7 @@ impl Inventory {
             HoldStatus::Placed if hold.expires_at <= store::now() => return Err(InventoryError::HoldExpired),
             HoldStatus::Placed | HoldStatus::Confirmed => {}
         }
+
         let lines = self.store.hold_lines(&request.id).await?;
         if !matches_stored_hold(&request.body, &hold, &lines) {
             return Err(InventoryError::HoldMismatch);
@@ -58,9 +59,12 @@ impl Inventory {
 
 /// Whether a request has the same buyer, TTL and cart as a stored hold.
 fn matches_stored_hold(request: &PlaceHold, hold: &Hold, hold_lines: &[(EventId, i64)]) -> bool {
-    let requested = request.items.lines().iter().map(|line| (&line.event_id, i64::from(line.quantity.get())));
-    let stored = hold_lines.iter().map(|(event_id, quantity)| (event_id, *quantity));
+    let requested_lines =
+        request.items.lines().iter().map(|line| (&line.event_id, i64::from(line.quantity.get())));
+    let stored_lines = hold_lines.iter().map(|(event_id, quantity)| (event_id, *quantity));
+    let requested_ttl_ms = request.ttl_ms.map(|ttl| i64::from(ttl.get()));
+
     hold.buyer.as_ref() == Some(&request.buyer)
-        && hold.ttl_ms == request.ttl_ms.map(|ttl| ttl.get().into())
-        && stored.eq(requested)
+        && hold.ttl_ms == requested_ttl_ms
+        && stored_lines.eq(requested_lines)
 }

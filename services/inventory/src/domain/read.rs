@@ -14,6 +14,8 @@ use super::request::HoldRequest;
 
 impl Inventory {
     /// Reads the cart. Also returns the open transaction of that read, if the strategy has one.
+    ///
+    /// With `serializable`, PostgreSQL can abort even a read. It is then retried, as `attempts` allows.
     pub(super) async fn read_in_section<'a>(
         &self,
         request: &'a HoldRequest,
@@ -26,10 +28,13 @@ impl Inventory {
                 Err(NotPlaced::Failed(InventoryError::Database(error)))
                     if is_serialization_failure(&error) =>
                 {
-                    drop(tx)
+                    // End the aborted transaction before the backoff.
+                    drop(tx);
                 }
-                cart => return Ok((cart?, tx)),
+                Err(error) => return Err(error),
+                Ok(cart) => return Ok((cart, tx)),
             }
+
             if !attempts.again().await {
                 return Err(InventoryError::Contended.into());
             }
@@ -54,6 +59,7 @@ impl Inventory {
         Ok(cart)
     }
 
+    /// Reads one event's stock. Fails if the hold's id is in use, or else if the event does not exist.
     async fn read_event(
         &self,
         request: &HoldRequest,

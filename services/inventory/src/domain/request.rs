@@ -10,6 +10,7 @@ use ticketing_types::{CallContext, EventId, HoldId, Money, SectionTimings, Strat
 pub(crate) struct HoldRequest {
     /// Chosen by the client. A retry has the same id.
     pub(crate) id: HoldId,
+    /// The buyer, the cart and an optional TTL.
     pub(crate) body: PlaceHold,
     /// How the seats are protected from other requests.
     pub(crate) strategy: Strategy,

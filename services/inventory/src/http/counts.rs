@@ -1,4 +1,4 @@
-//! The handler that supplies the front door's metrics.
+//! The handler for seat counts, which the front door (the edge service) exports as metrics.
 
 use axum::Json;
 use axum::extract::State;
@@ -10,5 +10,6 @@ use super::AppState;
 /// Count sold and oversold seats across all events.
 #[utoipa::path(get, path = "/v1/counts/seats", tag = "audit", responses((status = 200, body = SeatCounts)))]
 pub(super) async fn seats(State(state): State<AppState>) -> Result<Json<SeatCounts>, Problem> {
-    state.inventory.store.count_seats().await.map(Json).map_err(|error| service_db::problem(&error))
+    let counts = state.inventory.store.count_seats().await.map_err(|error| service_db::problem(&error))?;
+    Ok(Json(counts))
 }

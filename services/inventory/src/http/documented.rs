@@ -7,7 +7,8 @@ use ticketing_types::EventId;
 
 use crate::domain::error::InventoryError;
 
-fn problems() -> Vec<Problem> {
+/// Returns the error response ("problem") for each kind of failure, except lock errors and injected faults.
+fn domain_problems() -> Vec<Problem> {
     let event_id = EventId::parse("gala").expect("an id");
     let errors = vec![
         InventoryError::EventNotFound(event_id.clone()),
@@ -32,7 +33,9 @@ fn problems() -> Vec<Problem> {
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
-    let guarded = GuardError::SLUGS.map(|slug| (503, slug));
+
+    // The remaining errors, as (status, slug).
+    let lock_errors = GuardError::SLUGS.map(|slug| (503, slug));
     let header_errors = [(400, "unknown-strategy")];
-    check_documented(&openapi, problems(), guarded.into_iter().chain(header_errors));
+    check_documented(&openapi, domain_problems(), lock_errors.into_iter().chain(header_errors));
 }

@@ -1,4 +1,4 @@
-//! Turns an [`InventoryError`] into a response. The handlers choose the status of a success.
+//! Turns an [`InventoryError`] into a [`Problem`], the JSON error response.
 
 use std::time::Duration;
 
@@ -7,10 +7,14 @@ use ticketing_types::ProblemKind;
 
 use crate::domain::error::InventoryError;
 
+/// How long a client should wait before it retries a hold that failed under contention.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
 impl From<InventoryError> for Problem {
     fn from(error: InventoryError) -> Self {
         let detail = error.to_string();
         let problem = |kind: ProblemKind| kind.problem().detail(&detail);
+
         match error {
             InventoryError::EventNotFound(_) => problem(ProblemKind::EventNotFound),
             InventoryError::EventExists => problem(ProblemKind::EventExists),
@@ -30,7 +34,7 @@ impl From<InventoryError> for Problem {
             InventoryError::HoldMismatch => problem(ProblemKind::HoldMismatch),
             InventoryError::StaleToken(_) => problem(ProblemKind::StaleFencingToken),
             InventoryError::Contended => {
-                ProblemKind::Contended.problem().retry_after(Duration::from_secs(1)).detail(detail)
+                ProblemKind::Contended.problem().retry_after(RETRY_AFTER).detail(detail)
             }
             InventoryError::HoldNotFound => problem(ProblemKind::HoldNotFound),
             InventoryError::HoldClosed => problem(ProblemKind::HoldClosed),

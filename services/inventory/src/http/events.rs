@@ -1,4 +1,4 @@
-//! The handlers for events.
+//! The handlers that create, list and show events (such as concerts), and that supply their audit records.
 
 use axum::Json;
 use axum::extract::State;
@@ -15,8 +15,8 @@ use super::AppState;
 use crate::domain::error::InventoryError;
 use crate::store;
 
-const LIMIT_DEFAULT: u32 = 100;
-const LIMIT_MAX: u32 = 500;
+const PAGE_SIZE_DEFAULT: u32 = 100;
+const PAGE_SIZE_MAX: u32 = 500;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -33,8 +33,8 @@ pub(super) struct ListQuery {
 }
 
 /// Postman sends each documented parameter, so an empty one must mean "not set".
-fn id_unless_empty<'de, D: serde::Deserializer<'de>>(query: D) -> Result<Option<EventId>, D::Error> {
-    let text = String::deserialize(query)?;
+fn id_unless_empty<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<EventId>, D::Error> {
+    let text = String::deserialize(deserializer)?;
     if text.is_empty() {
         return Ok(None);
     }
@@ -62,22 +62,32 @@ pub(super) async fn create(
     ApiJson(request): ApiJson<CreateEvent>,
 ) -> Result<Response, Problem> {
     let store = &state.inventory.store;
-    let created = store.insert_event(&request, store::now()).await.map_err(InventoryError::from)?;
+    let is_new = store.insert_event(&request, store::now()).await.map_err(InventoryError::from)?;
+
+    // The insert may have taken effect, so a failed read must not report that nothing was done.
     let event = store
         .event(&request.id)
         .await
         .map_err(|error| service_db::problem_after_effect(&error))?
         .ok_or(InventoryError::EventExists)?;
-    if created {
+
+    if is_new {
         let location = [(header::LOCATION, format!("/v1/events/{}", event.id))];
         return Ok((StatusCode::CREATED, location, Json(event)).into_response());
     }
-    let is_same = event.name == request.name.as_str()
+    if !matches_request(&event, &request) {
+        return Err(InventoryError::EventExists.into());
+    }
+    Ok(Json(event).into_response())
+}
+
+/// Whether a stored event has exactly the requested settings, so that the request counts as a retry.
+fn matches_request(event: &EventView, request: &CreateEvent) -> bool {
+    event.name == request.name.as_str()
         && event.capacity == i64::from(request.capacity.get())
         && event.price == request.price
         && event.resell_cancelled == request.resell_cancelled
-        && event.max_per_buyer == request.max_per_buyer.map(|limit| i64::from(limit.get()));
-    if is_same { Ok(Json(event).into_response()) } else { Err(InventoryError::EventExists.into()) }
+        && event.max_per_buyer == request.max_per_buyer.map(|limit| i64::from(limit.get()))
 }
 
 /// List events, newest first.
@@ -92,13 +102,14 @@ pub(super) async fn list(
     State(state): State<AppState>,
     ApiQuery(query): ApiQuery<ListQuery>,
 ) -> Result<Json<EventList>, Problem> {
-    let limit = query.limit.unwrap_or(LIMIT_DEFAULT);
-    if !(1..=LIMIT_MAX).contains(&limit) {
+    let limit = query.limit.unwrap_or(PAGE_SIZE_DEFAULT);
+    if !(1..=PAGE_SIZE_MAX).contains(&limit) {
         return Err(Problem::invalid(
             "/limit",
-            format!("limit must be a whole number from 1 to {LIMIT_MAX}"),
+            format!("limit must be a whole number from 1 to {PAGE_SIZE_MAX}"),
         ));
     }
+
     let store = &state.inventory.store;
     let after = query.after.as_ref();
     if let Some(id) = after
@@ -109,12 +120,13 @@ pub(super) async fn list(
             format!("there is no event {id}; use `next` from the previous page"),
         ));
     }
+
     // Fetch one extra event to learn whether there is a next page.
     let prefix = query.prefix.as_ref().map_or("", EventId::as_str);
     let mut events = store.events(prefix, after, limit + 1).await.map_err(InventoryError::from)?;
     let has_more = events.len() > limit as usize;
     events.truncate(limit as usize);
-    let next = events.last().filter(|_| has_more).map(|event| event.id.clone());
+    let next = if has_more { events.last().map(|event| event.id.clone()) } else { None };
     Ok(Json(EventList { events, next }))
 }
 
@@ -153,5 +165,6 @@ pub(super) async fn records(
 /// List all event ids for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "audit", responses((status = 200, body = StoredIds)))]
 pub(super) async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
-    Ok(Json(state.inventory.store.stored_ids().await.map_err(InventoryError::from)?))
+    let ids = state.inventory.store.stored_ids().await.map_err(InventoryError::from)?;
+    Ok(Json(ids))
 }

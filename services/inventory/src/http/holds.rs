@@ -1,6 +1,6 @@
 //! The hold handlers: place, confirm, cancel and release.
 //!
-//! `error.rs` turns their errors into responses.
+//! A *hold* reserves seats while the buyer pays. `error.rs` turns the errors into responses.
 
 use axum::Json;
 use axum::extract::State;
@@ -18,11 +18,9 @@ use crate::domain::request::HoldRequest;
 ///
 /// Temporarily reserves all of a cart's seats, or none.
 #[utoipa::path(
-    put, path = "/v1/holds/{id}", tag = "inventory", params((
-        "id" = HoldId,
-        Path,
-        description = "Chosen by the client"
-    )), request_body = PlaceHold,
+    put, path = "/v1/holds/{id}", tag = "inventory",
+    params(("id" = HoldId, Path, description = "Chosen by the client")),
+    request_body = PlaceHold,
     responses(
         (status = 201, body = HoldView, description = "The seats are held"),
         (status = 200, body = HoldView, description = "An identical hold already exists"),
@@ -47,11 +45,13 @@ pub(super) async fn place(
     ApiPath(id): ApiPath<HoldId>,
     ApiJson(body): ApiJson<PlaceHold>,
 ) -> Result<(StatusCode, Json<HoldView>), Problem> {
-    body.items.check_size().map_err(|why| Problem::invalid("/items", why.0))?;
+    body.items.check_size().map_err(|error| Problem::invalid("/items", error.0))?;
+
     let strategy = context.strategy_or(state.default_strategy);
     let span = Span::current();
     span.record("hold.id", id.as_str());
     span.record("strategy", strategy.name());
+
     match state.inventory.place_hold(HoldRequest { id, body, strategy, context }).await? {
         Placed::Now(hold) => Ok((StatusCode::CREATED, Json(hold))),
         Placed::Before(hold) => Ok((StatusCode::OK, Json(hold))),
@@ -60,11 +60,8 @@ pub(super) async fn place(
 
 /// Confirm a hold and issue its tickets.
 #[utoipa::path(
-    post, path = "/v1/holds/{id}/confirm", tag = "inventory", params((
-        "id" = HoldId,
-        Path,
-        description = "Chosen by the client"
-    )),
+    post, path = "/v1/holds/{id}/confirm", tag = "inventory",
+    params(("id" = HoldId, Path, description = "Chosen by the client")),
     responses(
         (status = 200, body = ConfirmedHold, description = "The tickets; a retry returns the same ones"),
         (status = 404, description = "`hold-not-found`"),
@@ -88,11 +85,8 @@ pub(super) async fn confirm(
 ///
 /// They no longer count against the buyer's limit. With `resell_cancelled`, their seats go back on sale.
 #[utoipa::path(
-    post, path = "/v1/holds/{id}/cancel", tag = "inventory", params((
-        "id" = HoldId,
-        Path,
-        description = "Chosen by the client"
-    )),
+    post, path = "/v1/holds/{id}/cancel", tag = "inventory",
+    params(("id" = HoldId, Path, description = "Chosen by the client")),
     responses(
         (status = 204, description = "Cancelled, by this request or an earlier one"),
         (status = 404, description = "`hold-not-found`: there are no tickets"),
@@ -115,11 +109,8 @@ pub(super) async fn cancel(
 ///
 /// Releasing an unknown id prevents it from being placed later.
 #[utoipa::path(
-    delete, path = "/v1/holds/{id}", tag = "inventory", params((
-        "id" = HoldId,
-        Path,
-        description = "Chosen by the client"
-    )),
+    delete, path = "/v1/holds/{id}", tag = "inventory",
+    params(("id" = HoldId, Path, description = "Chosen by the client")),
     responses(
         (status = 204, description = "Released, by this request or an earlier one"),
         (status = 409, description = "`hold-confirmed`: its seats are sold"),

@@ -1,4 +1,7 @@
 //! Exposes the critical section to the web page: the available strategies, and the row that it writes.
+//!
+//! That section reads and updates an event's stock (`domain/last_ticket_race.rs`). A *strategy* is a way to
+//! protect it from concurrent buyers.
 
 use axum::Json;
 use axum::extract::State;
@@ -34,5 +37,6 @@ pub(super) async fn row(
     ApiPath(id): ApiPath<EventId>,
 ) -> Result<Json<GuardedRow>, Problem> {
     let row = state.inventory.store.row(&id).await.map_err(InventoryError::from)?;
-    Ok(Json(GuardedRow { lock: lock_name(&id), row: row.ok_or(InventoryError::EventNotFound(id))? }))
+    let Some(row) = row else { return Err(InventoryError::EventNotFound(id).into()) };
+    Ok(Json(GuardedRow { lock: lock_name(&id), row }))
 }

@@ -1,6 +1,8 @@
 //! Reads an event's records for the audit, and checks that inventory's tables are consistent with each other.
 //!
 //! All queries for an event use one snapshot, so their results agree even during a sale.
+//!
+//! A *conflict* is an inconsistency, described in a sentence for the audit.
 
 use std::collections::HashSet;
 
@@ -25,26 +27,37 @@ pub(super) const HOLDS: &str = "
     from (select hold_id, cast(sum(quantity) as bigint) as quantity from hold_item where event_id = $1 group by hold_id) i
     left join hold h on h.hold_id = i.hold_id
     order by h.created_at, i.hold_id";
+/// The ids of holds that have a ticket for event `$1`, but no seat of it.
 const TICKETS_WITHOUT_HOLD: &str = "
     select distinct t.hold_id from ticket t
     where t.event_id = $1 and not exists (select 1 from hold_item i where i.hold_id = t.hold_id and i.event_id = $1)";
-const ACCEPTED: &str =
+/// The fenced writes that event `$1` has accepted, oldest first.
+const ACCEPTED_WRITES: &str =
     "select version, fencing_token from accepted_token where event_id = $1 order by version";
+/// The version and fencing token of event `$1`, and how many stale writes it has rejected.
 const COUNTERS: &str = "
     select e.version, e.fencing_token, coalesce(r.refused, 0)
     from event e left join refused_token r on r.event_id = e.event_id where e.event_id = $1";
 
+/// The ids of all events, including those that only a hold, ticket or accepted token refers to.
 const EVENT_IDS: &str = "
     select event_id from event
     union select event_id from hold_item union select event_id from ticket union select event_id from accepted_token";
 /// Conflicts that a per-event audit would miss: a hold without seats belongs to no event, and duplicate
 /// ticket ids may span events.
-const CONFLICTS_OF_SHOP: &str = "
+const SHOP_WIDE_CONFLICTS: &str = "
     select 'the hold ' || hold_id || ' has no seat in the table hold_item'
     from (select hold_id from hold where status <> 'closed' except select hold_id from hold_item) as without_seats
     union all
     select min(hold_id) || ' and ' || max(hold_id) || ' have a ticket with the same id'
     from ticket group by ticket_id having count(*) > 1";
+
+/// A row of [`ACCEPTED_WRITES`].
+#[derive(sqlx::FromRow)]
+struct AcceptedWrite {
+    version: i64,
+    fencing_token: i64,
+}
 
 /// A row of [`HOLDS`].
 #[derive(sqlx::FromRow)]
@@ -61,20 +74,22 @@ struct HoldRow {
     amount: Money,
     cancelled_at: Option<DateTime<Utc>>,
     quantity: i64,
+    /// Separated by spaces.
     ticket_ids: Option<String>,
+    /// The cart's price, recomputed from its events. It should equal `amount`.
     price_minor: Option<i64>,
 }
 
 impl Store {
     /// Returns the events that any table names, and the conflicts that the audit of one event cannot see.
     pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
-        let texts = |sql: &'static str| async move {
+        let fetch_strings = |sql: &'static str| async move {
             with_reader!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
         };
         Ok(StoredIds {
-            event_ids: texts(EVENT_IDS).await?,
+            event_ids: fetch_strings(EVENT_IDS).await?,
             purchase_ids: Vec::new(),
-            conflicts: texts(CONFLICTS_OF_SHOP).await?,
+            conflicts: fetch_strings(SHOP_WIDE_CONFLICTS).await?,
         })
     }
 
@@ -82,6 +97,7 @@ impl Store {
     pub(crate) async fn records(&self, id: &EventId) -> sqlx::Result<Option<InventoryRecords>> {
         let mut conflicts = Vec::new();
         with_snapshot!(self.db, c => {
+            // 1. Read the event. `or_note` adds a conflict if its row cannot be decoded.
             let event: Option<Checked<EventView>> =
                 sqlx::query_as(EVENT).bind(id).fetch_optional(&mut *c).await?;
             let Some(event) = event else { return Ok(None) };
@@ -90,20 +106,24 @@ impl Store {
                 None => sqlx::query_as(event_counts_sql()).bind(id).bind(now()).fetch_one(&mut *c).await?,
             };
 
+            // 2. Check it against its history of fenced writes.
             let (version, token, stale_tokens_rejected) =
                 sqlx::query_as(COUNTERS).bind(id).fetch_one(&mut *c).await?;
-            let accepted: Vec<(i64, i64)> = sqlx::query_as(ACCEPTED).bind(id).fetch_all(&mut *c).await?;
-            conflicts.extend(conflict_of_event((version, token), &accepted));
-            let accepted_tokens: Vec<i64> = accepted.into_iter().map(|(_, token)| token).collect();
+            let accepted: Vec<AcceptedWrite> =
+                sqlx::query_as(ACCEPTED_WRITES).bind(id).fetch_all(&mut *c).await?;
+            conflicts.extend(find_event_conflict(version, token, &accepted));
+            let accepted_tokens: Vec<i64> = accepted.iter().map(|write| write.fencing_token).collect();
 
+            // 3. Read its holds, which must account for all its tickets.
             let rows = sqlx::query_as(HOLDS).bind(id).fetch_all(&mut *c).await?;
-            let holds = holds(rows, &accepted_tokens, &mut conflicts);
-            if holds.iter().map(|hold| hold.tickets).sum::<i64>() != event.sold + event.returned {
+            let holds = build_hold_records(rows, &accepted_tokens, &mut conflicts);
+            let tickets_in_holds: i64 = holds.iter().map(|hold| hold.tickets).sum();
+            if tickets_in_holds != event.sold + event.returned {
                 let ids: Vec<String> =
                     sqlx::query_scalar(TICKETS_WITHOUT_HOLD).bind(id).fetch_all(&mut *c).await?;
-                conflicts.extend(
-                    ids.iter().map(|id| format!("{id} has a ticket, but no seat in the table hold_item")),
-                );
+                for id in ids {
+                    conflicts.push(format!("{id} has a ticket, but no seat in the table hold_item"));
+                }
             }
             Ok(Some(InventoryRecords { event, holds, stale_tokens_rejected, accepted_tokens, conflicts }))
         })
@@ -121,30 +141,40 @@ fn event_counts_sql() -> AssertSqlSafe<String> {
 
 /// Reports an event row that is behind `accepted_token`. With a lower token, it would accept a paused
 /// holder's write. With a lower version, no fenced write could be saved.
-fn conflict_of_event((version, token): (i64, i64), accepted: &[(i64, i64)]) -> Option<String> {
-    let (newer_version, newer_token) = accepted.iter().find(|write| write.0 > version || write.1 > token)?;
+fn find_event_conflict(version: i64, token: i64, accepted: &[AcceptedWrite]) -> Option<String> {
+    let AcceptedWrite { version: newer_version, fencing_token: newer_token } =
+        accepted.iter().find(|write| write.version > version || write.fencing_token > token)?;
     Some(format!(
         "the event has version {version} and token {token}, but accepted_token has version {newer_version} \
          and token {newer_token}"
     ))
 }
 
-fn holds(rows: Vec<Checked<HoldRow>>, accepted: &[i64], conflicts: &mut Vec<String>) -> Vec<HoldRecord> {
+/// Converts the readable rows, and adds the conflicts of all rows. `accepted` has the accepted tokens.
+fn build_hold_records(
+    rows: Vec<Checked<HoldRow>>,
+    accepted: &[i64],
+    conflicts: &mut Vec<String>,
+) -> Vec<HoldRecord> {
     let accepted: HashSet<i64> = accepted.iter().copied().collect();
     let mut holds = Vec::with_capacity(rows.len());
     for row in rows {
         let Some(row) = row.or_note("hold", conflicts) else { continue };
-        conflicts.extend(row.conflict(&accepted).map(|what| format!("the hold {} {what}", row.hold_id)));
+        if let Some(conflict) = row.find_conflict(&accepted) {
+            conflicts.push(format!("the hold {} {conflict}", row.hold_id));
+        }
         holds.push(row.into_record());
     }
     holds
 }
 
 impl HoldRow {
-    fn conflict(&self, accepted: &HashSet<i64>) -> Option<String> {
+    /// Returns the first conflict of this hold, worded to follow "the hold ID".
+    fn find_conflict(&self, accepted: &HashSet<i64>) -> Option<String> {
         // Version 0.2 stored a token with `raft-global` holds.
-        let is_fenced = self.strategy.properties().check == Check::Token
-            || self.strategy == Strategy::RaftGlobal && self.fencing_token.is_some();
+        let is_legacy_fenced = self.strategy == Strategy::RaftGlobal && self.fencing_token.is_some();
+        let is_fenced = self.strategy.properties().check == Check::Token || is_legacy_fenced;
+
         if self.status == HoldStatus::Closed {
             Some("was closed before it was placed, but has seats".to_owned())
         } else if self.price_minor != Some(self.amount.amount_minor()) {
@@ -157,11 +187,11 @@ impl HoldRow {
     }
 
     fn into_record(self) -> HoldRecord {
-        let Self { hold_id: id, status, quantity, expires_at, strategy, fencing_token, .. } = self;
         let mut ticket_ids: Vec<_> =
             self.ticket_ids.iter().flat_map(|ids| ids.split(' ')).map(str::to_owned).collect();
         ticket_ids.sort_unstable();
         let tickets = ticket_ids.len() as i64;
+
         let details = HoldDetails {
             buyer: self.buyer,
             amount: self.amount,
@@ -169,13 +199,13 @@ impl HoldRow {
             ticket_ids,
         };
         HoldRecord {
-            id,
-            status,
-            quantity,
+            id: self.hold_id,
+            status: self.status,
+            quantity: self.quantity,
             tickets,
-            expires_at,
-            strategy,
-            fencing_token,
+            expires_at: self.expires_at,
+            strategy: self.strategy,
+            fencing_token: self.fencing_token,
             details: Some(details),
         }
     }

@@ -9,11 +9,13 @@ use ticketing_types::inventory::HoldStatus;
 use ticketing_types::{EventId, HoldId};
 
 use super::Store;
-use super::release::RETURN;
+use super::release::RETURN_SEATS;
 
+/// Marks the confirmed hold `$1` as cancelled at time `$2`, unless it already is.
 const CANCEL: &str =
     "update hold set cancelled_at = $2 where hold_id = $1 and status = 'confirmed' and cancelled_at is null";
 
+/// The lines of hold `$1` whose events resell cancelled seats.
 const SEATS_TO_RETURN: &str = "
     select i.event_id, i.quantity from hold_item i cross join event e
     where i.hold_id = $1 and e.event_id = i.event_id and e.resell_cancelled";
@@ -23,21 +25,24 @@ impl Store {
     pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
         // Check the status first. A confirmed hold stays confirmed, so the update can then miss only a hold
         // that is already cancelled.
-        if self.find_hold(id).await?.is_none_or(|hold| hold.status != HoldStatus::Confirmed) {
+        let is_confirmed = self.find_hold(id).await?.is_some_and(|hold| hold.status == HoldStatus::Confirmed);
+        if !is_confirmed {
             return Ok(false);
         }
+
         let cancel = self.db.write(|mut tx| async move {
-            let cancelled = with_tx!(tx, c => {
-                sqlx::query(CANCEL).bind(id).bind(now).execute(c).await.map(|done| done.rows_affected())
+            let rows_cancelled = with_tx!(tx, c => {
+                sqlx::query(CANCEL).bind(id).bind(now).execute(c).await.map(|result| result.rows_affected())
             })?;
-            if cancelled == 1 {
+
+            if rows_cancelled == 1 {
                 let mut seats: Vec<(EventId, i64)> =
                     with_tx!(tx, c => sqlx::query_as(SEATS_TO_RETURN).bind(id).fetch_all(c).await)?;
                 // Lock the events in id order, as the critical section does, to avoid deadlocks.
                 seats.sort_unstable();
                 for (event_id, quantity) in &seats {
                     with_tx!(tx, c => {
-                        sqlx::query(RETURN).bind(event_id).bind(quantity).execute(c).await.map(drop)
+                        sqlx::query(RETURN_SEATS).bind(event_id).bind(quantity).execute(c).await.map(drop)
                     })?;
                 }
             }

@@ -1,5 +1,5 @@
-//! Confirms holds, which is the saga's pivot: sets each hold's status to `confirmed`, and inserts one ticket
-//! per seat.
+//! Confirms holds (reservations of seats): sets each hold's status to `confirmed`, and inserts one ticket per
+//! seat. This is the pivot of checkout's saga: the step that decides the sale.
 //!
 //! A conditional update lets a hold leave the status `placed` only once. So if a confirmation races with a
 //! release or an expiry, the second transaction changes nothing. The stock does not change here, because the
@@ -58,13 +58,14 @@ const CONFIRM: PerEngine = PerEngine {
 pub(super) async fn confirm(db: &Db, ids: &[HoldId]) -> sqlx::Result<Vec<Vec<Ticket>>> {
     let ticket_prefixes: &BTreeMap<_, _> = &ids.iter().map(|id| (id, Uuid::now_v7())).collect();
     let mut rows: Vec<(HoldId, TicketId, EventId)> = with_writer!(db, c => {
-        sqlx::query_as(CONFIRM.of(db)).bind(Json(ticket_prefixes)).bind(now()).fetch_all(c).await
+        sqlx::query_as(CONFIRM.sql_for(db)).bind(Json(ticket_prefixes)).bind(now()).fetch_all(c).await
     })?;
+
     // Sort, because a retry reads the tickets in id order and must get the same response.
     rows.sort_unstable();
-    let mut tickets: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let mut tickets_by_hold: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (hold_id, id, event_id) in rows {
-        tickets.entry(hold_id).or_default().push(Ticket { id, event_id, invalid: false });
+        tickets_by_hold.entry(hold_id).or_default().push(Ticket { id, event_id, invalid: false });
     }
-    Ok(ids.iter().map(|id| tickets.remove(id).unwrap_or_default()).collect())
+    Ok(ids.iter().map(|id| tickets_by_hold.remove(id).unwrap_or_default()).collect())
 }

@@ -12,17 +12,20 @@ use ticketing_types::{EventId, Strategy};
 use super::Store;
 use super::events::EVENTS_OVER_CAPACITY;
 
-/// A cancelled ticket stays sold, unless its event sells the seat again.
-const SOLD: &str = "
+/// Counts the sold tickets per locking strategy. A cancelled ticket stays sold, unless its event sells the
+/// seat again.
+const SOLD_BY_STRATEGY: &str = "
     select (select h.strategy from hold h where h.hold_id = t.hold_id), count(*)
     from ticket t
     where t.event_id not in (select event_id from event where resell_cancelled)
        or (select h.cancelled_at from hold h where h.hold_id = t.hold_id) is null
     group by 1";
 
+/// The strategies with which the holds of event `$1` were placed.
 const STRATEGIES_OF_EVENT: &str = "
     select distinct (select h.strategy from hold h where h.hold_id = i.hold_id) from hold_item i where i.event_id = $1";
 
+/// The columns of [`EVENTS_OVER_CAPACITY`] that the metrics need.
 #[derive(sqlx::FromRow)]
 struct EventRow {
     event_id: EventId,
@@ -33,7 +36,8 @@ impl Store {
     /// Counts the sold and oversold seats in one snapshot.
     pub(crate) async fn count_seats(&self) -> sqlx::Result<SeatCounts> {
         with_snapshot!(self.db, c => {
-            let sold: Vec<(Strategy, i64)> = sqlx::query_as(SOLD).fetch_all(&mut *c).await?;
+            let sold: Vec<(Strategy, i64)> = sqlx::query_as(SOLD_BY_STRATEGY).fetch_all(&mut *c).await?;
+
             let events: Vec<EventRow> = sqlx::query_as(EVENTS_OVER_CAPACITY).fetch_all(&mut *c).await?;
             let mut oversold_events = Vec::new();
             for EventRow { event_id, oversold } in events {
@@ -43,6 +47,7 @@ impl Store {
                     oversold_events.push(OversoldEvent { oversold, strategies });
                 }
             }
+
             Ok(SeatCounts { sold: BTreeMap::from_iter(sold), oversold_events })
         })
     }

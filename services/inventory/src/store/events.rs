@@ -1,4 +1,5 @@
-//! The statements for events.
+//! The statements that create and read events. Only the free seats (`available`) are a stored counter. The
+//! other seat counts are computed from holds and tickets.
 
 use chrono::{DateTime, Utc};
 use service_db::{with_reader, with_writer};
@@ -9,8 +10,11 @@ use ticketing_types::stepping::Row;
 use super::Store;
 
 /// Selects events with their seat counts. One statement keeps the counts consistent with `available`.
+///
+/// `$filter` chooses among the events `e`. `held` counts the seats of placed holds, and `returned` the
+/// cancelled tickets whose seats went back on sale. This is a macro because `concat!` takes only literals.
 macro_rules! select_event {
-    ($which:literal) => {
+    ($filter:literal) => {
         concat!(
             "select *, tickets - returned as sold,
                 case when tickets - returned > capacity then tickets - returned - capacity else 0 end as oversold,
@@ -25,7 +29,7 @@ macro_rules! select_event {
                          where t.event_id = e.event_id and h.hold_id = t.hold_id and h.cancelled_at is not null
                     ) else 0 end as returned
                    from event e ",
-            $which,
+            $filter,
             ") as counted"
         )
     };
@@ -44,7 +48,8 @@ impl Store {
         const INSERT: &str = "insert into event
                 (event_id, name, capacity, available, amount_minor, currency, max_per_buyer, resell_cancelled, created_at)
              values ($1, $2, $3, $3, $4, $5, $6, $7, $8) on conflict (event_id) do nothing";
-        let inserted = with_writer!(self.db, c => sqlx::query(INSERT)
+
+        let rows_inserted = with_writer!(self.db, c => sqlx::query(INSERT)
             .bind(&event.id)
             .bind(&event.name)
             .bind(i64::from(event.capacity.get()))
@@ -55,9 +60,9 @@ impl Store {
             .bind(now)
             .execute(c)
             .await
-            .map(|done| done.rows_affected())
+            .map(|result| result.rows_affected())
         )?;
-        Ok(inserted == 1)
+        Ok(rows_inserted == 1)
     }
 
     /// Returns the columns that the critical section writes.
@@ -68,6 +73,7 @@ impl Store {
         Ok(row.map(|(available, version, token)| Row::Event { available, version, token }))
     }
 
+    /// Returns an event with its seat counts.
     pub(crate) async fn event(&self, id: &EventId) -> sqlx::Result<Option<EventView>> {
         with_reader!(self.db, c => sqlx::query_as(EVENT).bind(id).fetch_optional(c).await)
     }
@@ -95,6 +101,7 @@ impl Store {
             ),
             " order by created_at desc, event_id desc"
         );
+
         let limit = i64::from(limit);
         with_reader!(self.db, c => match after {
             None => sqlx::query_as(FIRST_PAGE).bind(prefix).bind(limit).fetch_all(c).await,

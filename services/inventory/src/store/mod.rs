@@ -34,13 +34,15 @@ pub(crate) use section::{HoldWrite, statement};
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = ticketing_migrations::INVENTORY;
 
+/// A handle to the database. Clones share its connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
     pub(crate) db: Db,
+    /// Combines concurrent calls of [`Store::confirm`] into one write.
     confirms: Arc<Batch<HoldId, Vec<Ticket>>>,
 }
 
-/// A hold, without its lines.
+/// A hold (a temporary reservation of seats), without the lines of its cart.
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
 pub(crate) struct Hold {
     pub(crate) status: HoldStatus,
@@ -54,6 +56,7 @@ pub(crate) struct Hold {
 }
 
 impl Store {
+    /// Opens and migrates the database.
     pub(crate) async fn connect(url: &str) -> anyhow::Result<Self> {
         let db = Db::connect(url, MIGRATIONS).await?;
         let confirms = Batch::start(db.clone(), |db, ids| Box::pin(confirm::confirm(db, ids)));
@@ -74,14 +77,14 @@ impl Store {
 
     /// Finds the hold with this id, if the id was ever used.
     pub(crate) async fn find_hold(&self, id: &HoldId) -> sqlx::Result<Option<Hold>> {
-        // A tombstone has no price.
+        // A tombstone has no price. `XXX` is the ISO 4217 code for "no currency".
         const FIND: &str =
             "select status, buyer, ttl_ms, expires_at, coalesce(amount_minor, 0) as amount_minor,
             coalesce(currency, 'XXX') as currency from hold where hold_id = $1";
         with_reader!(self.db, c => sqlx::query_as(FIND).bind(id).fetch_optional(c).await)
     }
 
-    /// Returns the lines of a hold as they were sent.
+    /// Returns the lines of a hold's cart as (event, quantity), in the order in which they were sent.
     pub(crate) async fn hold_lines(&self, id: &HoldId) -> sqlx::Result<Vec<(EventId, i64)>> {
         const LINES: &str = "select event_id, quantity from hold_item where hold_id = $1 order by line";
         with_reader!(self.db, c => sqlx::query_as(LINES).bind(id).fetch_all(c).await)
@@ -102,7 +105,7 @@ struct PerEngine {
 }
 
 impl PerEngine {
-    fn of(self, db: &Db) -> &'static str {
+    fn sql_for(self, db: &Db) -> &'static str {
         match db.engine() {
             Engine::Sqlite => self.sqlite,
             Engine::Postgres => self.postgres,

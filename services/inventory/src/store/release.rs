@@ -63,13 +63,13 @@ const EXPIRE: PerEngine = PerEngine {
 
 /// Inserts a tombstone if the id `$1` is unused, so that a delayed request cannot place a hold after its
 /// release.
-const CLOSE: &str = "
+const INSERT_TOMBSTONE: &str = "
     insert into hold (hold_id, status, strategy, created_at, expires_at, ended_at)
     values ($1, 'closed', $2, $3, $3, $3)
     on conflict (hold_id) do nothing";
 
 /// Returns `$2` seats to the event `$1`.
-pub(super) const RETURN: &str =
+pub(super) const RETURN_SEATS: &str =
     "update event set available = available + $2, version = version + 1 where event_id = $1";
 
 /// A line of a hold that has just ended.
@@ -93,13 +93,15 @@ impl Store {
             if self.release_if_placed(&mut tx, id, now).await? {
                 return Ok(tx.commit(true));
             }
-            let closed = with_tx!(tx, c => {
-                let closed = sqlx::query(CLOSE).bind(id).bind(strategy).bind(now).execute(c).await;
-                closed.map(|done| done.rows_affected())
+
+            let tombstones_inserted = with_tx!(tx, c => {
+                let insert = sqlx::query(INSERT_TOMBSTONE).bind(id).bind(strategy).bind(now);
+                insert.execute(c).await.map(|result| result.rows_affected())
             })?;
-            if closed == 1 {
+            if tombstones_inserted == 1 {
                 return Ok(tx.commit(true));
             }
+
             // The id is in use. The hold may have been placed since the first statement: PostgreSQL shows
             // each statement only what was committed when that statement began.
             let is_released = self.release_if_placed(&mut tx, id, now).await?;
@@ -108,9 +110,11 @@ impl Store {
         release.await
     }
 
+    /// Releases the hold and frees its seats. Returns `false` if there is no such placed hold.
     async fn release_if_placed(&self, tx: &mut Tx, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
-        let lines: Vec<EndedLine> =
-            with_tx!(tx, c => sqlx::query_as(RELEASE.of(&self.db)).bind(id).bind(now).fetch_all(c).await)?;
+        let lines: Vec<EndedLine> = with_tx!(tx, c => {
+            sqlx::query_as(RELEASE.sql_for(&self.db)).bind(id).bind(now).fetch_all(c).await
+        })?;
         return_seats(tx, &lines).await?;
         Ok(!lines.is_empty())
     }
@@ -125,11 +129,14 @@ impl Store {
             where status = 'placed' and expires_at > $1 and created_at > $1 limit $2";
         const RESTART: &str =
             "update hold set created_at = $2, expires_at = $3 where hold_id = $1 and status = 'placed'";
+
         let holds: Vec<(HoldId, DateTime<Utc>, DateTime<Utc>)> = with_reader!(self.db, c => {
             sqlx::query_as(FIND).bind(now + CLOCK_SKEW_MAX).bind(i64::from(limit)).fetch_all(c).await
         })?;
+
         for (id, created_at, expires_at) in &holds {
-            let expires_at = now + (*expires_at - created_at);
+            let ttl = *expires_at - created_at;
+            let expires_at = now + ttl;
             with_writer!(self.db, c => {
                 sqlx::query(RESTART).bind(id).bind(now).bind(expires_at).execute(c).await.map(drop)
             })?;
@@ -155,10 +162,11 @@ impl Store {
 
     /// Expires the `due` holds that are still placed, and returns their number.
     pub(super) async fn expire_if_placed(&self, due: &[HoldId], now: DateTime<Utc>) -> sqlx::Result<usize> {
+        // `EXPIRE` reads only the keys of this map.
         let due: &BTreeMap<_, _> = &due.iter().map(|id| (id, "")).collect();
         let expire = self.db.write(|mut tx| async move {
             let lines: Vec<EndedLine> = with_tx!(tx, c => {
-                sqlx::query_as(EXPIRE.of(&self.db)).bind(Json(due)).bind(now).fetch_all(c).await
+                sqlx::query_as(EXPIRE.sql_for(&self.db)).bind(Json(due)).bind(now).fetch_all(c).await
             })?;
             return_seats(&mut tx, &lines).await?;
             let expired: BTreeSet<_> = lines.iter().map(|line| &line.hold_id).collect();
@@ -171,12 +179,14 @@ impl Store {
 /// Returns the seats of these lines to their events.
 async fn return_seats(tx: &mut Tx, lines: &[EndedLine]) -> sqlx::Result<()> {
     // Lock the events in id order, as the critical section does, to avoid deadlocks.
-    let mut seats = BTreeMap::new();
+    let mut seats_by_event = BTreeMap::new();
     for line in lines {
-        *seats.entry(&line.event_id).or_insert(0) += line.quantity;
+        *seats_by_event.entry(&line.event_id).or_insert(0) += line.quantity;
     }
-    for (event_id, quantity) in seats {
-        with_tx!(tx, c => sqlx::query(RETURN).bind(event_id).bind(quantity).execute(c).await.map(drop))?;
+    for (event_id, quantity) in seats_by_event {
+        with_tx!(tx, c => {
+            sqlx::query(RETURN_SEATS).bind(event_id).bind(quantity).execute(c).await.map(drop)
+        })?;
     }
     Ok(())
 }

@@ -72,33 +72,34 @@ struct NewHold<'a> {
 enum Seats<'a> {
     Taken,
     /// This event's `update` changed no row, so nothing was written.
-    Refused(&'a EventId),
+    Rejected(&'a EventId),
 }
 
 impl Store {
     /// Atomically takes the seats of every event in the cart, and inserts the hold.
     ///
-    /// `open` is the read's transaction, if the strategy uses one.
+    /// `read_tx` is the read's transaction, if the strategy uses one.
     pub(crate) async fn write_hold(
         &self,
         rule: WriteRule,
         request: &HoldRequest,
         hold: &HoldView,
         cart: &[CartEvent<'_>],
-        open: Option<Tx>,
+        read_tx: Option<Tx>,
     ) -> sqlx::Result<HoldWrite> {
-        let new = NewHold { rule, request, hold };
+        let new_hold = NewHold { rule, request, hold };
         let seats = match cart {
             // Fast path: one event needs only one statement, which saves the round trips of `begin` and
             // `commit`.
-            [event] if open.is_none() && limit_to_recheck(rule, event).is_none() => {
-                self.write_in_one_statement(new, event).await
+            [event] if read_tx.is_none() && limit_to_recheck(rule, event).is_none() => {
+                self.write_in_one_statement(new_hold, event).await
             }
-            _ => self.write_in_transaction(new, cart, open).await,
+            _ => self.write_in_transaction(new_hold, cart, read_tx).await,
         };
+
         match seats {
             Ok(Seats::Taken) => Ok(HoldWrite::Written),
-            Ok(Seats::Refused(event_id)) => self.why_rejected(rule, event_id).await,
+            Ok(Seats::Rejected(event_id)) => self.classify_rejection(rule, event_id).await,
             Err(sqlx::Error::Database(error)) if error.is_unique_violation() => Ok(HoldWrite::IdInUse),
             Err(error) if is_serialization_failure(&error) => Ok(HoldWrite::StockChanged),
             Err(error) => Err(error),
@@ -107,21 +108,25 @@ impl Store {
 
     async fn write_in_one_statement<'a>(
         &self,
-        new: NewHold<'_>,
+        new_hold: NewHold<'_>,
         event: &CartEvent<'a>,
     ) -> sqlx::Result<Seats<'a>> {
-        let write = take_seats(new.rule, event).then_insert(rows_of_hold(new));
+        let write = take_seats(new_hold.rule, event).then_insert(hold_rows(new_hold));
         let is_written = write.commit(&self.db).await?;
-        Ok(if is_written { Seats::Taken } else { Seats::Refused(event.id) })
+        Ok(if is_written { Seats::Taken } else { Seats::Rejected(event.id) })
     }
 
     /// Determines which condition rejected a write. The `update` reports only that it changed no row.
-    async fn why_rejected(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
+    async fn classify_rejection(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
         const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
         let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::StockChanged) };
-        let newest: i64 =
+
+        let newest_token: i64 =
             with_reader!(self.db, c => sqlx::query_scalar(NEWEST_TOKEN).bind(event_id).fetch_one(c).await)?;
-        Ok(if newest > token { HoldWrite::StaleToken(event_id.clone()) } else { HoldWrite::StockChanged })
+        if newest_token > token {
+            return Ok(HoldWrite::StaleToken(event_id.clone()));
+        }
+        Ok(HoldWrite::StockChanged)
     }
 
     /// Counts a write with a stale fencing token, after its transaction was rolled back.
@@ -161,8 +166,8 @@ fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
 }
 
 /// Returns the row of a hold, and one for each line of its cart.
-fn rows_of_hold(new: NewHold<'_>) -> Vec<NewRow> {
-    let NewHold { rule, request, hold } = new;
+fn hold_rows(new_hold: NewHold<'_>) -> Vec<NewRow> {
+    let NewHold { rule, request, hold } = new_hold;
     let row = NewRow::of("hold")
         .set("hold_id", hold.id.as_str())
         .set("status", "placed")
@@ -187,5 +192,5 @@ fn rows_of_hold(new: NewHold<'_>) -> Vec<NewRow> {
 /// Returns the limit per buyer if it must be checked again after the write. [`CONDITIONAL`]
 /// compares no version, so it does not notice that the same buyer got another hold since the read.
 fn limit_to_recheck(rule: WriteRule, event: &CartEvent<'_>) -> Option<i64> {
-    event.stock.max_per_buyer.filter(|_| rule == WriteRule::Conditional)
+    if rule == WriteRule::Conditional { event.stock.max_per_buyer } else { None }
 }

@@ -51,17 +51,12 @@ impl Store {
         // its own timeout, and `in_time` adds one in a transaction.
         match tx {
             Some(tx) => with_tx!(tx, c => {
-                let read = sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity);
-                in_time(read.fetch_optional(c)).await
+                let query = sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity);
+                in_time(query.fetch_optional(c)).await
             }),
             None => with_reader!(self.db, c => {
-                sqlx::query_as(READ)
-                    .bind(event_id)
-                    .bind(buyer)
-                    .bind(hold_id)
-                    .bind(quantity)
-                    .fetch_optional(c)
-                    .await
+                let query = sqlx::query_as(READ).bind(event_id).bind(buyer).bind(hold_id).bind(quantity);
+                query.fetch_optional(c).await
             }),
         }
     }

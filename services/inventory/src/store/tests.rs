@@ -1,4 +1,7 @@
 //! Tests the store under conflicting writes: what each write rule rejects, and races to end a hold.
+//!
+//! A *hold* reserves seats, and a [`WriteRule`] is the check that its write makes. The tests simulate a race
+//! by reading the stock, letting another write happen, and then writing with the outdated read.
 
 use std::time::Duration;
 
@@ -12,9 +15,10 @@ use super::{HoldWrite, Store, now};
 use crate::domain::cart::{CartEvent, Stock};
 use crate::domain::request::HoldRequest;
 
+/// A store with one event, which resells cancelled seats.
 struct Fixture {
     store: Store,
-    event: EventId,
+    event_id: EventId,
 }
 
 impl Fixture {
@@ -26,23 +30,27 @@ impl Fixture {
         }))
         .expect("an event");
         assert!(store.insert_event(&request, now()).await.expect("an event"));
-        Self { store, event: request.id }
+        Self { store, event_id: request.id }
     }
 
-    async fn read(&self) -> Stock {
-        let (buyer, hold) = (Buyer::parse("ann").expect("a buyer"), HoldId::parse("new").expect("an id"));
-        let read = self.store.read_stock(&self.event, 1, &buyer, &hold, None).await;
+    async fn read_stock(&self) -> Stock {
+        let buyer = Buyer::parse("ann").expect("a buyer");
+        let hold = HoldId::parse("new").expect("an id");
+        let read = self.store.read_stock(&self.event_id, 1, &buyer, &hold, None).await;
         read.expect("a read").expect("an event")
     }
 
+    /// Holds one seat after a fresh read.
     async fn place(&self, id: &str, rule: WriteRule) -> HoldWrite {
-        self.place_having_read(id, rule, self.read().await).await
+        self.place_with_stock(id, rule, self.read_stock().await).await
     }
 
-    async fn place_having_read(&self, id: &str, rule: WriteRule, stock: Stock) -> HoldWrite {
+    /// Holds one seat, based on an earlier read of `stock`.
+    async fn place_with_stock(&self, id: &str, rule: WriteRule, stock: Stock) -> HoldWrite {
         self.place_seats(id, 1, rule, stock).await
     }
 
+    /// Holds `quantity` seats for 60 seconds, based on an earlier read of `stock`.
     async fn place_seats(&self, id: &str, quantity: u32, rule: WriteRule, stock: Stock) -> HoldWrite {
         let body =
             serde_json::json!({ "buyer": "ann", "items": [{ "event_id": "e", "quantity": quantity }] });
@@ -64,27 +72,40 @@ impl Fixture {
             expires_at: now() + Duration::from_secs(60),
             timings: SectionTimings::default(),
         };
-        let cart = [CartEvent { id: &self.event, quantity, stock }];
+        let cart = [CartEvent { id: &self.event_id, quantity, stock }];
         self.store.write_hold(rule, &request, &hold, &cart, None).await.expect("a write")
     }
+}
+
+/// Waits until one PostgreSQL connection is waiting for a lock.
+async fn wait_for_blocked_statement(store: &Store) {
+    const WAITING: &str = "select count(*) from pg_stat_activity
+        where datname = current_database() and wait_event_type = 'Lock'";
+    testkit::eventually(Duration::from_secs(4), "the release waits for the row", async || {
+        let waiting: i64 =
+            with_reader!(store.db, c => sqlx::query_scalar(WAITING).fetch_one(c).await).expect("a read");
+        (waiting == 1).then_some(())
+    })
+    .await;
 }
 
 testkit::for_each_engine! {
     async fn a_stale_token_is_refused_and_nothing_is_sold(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
+
         assert_eq!(fixture.place("h1", WriteRule::Fenced(7)).await, HoldWrite::Written);
         assert_eq!(fixture.place("h2", WriteRule::Fenced(7)).await, HoldWrite::Written);
+
         // The holder of token 6 was paused, and writes late.
-        assert_eq!(
-            fixture.place("h3", WriteRule::Fenced(6)).await,
-            HoldWrite::StaleToken(fixture.event.clone())
-        );
+        let write = fixture.place("h3", WriteRule::Fenced(6)).await;
+        assert_eq!(write, HoldWrite::StaleToken(fixture.event_id.clone()));
         let h3 = HoldId::parse("h3").expect("an id");
         assert_eq!(fixture.store.find_hold(&h3).await.expect("a read"), None);
-        fixture.store.count_stale_token(&fixture.event).await.expect("counted");
+        fixture.store.count_stale_token(&fixture.event_id).await.expect("counted");
 
-        let records = fixture.store.records(&fixture.event).await.expect("a read").expect("records");
-        assert_eq!((records.event.available, records.event.held), (3, 2));
+        let records = fixture.store.records(&fixture.event_id).await.expect("a read").expect("records");
+        assert_eq!(records.event.available, 3);
+        assert_eq!(records.event.held, 2);
         assert_eq!(records.accepted_tokens, [7, 7]);
         assert_eq!(records.stale_tokens_rejected, 1);
         fixture.store.db.close().await;
@@ -92,126 +113,131 @@ testkit::for_each_engine! {
 
     async fn a_version_check_detects_every_write_since_the_read(db: TestDb) {
         let fixture = Fixture::new(&db, 50).await;
+
         let mut number = 0;
-        let mut id = || {
+        let mut next_id = || {
             number += 1;
             format!("h{number}")
         };
+
         for rule in [WriteRule::Fenced(5), WriteRule::CompareVersion] {
             // A holder with an older token can still write until a newer token has written.
-            for other in
+            for other_rule in
                 [WriteRule::Fenced(4), WriteRule::CompareVersion, WriteRule::Conditional, WriteRule::Plain]
             {
-                let read = fixture.read().await;
-                let between = id();
-                assert_eq!(fixture.place(&between, other).await, HoldWrite::Written, "{other:?}");
-                assert_eq!(
-                    fixture.place_having_read(&id(), rule, read).await,
-                    HoldWrite::StockChanged,
-                    "{rule:?} after {other:?}"
-                );
+                let stock = fixture.read_stock().await;
+                let other_id = next_id();
+                assert_eq!(fixture.place(&other_id, other_rule).await, HoldWrite::Written, "{other_rule:?}");
+                let write = fixture.place_with_stock(&next_id(), rule, stock).await;
+                assert_eq!(write, HoldWrite::StockChanged, "{rule:?} after {other_rule:?}");
 
-                let read = fixture.read().await;
-                let between = HoldId::parse(between).expect("an id");
-                assert!(fixture.store.release(&between, Strategy::Atomic, now()).await.expect("a release"));
-                assert_eq!(
-                    fixture.place_having_read(&id(), rule, read).await,
-                    HoldWrite::StockChanged,
-                    "{rule:?} after a release"
-                );
+                let stock = fixture.read_stock().await;
+                let other_id = HoldId::parse(other_id).expect("an id");
+                assert!(fixture.store.release(&other_id, Strategy::Atomic, now()).await.expect("a release"));
+                let write = fixture.place_with_stock(&next_id(), rule, stock).await;
+                assert_eq!(write, HoldWrite::StockChanged, "{rule:?} after a release");
             }
         }
-        let event = fixture.store.event(&fixture.event).await.expect("a read").expect("an event");
-        assert_eq!((event.available, event.held), (50, 0));
+        let event = fixture.store.event(&fixture.event_id).await.expect("a read").expect("an event");
+        assert_eq!(event.available, 50);
+        assert_eq!(event.held, 0);
         fixture.store.db.close().await;
     }
 
     async fn a_write_does_not_overwrite_a_seat_that_was_cancelled_since_its_read(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
+
         for (id, rule) in [("fenced", WriteRule::Fenced(1)), ("compared", WriteRule::CompareVersion)] {
             assert_eq!(fixture.place(id, rule).await, HoldWrite::Written);
             let id = HoldId::parse(id).expect("an id");
             fixture.store.confirm(&id).await.expect("a write");
-            let read = fixture.read().await;
+            let stock = fixture.read_stock().await;
             assert!(fixture.store.cancel_tickets(&id, now()).await.expect("a write"));
-            assert_eq!(fixture.place_having_read("late", rule, read).await, HoldWrite::StockChanged);
-            assert_eq!(fixture.read().await.available, 5);
+            assert_eq!(fixture.place_with_stock("late", rule, stock).await, HoldWrite::StockChanged);
+            assert_eq!(fixture.read_stock().await.available, 5);
         }
         fixture.store.db.close().await;
     }
 
     async fn holds_that_expire_together_return_all_their_seats(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
+
         for id in ["h1", "h2", "h3"] {
             assert_eq!(fixture.place(id, WriteRule::Conditional).await, HoldWrite::Written);
         }
-        let later = now() + Duration::from_secs(3600);
-        let due = fixture.store.due_holds(later, 10).await.expect("a read");
-        assert_eq!(fixture.store.expire_if_placed(&due, later).await.expect("a write"), 3);
-        assert_eq!(fixture.read().await.available, 5);
+
+        let after_expiry = now() + Duration::from_secs(3600);
+        let due = fixture.store.due_holds(after_expiry, 10).await.expect("a read");
+        assert_eq!(fixture.store.expire_if_placed(&due, after_expiry).await.expect("a write"), 3);
+        assert_eq!(fixture.read_stock().await.available, 5);
         fixture.store.db.close().await;
     }
 
     async fn after_an_outdated_read_no_rule_with_a_check_takes_more_seats_than_are_left(db: TestDb) {
         let fixture = Fixture::new(&db, 9).await;
-        for (number, rule) in
-            [WriteRule::Fenced(1), WriteRule::CompareVersion, WriteRule::Conditional].into_iter().enumerate()
-        {
-            let read = fixture.read().await;
-            assert_eq!(fixture.place_seats(&format!("h{number}"), 2, rule, read).await, HoldWrite::Written);
-            let left = fixture.read().await.available;
-            assert_eq!(left, read.available - 2, "{rule:?}");
-            let too_many = u32::try_from(left + 1).expect("a quantity");
-            assert_eq!(
-                fixture.place_seats("late", too_many, rule, read).await,
-                HoldWrite::StockChanged,
-                "{rule:?}"
-            );
+
+        let rules = [WriteRule::Fenced(1), WriteRule::CompareVersion, WriteRule::Conditional];
+        for (number, rule) in rules.into_iter().enumerate() {
+            let stock = fixture.read_stock().await;
+            assert_eq!(fixture.place_seats(&format!("h{number}"), 2, rule, stock).await, HoldWrite::Written);
+            let available = fixture.read_stock().await.available;
+            assert_eq!(available, stock.available - 2, "{rule:?}");
+
+            // The outdated stock still has this many seats, but the event does not.
+            let too_many = u32::try_from(available + 1).expect("a quantity");
+            let write = fixture.place_seats("late", too_many, rule, stock).await;
+            assert_eq!(write, HoldWrite::StockChanged, "{rule:?}");
         }
         fixture.store.db.close().await;
     }
 
     async fn a_lost_update_is_possible_under_the_plain_rule_and_refused_by_the_others(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
-        let read = fixture.read().await;
-        assert_eq!(fixture.place_having_read("h1", WriteRule::Plain, read).await, HoldWrite::Written);
-        assert_eq!(
-            fixture.place_having_read("h2", WriteRule::CompareVersion, read).await,
-            HoldWrite::StockChanged
-        );
+
+        let stock = fixture.read_stock().await;
+        assert_eq!(fixture.place_with_stock("h1", WriteRule::Plain, stock).await, HoldWrite::Written);
+        let write = fixture.place_with_stock("h2", WriteRule::CompareVersion, stock).await;
+        assert_eq!(write, HoldWrite::StockChanged);
+
         // A lost update: two seats are held, but `available` drops by only one.
-        assert_eq!(fixture.place_having_read("h3", WriteRule::Plain, read).await, HoldWrite::Written);
-        let event = fixture.store.event(&fixture.event).await.expect("a read").expect("an event");
-        assert_eq!((event.available, event.held), (4, 2));
+        assert_eq!(fixture.place_with_stock("h3", WriteRule::Plain, stock).await, HoldWrite::Written);
+        let event = fixture.store.event(&fixture.event_id).await.expect("a read").expect("an event");
+        assert_eq!(event.available, 4);
+        assert_eq!(event.held, 2);
+
         // A conditional update subtracts from the current row, not from the stale read.
-        assert_eq!(fixture.place_having_read("h4", WriteRule::Conditional, read).await, HoldWrite::Written);
-        let event = fixture.store.event(&fixture.event).await.expect("a read").expect("an event");
-        assert_eq!((event.available, event.held), (3, 3));
+        assert_eq!(fixture.place_with_stock("h4", WriteRule::Conditional, stock).await, HoldWrite::Written);
+        let event = fixture.store.event(&fixture.event_id).await.expect("a read").expect("an event");
+        assert_eq!(event.available, 3);
+        assert_eq!(event.held, 3);
         fixture.store.db.close().await;
     }
 
     /// The worker's clock is ahead, so the hold can be confirmed and can expire at the same time.
     async fn a_confirmation_and_the_expiry_race_for_a_hold_and_only_the_first_gets_it(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
-        let (store, later) = (&fixture.store, now() + Duration::from_secs(3600));
+
+        let store = &fixture.store;
+        let after_expiry = now() + Duration::from_secs(3600);
         for id in ["confirmed-first", "expired-first"] {
             assert_eq!(fixture.place(id, WriteRule::Conditional).await, HoldWrite::Written);
         }
-        let due = store.due_holds(later, 10).await.expect("a read");
+        let due = store.due_holds(after_expiry, 10).await.expect("a read");
         let [confirmed_first, expired_first] = &due[..] else { panic!("{due:?}") };
 
         assert_eq!(store.confirm(confirmed_first).await.expect("a write").len(), 1);
-        assert_eq!(store.expire_if_placed(&due, later).await.expect("a write"), 1);
+        assert_eq!(store.expire_if_placed(&due, after_expiry).await.expect("a write"), 1);
         assert_eq!(store.confirm(expired_first).await.expect("a write"), []);
 
-        assert_eq!(fixture.read().await.available, 4, "only the expired hold has returned its seat");
+        assert_eq!(fixture.read_stock().await.available, 4, "only the expired hold has returned its seat");
         assert_eq!(store.confirm(confirmed_first).await.expect("a write"), [], "it is confirmed once");
-        assert_eq!(store.due_holds(later, 10).await.expect("a read"), []);
+        assert_eq!(store.due_holds(after_expiry, 10).await.expect("a read"), []);
         store.db.close().await;
     }
 
     async fn a_release_that_waited_for_its_hold_to_be_placed_releases_it(db: TestDb) {
         let fixture = Fixture::new(&db, 5).await;
+
         let id = HoldId::parse("h").expect("an id");
         // The release starts while the hold is inserted but not yet committed.
         let placed = fixture.store.db.write(|mut tx| async {
@@ -222,24 +248,19 @@ testkit::for_each_engine! {
             ] {
                 with_tx!(tx, c => sqlx::query(insert).bind(now()).execute(c).await.map(|_| ()))?;
             }
-            let (store, id) = (fixture.store.clone(), id.clone());
-            let releasing = tokio::spawn(async move { store.release(&id, Strategy::Atomic, now()).await });
+            let store = fixture.store.clone();
+            let id = id.clone();
+            let release_task = tokio::spawn(async move { store.release(&id, Strategy::Atomic, now()).await });
             if db.url().starts_with("postgres") {
                 // Only PostgreSQL waits for the row. On SQLite, the release waits for the single writer.
-                testkit::eventually(Duration::from_secs(4), "the release waits for the row", async || {
-                    const WAITING: &str = "select count(*) from pg_stat_activity
-                        where datname = current_database() and wait_event_type = 'Lock'";
-                    let waiting: i64 =
-                        with_reader!(fixture.store.db, c => {
-sqlx::query_scalar(WAITING).fetch_one(c).await}).expect("a read");
-                    (waiting == 1).then_some(())
-                })
-                .await;
+                wait_for_blocked_statement(&fixture.store).await;
             }
-            Ok(tx.commit(releasing))
+            Ok(tx.commit(release_task))
         });
-        let releasing = placed.await.expect("a commit");
-        assert!(releasing.await.expect("no panic").expect("an answer"));
+        let release_task = placed.await.expect("a commit");
+
+        let is_released = release_task.await.expect("no panic").expect("an answer");
+        assert!(is_released);
         fixture.store.db.close().await;
     }
 }
@@ -248,11 +269,15 @@ sqlx::query_scalar(WAITING).fetch_one(c).await}).expect("a read");
 async fn sqlite_does_not_read_all_rows_of_an_event_for_each_hold() {
     let db = testkit::sqlite();
     let store = Store::connect(db.url()).await.expect("a store");
-    for (statement, table) in [(super::stock::READ, " i "), (super::audit::HOLDS, " t ")] {
+
+    // In these statements, `i` is `hold_item` and `t` is `ticket`. Both must be searched by hold id.
+    for (statement, table_alias) in [(super::stock::READ, " i "), (super::audit::HOLDS, " t ")] {
         let explain = sqlx::AssertSqlSafe(format!("explain query plan {statement}"));
         let plan: Vec<(i64, i64, i64, String)> =
             with_reader!(store.db, c => sqlx::query_as(explain).fetch_all(c).await).expect("a plan");
-        let lookups: Vec<_> = plan.iter().map(|step| &step.3).filter(|step| step.contains(table)).collect();
+
+        let lookups: Vec<_> =
+            plan.iter().map(|(_, _, _, detail)| detail).filter(|step| step.contains(table_alias)).collect();
         assert!(!lookups.is_empty(), "{plan:?}");
         assert!(lookups.iter().all(|step| step.contains("hold_id=?")), "{plan:?}");
     }

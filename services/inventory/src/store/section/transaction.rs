@@ -6,46 +6,47 @@
 
 use service_db::{Ended, Tx, in_time};
 
-use super::{NewHold, Seats, limit_to_recheck, rows_of_hold, take_seats};
+use super::{NewHold, Seats, hold_rows, limit_to_recheck, take_seats};
 use crate::domain::cart::CartEvent;
 use crate::store::Store;
 
 impl Store {
-    /// Writes the cart in the transaction `open`, or in a new one, and ends that transaction.
+    /// Writes the cart in the transaction `read_tx`, or in a new one, and ends that transaction.
     pub(super) async fn write_in_transaction<'a>(
         &self,
-        new: NewHold<'_>,
+        new_hold: NewHold<'_>,
         cart: &[CartEvent<'a>],
-        open: Option<Tx>,
+        read_tx: Option<Tx>,
     ) -> sqlx::Result<Seats<'a>> {
-        match open {
+        match read_tx {
             Some(tx) => {
-                let decision = in_time(self.write_cart(new, cart, tx)).await?;
+                let decision = in_time(self.write_cart(new_hold, cart, tx)).await?;
                 decision.finish().await
             }
             // `Db::write` begins a transaction, applies the timeout, and calls `finish`.
-            None => self.db.write(|tx| self.write_cart(new, cart, tx)).await,
+            None => self.db.write(|tx| self.write_cart(new_hold, cart, tx)).await,
         }
     }
 
     /// Runs the statements. Returns the decision to commit or to roll back, which [`Ended::finish`] executes.
     async fn write_cart<'a>(
         &self,
-        new: NewHold<'_>,
+        new_hold: NewHold<'_>,
         cart: &[CartEvent<'a>],
         mut tx: Tx,
     ) -> sqlx::Result<Ended<Seats<'a>>> {
         // Every cart is sorted by event id. So two transactions lock their rows in the same order, and
         // cannot deadlock.
         for (index, event) in cart.iter().enumerate() {
-            let mut write = take_seats(new.rule, event);
+            let mut write = take_seats(new_hold.rule, event);
             // Sending the hold together with the first update saves a round trip.
             if index == 0 {
-                write = write.then_insert(rows_of_hold(new));
+                write = write.then_insert(hold_rows(new_hold));
             }
+
             let is_written = write.run(&mut tx).await?;
-            if !is_written || self.exceeds_limit(new, event, &mut tx).await? {
-                return Ok(tx.rollback(Seats::Refused(event.id)));
+            if !is_written || self.exceeds_limit(new_hold, event, &mut tx).await? {
+                return Ok(tx.rollback(Seats::Rejected(event.id)));
             }
         }
         Ok(tx.commit(Seats::Taken))
@@ -54,12 +55,16 @@ impl Store {
     /// Counts the buyer's seats again. The write has locked the event's row, so this count stays true.
     async fn exceeds_limit(
         &self,
-        new: NewHold<'_>,
+        new_hold: NewHold<'_>,
         event: &CartEvent<'_>,
         tx: &mut Tx,
     ) -> sqlx::Result<bool> {
-        let Some(limit) = limit_to_recheck(new.rule, event) else { return Ok(false) };
-        let stock = self.read_stock(event.id, 0, &new.request.body.buyer, &new.request.id, Some(tx)).await?;
+        let Some(limit) = limit_to_recheck(new_hold.rule, event) else { return Ok(false) };
+
+        // The count already includes the new hold, so the read asks for no further seats.
+        let quantity = 0;
+        let request = new_hold.request;
+        let stock = self.read_stock(event.id, quantity, &request.body.buyer, &request.id, Some(tx)).await?;
         Ok(stock.is_some_and(|stock| stock.held_or_owned > limit))
     }
 }
