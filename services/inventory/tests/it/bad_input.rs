@@ -4,200 +4,182 @@ use reqwest::Method;
 use serde_json::json;
 use testkit::{TestDb, send};
 
-use crate::shop::Shop;
+use crate::shop::{Shop, cart};
+
+const HOLD_PATH: &str = "/v1/holds/bad";
 
 /// A cart of one line with this text as its quantity.
 fn with_quantity(quantity: &str) -> String {
     format!(r#"{{"buyer": "b", "items": [{{"event_id": "e", "quantity": {quantity}}}]}}"#)
 }
 
+/// A cart with this text as its TTL.
+fn with_ttl(ttl: &str) -> String {
+    format!(r#"{{"buyer": "b", "items": [{{"event_id": "e", "quantity": 1}}], "ttl_ms": {ttl}}}"#)
+}
+
+/// A cart with one seat of each event.
+fn with_events(first: &str, second: &str) -> String {
+    cart("b", &[(first, 1), (second, 1)]).to_string()
+}
+
+/// A cart with this many identical lines.
 fn with_lines(lines: usize) -> String {
     let lines = vec![r#"{"event_id": "e", "quantity": 1}"#; lines].join(",");
     format!(r#"{{"buyer": "b", "items": [{lines}]}}"#)
 }
 
-fn event_with(member: &str, value: &str) -> String {
-    let mut members = vec![
+/// An otherwise valid event whose `field` has this JSON text as its value.
+fn event_with(field: &str, value: &str) -> String {
+    let mut fields = vec![
         ("name", r#""A show""#),
         ("capacity", "1"),
         ("price", r#"{"amount_minor": 1, "currency": "EUR"}"#),
     ];
-    members.retain(|(name, _)| *name != member);
-    members.push((member, value));
-    let members: Vec<_> = members.iter().map(|(name, value)| format!(r#""{name}": {value}"#)).collect();
-    format!("{{{}}}", members.join(","))
+    fields.retain(|(name, _)| *name != field);
+    fields.push((field, value));
+    let fields: Vec<_> = fields.iter().map(|(name, value)| format!(r#""{name}": {value}"#)).collect();
+    format!("{{{}}}", fields.join(","))
 }
 
-/// A test case: method, path, content type and body, then the expected status, slug and JSON pointer.
-type Row<'a> = (Method, &'a str, &'a str, String, u16, &'a str, Option<&'a str>);
+/// An invalid request, and the error that it must get.
+struct Case {
+    request: RawRequest,
+    status: u16,
+    slug: &'static str,
+    /// The JSON pointer to the invalid field, if the test checks it.
+    pointer: Option<&'static str>,
+}
 
-const JSON: &str = "application/json";
+/// A request whose body is text, so that it can be malformed.
+struct RawRequest {
+    method: Method,
+    path: &'static str,
+    content_type: &'static str,
+    body: String,
+}
+
+impl RawRequest {
+    fn json(method: Method, path: &'static str, body: String) -> Self {
+        Self { method, path, content_type: "application/json", body }
+    }
+
+    fn fails_with(self, status: u16, slug: &'static str) -> Case {
+        Case { request: self, status, slug, pointer: None }
+    }
+
+    fn invalid_at(self, pointer: &'static str) -> Case {
+        Case { request: self, status: 400, slug: "invalid-request", pointer: Some(pointer) }
+    }
+}
+
+fn hold_cases() -> Vec<Case> {
+    let hold = |body: String| RawRequest::json(Method::PUT, HOLD_PATH, body);
+    let valid_cart_to = |method, path| RawRequest::json(method, path, with_lines(1));
+    let above_i32 = (1_u64 << 31).to_string();
+    let above_i64 = (1_u64 << 63).to_string();
+    let above_u64 = format!("1{}", "0".repeat(30));
+    let megabyte = format!(r#"{{"buyer": "{}", "items": []}}"#, "b".repeat(1024 * 1024));
+    let plain_text = RawRequest { content_type: "text/plain", ..hold(with_lines(1)) };
+
+    let mut cases = Vec::new();
+    for quantity in ["0", "-1", "11", "1.5", "\"1\"", "null", &above_i32, &above_i64, &above_u64] {
+        cases.push(hold(with_quantity(quantity)).invalid_at("/items/0/quantity"));
+    }
+    for ttl in ["0", "-1", "600001", "\"1\"", &above_i64] {
+        cases.push(hold(with_ttl(ttl)).invalid_at("/ttl_ms"));
+    }
+    cases.extend([
+        hold(with_lines(0)).invalid_at("/items"),
+        hold(with_lines(11)).invalid_at("/items"),
+        hold(r#"{"items": []}"#.into()).fails_with(400, "invalid-request"),
+        hold(r#"{"buyer": "", "items": []}"#.into()).invalid_at("/buyer"),
+        hold("{".into()).invalid_at(""),
+        hold(String::new()).invalid_at(""),
+        plain_text.fails_with(415, "unsupported-media-type"),
+        hold(megabyte).fails_with(413, "body-too-large"),
+        hold(with_events("e", "nowhere")).fails_with(422, "unknown-event"),
+        hold(with_events("e", "usd")).fails_with(422, "mixed-currencies"),
+        // The prices of these two carts overflow.
+        hold(with_events("dear", "dear")).invalid_at("/items"),
+        hold(with_events("dear", "e")).invalid_at("/items"),
+        valid_cart_to(Method::PUT, "/v1/holds/BAD").invalid_at("/id"),
+        valid_cart_to(Method::PUT, "/v1/holds/a%20b").invalid_at("/id"),
+        valid_cart_to(Method::POST, HOLD_PATH).fails_with(405, "method-not-allowed"),
+        valid_cart_to(Method::POST, "/v1/nowhere").fails_with(404, "not-found"),
+    ]);
+    cases
+}
+
+fn event_cases() -> Vec<Case> {
+    let event = |field, value| RawRequest::json(Method::POST, "/v1/events", event_with(field, value));
+    vec![
+        event("capacity", "0").invalid_at("/capacity"),
+        event("capacity", "1000000000").invalid_at("/capacity"),
+        event("max_per_buyer", "0").invalid_at("/max_per_buyer"),
+        event("name", "\"\"").invalid_at("/name"),
+        event("id", "\"No Good\"").invalid_at("/id"),
+        event("name", "\" \"").invalid_at("/name"),
+        event("id", "7").invalid_at("/id"),
+        event("price", r#"{"amount_minor": -1, "currency": "EUR"}"#).invalid_at("/price"),
+        event("price", r#"{"amount_minor": 1, "currency": "XYZ1"}"#).invalid_at("/price/currency"),
+    ]
+}
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
 
     async fn bad_input_gets_a_specific_error_and_holds_nothing(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
-        shop.event("e", 10).await;
-        shop.event_with(
+        shop.create_event("e", 10).await;
+        shop.create_event_with(
             json!({ "id": "usd", "capacity": 10, "price": { "amount_minor": 1, "currency": "USD" } }),
         )
         .await;
-        shop.event_with(
+        shop.create_event_with(
             json!({ "id": "dear", "capacity": 10, "price": { "amount_minor": i64::MAX, "currency": "EUR" } }),
         )
         .await;
 
-        let two_to_the_31 = (1_u64 << 31).to_string();
-        let two_to_the_63 = (1_u64 << 63).to_string();
-        let ten_to_the_30 = format!("1{}", "0".repeat(30));
-        let megabyte = format!(r#"{{"buyer": "{}", "items": []}}"#, "b".repeat(1024 * 1024));
-        let two = |a: &str, b: &str| {
-            format!(
-                r#"{{"buyer": "b", "items": [{{"event_id": "{a}", "quantity": 1}}, {{"event_id": "{b}", "quantity": 1}}]}}"#
-            )
-        };
-        let ttl = |ttl: &str| {
-            format!(r#"{{"buyer": "b", "items": [{{"event_id": "e", "quantity": 1}}], "ttl_ms": {ttl}}}"#)
-        };
-        let hold = "/v1/holds/bad";
-        let quantity = Some("/items/0/quantity");
-
-        let mut table: Vec<Row> = Vec::new();
-        for bad in ["0", "-1", "11", "1.5", "\"1\"", "null", &two_to_the_31, &two_to_the_63, &ten_to_the_30] {
-            table.push((Method::PUT, hold, JSON, with_quantity(bad), 400, "invalid-request", quantity));
-        }
-        for bad in ["0", "-1", "600001", "\"1\"", &two_to_the_63] {
-            table.push((Method::PUT, hold, JSON, ttl(bad), 400, "invalid-request", Some("/ttl_ms")));
-        }
-        table.extend([
-            (Method::PUT, hold, JSON, with_lines(0), 400, "invalid-request", Some("/items")),
-            (Method::PUT, hold, JSON, with_lines(11), 400, "invalid-request", Some("/items")),
-            (Method::PUT, hold, JSON, r#"{"items": []}"#.into(), 400, "invalid-request", None),
-            (
-                Method::PUT,
-                hold,
-                JSON,
-                r#"{"buyer": "", "items": []}"#.into(),
-                400,
-                "invalid-request",
-                Some("/buyer"),
-            ),
-            (Method::PUT, hold, JSON, "{".into(), 400, "invalid-request", Some("")),
-            (Method::PUT, hold, JSON, String::new(), 400, "invalid-request", Some("")),
-            (Method::PUT, hold, "text/plain", with_lines(1), 415, "unsupported-media-type", None),
-            (Method::PUT, hold, JSON, megabyte, 413, "body-too-large", None),
-            (Method::PUT, hold, JSON, two("e", "nowhere"), 422, "unknown-event", None),
-            (Method::PUT, hold, JSON, two("e", "usd"), 422, "mixed-currencies", None),
-            (Method::PUT, hold, JSON, two("dear", "dear"), 400, "invalid-request", Some("/items")),
-            (Method::PUT, hold, JSON, two("dear", "e"), 400, "invalid-request", Some("/items")),
-            (Method::PUT, "/v1/holds/BAD", JSON, with_lines(1), 400, "invalid-request", Some("/id")),
-            (Method::PUT, "/v1/holds/a%20b", JSON, with_lines(1), 400, "invalid-request", Some("/id")),
-            (Method::POST, hold, JSON, with_lines(1), 405, "method-not-allowed", None),
-            (Method::POST, "/v1/nowhere", JSON, with_lines(1), 404, "not-found", None),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("capacity", "0"),
-                400,
-                "invalid-request",
-                Some("/capacity"),
-            ),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("capacity", "1000000000"),
-                400,
-                "invalid-request",
-                Some("/capacity"),
-            ),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("max_per_buyer", "0"),
-                400,
-                "invalid-request",
-                Some("/max_per_buyer"),
-            ),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("name", "\"\""),
-                400,
-                "invalid-request",
-                Some("/name"),
-            ),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("id", "\"No Good\""),
-                400,
-                "invalid-request",
-                Some("/id"),
-            ),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("name", "\" \""),
-                400,
-                "invalid-request",
-                Some("/name"),
-            ),
-            (Method::POST, "/v1/events", JSON, event_with("id", "7"), 400, "invalid-request", Some("/id")),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("price", r#"{"amount_minor": -1, "currency": "EUR"}"#),
-                400,
-                "invalid-request",
-                Some("/price"),
-            ),
-            (
-                Method::POST,
-                "/v1/events",
-                JSON,
-                event_with("price", r#"{"amount_minor": 1, "currency": "XYZ1"}"#),
-                400,
-                "invalid-request",
-                Some("/price/currency"),
-            ),
-        ]);
-        for (method, path, content_type, body, status, slug, pointer) in table {
+        for Case { request, status, slug, pointer } in hold_cases().into_iter().chain(event_cases()) {
+            let RawRequest { method, path, content_type, body } = request;
             let case = format!("{method} {path} {}", &body[..body.len().min(100)]);
             let request = shop.client.request(method, format!("{}{path}", shop.urls[0]));
             let reply = send(request.header("content-type", content_type).body(body)).await;
-            assert_eq!((reply.status, reply.slug()), (status, slug), "{case}: {}", reply.body);
+
+            assert_eq!(reply.status, status, "{case}: {}", reply.body);
+            assert_eq!(reply.slug(), slug, "{case}: {}", reply.body);
             if let Some(pointer) = pointer {
                 assert_eq!(reply.body["errors"][0]["pointer"], pointer, "{case}: {}", reply.body);
             }
         }
+
         for event in ["e", "usd", "dear"] {
             let stock = shop.stock(event).await;
-            assert_eq!((stock.available, stock.held, stock.sold), (10, 0, 0), "{event}");
+            assert_eq!(stock.available, 10, "{event}");
+            assert_eq!(stock.held, 0, "{event}");
+            assert_eq!(stock.sold, 0, "{event}");
         }
+
         // None of these requests used up the id.
-        let cart = crate::shop::cart("b", &[("e", 1)]);
-        shop.send_retrying(0, Method::PUT, hold, &[], Some(&cart)).await.is(201);
+        let order = cart("b", &[("e", 1)]);
+        shop.send_retrying(0, Method::PUT, HOLD_PATH, &[], Some(&order)).await.is(201);
         shop.close().await;
     }
 
     async fn an_unknown_or_unavailable_strategy_is_reported(db: TestDb) {
         let shop = Shop::open(&db, 1).await;
-        shop.event("e", 10).await;
-        let cart = crate::shop::cart("b", &[("e", 1)]);
+        shop.create_event("e", 10).await;
+
+        let order = cart("b", &[("e", 1)]);
+
         let headers = [("lock-strategy", "mutex")];
-        let unknown = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &headers, Some(&cart)).await;
+        let unknown = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &headers, Some(&order)).await;
         let unknown = unknown.problem(400, "unknown-strategy");
         assert!(unknown.body["known"].as_array().is_some_and(|known| known.contains(&json!("raft"))));
+
         let headers = [("lock-strategy", "raft")];
-        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &headers, Some(&cart)).await;
+        let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &headers, Some(&order)).await;
         let reply = reply.problem(503, "strategy-unavailable");
         assert!(reply.headers.contains_key("retry-after"), "no lock cluster is configured");
         assert_eq!(shop.stock("e").await.available, 10);

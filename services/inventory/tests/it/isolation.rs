@@ -1,4 +1,7 @@
-//! `transaction` and `serializable`: the same statements at two isolation levels of PostgreSQL.
+//! Tests the strategies `transaction` and `serializable`, which take no lock. They run the same read and
+//! write in a PostgreSQL transaction, at two isolation levels.
+//!
+//! The first argument of a request helper, such as `shop.place`, selects the inventory instance.
 
 use std::time::Duration;
 
@@ -8,20 +11,21 @@ use sqlx::Connection as _;
 use testkit::{Breakpoint, Reply};
 use ticketing_types::Strategy::{self, Atomic, Optimistic, Row, Serializable, Transaction};
 
-use crate::shop::{SECTION, Shop, cart, outcomes};
+use crate::shop::{SECTION, Shop, cart, count_outcomes};
 
-/// Ana reads, `other` takes a seat, and then Ana writes.
-async fn after_an_outdated_read(
+/// Ana reads, the buyer `rival` takes a seat, and then Ana writes. Returns the response to Ana.
+async fn place_after_outdated_read(
     shop: &Shop,
     event: &str,
     strategy: Strategy,
-    other: (&str, Strategy),
+    rival: &str,
+    rival_strategy: Strategy,
 ) -> Reply {
-    let stop = Breakpoint::at(&shop.urls, SECTION).await;
-    let ana = shop.place_paused(&stop, 0, &format!("{event}-1"), &cart("ana", &[(event, 1)]), strategy);
-    stop.reached_by(1).await;
-    shop.place(1, &format!("{event}-2"), &cart(other.0, &[(event, 1)]), other.1).await.is(201);
-    stop.release().await;
+    let breakpoint = Breakpoint::at(&shop.urls, SECTION).await;
+    let ana = shop.place_paused(&breakpoint, 0, &format!("{event}-1"), &cart("ana", &[(event, 1)]), strategy);
+    breakpoint.reached_by(1).await;
+    shop.place(1, &format!("{event}-2"), &cart(rival, &[(event, 1)]), rival_strategy).await.is(201);
+    breakpoint.release().await;
     ana.await.expect("no panic")
 }
 
@@ -29,19 +33,30 @@ async fn after_an_outdated_read(
 async fn only_serializable_notices_an_outdated_read_whatever_the_other_buyer_uses() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = Shop::open(&db, 2).await;
-    shop.event("twice", 1).await;
-    after_an_outdated_read(&shop, "twice", Transaction, ("ben", Transaction)).await.is(201);
+
+    // A plain transaction holds the only seat twice.
+    shop.create_event("twice", 1).await;
+    place_after_outdated_read(&shop, "twice", Transaction, "ben", Transaction).await.is(201);
     assert_eq!(shop.stock("twice").await.held, 2);
 
-    for other in [Serializable, Atomic, Optimistic, Row] {
-        let [last, two, limited] = ["last", "two", "limited"].map(|name| format!("{name}-{other}"));
-        shop.event(&last, 1).await;
-        after_an_outdated_read(&shop, &last, Serializable, ("ben", other)).await.problem(409, "sold-out");
-        shop.event(&two, 2).await;
-        after_an_outdated_read(&shop, &two, Serializable, ("ben", other)).await.is(201);
-        shop.stock(&two).await.assert_consistent();
-        shop.event_with(json!({ "id": limited, "capacity": 5, "max_per_buyer": 1 })).await;
-        after_an_outdated_read(&shop, &limited, Serializable, ("ana", other))
+    for rival_strategy in [Serializable, Atomic, Optimistic, Row] {
+        let [one_seat, two_seats, limited] =
+            ["last", "two", "limited"].map(|name| format!("{name}-{rival_strategy}"));
+
+        // With `serializable`, Ana reads again, and finds the last seat taken.
+        shop.create_event(&one_seat, 1).await;
+        place_after_outdated_read(&shop, &one_seat, Serializable, "ben", rival_strategy)
+            .await
+            .problem(409, "sold-out");
+
+        // If another seat is free, she gets it.
+        shop.create_event(&two_seats, 2).await;
+        place_after_outdated_read(&shop, &two_seats, Serializable, "ben", rival_strategy).await.is(201);
+        shop.stock(&two_seats).await.assert_consistent();
+
+        // Her own concurrent hold counts against her limit.
+        shop.create_event_with(json!({ "id": limited, "capacity": 5, "max_per_buyer": 1 })).await;
+        place_after_outdated_read(&shop, &limited, Serializable, "ana", rival_strategy)
             .await
             .problem(422, "limit-reached");
     }
@@ -53,13 +68,15 @@ async fn only_serializable_notices_an_outdated_read_whatever_the_other_buyer_use
 async fn a_breakpoint_may_outlast_the_transaction_and_retry_timeouts() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = Shop::open_with(&db, 1, |config| config.guard.lock_wait = Duration::from_secs(4)).await;
-    shop.event("gala", 2).await;
-    let stop = Breakpoint::at(&shop.urls, SECTION).await;
+    shop.create_event("gala", 2).await;
+    let breakpoint = Breakpoint::at(&shop.urls, SECTION).await;
+
     let buyers = ["ana", "ben"]
-        .map(|name| shop.place_paused(&stop, 0, name, &cart(name, &[("gala", 1)]), Serializable));
-    stop.reached_by(2).await;
+        .map(|name| shop.place_paused(&breakpoint, 0, name, &cart(name, &[("gala", 1)]), Serializable));
+    breakpoint.reached_by(2).await;
     tokio::time::sleep(Duration::from_millis(5100)).await;
-    stop.release().await;
+    breakpoint.release().await;
+
     for reply in join_all(buyers).await {
         reply.expect("no panic").is(201);
     }
@@ -70,7 +87,7 @@ async fn a_breakpoint_may_outlast_the_transaction_and_retry_timeouts() {
 /// Serialization failures at a read or commit need rare interleavings, so a SQL function raises them here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serializable_retries_after_a_failed_read_or_commit() {
-    const REFUSE_TWICE: &str = "
+    const FAIL_FIRST_READ_AND_COMMIT: &str = "
         create sequence reads; create sequence commits;
         create function refuse_first(calls regclass) returns boolean language plpgsql as $$ begin
             if current_setting('transaction_isolation') = 'serializable' then
@@ -86,11 +103,13 @@ async fn serializable_retries_after_a_failed_read_or_commit() {
         create view event as select * from stored_event where refuse_first('reads')";
     let Some(db) = testkit::postgres().await else { return };
     let shop = Shop::open(&db, 1).await;
-    shop.event("gala", 1).await;
+    shop.create_event("gala", 1).await;
     let mut connection = sqlx_postgres::PgConnection::connect(db.url()).await.expect("a connection");
-    sqlx::raw_sql(REFUSE_TWICE).execute(&mut connection).await.expect("it runs");
+    sqlx::raw_sql(FAIL_FIRST_READ_AND_COMMIT).execute(&mut connection).await.expect("it runs");
 
     shop.place(0, "ana", &cart("ana", &[("gala", 1)]), Serializable).await.is(201);
+
+    // The first commit failed, and the second succeeded.
     let commits = sqlx::query_scalar::<_, i64>("select last_value from commits").fetch_one(&mut connection);
     assert_eq!(commits.await.expect("a number"), 2);
     shop.close().await;
@@ -100,13 +119,17 @@ async fn serializable_retries_after_a_failed_read_or_commit() {
 async fn under_serializable_the_copies_of_a_request_are_one_hold() {
     let Some(db) = testkit::postgres().await else { return };
     let shop = Shop::open(&db, 2).await;
-    shop.event("gala", 5).await;
-    let (stop, order) = (Breakpoint::at(&shop.urls, SECTION).await, cart("ana", &[("gala", 2)]));
-    let copies = [0, 1].map(|at| shop.place_paused(&stop, at, "ana", &order, Serializable));
-    stop.reached_by(2).await;
-    stop.release().await;
+    shop.create_event("gala", 5).await;
+    let breakpoint = Breakpoint::at(&shop.urls, SECTION).await;
+    let order = cart("ana", &[("gala", 2)]);
+
+    // Both copies read before either writes.
+    let copies = [0, 1].map(|instance| shop.place_paused(&breakpoint, instance, "ana", &order, Serializable));
+    breakpoint.reached_by(2).await;
+    breakpoint.release().await;
+
     let replies: Vec<_> = join_all(copies).await.into_iter().flatten().collect();
-    assert_eq!(outcomes(&replies), [("200".to_owned(), 1), ("201".to_owned(), 1)].into());
+    assert_eq!(count_outcomes(&replies), [("200".to_owned(), 1), ("201".to_owned(), 1)].into());
     assert_eq!(shop.stock("gala").await.available, 3);
     shop.close().await;
 }

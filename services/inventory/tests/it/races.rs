@@ -1,13 +1,17 @@
-//! The race itself, on two instances over one database.
+//! Many buyers race for few seats, on inventory instances that share one database. A safe strategy sells
+//! exactly the capacity. `none` oversells, and so does `process` (an in-process mutex) with two instances.
 
 use futures::future::join_all;
 use testkit::{Breakpoint, TestDb};
 use ticketing_types::Strategy;
 
-use crate::shop::{SECTION, Shop, cart, outcomes};
+use crate::shop::{SECTION, Shop, cart, count_outcomes};
 
 const CAPACITY: u32 = 20;
 const BUYERS: usize = 150;
+/// How many buyers get a seat if nothing is oversold.
+const WINNERS: usize = CAPACITY as usize;
+const LOSERS: usize = BUYERS - WINNERS;
 const ROUNDS: usize = if thorough::enabled!() { 3 } else { 1 };
 
 testkit::for_each_engine! {
@@ -16,14 +20,15 @@ testkit::for_each_engine! {
         for strategy in [Strategy::Atomic, Strategy::Optimistic] {
             for round in 0..ROUNDS {
                 let event = format!("e-{strategy}-{round}");
-                shop.event(&event, CAPACITY).await;
+                shop.create_event(&event, CAPACITY).await;
+
                 let replies = shop.burst(&event, BUYERS, strategy).await;
-                let counts = outcomes(&replies);
-                assert_eq!(counts.get("201"), Some(&20), "{strategy}: {counts:?}");
-                assert_eq!(counts.get("409 sold-out"), Some(&130), "{strategy}: {counts:?}");
+                let counts = count_outcomes(&replies);
+                assert_eq!(counts.get("201"), Some(&WINNERS), "{strategy}: {counts:?}");
+                assert_eq!(counts.get("409 sold-out"), Some(&LOSERS), "{strategy}: {counts:?}");
                 let stock = shop.stock(&event).await;
                 stock.assert_consistent();
-                assert_eq!(stock.sold, 20, "{strategy}: oversold or undersold");
+                assert_eq!(stock.sold, i64::from(CAPACITY), "{strategy}: oversold or undersold");
             }
         }
         shop.close().await;
@@ -33,13 +38,14 @@ testkit::for_each_engine! {
         let shop = Shop::open(&db, 1).await;
         for round in 0..ROUNDS {
             let event = format!("e-{round}");
-            shop.event(&event, CAPACITY).await;
+            shop.create_event(&event, CAPACITY).await;
+
             let replies = shop.burst(&event, BUYERS, Strategy::Process).await;
-            let counts = outcomes(&replies);
-            assert_eq!(counts.get("201"), Some(&20), "{counts:?}");
+            let counts = count_outcomes(&replies);
+            assert_eq!(counts.get("201"), Some(&WINNERS), "{counts:?}");
             let stock = shop.stock(&event).await;
             stock.assert_consistent();
-            assert_eq!(stock.sold, 20);
+            assert_eq!(stock.sold, i64::from(CAPACITY));
         }
         shop.close().await;
     }
@@ -48,23 +54,30 @@ testkit::for_each_engine! {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::None, Strategy::Process] {
             let event = format!("e-{strategy}");
-            shop.event(&event, CAPACITY).await;
+            shop.create_event(&event, CAPACITY).await;
+
             // One buyer at each instance reads the same stock, so that at least one write is lost.
-            let stop = Breakpoint::at(&shop.urls, SECTION).await;
-            let ids = [0, 1].map(|at| format!("{event}-early-{at}"));
-            let early = [0, 1]
-                .map(|at| shop.place_paused(&stop, at, &ids[at], &cart("ann", &[(&event, 1)]), strategy));
-            stop.reached_by(2).await;
-            stop.release().await;
-            for (id, reply) in ids.iter().zip(join_all(early).await) {
+            let breakpoint = Breakpoint::at(&shop.urls, SECTION).await;
+            let ids = [0, 1].map(|instance| format!("{event}-early-{instance}"));
+            let order = cart("ann", &[(&event, 1)]);
+            let early_requests = [0, 1]
+                .map(|instance| shop.place_paused(&breakpoint, instance, &ids[instance], &order, strategy));
+            breakpoint.reached_by(2).await;
+            breakpoint.release().await;
+            for (id, reply) in ids.iter().zip(join_all(early_requests).await) {
                 reply.expect("no panic").is(201);
                 shop.confirm(0, id).await.is(200);
             }
-            let counts = outcomes(&shop.burst(&event, BUYERS, strategy).await);
-            let (holds, stock) = (2 + counts["201"] as i64, shop.stock(&event).await);
+
+            // The other buyers take the seats that still appear to be free.
+            let counts = count_outcomes(&shop.burst(&event, BUYERS, strategy).await);
+            let hold_count = (ids.len() + counts["201"]) as i64;
+            let stock = shop.stock(&event).await;
+
             // The number of lost updates depends on timing, but every ticket must be counted.
-            assert_eq!((stock.sold, stock.held), (holds, 0), "{counts:?}");
-            assert_eq!(stock.oversold, holds - i64::from(CAPACITY));
+            assert_eq!(stock.sold, hold_count, "{counts:?}");
+            assert_eq!(stock.held, 0, "{counts:?}");
+            assert_eq!(stock.oversold, hold_count - i64::from(CAPACITY));
             assert!(stock.oversold > 0, "{strategy}");
         }
         shop.close().await;

@@ -1,5 +1,9 @@
 //! The test fixture: inventory instances on one database, and request helpers.
+//!
+//! A *hold* reserves seats until it is confirmed (which issues tickets), is released, or expires.
 
+use std::collections::BTreeMap;
+use std::str::FromStr;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -30,8 +34,8 @@ impl Shop {
         Self::open_with(db, instances, |_| {}).await
     }
 
-    /// Like [`Self::open`], with settings changed by `adjust`.
-    pub(crate) async fn open_with(db: &TestDb, instances: usize, adjust: impl Fn(&mut Config)) -> Self {
+    /// Like [`Self::open`], with settings changed by `configure`.
+    pub(crate) async fn open_with(db: &TestDb, instances: usize, configure: impl Fn(&mut Config)) -> Self {
         let shutdown = CancellationToken::new();
         let mut running = Vec::new();
         for number in 1..=instances {
@@ -41,7 +45,7 @@ impl Shop {
             config.guard.cluster.lock_urls.clear();
             config.service.enable_faults = true;
             config.expiry_every = Duration::from_millis(50);
-            adjust(&mut config);
+            configure(&mut config);
             running.push(inventory::start(config, shutdown.clone()).await.expect("an instance starts"));
         }
         Self {
@@ -61,16 +65,16 @@ impl Shop {
         }
     }
 
-    /// Sends a request to instance `at` (modulo the instance count), with [`send_retrying`].
+    /// Sends a request to `instance` (modulo the instance count), with [`send_retrying`].
     pub(crate) async fn send_retrying(
         &self,
-        at: usize,
+        instance: usize,
         method: Method,
         path: &str,
         headers: &[(&str, &str)],
         body: Option<&Value>,
     ) -> Reply {
-        let url = format!("{}{path}", self.urls[at % self.urls.len()]);
+        let url = format!("{}{path}", self.urls[instance % self.urls.len()]);
         let mut request = self.client.request(method, url).timeout(DEADLINE);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -81,54 +85,64 @@ impl Shop {
         send_retrying(request).await
     }
 
+    pub(crate) async fn get(&self, instance: usize, path: &str) -> Reply {
+        self.send_retrying(instance, Method::GET, path, &[], None).await
+    }
+
+    /// Asks `instance` to create an event, without checking the response.
+    pub(crate) async fn post_event(&self, instance: usize, body: &Value) -> Reply {
+        self.send_retrying(instance, Method::POST, "/v1/events", &[], Some(body)).await
+    }
+
     /// Creates an event, for 25.00 EUR a ticket.
-    pub(crate) async fn event(&self, id: &str, capacity: u32) -> Value {
-        self.event_with(json!({ "id": id, "capacity": capacity })).await
+    pub(crate) async fn create_event(&self, id: &str, capacity: u32) -> Value {
+        self.create_event_with(json!({ "id": id, "capacity": capacity })).await
     }
 
     /// Creates an event with these fields, and a default name and price.
-    pub(crate) async fn event_with(&self, members: Value) -> Value {
+    pub(crate) async fn create_event_with(&self, fields: Value) -> Value {
         let mut body = json!({ "name": "A show", "price": { "amount_minor": 2500, "currency": "EUR" } });
-        for (name, value) in members.as_object().expect("an object") {
+        for (name, value) in fields.as_object().expect("an object") {
             body[name] = value.clone();
         }
-        self.send_retrying(0, Method::POST, "/v1/events", &[], Some(&body)).await.is(201).body
+        self.post_event(0, &body).await.is(201).body
     }
 
-    /// Asks instance `at` for a hold.
-    pub(crate) async fn place(&self, at: usize, id: &str, body: &Value, strategy: Strategy) -> Reply {
+    /// Asks `instance` for a hold.
+    pub(crate) async fn place(&self, instance: usize, id: &str, body: &Value, strategy: Strategy) -> Reply {
         let headers = [("lock-strategy", strategy.name())];
-        self.send_retrying(at, Method::PUT, &format!("/v1/holds/{id}"), &headers, Some(body)).await
+        self.send_retrying(instance, Method::PUT, &format!("/v1/holds/{id}"), &headers, Some(body)).await
     }
 
-    /// Asks instance `at` for a hold, which waits at this breakpoint.
+    /// Asks `instance` for a hold in a background task. The request waits at `breakpoint`.
     pub(crate) fn place_paused(
         &self,
-        stop: &Breakpoint,
-        at: usize,
+        breakpoint: &Breakpoint,
+        instance: usize,
         id: &str,
         body: &Value,
         strategy: Strategy,
     ) -> JoinHandle<Reply> {
-        let request = self.client.put(format!("{}/v1/holds/{id}", self.urls[at % self.urls.len()]));
-        tokio::spawn(send_retrying(stop.holds(request).header("lock-strategy", strategy.name()).json(body)))
+        let request = self.client.put(format!("{}/v1/holds/{id}", self.urls[instance % self.urls.len()]));
+        let request = breakpoint.holds(request).header("lock-strategy", strategy.name()).json(body);
+        tokio::spawn(send_retrying(request))
     }
 
-    pub(crate) async fn confirm(&self, at: usize, id: &str) -> Reply {
-        self.send_retrying(at, Method::POST, &format!("/v1/holds/{id}/confirm"), &[], None).await
+    pub(crate) async fn confirm(&self, instance: usize, id: &str) -> Reply {
+        self.send_retrying(instance, Method::POST, &format!("/v1/holds/{id}/confirm"), &[], None).await
     }
 
-    pub(crate) async fn cancel(&self, at: usize, id: &str) -> Reply {
-        self.send_retrying(at, Method::POST, &format!("/v1/holds/{id}/cancel"), &[], None).await
+    pub(crate) async fn cancel(&self, instance: usize, id: &str) -> Reply {
+        self.send_retrying(instance, Method::POST, &format!("/v1/holds/{id}/cancel"), &[], None).await
     }
 
-    pub(crate) async fn release(&self, at: usize, id: &str) -> Reply {
-        self.send_retrying(at, Method::DELETE, &format!("/v1/holds/{id}"), &[], None).await
+    pub(crate) async fn release(&self, instance: usize, id: &str) -> Reply {
+        self.send_retrying(instance, Method::DELETE, &format!("/v1/holds/{id}"), &[], None).await
     }
 
     /// Returns the event's current seat counts.
     pub(crate) async fn stock(&self, event: &str) -> Stock {
-        let reply = self.send_retrying(0, Method::GET, &format!("/v1/events/{event}"), &[], None).await;
+        let reply = self.get(0, &format!("/v1/events/{event}")).await;
         let body = reply.is(200).body;
         let number = |name: &str| body[name].as_i64().expect("a number");
         Stock {
@@ -141,21 +155,27 @@ impl Shop {
     }
 
     /// Returns how many requests all instances are working on.
-    pub(crate) async fn open_requests(&self) -> u64 {
+    pub(crate) async fn requests_in_flight(&self) -> u64 {
         let mut requests = 0;
         for url in &self.urls {
-            let metrics = self.client.get(format!("{url}/metrics")).send().await.expect("an answer");
-            let metrics = metrics.text().await.expect("a text");
-            let line = metrics.lines().find(|line| line.starts_with("http_requests_in_flight"));
-            requests += line.and_then(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).expect("a gauge");
+            let gauge = self.metric::<u64>(url, |line| line.starts_with("http_requests_in_flight")).await;
+            requests += gauge.expect("a gauge");
         }
         requests
     }
 
+    /// Scrapes the instance at `url`, and returns the value of the first line that matches.
+    pub(crate) async fn metric<T: FromStr>(&self, url: &str, is_match: impl Fn(&str) -> bool) -> Option<T> {
+        let response = self.client.get(format!("{url}/metrics")).send().await.expect("an answer");
+        let metrics = response.text().await.expect("a text");
+        let line = metrics.lines().find(|&line| is_match(line))?;
+        let (_name, value) = line.rsplit_once(' ')?;
+        value.parse().ok()
+    }
+
     /// Returns the event's audit records.
     pub(crate) async fn records(&self, event: &str) -> Value {
-        let reply =
-            self.send_retrying(0, Method::GET, &format!("/v1/audit-records/{event}"), &[], None).await;
+        let reply = self.get(0, &format!("/v1/audit-records/{event}")).await;
         reply.is(200).body
     }
 
@@ -195,7 +215,7 @@ impl Stock {
     }
 }
 
-/// Builds the body of a hold request.
+/// Builds the body of a hold request. Each item is an event id and a quantity.
 pub(crate) fn cart(buyer: &str, items: &[(&str, u32)]) -> Value {
     let items: Vec<_> = items
         .iter()
@@ -212,10 +232,12 @@ pub(crate) fn cart_with_ttl(ttl_ms: u32, buyer: &str, items: &[(&str, u32)]) -> 
 }
 
 /// How many replies had each outcome: "201", "409 sold-out".
-pub(crate) fn outcomes(replies: &[Reply]) -> std::collections::BTreeMap<String, usize> {
-    let mut counts = std::collections::BTreeMap::new();
+pub(crate) fn count_outcomes(replies: &[Reply]) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
     for reply in replies {
-        *counts.entry(format!("{} {}", reply.status, reply.slug()).trim().to_owned()).or_insert(0) += 1;
+        // A success has no error slug, which leaves a trailing space.
+        let outcome = format!("{} {}", reply.status, reply.slug());
+        *counts.entry(outcome.trim().to_owned()).or_insert(0) += 1;
     }
     counts
 }
