@@ -1,5 +1,5 @@
-//! Broadcasts changes to all pages, four times per second. Each message is serialized once, however many
-//! pages are open.
+//! Broadcasts changes to all open pages (browser tabs) as server-sent events, four times per second. Each
+//! message is serialized once, however many pages are open. `http/stream.rs` lists the messages.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -14,22 +14,25 @@ use tokio::sync::Mutex;
 use crate::stage::state::Stage;
 
 /// How often the worker looks for changes.
-pub(crate) const EVERY: Duration = Duration::from_millis(250);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What was sent last.
+/// What the pages have already received, so that only changes are sent.
 #[derive(Default)]
-pub(crate) struct Sent {
+pub(crate) struct LastSent {
+    /// The latest JSON for each event name.
     messages: HashMap<&'static str, String>,
+    /// The number of the first sale that has not been sent.
     next_sale: u64,
 }
 
 /// Sends changes to all streams until the front door stops.
 pub(crate) async fn run(stage: Stage) {
-    let sent = &Mutex::new(Sent::default());
+    let sent = &Mutex::new(LastSent::default());
     let stage = &stage;
-    let round = async || {
+    let broadcast_changes = async || {
         // This runs even if no stream is open, because phones poll instead.
         stage.audience().expire(&stage.pages, Instant::now());
+
         if stage.feed.receiver_count() > 0 {
             let events = changes(stage, &mut *sent.lock().await);
             if !events.is_empty() {
@@ -40,38 +43,44 @@ pub(crate) async fn run(stage: Stage) {
         }
         Ok::<_, Infallible>(())
     };
-    repeat(EVERY, stage.app.shutdown.clone(), round).await;
+    repeat(POLL_INTERVAL, stage.app.shutdown.clone(), broadcast_changes).await;
 }
 
 /// Returns what has changed since `sent`. For a new stream, this is everything.
-pub(crate) fn changes(stage: &Stage, sent: &mut Sent) -> Vec<Event> {
+pub(crate) fn changes(stage: &Stage, sent: &mut LastSent) -> Vec<Event> {
     let audience = stage.audience().view();
-    let now = [
-        ("topology", Some(json(&*stage.app.topology.borrow()))),
-        ("locks", Some(json(&*stage.app.locks.borrow()))),
+    let messages = [
+        ("topology", Some(to_json(&*stage.app.topology.borrow()))),
+        ("locks", Some(to_json(&*stage.app.locks.borrow()))),
         // Changes every second. It tells a page that the two messages above are up to date.
-        ("alive", Some(json(&Utc::now().timestamp()))),
+        ("alive", Some(to_json(&Utc::now().timestamp()))),
         // Before `cleared`, which resets the menus only if there is no scene.
-        ("scene", Some(json(&stage.scenes.view()))),
-        ("cleared", Some(json(&*stage.cleared_at.borrow()))),
+        ("scene", Some(to_json(&stage.scenes.view()))),
+        ("cleared", Some(to_json(&*stage.cleared_at.borrow()))),
         // Before `round`, because the page draws the round's seats where the lab was.
-        ("lab", Some(json(&*stage.lab.borrow()))),
-        ("audience", Some(json(&audience))),
-        ("round", stage.rounds.newest().as_ref().map(json)),
+        ("lab", Some(to_json(&*stage.lab.borrow()))),
+        ("audience", Some(to_json(&audience))),
+        ("round", stage.rounds.newest().as_ref().map(to_json)),
     ];
+
     let mut events = Vec::new();
-    for (name, data) in now {
-        if let Some(data) = data.filter(|data| sent.messages.get(name) != Some(data)) {
+    for (name, data) in messages {
+        let Some(data) = data else { continue };
+        let has_changed = sent.messages.get(name) != Some(&data);
+        if has_changed {
             events.push(Event::default().event(name).data(&data));
             sent.messages.insert(name, data);
         }
     }
-    let (sales, next_sale) = stage.sales.since(sent.next_sale);
+
+    let (new_sales, next_sale) = stage.sales.since(sent.next_sale);
     sent.next_sale = next_sale;
-    events.extend(sales.map(|sales| Event::default().event("sales").data(sales)));
+    if let Some(new_sales) = new_sales {
+        events.push(Event::default().event("sales").data(new_sales));
+    }
     events
 }
 
-fn json(value: &impl Serialize) -> String {
+fn to_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("plain data with string keys")
 }

@@ -1,4 +1,4 @@
-//! Starts the background tasks of the stage.
+//! Starts the background tasks of the stage, the front door's support for talks and workshops.
 
 use std::time::Duration;
 
@@ -9,23 +9,25 @@ use super::state::Stage;
 use super::workers::page_faults;
 
 /// How long the shutdown waits for a round of simulated buyers to end.
-const ROUND_ENDS_WITHIN: Duration = Duration::from_millis(500);
+const ROUND_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Stage {
     /// Starts the tasks, and adds them to the front door, whose shutdown then waits for them.
     pub(crate) fn start_workers(self, front_door: Running) -> Running {
         let feed = tokio::spawn(feed::run(self.clone()));
         let scenes = tokio::spawn(self.clone().run_scenes());
-        let faults = tokio::spawn(self.clone().end_faults_of_closed_pages());
-        let last_round = async move { self.rounds.tasks.drain(ROUND_ENDS_WITHIN).await };
-        front_door.also(feed).also(scenes).also(faults).finally(last_round)
+        let faults = tokio::spawn(self.clone().disarm_abandoned_faults());
+        let drain_rounds = async move { self.rounds.tasks.drain(ROUND_DRAIN_TIMEOUT).await };
+        front_door.also(feed).also(scenes).also(faults).finally(drain_rounds)
     }
 
+    /// Drives the purchases that the presenter runs step by step.
     async fn run_scenes(self) {
         self.scenes.run(&self.app, &self.pages).await;
     }
 
-    async fn end_faults_of_closed_pages(self) {
+    /// Removes the faults that were injected from a browser tab which has since been closed.
+    async fn disarm_abandoned_faults(self) {
         page_faults::run(&self.page_faults, &self.app, &self.pages).await;
     }
 }

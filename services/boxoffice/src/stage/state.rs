@@ -1,4 +1,5 @@
-//! What the handlers and the feed of the stage share.
+//! The shared state of the stage, the front door's support for talks and workshops. A *page* is a browser tab
+//! that follows this state through an event stream.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::state::AppState;
 /// The limit on concurrent streams. Each page has one.
 const STREAMS_MAX: usize = 256;
 /// How many message batches a stream may lag behind before it is closed: at least four seconds' worth.
-const FEED_MAX: usize = 16;
+const FEED_LAG_MAX: usize = 16;
 
 /// The state of the stage. Cheap to clone.
 #[derive(Clone)]
@@ -32,16 +33,22 @@ pub(crate) struct Stage(Arc<Inner>);
 pub(crate) struct Inner {
     /// The services behind the front door, and their health.
     pub(super) app: AppState,
+    /// The recent load tests.
     pub(super) rounds: Rounds,
-    /// The lab that the page shows. A new round ends it.
+    /// The workshop experiment that the page shows. A new round ends it.
     pub(super) lab: watch::Sender<Option<LabView>>,
+    /// The latest completed purchases.
     pub(super) sales: Sales,
+    /// The cached view of the event that the audience buys.
     pub(super) room: Room,
+    /// The two purchases that the presenter runs step by step.
     pub(super) scenes: Scenes,
+    /// The audience's phones, and their poll.
     audience: Mutex<Audience>,
     /// When the presenter last cleared the stage.
     pub(super) cleared_at: watch::Sender<Option<DateTime<Utc>>>,
     pub(super) pages: Pages,
+    /// Which page has injected which fault.
     pub(super) page_faults: PageFaults,
     /// The messages for all open pages.
     pub(super) feed: broadcast::Sender<Vec<Event>>,
@@ -70,7 +77,7 @@ impl Stage {
             cleared_at: watch::Sender::default(),
             pages: Pages::default(),
             page_faults: PageFaults::default(),
-            feed: broadcast::Sender::new(FEED_MAX),
+            feed: broadcast::Sender::new(FEED_LAG_MAX),
             streams: Slots::new(STREAMS_MAX),
         }))
     }

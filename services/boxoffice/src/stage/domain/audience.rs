@@ -1,4 +1,4 @@
-//! The audience: the phones that have joined, and the one poll that they answer.
+//! The audience of a talk: the phones that have joined, and the one poll that they answer.
 //!
 //! The presenter asks a question, closes it, and names the right option when the shop has shown it. Only then
 //! does the view have the tally, so that no phone can follow the majority. A phone remembers its own answer
@@ -13,15 +13,16 @@ use service_kit::Problem;
 use super::ballots::{Ballots, VOTER_LEN_MAX};
 use super::lab::LabView;
 use super::pages::{Owner, Pages};
-use super::poll::{Poll, closed};
+use super::poll::{Poll, closed_error};
 use super::question::{AudienceView, ID_LEN_MAX, PollAnswer, PollView, Question, check_length};
 
 /// How long a phone counts after its last request. A phone with a locked screen sends none.
-const JOINED_FOR: Duration = Duration::from_secs(120);
-/// The id prefix of a lab's poll.
+const PHONE_TTL: Duration = Duration::from_secs(120);
+/// The id prefix of a poll that comes from a lab (a workshop experiment).
 const LAB_PREFIX: &str = "lab-";
-const TOO_LATE: &str = "this poll is closed or has ended";
+const CLOSED_MESSAGE: &str = "this poll is closed or has ended";
 
+/// The audience's state, which is kept only in memory.
 #[derive(Default)]
 pub(crate) struct Audience {
     /// When each phone was last seen.
@@ -29,11 +30,12 @@ pub(crate) struct Audience {
     current: Option<CurrentPoll>,
 }
 
-/// A question with its poll.
+/// The question that is being asked, and its answers.
 struct CurrentPoll {
-    asked: Question,
+    question: Question,
     asked_at: DateTime<Utc>,
     poll: Poll,
+    /// The page (browser tab) that asked the question, if any.
     owner: Option<Owner>,
     /// Set when the owning page disconnects. It may reconnect and repeat the question, so the answers are
     /// kept.
@@ -51,17 +53,20 @@ impl Audience {
     /// Updates the poll with this id, or starts a new one that replaces the current poll.
     pub(crate) fn ask(
         &mut self,
-        asked: Question,
+        question: Question,
         owner: Option<Owner>,
         now: DateTime<Utc>,
     ) -> Result<(), Problem> {
-        asked.check()?;
+        question.validate()?;
+
         let (mut poll, asked_at) = match self.current.take() {
-            Some(before) if before.is_continued_by(&asked, owner.as_ref()) => (before.poll, before.asked_at),
-            _ => (Poll::new(asked.options.len()), now),
+            Some(previous) if previous.is_continued_by(&question, owner.as_ref()) => {
+                (previous.poll, previous.asked_at)
+            }
+            _ => (Poll::new(question.options.len()), now),
         };
-        poll.is_closed = !asked.is_open();
-        self.current = Some(CurrentPoll { asked, asked_at, poll, owner, is_hidden: false });
+        poll.is_closed = !question.is_open();
+        self.current = Some(CurrentPoll { question, asked_at, poll, owner, is_hidden: false });
         Ok(())
     }
 
@@ -69,8 +74,13 @@ impl Audience {
     pub(crate) fn answer(&mut self, answer: PollAnswer, from: SocketAddr) -> Result<(), Problem> {
         check_length("/poll", &answer.poll, ID_LEN_MAX)?;
         check_length("/phone", &answer.phone, VOTER_LEN_MAX)?;
-        let current = self.current.as_mut().filter(|current| current.asked.id == answer.poll);
-        current.ok_or_else(|| closed(TOO_LATE))?.poll.answer(answer.phone, answer.option, from, TOO_LATE)
+
+        match &mut self.current {
+            Some(current) if current.question.id == answer.poll => {
+                current.poll.answer(answer.phone, answer.option, from, CLOSED_MESSAGE)
+            }
+            _ => Err(closed_error(CLOSED_MESSAGE)),
+        }
     }
 
     pub(crate) fn end_poll(&mut self) {
@@ -78,59 +88,79 @@ impl Audience {
     }
 
     /// Makes a lab's question the current poll. A lab whose texts exceed the poll limits gets none.
-    pub(crate) fn follow(&mut self, lab: &LabView, now: DateTime<Utc>) {
-        let mut asked = lab.poll(format!("{LAB_PREFIX}{}", now.timestamp_micros()));
-        if let Some(before) = self.question_of_lab() {
-            let runs_again = asked.is_open() && before.poll.is_closed;
-            if before.asked.question == asked.question && !runs_again {
-                asked.id.clone_from(&before.asked.id);
+    pub(crate) fn sync_with_lab(&mut self, lab: &LabView, now: DateTime<Utc>) {
+        let mut question = lab.to_question(format!("{LAB_PREFIX}{}", now.timestamp_micros()));
+
+        // A lab sends several updates per run. Reusing the poll's id keeps the answers between them.
+        if let Some(previous) = self.lab_poll() {
+            let runs_again = question.is_open() && previous.poll.is_closed;
+            let has_same_text = previous.question.question == question.question;
+            if has_same_text && !runs_again {
+                question.id.clone_from(&previous.question.id);
             }
         }
-        if self.ask(asked, None, now).is_err() {
+
+        if self.ask(question, None, now).is_err() {
             self.end_poll();
         }
     }
 
     /// Closes the poll if it belongs to a lab. It stays, because the lab may still send its result.
-    pub(crate) fn close_poll_of_lab(&mut self) {
-        if let Some(current) = self.question_of_lab() {
+    pub(crate) fn close_lab_poll(&mut self) {
+        if let Some(current) = self.lab_poll() {
             current.poll.is_closed = true;
         }
     }
 
     /// Forgets inactive phones, and hides the poll if its page has disconnected. Call it regularly.
     pub(crate) fn expire(&mut self, pages: &Pages, now: Instant) {
-        self.phones.retain(|seen_at| now.saturating_duration_since(seen_at) <= JOINED_FOR);
+        self.phones.retain(|seen_at| now.saturating_duration_since(seen_at) <= PHONE_TTL);
         if let Some(CurrentPoll { owner: Some(owner), is_hidden, .. }) = &mut self.current {
             *is_hidden |= pages.has_left(owner, now);
         }
     }
 
+    /// Returns what the phones and pages may see.
     pub(crate) fn view(&self) -> AudienceView {
-        let shown = self.current.as_ref().filter(|current| !current.is_hidden);
-        AudienceView { phones: self.phones.len(), poll: shown.map(CurrentPoll::view) }
+        let visible = self.current.as_ref().filter(|current| !current.is_hidden);
+        AudienceView { phones: self.phones.len(), poll: visible.map(CurrentPoll::view) }
     }
 
-    fn question_of_lab(&mut self) -> Option<&mut CurrentPoll> {
-        self.current.as_mut().filter(|current| current.asked.id.starts_with(LAB_PREFIX))
+    /// Returns the current poll, if it belongs to a lab.
+    fn lab_poll(&mut self) -> Option<&mut CurrentPoll> {
+        self.current.as_mut().filter(|current| current.question.id.starts_with(LAB_PREFIX))
     }
 }
 
 impl CurrentPoll {
-    fn is_continued_by(&self, asked: &Question, owner: Option<&Owner>) -> bool {
-        let is_other_page = self.owner.as_ref().zip(owner).is_some_and(|(old, new)| !old.is_same_page(new));
+    /// Whether `question` updates this poll and keeps its answers, instead of starting a new one.
+    fn is_continued_by(&self, question: &Question, owner: Option<&Owner>) -> bool {
+        let is_same_question =
+            self.question.id == question.id && self.question.options.len() == question.options.len();
+        let is_other_page = match (&self.owner, owner) {
+            (Some(old), Some(new)) => !old.is_same_page(new),
+            _ => false,
+        };
         let is_new_talk = self.is_hidden && is_other_page;
-        self.asked.id == asked.id && self.asked.options.len() == asked.options.len() && !is_new_talk
+        is_same_question && !is_new_talk
     }
 
+    /// Withholds the explanation until the poll is closed, and the tally until the right option is known.
     fn view(&self) -> PollView {
-        let Question { id, question, options, right, why, .. } = self.asked.clone();
+        let Question { id, question, options, right, why, .. } = self.question.clone();
         let is_closed = self.poll.is_closed;
         let tally = self.poll.tally();
-        let answered = tally.iter().sum();
-        let tally = right.map(|_| tally);
-        let why = why.filter(|why| is_closed && !why.is_empty());
-        PollView { id, question, options, asked_at: self.asked_at, answered, is_closed, right, why, tally }
+        PollView {
+            id,
+            question,
+            options,
+            asked_at: self.asked_at,
+            answered: tally.iter().sum(),
+            is_closed,
+            right,
+            why: why.filter(|why| is_closed && !why.is_empty()),
+            tally: right.is_some().then_some(tally),
+        }
     }
 }
 
@@ -141,51 +171,64 @@ mod tests {
     use super::*;
     use crate::stage::domain::pages::ForPage;
 
+    /// Asks a fixed question with three options, on behalf of `page`.
     fn ask(audience: &mut Audience, right: Option<usize>, page: Option<&str>) {
-        let asked =
+        let question =
             json!({ "id": "sold", "question": "How many?", "options": ["9", "10", "11"], "right": right });
         let page: ForPage = from_value(json!({ "page": page })).unwrap();
-        audience.ask(from_value(asked).unwrap(), page.owner(), Utc::now()).unwrap();
+        audience.ask(from_value(question).unwrap(), page.owner(), Utc::now()).unwrap();
     }
 
     #[test]
     fn a_phone_counts_once_and_until_two_minutes_after_its_last_request() {
-        let (mut audience, start) = (Audience::default(), Instant::now());
-        for (phone, now) in [("a", start), ("b", start), ("a", start + JOINED_FOR)] {
+        let mut audience = Audience::default();
+        let start = Instant::now();
+        for (phone, now) in [("a", start), ("b", start), ("a", start + PHONE_TTL)] {
             audience.join(phone.to_owned(), ([10, 0, 0, 1], 1).into(), now).unwrap();
         }
-        for (periods, phones) in [(1, 2), (2, 1), (3, 0)] {
-            audience.expire(&Pages::default(), start + periods * JOINED_FOR);
+
+        // Phone "b" expires first, because "a" was seen again one TTL later.
+        for (elapsed_ttls, phones) in [(1, 2), (2, 1), (3, 0)] {
+            audience.expire(&Pages::default(), start + elapsed_ttls * PHONE_TTL);
             assert_eq!(audience.view().phones, phones);
         }
     }
 
     #[test]
     fn a_poll_ends_with_the_page_that_has_asked_it_last() {
-        let (mut audience, pages) = (Audience::default(), Pages::default());
+        let mut audience = Audience::default();
+        let pages = Pages::default();
         let _open = pages.open("open".to_owned());
-        for (page, stays) in [(None, true), (Some("open"), true), (Some("closed"), false)] {
+
+        for (page, is_visible) in [(None, true), (Some("open"), true), (Some("closed"), false)] {
             ask(&mut audience, None, page);
             audience.expire(&pages, Instant::now() + Duration::from_secs(60));
-            assert_eq!(audience.view().poll.is_some(), stays, "{page:?}");
+            assert_eq!(audience.view().poll.is_some(), is_visible, "{page:?}");
         }
     }
 
     #[test]
     fn a_page_that_returns_finds_its_answers_and_another_page_begins_empty() {
+        // The page disconnects while the poll is open, closed, or closed with its result.
         for (is_closed, right) in [(false, None), (true, None), (true, Some(2))] {
-            for (next_page, kept) in [(Some("talk"), 1), (None, 1), (Some("next-talk"), 0)] {
+            for (next_page, kept_answers) in [(Some("talk"), 1), (None, 1), (Some("next-talk"), 0)] {
                 let mut audience = Audience::default();
                 ask(&mut audience, None, Some("talk"));
                 let answer = PollAnswer { poll: "sold".to_owned(), phone: "a".to_owned(), option: 2 };
                 audience.answer(answer, ([10, 0, 0, 1], 1).into()).unwrap();
-                let CurrentPoll { asked, poll, .. } = audience.current.as_mut().unwrap();
-                (poll.is_closed, asked.right) = (is_closed, right);
+                let CurrentPoll { question, poll, .. } = audience.current.as_mut().unwrap();
+                poll.is_closed = is_closed;
+                question.right = right;
 
                 audience.expire(&Pages::default(), Instant::now() + Duration::from_secs(3600));
                 assert!(audience.view().poll.is_none());
+
                 ask(&mut audience, Some(2), next_page);
-                assert_eq!(audience.view().poll.unwrap().tally.unwrap(), [0, 0, kept], "{next_page:?}");
+                assert_eq!(
+                    audience.view().poll.unwrap().tally.unwrap(),
+                    [0, 0, kept_answers],
+                    "{next_page:?}"
+                );
             }
         }
     }

@@ -1,4 +1,4 @@
-//! A bounded list with one entry per phone: a poll's answers, or the phones that joined.
+//! A bounded list with one entry per phone in a talk's audience: a poll's answers, or the phones that joined.
 //!
 //! Phones have no accounts, so one client can invent any number of ids. A full list therefore never rejects a
 //! phone. Instead, it evicts an entry of the client that has the most.
@@ -12,43 +12,49 @@ pub(super) const VOTERS_MAX: usize = 2000;
 /// The maximum length of a phone's id, in characters.
 pub(super) const VOTER_LEN_MAX: usize = 64;
 
-/// The entries, oldest first.
+/// One value per phone, such as its chosen option or when it was last seen.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Ballots<T>(Vec<Ballot<T>>);
+pub(super) struct Ballots<T> {
+    /// Oldest first.
+    entries: Vec<Ballot<T>>,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Ballot<T> {
+    /// The id that the phone chose for itself.
     voter: String,
     value: T,
+    /// The sender's IP address and port, which together identify a connection.
     from: SocketAddr,
 }
 
 impl<T> Default for Ballots<T> {
     fn default() -> Self {
-        Self(Vec::new())
+        Self { entries: Vec::new() }
     }
 }
 
 impl<T: Copy + Eq + Hash> Ballots<T> {
     /// Adds an entry sent from the address `from`, replacing this voter's earlier one.
     pub(super) fn add(&mut self, voter: String, value: T, from: SocketAddr) {
-        self.0.retain(|ballot| ballot.voter != voter);
-        if self.0.len() >= VOTERS_MAX {
+        self.entries.retain(|ballot| ballot.voter != voter);
+        if self.entries.len() >= VOTERS_MAX {
             self.evict_from_busiest_client();
         }
-        self.0.push(Ballot { voter, value, from });
+        self.entries.push(Ballot { voter, value, from });
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.entries.len()
     }
 
+    /// Counts the entries with this value.
     pub(super) fn count(&self, value: T) -> usize {
-        self.0.iter().filter(|ballot| ballot.value == value).count()
+        self.entries.iter().filter(|ballot| ballot.value == value).count()
     }
 
-    pub(super) fn retain(&mut self, stays: impl Fn(T) -> bool) {
-        self.0.retain(|ballot| stays(ballot.value));
+    pub(super) fn retain(&mut self, keep: impl Fn(T) -> bool) {
+        self.entries.retain(|ballot| keep(ballot.value));
     }
 
     /// Evicts one entry: from the busiest IP address, then the busiest connection, then with the most
@@ -58,17 +64,19 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
         let mut by_address = HashMap::new();
         let mut by_connection = HashMap::new();
         let mut by_value = HashMap::new();
-        for Ballot { from, value, .. } in &self.0 {
+        for Ballot { from, value, .. } in &self.entries {
             *by_address.entry(from.ip()).or_insert(0) += 1;
             *by_connection.entry(*from).or_insert(0) += 1;
             *by_value.entry(*value).or_insert(0) += 1;
         }
+
         let rank = |Ballot { from, value, .. }: &Ballot<T>| {
             (by_address[&from.ip()], by_connection[from], by_value[value])
         };
         // On a tie, `max_by_key` returns the last entry, which is the newest.
-        if let Some(at) = (0..self.0.len()).max_by_key(|&at| rank(&self.0[at])) {
-            self.0.remove(at);
+        let victim = (0..self.entries.len()).max_by_key(|&index| rank(&self.entries[index]));
+        if let Some(index) = victim {
+            self.entries.remove(index);
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A lab of the workshop, as the page shows it.
+//! The body of `PUT /v1/lab`. A lab is a workshop experiment that runs in a terminal. It sends its question
+//! and result to the front door, so that the web page can show them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -44,8 +45,8 @@ struct LabScene {
 }
 
 impl LabView {
-    /// Returns the question for the phones.
-    pub(super) fn poll(&self, id: String) -> Question {
+    /// Returns the question for the audience's phones. It is open only until the experiment starts.
+    pub(super) fn to_question(&self, id: String) -> Question {
         let has_ended = !self.result.is_empty() || !self.why.is_empty();
         Question {
             id,

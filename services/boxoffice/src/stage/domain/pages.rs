@@ -7,12 +7,12 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
 /// How long a page may be without a stream. A browser reconnects after three seconds.
-const GRACE: Duration = Duration::from_secs(5);
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The query of a request that starts something for a page.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -25,8 +25,10 @@ pub(crate) struct ForPage {
 }
 
 impl ForPage {
+    /// Returns the page that the request names, if any.
     pub(crate) fn owner(self) -> Option<Owner> {
-        self.page.filter(|page| !page.is_empty()).map(|page| Owner { page, seen_at: Instant::now() })
+        let page = self.page.filter(|page| !page.is_empty())?;
+        Some(Owner { page, seen_at: Instant::now() })
     }
 }
 
@@ -34,6 +36,7 @@ impl ForPage {
 #[derive(Debug)]
 pub(crate) struct Owner {
     page: String,
+    /// When the page made its request, or was last seen with an open stream.
     seen_at: Instant,
 }
 
@@ -43,31 +46,32 @@ impl Owner {
     }
 }
 
-/// The page id of each open stream.
+/// The open pages.
 #[derive(Debug, Default)]
-pub(crate) struct Pages(Mutex<Vec<Weak<str>>>);
+pub(crate) struct Pages {
+    /// The page id of each stream. The stream holds the strong reference, and drops it when it ends.
+    streams: Mutex<Vec<Weak<str>>>,
+}
 
 impl Pages {
     /// Counts a page as open until the result is dropped.
     pub(crate) fn open(&self, page: String) -> Arc<str> {
         let page = Arc::from(page);
-        let mut streams = self.streams();
-        streams.retain(|name| name.strong_count() > 0);
+        let mut streams = self.streams.lock();
+        streams.retain(|stream| stream.strong_count() > 0);
         streams.push(Arc::downgrade(&page));
         page
     }
 
-    /// Whether the owner has had no stream for longer than [`GRACE`]. Call it regularly, because it also
-    /// records when the page was last seen.
+    /// Whether the owner has had no stream for longer than [`GRACE_PERIOD`]. Call it regularly, because it
+    /// also records when the page was last seen.
     pub(crate) fn has_left(&self, owner: &mut Owner, now: Instant) -> bool {
-        if self.streams().iter().filter_map(Weak::upgrade).any(|page| *page == *owner.page) {
+        let has_stream =
+            self.streams.lock().iter().filter_map(Weak::upgrade).any(|page| *page == *owner.page);
+        if has_stream {
             owner.seen_at = now;
         }
-        now.saturating_duration_since(owner.seen_at) > GRACE
-    }
-
-    fn streams(&self) -> MutexGuard<'_, Vec<Weak<str>>> {
-        self.0.lock()
+        now.saturating_duration_since(owner.seen_at) > GRACE_PERIOD
     }
 }
 
@@ -77,12 +81,16 @@ mod tests {
 
     #[test]
     fn a_page_has_left_when_its_stream_has_been_closed_for_longer_than_a_reload_takes() {
-        let (pages, start) = (Pages::default(), Instant::now());
+        let pages = Pages::default();
+        let start = Instant::now();
         let mut owner = Owner { page: "stage".to_owned(), seen_at: start };
-        let (stage, _other) = (pages.open("stage".to_owned()), pages.open("other".to_owned()));
-        assert!(!pages.has_left(&mut owner, start + 10 * GRACE));
-        drop(stage);
-        assert!(!pages.has_left(&mut owner, start + 11 * GRACE));
-        assert!(pages.has_left(&mut owner, start + 12 * GRACE));
+        let stream = pages.open("stage".to_owned());
+        let _other_stream = pages.open("other".to_owned());
+        assert!(!pages.has_left(&mut owner, start + 10 * GRACE_PERIOD));
+
+        // The grace period counts from the check above, which last saw the stream.
+        drop(stream);
+        assert!(!pages.has_left(&mut owner, start + 11 * GRACE_PERIOD));
+        assert!(pages.has_left(&mut owner, start + 12 * GRACE_PERIOD));
     }
 }

@@ -6,7 +6,8 @@ use service_kit::Problem;
 use utoipa::ToSchema;
 
 const OPTIONS_MAX: usize = 6;
-/// Text limits, in characters. Each phone fetches these texts once per second.
+
+// Text limits, in characters. Each phone fetches these texts once per second.
 pub(super) const ID_LEN_MAX: usize = 64;
 const QUESTION_LEN_MAX: usize = 500;
 const OPTION_LEN_MAX: usize = 200;
@@ -75,37 +76,45 @@ pub(super) struct PollView {
 }
 
 impl Question {
+    /// Whether the question accepts answers.
     pub(super) fn is_open(&self) -> bool {
         !self.is_closed && self.right.is_none()
     }
 
-    /// Checks the limits.
-    pub(super) fn check(&self) -> Result<(), Problem> {
+    /// Checks the text lengths and the options. Reports the first invalid field.
+    pub(super) fn validate(&self) -> Result<(), Problem> {
         check_length("/id", &self.id, ID_LEN_MAX)?;
         check_length("/question", &self.question, QUESTION_LEN_MAX)?;
+
         if !(2..=OPTIONS_MAX).contains(&self.options.len()) {
             return Err(Problem::invalid("/options", format!("a poll must have 2 to {OPTIONS_MAX} options")));
         }
-        for (at, option) in self.options.iter().enumerate() {
-            check_length(&format!("/options/{at}"), option, OPTION_LEN_MAX)?;
+        for (index, option) in self.options.iter().enumerate() {
+            check_length(&format!("/options/{index}"), option, OPTION_LEN_MAX)?;
         }
+
         if let Some(why) = self.why.as_ref().filter(|why| !why.is_empty()) {
             check_length("/why", why, WHY_LEN_MAX)?;
         }
-        self.right.map_or(Ok(()), |right| check_option("/right", right, self.options.len()))
+        if let Some(right) = self.right {
+            check_option("/right", right, self.options.len())?;
+        }
+        Ok(())
     }
 }
 
-pub(super) fn check_option(pointer: &str, index: usize, options: usize) -> Result<(), Problem> {
-    if index >= options {
+/// Checks that `index` names an option. `pointer` is the field's JSON pointer, for the error.
+pub(super) fn check_option(pointer: &str, index: usize, option_count: usize) -> Result<(), Problem> {
+    if index >= option_count {
         return Err(Problem::invalid(
             pointer,
-            format!("must be an option's index, from 0 to {}", options - 1),
+            format!("must be an option's index, from 0 to {}", option_count - 1),
         ));
     }
     Ok(())
 }
 
+/// Checks that `text` has 1 to `max` characters. `pointer` is the field's JSON pointer, for the error.
 pub(super) fn check_length(pointer: &str, text: &str, max: usize) -> Result<(), Problem> {
     if !(1..=max).contains(&text.chars().count()) {
         return Err(Problem::invalid(pointer, format!("must be 1 to {max} characters")));

@@ -15,9 +15,9 @@ pub(crate) const PREFIX: &str = "room-";
 /// A strategy applies to the whole cart, and a room must not make another event unsafe. So this returns
 /// `None` unless all events are rooms with the same strategy. Checkout then uses its defaults.
 pub(crate) fn strategies(cart: &Cart) -> Option<(Strategy, ChargeStrategy)> {
-    let for_seats = strategy(&cart.lines().first()?.event_id)?;
-    let all_agree = cart.lines().iter().all(|line| strategy(&line.event_id) == Some(for_seats));
-    all_agree.then(|| (for_seats, safe_charge_strategy(for_seats)))
+    let seat_strategy = strategy(&cart.lines().first()?.event_id)?;
+    let all_agree = cart.lines().iter().all(|line| strategy(&line.event_id) == Some(seat_strategy));
+    all_agree.then(|| (seat_strategy, safe_charge_strategy(seat_strategy)))
 }
 
 /// Returns the strategy in an id of the form `room-<strategy>-<suffix>`; `None` for any other event.
@@ -30,9 +30,9 @@ pub(crate) fn strategy(event: &EventId) -> Option<Strategy> {
 ///
 /// A charge strategy protects the buyer's idempotency keys, which all events share. So an unsafe one
 /// could also cause a double charge outside the room.
-fn safe_charge_strategy(for_seats: Strategy) -> ChargeStrategy {
-    let usual = for_seats.default_charge_strategy();
-    if usual.never_charges_twice() { usual } else { ChargeStrategy::Unique }
+fn safe_charge_strategy(seat_strategy: Strategy) -> ChargeStrategy {
+    let default_strategy = seat_strategy.default_charge_strategy();
+    if default_strategy.never_charges_twice() { default_strategy } else { ChargeStrategy::Unique }
 }
 
 #[cfg(test)]
@@ -41,7 +41,8 @@ mod tests {
 
     use super::*;
 
-    fn of(events: &[&str]) -> Option<(Strategy, ChargeStrategy)> {
+    /// Returns the strategies for a cart with one ticket for each of these events.
+    fn strategies_for(events: &[&str]) -> Option<(Strategy, ChargeStrategy)> {
         let lines = events.iter().map(|id| json!({"event_id": id, "quantity": 1})).collect();
         strategies(&serde_json::from_value(lines).expect("a cart"))
     }
@@ -50,7 +51,8 @@ mod tests {
     fn a_room_sets_the_seat_strategy_and_keeps_a_safe_charge_strategy() {
         for &strategy in Strategy::ALL {
             let (seats, money) =
-                of(&[&format!("room-{strategy}-1"), &format!("room-{strategy}-2")]).expect("rooms");
+                strategies_for(&[&format!("room-{strategy}-1"), &format!("room-{strategy}-2")])
+                    .expect("rooms");
             assert_eq!(seats, strategy);
             assert!(money.never_charges_twice(), "{strategy}");
         }
@@ -58,11 +60,12 @@ mod tests {
 
     #[test]
     fn a_room_sets_no_strategy_for_a_mixed_cart() {
+        // An ordinary event, two rooms with other strategies, and two malformed room ids.
         for other in ["gala", "room-raft-1", "room-process-1", "room-none", "room-12-b"] {
-            for at in 0..3 {
+            for position in 0..3 {
                 let mut cart = ["room-none-1"; 3];
-                cart[at] = other;
-                assert_eq!(of(&cart), None, "{cart:?}");
+                cart[position] = other;
+                assert_eq!(strategies_for(&cart), None, "{cart:?}");
             }
         }
     }

@@ -1,4 +1,5 @@
-//! The API types of a round (a short load test), and their validation.
+//! The API types of a round, and their validation. A round is a short load test that the front door runs
+//! against its own shop (`stage/workers/rounds.rs`).
 
 use buyers::{Plan, RoundProgress, RoundReport, RunId, StormPlan};
 use chrono::{DateTime, Utc};
@@ -31,20 +32,20 @@ pub(crate) struct StartRound {
     #[schema(minimum = 1, maximum = 2000, example = 20)]
     pub(crate) buyers: u32,
     /// Concurrent copies of each purchase request: 2 is a double click (default: 1).
-    #[serde(default = "one")]
+    #[serde(default = "default_one")]
     #[schema(minimum = 1, maximum = 2)]
     pub(crate) clicks: u32,
     /// Whether to test the strategy with one purchase first (default: true).
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     pub(crate) probe: bool,
     /// Whether a retry storm follows the burst (default: true).
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     pub(crate) retry_storm: bool,
     /// `stable` or `fresh` (default: `stable`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) payment_key: Option<PaymentKey>,
     /// The random seed. The same seed generates the same buyers (default: 1).
-    #[serde(default = "one")]
+    #[serde(default = "default_one")]
     pub(crate) seed: u64,
     /// A second round, which starts as soon as this one has ended. Clearing the stage before that cancels it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,17 +64,17 @@ pub(crate) struct Then {
     charge_strategy: Option<String>,
 }
 
-fn yes() -> bool {
+fn default_true() -> bool {
     true
 }
 
-fn one<T: From<u8>>() -> T {
+fn default_one<T: From<u8>>() -> T {
     1.into()
 }
 
 impl StartRound {
     /// Returns the request of the second round, if there is one.
-    pub(crate) fn second(&self) -> Option<Self> {
+    pub(crate) fn second_round(&self) -> Option<Self> {
         let Then { strategy, charge_strategy } = self.then.clone()?;
         Some(Self { strategy, charge_strategy, then: None, ..self.clone() })
     }
@@ -81,23 +82,12 @@ impl StartRound {
     /// Checks the limits, and returns the plan of the round.
     pub(crate) fn plan(&self, run: RunId) -> Result<Plan, Problem> {
         let strategy = parse_strategy(&self.strategy)?;
-        if let Some(second) = self.second() {
+        if let Some(second) = self.second_round() {
+            // Validate the second round now, while the client can still get the error.
             second.plan(run.clone())?;
         }
-        let mut errors = Vec::new();
-        for (pointer, value, max) in [
-            ("/capacity", self.capacity, CAPACITY_MAX),
-            ("/buyers", self.buyers, BUYERS_MAX),
-            ("/clicks", self.clicks, CLICKS_MAX),
-        ] {
-            if !(1..=max).contains(&value) {
-                let reason = format!("must be a whole number from 1 to {max}");
-                errors.push(FieldError { pointer: pointer.into(), reason });
-            }
-        }
-        if !errors.is_empty() {
-            return Err(Problem::invalid_request(errors));
-        }
+        self.check_limits()?;
+
         Ok(Plan {
             seed: self.seed,
             charge_strategy: self.charge_strategy.as_deref().map(parse_charge_strategy).transpose()?,
@@ -108,6 +98,23 @@ impl StartRound {
             storm: self.retry_storm.then(StormPlan::default),
             ..Plan::new(run, strategy)
         })
+    }
+
+    /// Reports all numbers that are out of range in one error.
+    fn check_limits(&self) -> Result<(), Problem> {
+        let limits = [
+            ("/capacity", self.capacity, CAPACITY_MAX),
+            ("/buyers", self.buyers, BUYERS_MAX),
+            ("/clicks", self.clicks, CLICKS_MAX),
+        ];
+        let mut errors = Vec::new();
+        for (pointer, value, max) in limits {
+            if !(1..=max).contains(&value) {
+                let reason = format!("must be a whole number from 1 to {max}");
+                errors.push(FieldError { pointer: pointer.into(), reason });
+            }
+        }
+        if errors.is_empty() { Ok(()) } else { Err(Problem::invalid_request(errors)) }
     }
 }
 
@@ -159,7 +166,7 @@ mod tests {
 
     use super::*;
 
-    fn start(strategy: &str, capacity: u32, buyers: u32) -> Result<Strategy, Problem> {
+    fn validate(strategy: &str, capacity: u32, buyers: u32) -> Result<Strategy, Problem> {
         let body = serde_json::json!({"strategy": strategy, "capacity": capacity, "buyers": buyers});
         Ok(plan(body)?.strategy)
     }
@@ -170,19 +177,21 @@ mod tests {
 
     #[test]
     fn the_buyers_of_a_round_ask_for_its_charge_strategy() {
-        let with = |name| {
+        let plan_with = |name| {
             plan(serde_json::json!({"strategy": "none", "charge_strategy": name, "capacity": 1, "buyers": 1}))
         };
-        assert_eq!(with("unique").unwrap().burst_order(0).charge_strategy, Some(ChargeStrategy::Unique));
-        assert_eq!(with("atomic").unwrap_err().slug, "unknown-strategy");
+        assert_eq!(plan_with("unique").unwrap().burst_order(0).charge_strategy, Some(ChargeStrategy::Unique));
+        assert_eq!(plan_with("atomic").unwrap_err().slug, "unknown-strategy");
     }
 
     #[test]
     fn a_round_has_limits() {
-        assert_eq!(start("raft", 1000, 2000), Ok(Strategy::Raft));
-        let problem = start("none", 0, 2001).expect_err("both out of range");
+        assert_eq!(validate("raft", 1000, 2000), Ok(Strategy::Raft));
+
+        let problem = validate("none", 0, 2001).expect_err("both out of range");
         assert_eq!(problem.slug, "invalid-request");
-        assert_eq!(problem.member::<Vec<serde_json::Value>>("errors").map(|e| e.len()), Some(2));
-        assert_eq!(start("mutex", 1, 1).expect_err("unknown").slug, "unknown-strategy");
+        assert_eq!(problem.member::<Vec<serde_json::Value>>("errors").map(|errors| errors.len()), Some(2));
+
+        assert_eq!(validate("mutex", 1, 1).expect_err("unknown").slug, "unknown-strategy");
     }
 }

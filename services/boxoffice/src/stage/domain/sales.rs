@@ -1,7 +1,7 @@
-//! The last sales, for the page: which buyer got which seat, and when the stock was read and written.
+//! The latest sales, for the web page: which buyer got which seat, and when the stock was read and written.
 //!
 //! Every purchase passes through the front door, so it sees the sales of rounds, phones and shells alike.
-//! Sales are numbered. A stream remembers the number of the next sale, and so sends each sale once.
+//! Sales are numbered. A reader passes the next number as a cursor, and so gets each sale once.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ use ticketing_types::id::shorten_uuids;
 use ticketing_types::{Buyer, EventId, IdempotencyKey, idempotency};
 
 /// How many sales are kept: as many as the largest round has.
-const KEPT_MAX: usize = 2000;
+const SALES_MAX: usize = 2000;
 
 /// One sale, as the page gets it.
 #[derive(Serialize)]
@@ -32,26 +32,15 @@ struct Sale<'a> {
     locks: Vec<String>,
 }
 
-/// The last sales of all events.
-#[derive(Default)]
-pub(crate) struct Sales(Mutex<Buffer>);
-
-#[derive(Default)]
-struct Buffer {
-    /// The number of the next sale.
-    next: u64,
-    /// Stored as JSON, so that each sale is serialized once for all pages.
-    sales: VecDeque<String>,
-}
-
-impl Sales {
-    /// Adds a completed purchase.
-    pub(crate) fn add(&self, purchase: &PurchaseView, key: Option<&IdempotencyKey>) {
+impl<'a> Sale<'a> {
+    fn new(purchase: &'a PurchaseView, key: Option<&IdempotencyKey>) -> Self {
         let timings = &purchase.timings;
         let micros = |at: Option<DateTime<Utc>>| at.map(|at| at.timestamp_micros());
         let key_lock = key.map(|key| idempotency::lock_name(&purchase.buyer, key.as_str()));
-        let locks = key_lock.into_iter().chain([format!("payment/{}", purchase.id)]);
-        let sale = Sale {
+        let payment_lock = format!("payment/{}", purchase.id);
+        let locks = key_lock.into_iter().chain([payment_lock]);
+
+        Self {
             event_id: &purchase.items.lines()[0].event_id,
             buyer: &purchase.buyer,
             tickets: purchase.tickets.len(),
@@ -60,28 +49,53 @@ impl Sales {
             read_us: micros(timings.read_at),
             written_us: micros(timings.written_at),
             locks: locks.map(|name| shorten_uuids(&name)).collect(),
-        };
-        let sale = serde_json::to_string(&sale).expect("plain data");
-        let mut buffer = self.0.lock();
-        buffer.next += 1;
-        buffer.sales.push_back(sale);
-        if buffer.sales.len() > KEPT_MAX {
+        }
+    }
+}
+
+/// A ring buffer with the latest sales of all events.
+#[derive(Default)]
+pub(crate) struct Sales {
+    buffer: Mutex<Buffer>,
+}
+
+#[derive(Default)]
+struct Buffer {
+    /// The number of the next sale.
+    next_number: u64,
+    /// Stored as JSON, so that each sale is serialized once for all pages.
+    sales: VecDeque<String>,
+}
+
+impl Sales {
+    /// Adds a completed purchase.
+    pub(crate) fn add(&self, purchase: &PurchaseView, key: Option<&IdempotencyKey>) {
+        let json = serde_json::to_string(&Sale::new(purchase, key)).expect("plain data");
+
+        let mut buffer = self.buffer.lock();
+        buffer.next_number += 1;
+        buffer.sales.push_back(json);
+        if buffer.sales.len() > SALES_MAX {
             buffer.sales.pop_front();
         }
     }
 
     /// Forgets all sales. Their numbers are not used again.
-    pub(crate) fn forget(&self) {
-        self.0.lock().sales.clear();
+    pub(crate) fn clear(&self) {
+        self.buffer.lock().sales.clear();
     }
 
     /// Returns the sales from this number on as a JSON array, if there are any, and the number of the next
     /// sale.
     pub(crate) fn since(&self, number: u64) -> (Option<String>, u64) {
-        let buffer = self.0.lock();
-        let new = usize::try_from(buffer.next - number).unwrap_or(usize::MAX).min(buffer.sales.len());
-        let sales: Vec<_> = buffer.sales.range(buffer.sales.len() - new..).map(String::as_str).collect();
-        ((new > 0).then(|| format!("[{}]", sales.join(","))), buffer.next)
+        let buffer = self.buffer.lock();
+        let unseen = usize::try_from(buffer.next_number - number).unwrap_or(usize::MAX);
+        // Some of the unseen sales may have left the buffer already.
+        let start = buffer.sales.len().saturating_sub(unseen);
+        let sales: Vec<_> = buffer.sales.range(start..).map(String::as_str).collect();
+
+        let json = if sales.is_empty() { None } else { Some(format!("[{}]", sales.join(","))) };
+        (json, buffer.next_number)
     }
 }
 
@@ -92,25 +106,36 @@ mod tests {
     #[test]
     fn each_sale_is_sent_once_and_the_oldest_are_forgotten() {
         let sales = Sales::default();
-        let purchase = serde_json::json!({"id": "p", "status": "completed", "buyer": "ana",
-        "items": [{"event_id": "gala", "quantity": 1}], "tickets": [{"id": "t", "event_id": "gala"}],
-        "timings": {
-            "total_ms": 1.0,
-            "lock_wait_ms": 0.5,
-            "section_ms": 1.0,
-            "payment_ms": 1.0,
-            "available_read": 3
-        }});
+        let purchase = serde_json::json!({
+            "id": "p",
+            "status": "completed",
+            "buyer": "ana",
+            "items": [{"event_id": "gala", "quantity": 1}],
+            "tickets": [{"id": "t", "event_id": "gala"}],
+            "timings": {
+                "total_ms": 1.0,
+                "lock_wait_ms": 0.5,
+                "section_ms": 1.0,
+                "payment_ms": 1.0,
+                "available_read": 3
+            }
+        });
         let purchase: PurchaseView = serde_json::from_value(purchase).expect("a purchase");
         assert_eq!(sales.since(0), (None, 0));
+
         sales.add(&purchase, None);
         let (sent, next) = sales.since(0);
         let sent: serde_json::Value = serde_json::from_str(&sent.expect("one sale")).expect("JSON");
-        assert_eq!((&sent[0]["available_read"], &sent[0]["waited_us"]), (&3.into(), &500.into()));
+        assert_eq!(sent[0]["available_read"], 3);
+        assert_eq!(sent[0]["waited_us"], 500);
         assert_eq!(sales.since(next), (None, 1));
-        (0..KEPT_MAX).for_each(|_| sales.add(&purchase, None));
+
+        // The buffer overflows by one sale.
+        for _ in 0..SALES_MAX {
+            sales.add(&purchase, None);
+        }
         let (sent, next) = sales.since(0);
-        assert_eq!(sent.map(|sent| sent.matches("ana").count()), Some(KEPT_MAX));
+        assert_eq!(sent.map(|sent| sent.matches("ana").count()), Some(SALES_MAX));
         assert_eq!(next, 2001);
     }
 }

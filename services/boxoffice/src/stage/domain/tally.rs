@@ -1,4 +1,5 @@
-//! Finds the seats of a room that were sold more than once, so that the phones can show them.
+//! Finds the seats that were sold more than once in a room: an event that a talk's audience buys on its
+//! phones.
 //!
 //! The shop does not number its seats, so the number comes from what a purchase has read. In a room
 //! with 10 seats, a purchase that read "10 are free" took seat 1. If two purchases both read "3 are
@@ -44,32 +45,39 @@ pub(crate) struct Seat {
 /// Counts the purchases of each seat of one room.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
+    /// The purchases counted so far.
     purchases: BTreeSet<PurchaseId>,
+    /// How many of the room's tickets those purchases got.
     pub(crate) tickets: i64,
-    by_seat: BTreeMap<i64, usize>,
+    /// How often each seat was sold, by seat number.
+    sales_by_seat: BTreeMap<i64, usize>,
 }
 
 impl Tally {
-    pub(crate) fn has(&self, id: &PurchaseId) -> bool {
+    pub(crate) fn contains(&self, id: &PurchaseId) -> bool {
         self.purchases.contains(id)
     }
 
     /// Counts a purchase that has got its tickets.
     pub(crate) fn add(&mut self, room: &EventView, purchase: PurchaseView) {
         self.purchases.insert(purchase.id.clone());
+
         let lines = purchase.items.lines();
         let in_room = lines.iter().filter(|line| line.event_id == room.id);
         let quantity: i64 = in_room.map(|line| i64::from(line.quantity.get())).sum();
         self.tickets += quantity;
-        if let Some(read) = free_seats_read(room, &purchase) {
+
+        if let Some(free_seats) = free_seats_read(room, &purchase) {
             for ticket in 1..=quantity {
-                *self.by_seat.entry(room.capacity - read + ticket).or_default() += 1;
+                let seat = room.capacity - free_seats + ticket;
+                *self.sales_by_seat.entry(seat).or_default() += 1;
             }
         }
     }
 
+    /// Returns the seats that were sold more than once, in ascending order.
     pub(crate) fn repeated(&self) -> Vec<Seat> {
-        let seats = self.by_seat.iter().map(|(&number, &times)| Seat { number, times });
+        let seats = self.sales_by_seat.iter().map(|(&number, &times)| Seat { number, times });
         seats.filter(|seat| seat.times > 1).collect()
     }
 }

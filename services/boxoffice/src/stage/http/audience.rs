@@ -1,4 +1,4 @@
-//! The audience: the presenter asks a question, and the phones answer it.
+//! The handlers for a talk's polls: the presenter asks a question, and the audience answers on its phones.
 
 use std::time::Instant;
 
@@ -11,14 +11,14 @@ use serde::Deserialize;
 use service_kit::{ApiJson, ApiQuery, Problem, Remote};
 use utoipa::IntoParams;
 
-use super::connection;
+use super::client_addr;
 use crate::stage::domain::pages::ForPage;
 use crate::stage::domain::question::{AudienceView, PollAnswer, Question};
 use crate::stage::state::Stage;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Join {
+pub(super) struct AudienceQuery {
     /// A random client id. The phone counts as connected for two minutes.
     #[param(min_length = 1, max_length = 64, example = "example-phone")]
     phone: Option<String>,
@@ -26,17 +26,17 @@ pub(super) struct Join {
 
 /// Get the audience size and the current poll.
 #[utoipa::path(
-    get, path = "/v1/audience", tag = "audience", operation_id = "show_audience", params(Join),
+    get, path = "/v1/audience", tag = "audience", operation_id = "show_audience", params(AudienceQuery),
     responses((status = 200, body = AudienceView, description = "The phones, and the poll if there is one"))
 )]
 pub(super) async fn show(
     State(stage): State<Stage>,
     remote: Option<Extension<Remote>>,
-    ApiQuery(Join { phone }): ApiQuery<Join>,
+    ApiQuery(AudienceQuery { phone }): ApiQuery<AudienceQuery>,
 ) -> Result<impl IntoResponse, Problem> {
     let mut audience = stage.audience();
     if let Some(phone) = phone {
-        audience.join(phone, connection(remote), Instant::now())?;
+        audience.join(phone, client_addr(remote), Instant::now())?;
     }
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(audience.view())))
 }
@@ -84,6 +84,6 @@ pub(super) async fn answer(
     ApiJson(answer): ApiJson<PollAnswer>,
 ) -> Result<Json<AudienceView>, Problem> {
     let mut audience = stage.audience();
-    audience.answer(answer, connection(remote))?;
+    audience.answer(answer, client_addr(remote))?;
     Ok(Json(audience.view()))
 }

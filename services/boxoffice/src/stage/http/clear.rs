@@ -19,9 +19,9 @@ use crate::stage::workers::page_faults;
 )]
 pub(super) async fn clear(State(stage): State<Stage>) -> StatusCode {
     stage.scenes.end(&stage.app).await;
-    page_faults::disarm(&stage.page_faults, &stage.app, |_| true).await;
+    page_faults::disarm_all(&stage.page_faults, &stage.app).await;
     stage.rounds.clear();
-    stage.sales.forget();
+    stage.sales.clear();
     stage.lab.send_replace(None);
     stage.audience().end_poll();
     stage.cleared_at.send_replace(Some(Utc::now()));

@@ -1,4 +1,5 @@
-//! The lab that runs in a terminal: `last-ticket lab` sends its texts, and all open pages show them.
+//! `PUT /v1/lab`: shows a lab (a workshop experiment) in all open browser tabs. The lab itself runs in a
+//! terminal, from which `last-ticket lab` sends its texts.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -23,7 +24,7 @@ use crate::stage::state::Stage;
     )
 )]
 pub(super) async fn show(State(stage): State<Stage>, ApiJson(lab): ApiJson<LabView>) -> StatusCode {
-    stage.audience().follow(&lab, Utc::now());
+    stage.audience().sync_with_lab(&lab, Utc::now());
     stage.lab.send_replace(Some(lab));
     StatusCode::NO_CONTENT
 }

@@ -1,4 +1,4 @@
-//! The routes of the stage.
+//! The HTTP routes of the stage, the front door's support for talks and workshops.
 
 mod audience;
 mod clear;
@@ -35,6 +35,9 @@ pub(crate) fn routes() -> OpenApiRouter<Stage> {
 }
 
 /// Returns the client's address, or a placeholder for an in-process call.
-fn connection(remote: Option<Extension<Remote>>) -> SocketAddr {
-    remote.map_or((Ipv4Addr::LOCALHOST, 0).into(), |Extension(Remote(from))| from)
+fn client_addr(remote: Option<Extension<Remote>>) -> SocketAddr {
+    match remote {
+        Some(Extension(Remote(addr))) => addr,
+        None => (Ipv4Addr::LOCALHOST, 0).into(),
+    }
 }

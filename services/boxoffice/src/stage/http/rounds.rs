@@ -1,4 +1,4 @@
-//! Starts and shows rounds.
+//! `/v1/rounds`: starts and shows rounds, the short load tests that the front door runs against its own shop.
 
 use axum::Json;
 use axum::extract::State;
@@ -29,8 +29,11 @@ pub(super) async fn start(
     ApiJson(request): ApiJson<StartRound>,
 ) -> Result<impl IntoResponse, Problem> {
     let round = stage.rounds.start(request)?;
+
+    // On the web page, the round replaces the workshop's lab.
     stage.lab.send_replace(None);
-    stage.audience().close_poll_of_lab();
+    stage.audience().close_lab_poll();
+
     let location = format!("/v1/rounds/{}", round.id);
     Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(round)))
 }
@@ -63,7 +66,8 @@ pub(super) async fn show(
     ApiPath(id): ApiPath<String>,
 ) -> Result<Json<RoundView>, Problem> {
     let round = stage.rounds.list().into_iter().find(|round| round.id == id);
-    round
-        .map(Json)
-        .ok_or_else(|| Problem::not_found(format!("there is no round {id}; only the last 50 are kept")))
+    match round {
+        Some(round) => Ok(Json(round)),
+        None => Err(Problem::not_found(format!("there is no round {id}; only the last 50 are kept"))),
+    }
 }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use service_kit::{ApiJson, ApiQuery, Problem, Remote};
 use utoipa::{IntoParams, ToSchema};
 
-use super::connection;
+use super::client_addr;
 use crate::stage::domain::pages::ForPage;
 use crate::stage::domain::scene::{Action, Setup, Vote};
 use crate::stage::state::Stage;
@@ -21,7 +21,7 @@ pub(super) struct Act {
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct WithVote {
+pub(super) struct VoteQuery {
     /// Whether the phones ask for a guess (default: yes). The talk has its own polls.
     #[param(example = true)]
     vote: Option<bool>,
@@ -47,7 +47,7 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
 /// transaction lasts from the read to the write, and PostgreSQL's error 40001 appears as the step
 /// `refused_change`.
 #[utoipa::path(
-    put, path = "/v1/scene", tag = "scene", operation_id = "start_scene", params(ForPage, WithVote),
+    put, path = "/v1/scene", tag = "scene", operation_id = "start_scene", params(ForPage, VoteQuery),
     request_body(
         content = Setup,
         example = json!({"challenge": "sell-twice", "protection": "raft", "payment_key": "stable"})
@@ -64,10 +64,11 @@ pub(super) async fn show(State(stage): State<Stage>) -> Json<SceneView> {
 pub(super) async fn start(
     State(stage): State<Stage>,
     ApiQuery(page): ApiQuery<ForPage>,
-    ApiQuery(WithVote { vote }): ApiQuery<WithVote>,
+    ApiQuery(VoteQuery { vote }): ApiQuery<VoteQuery>,
     ApiJson(setup): ApiJson<Setup>,
 ) -> Result<Json<SceneView>, Problem> {
-    stage.scenes.start(&stage.app, setup, vote.unwrap_or(true), page.owner()).await?;
+    let has_vote = vote.unwrap_or(true);
+    stage.scenes.start(&stage.app, setup, has_vote, page.owner()).await?;
     Ok(Json(stage.scenes.view()))
 }
 
@@ -105,6 +106,6 @@ pub(super) async fn vote(
     remote: Option<Extension<Remote>>,
     ApiJson(vote): ApiJson<Vote>,
 ) -> Result<Json<SceneView>, Problem> {
-    stage.scenes.vote(vote, connection(remote))?;
+    stage.scenes.vote(vote, client_addr(remote))?;
     Ok(Json(stage.scenes.view()))
 }

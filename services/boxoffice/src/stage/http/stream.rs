@@ -32,7 +32,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use utoipa::IntoParams;
 
 use crate::domain::wait::Wait;
-use crate::stage::feed::{self, EVERY, Sent};
+use crate::stage::feed::{self, LastSent, POLL_INTERVAL};
 use crate::stage::state::Stage;
 use crate::state::AppState;
 
@@ -44,7 +44,7 @@ const STOCK_LEN_MAX: usize = 64 * 1024;
 /// What to watch.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Watch {
+pub(super) struct StreamQuery {
     /// The event whose stock is sent; without it, no stock is sent.
     #[param(example = "example-gala")]
     event_id: Option<EventId>,
@@ -61,7 +61,7 @@ pub(super) struct Watch {
 /// Sends `topology`, `locks`, `stock`, `lab`, `cleared`, `scene`, `audience` and `round` whenever they
 /// change, `sales` for new sales, and an `alive` heartbeat every second.
 #[utoipa::path(
-    get, path = "/v1/stream", tag = "page", params(Watch),
+    get, path = "/v1/stream", tag = "page", params(StreamQuery),
     responses(
         (
             status = 200,
@@ -72,7 +72,7 @@ pub(super) struct Watch {
 )]
 pub(super) async fn stream(
     State(stage): State<Stage>,
-    ApiQuery(Watch { event_id, end_after, page }): ApiQuery<Watch>,
+    ApiQuery(StreamQuery { event_id, end_after, page }): ApiQuery<StreamQuery>,
 ) -> Result<impl IntoResponse, Problem> {
     // If too many pages are open, the oldest stream ends. Its page connects again.
     let slot = stage.streams.take().expect("a stream is never marked as busy");
@@ -80,51 +80,67 @@ pub(super) async fn stream(
     let page = page.map(|page| stage.pages.open(page));
     // The prober reads the locks only while they have a subscriber.
     let locks = stage.app.locks.subscribe();
+
     // Subscribe before building the initial messages, so that no change is missed. The page ignores duplicate
     // sales.
     let feed = stage.feed.subscribe();
-    let first = feed::changes(&stage, &mut Sent::default());
+    let initial_batch = feed::changes(&stage, &mut LastSent::default());
     // A page that is too slow loses messages. Then its stream ends, and it connects again.
-    let next = stream::unfold(feed, async |mut feed| feed.recv().await.ok().map(|events| (events, feed)));
-    let stocks = stream::iter(event_id).flat_map(move |event_id| stocks(stage.app.clone(), event_id));
+    let later_batches = stream::unfold(feed, async |mut feed| {
+        let batch = feed.recv().await.ok()?;
+        Some((batch, feed))
+    });
+    let feed_events = stream::iter([initial_batch]).chain(later_batches).flat_map(stream::iter);
+    let stock_events =
+        stream::iter(event_id).flat_map(move |event_id| stock_changes(stage.app.clone(), event_id));
+
     // The stream also ends with the front door; otherwise it would delay the shutdown.
     let end = async move {
-        let _open = (locks, page);
+        // Keep the lock subscription and the page's registration for as long as the stream is open.
+        let _guards = (locks, page);
+        let Wait(time_limit) = end_after.unwrap_or_default();
         tokio::select! {
-            () = sleep(end_after.unwrap_or_default().0), if end_after.is_some() => {}
+            () = sleep(time_limit), if end_after.is_some() => {}
             () = slot.lost() => {}
             () = shutdown.cancelled() => {}
         }
     };
-    let events = stream::select(stream::iter([first]).chain(next).flat_map(stream::iter), stocks)
-        .map(Ok::<_, Infallible>);
+
+    let events = stream::select(feed_events, stock_events).map(Ok::<_, Infallible>);
+    // `x-accel-buffering` tells a reverse proxy such as nginx not to buffer the events.
     let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
     Ok((headers, Sse::new(events.take_until(Box::pin(end))).keep_alive(KeepAlive::default())))
 }
 
 /// Polls an event's stock, and yields a message for each change.
-fn stocks(state: AppState, event_id: EventId) -> impl Stream<Item = Event> {
+fn stock_changes(state: AppState, event_id: EventId) -> impl Stream<Item = Event> {
     let request = Arc::new(Outgoing::get(format!("/v1/events/{event_id}")));
-    let mut ticks = interval(EVERY);
+    let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    stream::unfold((ticks, String::new()), move |(mut ticks, sent)| {
+
+    stream::unfold((ticks, String::new()), move |(mut ticks, last_sent)| {
         let state = state.clone();
         let request = request.clone();
         async move {
             ticks.tick().await;
-            let new = stock(&state, &request).await.filter(|stock| *stock != sent);
-            let event = new.as_ref().map(|stock| Event::default().event("stock").data(stock));
-            Some((stream::iter(event), (ticks, new.unwrap_or(sent))))
+            let changed = fetch_stock(&state, &request).await.filter(|stock| *stock != last_sent);
+            let event = changed.as_ref().map(|stock| Event::default().event("stock").data(stock));
+            Some((stream::iter(event), (ticks, changed.unwrap_or(last_sent))))
         }
     })
     .flatten()
 }
 
-async fn stock(state: &AppState, request: &Outgoing) -> Option<String> {
-    let reading = async {
-        let response = state.inventory().send(request, true).await.ok()?;
-        let body = response.status().is_success().then(|| response.into_body())?;
-        String::from_utf8(to_bytes(body, STOCK_LEN_MAX).await.ok()?.into()).ok()
+/// Returns inventory's JSON response, or `None` after any error or timeout.
+async fn fetch_stock(state: &AppState, request: &Outgoing) -> Option<String> {
+    let fetch = async {
+        let repeatable = true;
+        let response = state.inventory().send(request, repeatable).await.ok()?;
+        if !response.status().is_success() {
+            return None;
+        }
+        let body = to_bytes(response.into_body(), STOCK_LEN_MAX).await.ok()?;
+        String::from_utf8(body.into()).ok()
     };
-    tokio::time::timeout(STOCK_TIMEOUT, reading).await.ok()?
+    tokio::time::timeout(STOCK_TIMEOUT, fetch).await.ok()?
 }

@@ -1,4 +1,5 @@
-//! Disarms the faults that a page has armed, when that page is closed or the front door stops.
+//! Disarms the fault points (fault injection hooks) that a page has armed, when its browser tab is closed or
+//! the front door stops. Otherwise a demonstration could leave the shop broken.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -13,9 +14,10 @@ use crate::stage::domain::pages::{Owner, Pages};
 use crate::state::AppState;
 use crate::upstream::Upstream;
 
-const EVERY: Duration = Duration::from_millis(500);
+/// How often the worker looks for closed pages.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout per instance.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const DISARM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pages that have armed fault points, by point. Locked while a point changes, so that a rule and its
 /// owner change together.
@@ -23,31 +25,46 @@ pub(crate) type PageFaults = Mutex<BTreeMap<String, Owner>>;
 
 /// Disarms the fault points of closed pages. On shutdown, disarms those of all pages.
 pub(crate) async fn run(faults: &PageFaults, state: &AppState, pages: &Pages) {
-    let round = async || {
+    let disarm_abandoned = async || {
         disarm(faults, state, |owner| pages.has_left(owner, Instant::now())).await;
         Ok::<_, Infallible>(())
     };
-    repeat(EVERY, state.shutdown.clone(), round).await;
+    repeat(POLL_INTERVAL, state.shutdown.clone(), disarm_abandoned).await;
+    disarm_all(faults, state).await;
+}
+
+/// Disarms the fault points of all pages, open or closed.
+pub(crate) async fn disarm_all(faults: &PageFaults, state: &AppState) {
     disarm(faults, state, |_| true).await;
 }
 
-/// Disarms the chosen owners' fault points. A point that may still be armed somewhere keeps its owner, so the
-/// next call retries it.
-pub(crate) async fn disarm(faults: &PageFaults, state: &AppState, is_chosen: impl Fn(&mut Owner) -> bool) {
+/// Disarms the fault points whose owner matches `should_disarm`. A point that may still be armed somewhere
+/// keeps its owner, so the next call retries it.
+async fn disarm(faults: &PageFaults, state: &AppState, should_disarm: impl Fn(&mut Owner) -> bool) {
     let mut owners = faults.lock().await;
-    let points: Vec<_> =
-        owners.iter_mut().filter_map(|(point, owner)| is_chosen(owner).then(|| point.clone())).collect();
+    let mut points = Vec::new();
+    for (point, owner) in owners.iter_mut() {
+        if should_disarm(owner) {
+            points.push(point.clone());
+        }
+    }
+
     for point in points {
-        let request = Outgoing::new(Method::DELETE, format!("/v1/faults/{point}"));
-        let instances = state.upstream_of_fault(&point).map(Upstream::backends).unwrap_or_default();
-        let responses = join_all(instances.iter().map(|instance| instance.send(&request, TIMEOUT))).await;
-        let is_disarmed = responses.iter().all(|response| match response {
-            Ok(response) => !response.status().is_server_error(),
-            // An instance that is down has lost its faults.
-            Err(error) => matches!(error, NoResponse::NotSent(_)),
-        });
-        if is_disarmed {
+        if try_disarm_point(state, &point).await {
             owners.remove(&point);
         }
     }
+}
+
+/// Disarms a fault point on every instance of its service. Returns `false` if it may still be armed on one.
+async fn try_disarm_point(state: &AppState, point: &str) -> bool {
+    let request = Outgoing::new(Method::DELETE, format!("/v1/faults/{point}"));
+    let instances = state.upstream_of_fault(point).map(Upstream::backends).unwrap_or_default();
+    let responses = join_all(instances.iter().map(|instance| instance.send(&request, DISARM_TIMEOUT))).await;
+
+    responses.iter().all(|response| match response {
+        Ok(response) => !response.status().is_server_error(),
+        // An instance that is down has lost its faults.
+        Err(error) => matches!(error, NoResponse::NotSent(_)),
+    })
 }

@@ -1,4 +1,4 @@
-//! Runs rounds one at a time, in the background, through the front door itself.
+//! Runs rounds (short load tests) one at a time, in the background, through the front door itself.
 //!
 //! Concurrent rounds on one machine would distort each other's measurements. The last fifty are kept in
 //! memory.
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use buyers::{Plan, Progress, RunId, Shop, ShopError};
 use chrono::Utc;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use service_kit::{Problem, Tasks};
 use ticketing_types::ProblemKind;
 use tokio_util::sync::CancellationToken;
@@ -17,48 +17,62 @@ use tokio_util::sync::CancellationToken;
 use crate::stage::domain::round::{RoundStatus, RoundView, StartRound};
 
 /// How many rounds are kept.
-const KEPT_MAX: usize = 50;
-/// When to retry while another round runs.
+const HISTORY_MAX: usize = 50;
+/// The `Retry-After` time while another round runs.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// All rounds of this front door, newest first. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Rounds {
     shop: Shop,
-    kept: Arc<Mutex<VecDeque<(RoundView, Progress)>>>,
+    history: Arc<Mutex<VecDeque<Round>>>,
     /// Rounds in progress; the shutdown waits for them.
     pub(crate) tasks: Tasks,
     shutdown: CancellationToken,
 }
 
+/// A running or finished round.
+struct Round {
+    /// Its `progress` field keeps the initial value. [`Round::current_view`] fills in the live one.
+    view: RoundView,
+    /// The live progress, shared with the round's task.
+    progress: Progress,
+}
+
+impl Round {
+    fn is_running(&self) -> bool {
+        self.view.status == RoundStatus::Running
+    }
+
+    fn current_view(&self) -> RoundView {
+        RoundView { progress: self.progress.now(), ..self.view.clone() }
+    }
+}
+
 impl Rounds {
     /// Creates an empty list of rounds, whose buyers will buy from `shop`.
     pub(crate) fn new(shop: Shop, shutdown: CancellationToken) -> Self {
-        Self { shop, kept: Arc::default(), tasks: Tasks::default(), shutdown }
+        Self { shop, history: Arc::default(), tasks: Tasks::default(), shutdown }
     }
 
     /// Starts a round, unless another one is running.
     pub(crate) fn start(&self, request: StartRound) -> Result<RoundView, Problem> {
         let plan = request.plan(RunId::fresh())?;
-        let mut kept = self.kept();
-        if let Some((running, _)) = kept.iter().find(|(round, _)| round.status == RoundStatus::Running) {
+        let mut history = self.history.lock();
+        if let Some(running) = history.iter().find(|round| round.is_running()) {
             return Err(ProblemKind::RoundRunning
                 .problem()
                 .detail("another round is running; wait for it to finish")
-                .with("round", &running.id)
+                .with("round", &running.view.id)
                 .retry_after(RETRY_AFTER));
         }
-        Ok(self.launch(&mut kept, request, plan))
+        Ok(self.launch(&mut history, request, plan))
     }
 
-    fn launch(
-        &self,
-        kept: &mut VecDeque<(RoundView, Progress)>,
-        request: StartRound,
-        plan: Plan,
-    ) -> RoundView {
+    /// Adds a round to the front of `history`, and spawns its task.
+    fn launch(&self, history: &mut VecDeque<Round>, request: StartRound, plan: Plan) -> RoundView {
         let progress = Progress::default();
-        let round = RoundView {
+        let view = RoundView {
             id: format!("round-{}", plan.run),
             status: RoundStatus::Running,
             request,
@@ -69,14 +83,17 @@ impl Rounds {
             detail: None,
             next: None,
         };
-        kept.push_front((round.clone(), progress.clone()));
-        kept.truncate(KEPT_MAX);
+        history.push_front(Round { view: view.clone(), progress: progress.clone() });
+        history.truncate(HISTORY_MAX);
+
         let rounds = self.clone();
-        let probe = round.request.probe;
+        let probe = view.request.probe;
         self.tasks.spawn(async move { rounds.run(&plan, probe, &progress).await });
-        round
+        view
     }
 
+    /// Runs a round, records its result, and starts the second round if one was requested. With `probe`, a
+    /// single purchase tests the strategy first.
     async fn run(&self, plan: &Plan, probe: bool, progress: &Progress) {
         let round = async {
             if probe {
@@ -86,7 +103,7 @@ impl Rounds {
             }
         };
         let (status, result, detail) = tokio::select! {
-            ended = round => match ended {
+            result = round => match result {
                 Ok(report) => (RoundStatus::Done, Some(report), None),
                 Err(error @ ShopError::StrategyUnavailable { .. }) => {
                     (RoundStatus::Skipped, None, Some(error.to_string()))
@@ -99,45 +116,41 @@ impl Rounds {
         };
         let verdict = result.as_ref().map(|report| report.verdict.name());
         tracing::info!(event.id = %plan.event_id(0), ?status, verdict, detail, "a round ended");
+
         // There is one running round at a time, and it is the newest.
-        let mut kept = self.kept();
-        let Some((round, _)) = kept.front_mut() else { return };
-        round.status = status;
-        round.result = result;
-        round.detail = detail;
-        // Under the same lock, so that no other round comes between the two.
-        if let Some(second) = round.request.second().filter(|_| !self.shutdown.is_cancelled())
-            && let Ok(plan) = second.plan(RunId::fresh())
+        let mut history = self.history.lock();
+        let Some(Round { view, .. }) = history.front_mut() else { return };
+        view.status = status;
+        view.result = result;
+        view.detail = detail;
+
+        // Start the second round under the same lock, so that no other round comes between the two.
+        if let Some(request) = view.request.second_round()
+            && !self.shutdown.is_cancelled()
+            && let Ok(plan) = request.plan(RunId::fresh())
         {
-            let next = self.launch(&mut kept, second, plan);
-            kept[1].0.next = Some(next.id);
+            let second = self.launch(&mut history, request, plan);
+            // The second round is now at the front, followed by the one that just ended.
+            history[1].view.next = Some(second.id);
         }
     }
 
     /// Returns all rounds with their progress, newest first.
     pub(crate) fn list(&self) -> Vec<RoundView> {
-        self.kept().iter().map(with_progress).collect()
+        self.history.lock().iter().map(Round::current_view).collect()
     }
 
     /// Returns the newest round with its progress.
     pub(crate) fn newest(&self) -> Option<RoundView> {
-        self.kept().front().map(with_progress)
+        self.history.lock().front().map(Round::current_view)
     }
 
     /// Forgets the finished rounds. A running one continues, because a client may wait for it, but starts no
     /// second round.
     pub(crate) fn clear(&self) {
-        self.kept().retain_mut(|(round, _)| {
-            round.request.then = None;
-            round.status == RoundStatus::Running
+        self.history.lock().retain_mut(|round| {
+            round.view.request.then = None;
+            round.is_running()
         });
     }
-
-    fn kept(&self) -> MutexGuard<'_, VecDeque<(RoundView, Progress)>> {
-        self.kept.lock()
-    }
-}
-
-fn with_progress((round, progress): &(RoundView, Progress)) -> RoundView {
-    RoundView { progress: progress.now(), ..round.clone() }
 }

@@ -3,7 +3,7 @@
 //! This module is the state that the page shows, without I/O. The presenter's [`Action`]s change how far the
 //! purchases may run. `stage/workers/scenes` sets the services' breakpoints accordingly, and records their
 //! reports here. Nothing is predicted: a lock has expired only when the lock cluster says so, and the result
-//! comes from the audit.
+//! comes from the audit. The page draws each purchase as a [`Column`].
 
 mod column;
 mod setup;
@@ -24,7 +24,7 @@ use utoipa::ToSchema;
 use self::column::{Column, KeepAlive};
 pub(crate) use self::setup::{Challenge, Setup};
 use self::votes::Votes;
-pub(crate) use self::votes::{KeptVotes, Vote};
+pub(crate) use self::votes::{SavedVotes, Vote};
 use super::poll::Poll;
 use crate::domain::audit::{Statement, is_complete};
 
@@ -98,7 +98,7 @@ impl Scene {
             lock: if setup.has_lock() { LockState::Unknown } else { LockState::Unused },
             statements: Some(Vec::new()),
             has_vote,
-            votes: Poll::new(votes::OPTIONS),
+            votes: Poll::new(votes::OPTION_COUNT),
             result: None,
         }
     }
@@ -106,30 +106,39 @@ impl Scene {
     /// Applies an action, or changes nothing and says why.
     pub(crate) fn act(&mut self, action: Action, now: Instant) -> Result<(), Problem> {
         match action {
-            Action::StepFirst | Action::StepSecond => {
-                let column = &mut self.columns[usize::from(action == Action::StepSecond)];
-                if column.is_running() || column.keep_alive == KeepAlive::Stopped {
-                    return Err(refused(
-                        "this purchase is still in its last step, or its lock is about to expire",
-                    ));
-                }
-                // A purchase that has ended ignores its steps, so that the same clicks work under every
-                // protection.
-                if column.answer.is_none() {
-                    column.started += 1;
-                    column.started_at = Some(now);
-                }
-            }
+            Action::StepFirst => self.start_next_step(0, now)?,
+            Action::StepSecond => self.start_next_step(1, now)?,
             Action::ExpireLock if !self.setup.has_lock() => {}
             Action::ExpireLock => {
-                let holder = self.columns.iter_mut().find(|column| column.token().is_some());
-                holder.ok_or_else(|| refused("no purchase holds the lock"))?.keep_alive = KeepAlive::Stopped;
+                let Some(holder) = self.columns.iter_mut().find(|column| column.token().is_some()) else {
+                    return Err(action_refused("no purchase holds the lock"));
+                };
+                holder.keep_alive = KeepAlive::Stopped;
             }
             Action::LoseReply => {
                 for column in &mut self.columns {
-                    column.loses_reply |= column.answer.is_none() && !column.is_charging();
+                    if !column.has_ended() && !column.is_charging() {
+                        column.loses_reply = true;
+                    }
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Allows the purchase in the column `index` to run one step further.
+    fn start_next_step(&mut self, index: usize, now: Instant) -> Result<(), Problem> {
+        let column = &mut self.columns[index];
+        if column.is_running() || column.keep_alive == KeepAlive::Stopped {
+            return Err(action_refused(
+                "this purchase is still in its last step, or its lock is about to expire",
+            ));
+        }
+
+        // A purchase that has ended ignores its steps, so that the same clicks work under every protection.
+        if !column.has_ended() {
+            column.started += 1;
+            column.started_at = Some(now);
         }
         Ok(())
     }
@@ -142,12 +151,13 @@ impl Scene {
     /// Whether a step is about to finish. One that waits for the lock of the other purchase is not.
     pub(crate) fn is_moving(&self) -> bool {
         let is_locked = self.columns.iter().any(|column| column.token().is_some());
-        self.columns.iter().any(|column| column.is_running() && !(is_locked && column.steps.is_empty()))
+        let waits_for_lock = |column: &Column| is_locked && column.steps.is_empty();
+        self.columns.iter().any(|column| column.is_running() && !waits_for_lock(column))
     }
 
     /// Whether there can be a charge or a result.
     pub(crate) fn needs_audit(&self) -> bool {
-        self.columns.iter().any(|column| column.is_charging() || column.answer.is_some())
+        self.columns.iter().any(|column| column.is_charging() || column.has_ended())
     }
 
     /// Records the lock's holder, which was read after the steps. `None` means that the lock cluster did not
@@ -159,8 +169,10 @@ impl Scene {
         };
         let token = holder.map(|holder| holder.fencing_token);
         self.lock = token.map_or(LockState::Free, |token| LockState::Held { token });
+
         for column in &mut self.columns {
-            if column.token().is_some() && column.token() != token {
+            let has_lost_lock = column.token().is_some() && column.token() != token;
+            if has_lost_lock {
                 column.keep_alive = KeepAlive::Expired;
             }
         }
@@ -168,9 +180,10 @@ impl Scene {
 
     /// Records an audit, which was read after the purchases' outcomes.
     pub(crate) fn record_audit(&mut self, report: &AuditReport) {
-        let have_ended = self.columns.iter().all(|column| column.answer.is_some());
+        let have_ended = self.columns.iter().all(Column::has_ended);
         // A lock is released in the background. Wait for that, so that the final view shows it.
-        if have_ended && is_complete(report) && !matches!(self.lock, LockState::Held { .. }) {
+        let is_lock_held = matches!(self.lock, LockState::Held { .. });
+        if have_ended && is_complete(report) && !is_lock_held {
             let &AuditReport { sold, oversold, double_charged, .. } = report;
             self.result = Some(SceneResult { sold, oversold, double_charged });
         }
@@ -178,14 +191,18 @@ impl Scene {
 
     /// Replaces this scene with a newer copy. Keeps the votes, because more may have arrived meanwhile.
     pub(crate) fn update(&mut self, newer: Self) {
-        self.votes = std::mem::replace(self, newer).votes;
-        column::number(&mut self.columns);
+        let older = std::mem::replace(self, newer);
+        self.votes = older.votes;
+        column::number_steps(&mut self.columns);
+
+        // The vote closes as soon as the page shows what the result will be.
         let lost_a_reply = |column: &Column| column.loses_reply && column.is_charging();
         self.votes.is_closed =
             self.columns.iter().all(Column::is_decided) || self.columns.iter().any(lost_a_reply);
     }
 }
 
-pub(crate) fn refused(why: &str) -> Problem {
-    ProblemKind::ActionRefused.problem().detail(why)
+/// Returns the error for a request that the scene cannot carry out.
+pub(crate) fn action_refused(detail: &str) -> Problem {
+    ProblemKind::ActionRefused.problem().detail(detail)
 }

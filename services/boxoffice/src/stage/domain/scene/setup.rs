@@ -1,4 +1,5 @@
-//! What the presenter chooses for a scene, and the two purchases that follow from it.
+//! The presenter's settings for a scene (two purchases that run step by step), and the buyers, seats and
+//! strategies that follow from them.
 
 use serde::{Deserialize, Serialize};
 use ticketing_types::{CallContext, ChargeStrategy, PaymentKey, Strategy};
@@ -48,6 +49,7 @@ impl Challenge {
         }
     }
 
+    /// The buyers of the first and the second purchase.
     pub(crate) fn buyers(self) -> [&'static str; 2] {
         match self {
             Self::SellTwice => ["Ana", "Ben"],
@@ -55,6 +57,7 @@ impl Challenge {
         }
     }
 
+    /// The capacity of the scene's event.
     pub(crate) fn seats(self) -> u32 {
         match self {
             Self::SellTwice => 1,
@@ -65,10 +68,10 @@ impl Challenge {
 }
 
 impl Setup {
-    /// Returns the strategies of both purchases. The other critical section is always correct and takes no
-    /// lock.
+    /// Returns the strategies of both purchases. The protection applies only to the challenge's critical
+    /// section. The other one is always correct and takes no lock.
     pub(crate) fn context(self) -> CallContext {
-        let (seats, money) = match self.protection {
+        let (seat_strategy, charge_strategy) = match self.protection {
             Protection::None => (Strategy::None, ChargeStrategy::None),
             Protection::RaftUnfenced => (Strategy::RaftUnfenced, ChargeStrategy::RaftUnfenced),
             Protection::Raft => (Strategy::Raft, ChargeStrategy::Raft),
@@ -76,21 +79,23 @@ impl Setup {
             Protection::Transaction => (Strategy::Transaction, ChargeStrategy::Unique),
             Protection::Serializable => (Strategy::Serializable, ChargeStrategy::Unique),
         };
-        let (seats, money) = match self.challenge {
-            Challenge::SellTwice => (seats, ChargeStrategy::Unique),
-            Challenge::PayTwice => (Strategy::Atomic, money),
+        let (seat_strategy, charge_strategy) = match self.challenge {
+            Challenge::SellTwice => (seat_strategy, ChargeStrategy::Unique),
+            Challenge::PayTwice => (Strategy::Atomic, charge_strategy),
         };
         CallContext {
-            charge_strategy: Some(money),
+            charge_strategy: Some(charge_strategy),
             payment_key: Some(self.payment_key),
-            ..CallContext::with_strategy(seats)
+            ..CallContext::with_strategy(seat_strategy)
         }
     }
 
+    /// Whether the read and the write share a database transaction.
     pub(crate) fn has_transaction(self) -> bool {
         matches!(self.protection, Protection::Transaction | Protection::Serializable)
     }
 
+    /// Whether the critical section takes a lock from the lock cluster.
     pub(crate) fn has_lock(self) -> bool {
         matches!(self.protection, Protection::RaftUnfenced | Protection::Raft)
     }

@@ -1,4 +1,5 @@
-//! The poll of a scene, as the API shows it: will the challenge succeed?
+//! The audience's vote on a scene (two purchases that run step by step): will the presenter succeed in
+//! selling a seat twice, or in charging twice?
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -14,9 +15,12 @@ use crate::stage::domain::poll::Poll;
 
 /// How long votes are kept. The "Explore" page uses the same id in every talk, so only the elapsed time
 /// distinguishes a reconnect from the next talk.
-const KEPT_FOR: Duration = Duration::from_secs(5 * 60);
-/// No is option 0, and yes is option 1.
-pub(super) const OPTIONS: usize = 2;
+const SAVED_VOTES_TTL: Duration = Duration::from_secs(5 * 60);
+
+// A vote is stored as a poll with these two options.
+const NO: usize = 0;
+const YES: usize = 1;
+pub(super) const OPTION_COUNT: usize = 2;
 
 /// The body of `POST /v1/scene/votes`.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -38,7 +42,9 @@ impl Vote {
                 format!("a voter must be 1 to {VOTER_LEN_MAX} characters"),
             ));
         }
-        poll.answer(self.voter, self.guess.into(), from, "the result is known")
+
+        let option = if self.guess { YES } else { NO };
+        poll.answer(self.voter, option, from, "the result is known")
     }
 }
 
@@ -51,26 +57,31 @@ pub(super) struct Votes {
     is_closed: bool,
 }
 
+/// Serializes a scene's poll as [`Votes`].
 pub(super) fn serialize<S: Serializer>(poll: &Poll, serializer: S) -> Result<S::Ok, S::Error> {
     let tally = poll.tally();
-    Votes { yes: tally[1], no: tally[0], is_closed: poll.is_closed }.serialize(serializer)
+    Votes { yes: tally[YES], no: tally[NO], is_closed: poll.is_closed }.serialize(serializer)
 }
 
 /// The votes of a scene that ended because its page disconnected, kept in case the page reconnects.
-pub(crate) struct KeptVotes {
+pub(crate) struct SavedVotes {
     pub(crate) votes: Poll,
     pub(crate) setup: Setup,
     pub(crate) owner: Owner,
     pub(crate) ended_at: Instant,
 }
 
-impl KeptVotes {
+impl SavedVotes {
     /// Returns the votes with which the next scene begins: none, unless the same page repeats the same scene.
-    pub(crate) fn for_next(mut self, setup: Setup, owner: &Owner, now: Instant) -> Poll {
-        let is_repeated =
-            setup == self.setup && owner.is_same_page(&self.owner) && now <= self.ended_at + KEPT_FOR;
+    pub(crate) fn restore(mut self, setup: Setup, owner: &Owner, now: Instant) -> Poll {
+        let is_repeated = setup == self.setup && owner.is_same_page(&self.owner);
+        let has_expired = now > self.ended_at + SAVED_VOTES_TTL;
+        if !is_repeated || has_expired {
+            return Poll::new(OPTION_COUNT);
+        }
+
         self.votes.is_closed = false;
-        if is_repeated { self.votes } else { Poll::new(OPTIONS) }
+        self.votes
     }
 }
 
@@ -89,15 +100,25 @@ mod tests {
                 json!({ "challenge": "sell-twice", "protection": protection, "payment_key": "stable" });
             from_value(setup).unwrap()
         };
-        for (page, protection, periods, yes) in
-            [("a", "none", 1, 1), ("b", "none", 1, 0), ("a", "raft", 1, 0), ("a", "none", 2, 0)]
-        {
-            let (mut votes, ended_at) = (Poll::new(OPTIONS), Instant::now());
+        // (the next scene's page, its protection, elapsed TTLs, expected yes votes)
+        let cases = [
+            ("a", "none", 1, 1), // the same scene, just in time
+            ("b", "none", 1, 0), // another page
+            ("a", "raft", 1, 0), // another setup
+            ("a", "none", 2, 0), // too late
+        ];
+        for (page, protection, elapsed_ttls, expected_yes) in cases {
+            let mut votes = Poll::new(OPTION_COUNT);
+            let ended_at = Instant::now();
             Vote { voter: "a".into(), guess: true }.add_to(&mut votes, ([10, 0, 0, 1], 1).into()).unwrap();
             votes.is_closed = true;
-            let kept = KeptVotes { votes, setup: setup("none"), owner: owner("a"), ended_at };
-            let next = kept.for_next(setup(protection), &owner(page), ended_at + periods * KEPT_FOR);
-            assert_eq!((next.tally()[1], next.is_closed), (yes, false), "{page} {protection} {periods}");
+            let saved = SavedVotes { votes, setup: setup("none"), owner: owner("a"), ended_at };
+
+            let now = ended_at + elapsed_ttls * SAVED_VOTES_TTL;
+            let restored = saved.restore(setup(protection), &owner(page), now);
+
+            assert_eq!(restored.tally()[YES], expected_yes, "{page} {protection} {elapsed_ttls}");
+            assert!(!restored.is_closed, "{page} {protection} {elapsed_ttls}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Runs the scene: one at a time, for all pages. `stage/domain/scene` has its rules.
+//! Runs the scene: two real purchases that the presenter steps through with breakpoints. There is one scene
+//! at a time, shared by all pages (browser tabs). `stage/domain/scene` has its rules.
 //!
 //! The worker polls the scene twice per second, which also renews its breakpoints. It ends a scene that has
 //! timed out or whose page is closed. The purchases then run to completion like any others.
@@ -22,17 +23,18 @@ use utoipa::ToSchema;
 
 use self::purchases::Purchases;
 use crate::stage::domain::pages::{Owner, Pages};
-use crate::stage::domain::scene::{Action, Challenge, KeptVotes, Scene, Setup, Vote, refused};
+use crate::stage::domain::scene::{Action, Challenge, SavedVotes, Scene, Setup, Vote, action_refused};
 use crate::state::AppState;
 
-const POLL_EVERY: Duration = Duration::from_millis(500);
-/// How long an action waits for its step to finish, and the polling interval.
-const STEP_WITHIN: Duration = Duration::from_secs(1);
-const STEP_POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long an action waits for its step to finish.
+const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a waiting action checks its step.
+const STEP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The `Retry-After` time for buyers of the scene's event.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A scene ends after this time without an action.
-const IDLE_MAX: Duration = Duration::from_secs(5 * 60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// A snapshot of the scene.
 #[derive(Debug, Clone, Default, Serialize, ToSchema)]
@@ -46,25 +48,28 @@ pub(crate) struct SceneView {
 /// The scene of this front door.
 #[derive(Default)]
 pub(crate) struct Scenes {
+    /// The published copy of the scene, which the pages show and which collects the votes.
     view: watch::Sender<SceneView>,
     /// Locked during calls to the services, so that stale breakpoint settings cannot overwrite newer ones.
-    running: Mutex<Option<Running>>,
-    kept: parking_lot::Mutex<Option<KeptVotes>>,
+    running: Mutex<Option<RunningScene>>,
+    /// The votes of a scene whose page disconnected, in case that page starts it again.
+    saved_votes: parking_lot::Mutex<Option<SavedVotes>>,
 }
 
 /// A scene that has no result yet.
-struct Running {
+struct RunningScene {
     scene: Scene,
     purchases: Purchases,
+    /// The page that started the scene, if any.
     owner: Option<Owner>,
     started_at: Instant,
-    acted_at: Instant,
+    last_action_at: Instant,
 }
 
 impl Scenes {
     /// Polls the scene until the front door stops.
     pub(crate) async fn run(&self, state: &AppState, pages: &Pages) {
-        repeat(POLL_EVERY, state.shutdown.clone(), move || self.poll(state, pages)).await;
+        repeat(POLL_INTERVAL, state.shutdown.clone(), move || self.poll(state, pages)).await;
         self.end(state).await;
     }
 
@@ -80,6 +85,7 @@ impl Scenes {
         if cart.lines().iter().all(|line| line.event_id != *event_id) {
             return Ok(());
         }
+
         let detail = format!("the presenter is selling {event_id} step by step; nothing was done");
         Err(ProblemKind::EventOnStage
             .problem()
@@ -99,31 +105,29 @@ impl Scenes {
         if setup.has_transaction() {
             check_transaction(state, setup.challenge).await?;
         }
+
         let event_id = EventId::parse(format!("scene-{:016x}", rand::random::<u64>())).expect("a valid id");
         let mut scene = Scene::new(event_id, setup, has_vote, Utc::now());
-        let mut purchases = Purchases::of(&scene);
+        let mut purchases = Purchases::new(&scene);
         // Set the breakpoints first, so that no event is created if fault injection is disabled.
         purchases.advance(state, &mut scene).await?;
-        let price = json!({ "amount_minor": 4900, "currency": "EUR" });
-        let event = json!({
-            "id": scene.event_id,
-            "name": "Step by step",
-            "capacity": setup.challenge.seats(),
-            "price": price
-        });
-        state.inventory().peer.post("/v1/events").json(&event).send::<IgnoredAny>().await?;
+        create_event(state, &scene).await?;
         purchases.observe(state, &mut scene).await;
 
         let mut running = self.running.lock().await;
         let now = Instant::now();
-        if let (Some(kept), Some(owner), true) = (self.kept.lock().take(), &owner, has_vote) {
-            scene.votes = kept.for_next(setup, owner, now);
-        }
-        self.change(|shown| *shown = Some(scene.clone()));
-        if let Some(before) =
-            running.replace(Running { scene, purchases, owner, started_at: now, acted_at: now })
+        if let Some(saved) = self.saved_votes.lock().take()
+            && let Some(owner) = &owner
+            && has_vote
         {
-            before.purchases.release(state).await;
+            scene.votes = saved.restore(setup, owner, now);
+        }
+        self.modify_view(|published| *published = Some(scene.clone()));
+
+        let previous =
+            running.replace(RunningScene { scene, purchases, owner, started_at: now, last_action_at: now });
+        if let Some(previous) = previous {
+            previous.purchases.release(state).await;
         }
         Ok(())
     }
@@ -131,79 +135,96 @@ impl Scenes {
     /// Applies an action, and waits briefly for its effect.
     pub(crate) async fn act(&self, state: &AppState, action: Action) -> Result<(), Problem> {
         let mut running = self.running.lock().await;
-        let Some(Running { scene, purchases, acted_at, .. }) = &mut *running else {
-            return if self.view.borrow().scene.is_some() { Ok(()) } else { Err(no_scene()) };
+        let Some(RunningScene { scene, purchases, last_action_at, .. }) = &mut *running else {
+            // A finished scene ignores further actions.
+            let has_finished_scene = self.view.borrow().scene.is_some();
+            return if has_finished_scene { Ok(()) } else { Err(no_scene()) };
         };
         scene.act(action, Instant::now())?;
-        *acted_at = Instant::now();
+        *last_action_at = Instant::now();
+
         // The action is already accepted. If an instance rejects the breakpoints now, the worker resends
         // them.
         while purchases.advance(state, scene).await.is_ok()
             && scene.is_moving()
-            && acted_at.elapsed() < STEP_WITHIN
+            && last_action_at.elapsed() < STEP_TIMEOUT
         {
-            tokio::time::sleep(STEP_POLL).await;
+            tokio::time::sleep(STEP_POLL_INTERVAL).await;
         }
         purchases.observe(state, scene).await;
-        self.show(scene);
+        self.publish(scene);
         Ok(())
     }
 
+    /// Counts a vote sent from the address `from`.
     pub(crate) fn vote(&self, vote: Vote, from: SocketAddr) -> Result<(), Problem> {
-        let mut counted = Err(no_scene());
-        self.change(|shown| {
-            if let Some(scene) = shown {
-                counted = vote.add_to(&mut scene.votes, from);
+        let mut result = Err(no_scene());
+        self.modify_view(|published| {
+            if let Some(scene) = published {
+                result = vote.add_to(&mut scene.votes, from);
             }
         });
-        counted
+        result
     }
 
     /// Removes the scene from the pages, and releases its purchases.
     pub(crate) async fn end(&self, state: &AppState) {
         self.remove(state, &mut *self.running.lock().await).await;
-        *self.kept.lock() = None;
+        *self.saved_votes.lock() = None;
     }
 
-    async fn remove(&self, state: &AppState, running: &mut Option<Running>) {
-        self.change(|shown| *shown = None);
+    /// Like [`Self::end`], but keeps the saved votes. The caller has locked `running`.
+    async fn remove(&self, state: &AppState, running: &mut Option<RunningScene>) {
+        self.modify_view(|published| *published = None);
         if let Some(running) = running.take() {
             running.purchases.release(state).await;
         }
     }
 
+    /// Ends an abandoned scene, or else renews its breakpoints and publishes its progress.
     async fn poll(&self, state: &AppState, pages: &Pages) -> Result<(), Infallible> {
         let mut running = self.running.lock().await;
         // A scene with a result stays on the pages, and needs no more work.
         running.take_if(|running| running.scene.result.is_some());
-        let Some(Running { scene, purchases, owner, started_at, acted_at }) = &mut *running else {
+        let Some(RunningScene { scene, purchases, owner, started_at, last_action_at }) = &mut *running else {
             return Ok(());
         };
+
         let has_left = owner.as_mut().is_some_and(|owner| pages.has_left(owner, Instant::now()));
-        if has_left || acted_at.elapsed() > IDLE_MAX || started_at.elapsed() > TIME_MAX {
-            if has_left && let Some((owner, Scene { votes, setup, .. })) = owner.take().zip(self.view().scene)
+        let has_timed_out = last_action_at.elapsed() > IDLE_TIMEOUT || started_at.elapsed() > TIME_MAX;
+        if has_left || has_timed_out {
+            if has_left
+                && let Some(owner) = owner.take()
+                && let Some(Scene { votes, setup, .. }) = self.view().scene
             {
-                *self.kept.lock() = Some(KeptVotes { votes, setup, owner, ended_at: Instant::now() });
+                *self.saved_votes.lock() = Some(SavedVotes { votes, setup, owner, ended_at: Instant::now() });
             }
             self.remove(state, &mut running).await;
             return Ok(());
         }
+
         if let Err(error) = purchases.advance(state, scene).await {
             tracing::warn!(%error, "an instance refused the orders of the scene");
         }
         purchases.observe(state, scene).await;
-        self.show(scene);
+        self.publish(scene);
         Ok(())
     }
 
-    fn show(&self, scene: &Scene) {
-        self.change(|shown| shown.iter_mut().for_each(|shown| shown.update(scene.clone())));
+    /// Copies the running scene's progress to the published scene.
+    fn publish(&self, scene: &Scene) {
+        self.modify_view(|published| {
+            if let Some(published) = published {
+                published.update(scene.clone());
+            }
+        });
     }
 
-    fn change(&self, change: impl FnOnce(&mut Option<Scene>)) {
+    /// Modifies the published scene, and increases the revision if that changed anything.
+    fn modify_view(&self, modify: impl FnOnce(&mut Option<Scene>)) {
         self.view.send_modify(|view| {
             let before = view.scene.clone();
-            change(&mut view.scene);
+            modify(&mut view.scene);
             if view.scene != before {
                 // Use the clock, so that the revision also increases across restarts.
                 view.revision = Utc::now().timestamp_millis().max(view.revision + 1);
@@ -212,18 +233,30 @@ impl Scenes {
     }
 }
 
+/// Creates the event that the scene's purchases buy.
+async fn create_event(state: &AppState, scene: &Scene) -> Result<(), Problem> {
+    let event = json!({
+        "id": scene.event_id,
+        "name": "Step by step",
+        "capacity": scene.setup.challenge.seats(),
+        "price": { "amount_minor": 4900, "currency": "EUR" }
+    });
+    state.inventory().peer.post("/v1/events").json(&event).send::<IgnoredAny>().await?;
+    Ok(())
+}
+
 /// Rejects a transaction scene that the shop cannot run. Its first step would never finish.
 async fn check_transaction(state: &AppState, challenge: Challenge) -> Result<(), Problem> {
     if challenge != Challenge::SellTwice {
-        return Err(refused("only inventory has this protection; choose the challenge sell-twice"));
+        return Err(action_refused("only inventory has this protection; choose the challenge sell-twice"));
     }
     let offered = state.inventory().peer.get("/v1/strategies").send::<StrategyList>().await?.body;
     if !offered.strategies.contains(&Strategy::Transaction) {
-        return Err(refused("this protection needs PostgreSQL; start the shop with --database-url"));
+        return Err(action_refused("this protection needs PostgreSQL; start the shop with --database-url"));
     }
     Ok(())
 }
 
 fn no_scene() -> Problem {
-    refused("no scene is running")
+    action_refused("no scene is running")
 }
