@@ -1,4 +1,5 @@
-//! Polls over HTTP: those of the presenter, and those of a lab.
+//! Tests the polls that a talk's audience answers on its phones. The question comes from the presenter, or
+//! from a lab (a workshop experiment).
 
 use boxoffice::Config;
 use reqwest::RequestBuilder;
@@ -8,50 +9,63 @@ use testkit::DEADLINE;
 
 use crate::stub::{FrontDoor, config};
 
-async fn send(request: RequestBuilder) -> (u16, Value) {
-    let response = request.send().await.expect("an answer");
-    (response.status().as_u16(), response.json().await.unwrap_or_default())
+struct JsonResponse {
+    status: u16,
+    /// `Null` if the body is not JSON.
+    body: Value,
 }
 
-fn with(mut body: Value, fields: Value) -> Value {
+async fn send(request: RequestBuilder) -> JsonResponse {
+    let response = request.send().await.expect("a response");
+    JsonResponse { status: response.status().as_u16(), body: response.json().await.unwrap_or_default() }
+}
+
+/// Adds `fields` to the JSON object `body`, replacing those that it already has.
+fn merge(mut body: Value, fields: Value) -> Value {
     body.as_object_mut().expect("an object").extend(fields.as_object().expect("an object").clone());
     body
 }
 
 fn question(fields: Value) -> Value {
-    with(json!({"id": "sold", "question": "How many?", "options": ["9", "10", "11"]}), fields)
+    merge(json!({"id": "sold", "question": "How many?", "options": ["9", "10", "11"]}), fields)
 }
 
-async fn ask(door: &FrontDoor, fields: Value) -> (u16, Value) {
+/// Asks the default question, with `fields` overridden.
+async fn ask(door: &FrontDoor, fields: Value) -> JsonResponse {
     send(door.http.put(door.url("/v1/poll")).json(&question(fields))).await
 }
 
+/// Sends a phone's answer, and returns the HTTP status.
 async fn answer(door: &FrontDoor, poll: &str, phone: &str, option: usize) -> u16 {
     let body = json!({"poll": poll, "phone": phone, "option": option});
-    send(door.http.post(door.url("/v1/poll/answers")).json(&body)).await.0
+    send(door.http.post(door.url("/v1/poll/answers")).json(&body)).await.status
 }
 
-async fn poll(door: &FrontDoor) -> Value {
-    door.json("/v1/audience").await["poll"].take()
+async fn current_poll(door: &FrontDoor) -> Value {
+    door.get_json("/v1/audience").await["poll"].take()
 }
 
 /// Shows a lab, and returns its poll.
 async fn show_lab(door: &FrontDoor, fields: Value) -> Value {
-    let lab = with(json!({"title": "Lab 1", "question": "How many?", "guesses": ["10", "11"]}), fields);
-    assert_eq!(send(door.http.put(door.url("/v1/lab")).json(&lab)).await.0, 204);
-    poll(door).await
+    let lab = merge(json!({"title": "Lab 1", "question": "How many?", "guesses": ["10", "11"]}), fields);
+    assert_eq!(send(door.http.put(door.url("/v1/lab")).json(&lab)).await.status, 204);
+    current_poll(door).await
 }
 
 #[tokio::test]
 async fn the_tally_is_hidden_until_the_right_option_is_known() {
-    let door = FrontDoor::open(config()).await;
-    let asked = ask(&door, json!({"why": "A race."})).await.1["poll"].take();
-    assert_eq!(json!([asked["is_closed"], asked["tally"], asked["why"]]), json!([false, null, null]));
+    let door = FrontDoor::start(config()).await;
+    let new_poll = ask(&door, json!({"why": "A race."})).await.body["poll"].take();
+    assert_eq!(new_poll["is_closed"], false);
+    assert_eq!(new_poll["tally"], Value::Null);
+    assert_eq!(new_poll["why"], Value::Null);
+
+    // Two phones answer, and the first changes its mind. Only their number is published.
     for (phone, option) in [("phone-a", 0), ("phone-b", 2), ("phone-a", 1)] {
         door.get(&format!("/v1/audience?phone={phone}")).await;
         assert_eq!(answer(&door, "sold", phone, option).await, 200);
     }
-    let open = with(asked, json!({"answered": 2}));
+    let open_poll = merge(new_poll, json!({"answered": 2}));
     // If the machine stalls, a stream can end before its first message.
     let message: Value = testkit::eventually(DEADLINE, "a message about the audience", async || {
         let stream = door.get("/v1/stream?end_after=500ms").await.text().await.expect("text");
@@ -59,37 +73,49 @@ async fn the_tally_is_hidden_until_the_right_option_is_known() {
         Some(serde_json::from_str(message).expect("JSON"))
     })
     .await;
-    assert_eq!(message, json!({"phones": 2, "poll": open}));
+    assert_eq!(message, json!({"phones": 2, "poll": open_poll}));
 
-    let closed = with(open, json!({"is_closed": true}));
-    assert_eq!(ask(&door, json!({"is_closed": true})).await.1["poll"], closed);
+    // Closing the poll rejects further answers, but does not reveal the tally.
+    let closed_poll = merge(open_poll, json!({"is_closed": true}));
+    assert_eq!(ask(&door, json!({"is_closed": true})).await.body["poll"], closed_poll);
     assert_eq!(answer(&door, "sold", "late", 2).await, 409);
+
+    // Naming the right option reveals it.
     ask(&door, json!({"right": 2, "why": "A race."})).await;
     assert_eq!(answer(&door, "sold", "late", 2).await, 409);
-    assert_eq!(poll(&door).await, with(closed, json!({"right": 2, "why": "A race.", "tally": [0, 1, 1]})));
+    assert_eq!(
+        current_poll(&door).await,
+        merge(closed_poll, json!({"right": 2, "why": "A race.", "tally": [0, 1, 1]}))
+    );
 }
 
 #[tokio::test]
 async fn answers_count_only_for_their_own_poll() {
-    let door = FrontDoor::open(config()).await;
+    let door = FrontDoor::start(config()).await;
     assert_eq!(answer(&door, "sold", "a", 2).await, 409);
-    for other in [json!({"options": ["yes", "no"]}), json!({"id": "next"})] {
+
+    // A different number of options, or a different id, starts a new poll.
+    for other_question in [json!({"options": ["yes", "no"]}), json!({"id": "next"})] {
         ask(&door, json!({})).await;
         assert_eq!(answer(&door, "sold", "a", 2).await, 200);
-        assert_eq!(ask(&door, other).await.1["poll"]["answered"], 0);
+        assert_eq!(ask(&door, other_question).await.body["poll"]["answered"], 0);
     }
     assert_eq!(answer(&door, "sold", "a", 2).await, 409);
+
+    // Clearing the stage ends the poll, but the phones stay.
     door.get("/v1/audience?phone=a").await;
     send(door.http.delete(door.url("/v1/stage"))).await;
-    assert_eq!(door.json("/v1/audience").await, json!({"phones": 1, "poll": null}));
+    assert_eq!(door.get_json("/v1/audience").await, json!({"phones": 1, "poll": null}));
 }
 
 #[tokio::test]
 async fn a_request_beyond_a_limit_changes_nothing() {
-    let door = FrontDoor::open(config()).await;
-    let (status, before) = ask(&door, json!({"question": "é".repeat(500)})).await;
-    assert_eq!(status, 200);
-    for (pointer, fields) in [
+    let door = FrontDoor::start(config()).await;
+    let before = ask(&door, json!({"question": "é".repeat(500)})).await;
+    assert_eq!(before.status, 200);
+
+    // (JSON pointer of the invalid field, the question's fields)
+    let cases = [
         ("/id", json!({"id": ""})),
         ("/question", json!({"question": "x".repeat(501)})),
         ("/options", json!({"options": ["one"]})),
@@ -97,26 +123,34 @@ async fn a_request_beyond_a_limit_changes_nothing() {
         ("/options/1", json!({"options": ["x", "x".repeat(201)]})),
         ("/right", json!({"right": 3})),
         ("/why", json!({"why": "x".repeat(1001)})),
-    ] {
-        let (status, problem) = ask(&door, fields).await;
-        assert_eq!((status, &problem["errors"][0]["pointer"]), (400, &json!(pointer)));
+    ];
+    for (pointer, fields) in cases {
+        let response = ask(&door, fields).await;
+        assert_eq!(response.status, 400);
+        assert_eq!(response.body["errors"][0]["pointer"], pointer);
     }
+
+    // Invalid answers: an option out of range, and phone ids that are empty or too long.
     assert_eq!(answer(&door, "sold", "a", 3).await, 400);
     for phone in [String::new(), "x".repeat(65)] {
         assert_eq!(answer(&door, "sold", &phone, 0).await, 400);
         assert_eq!(door.get(&format!("/v1/audience?phone={phone}")).await.status(), 400);
     }
-    assert_eq!(door.json("/v1/audience").await, before);
+    assert_eq!(door.get_json("/v1/audience").await, before.body);
 }
 
 #[tokio::test]
 async fn a_phone_can_answer_but_only_the_presenter_can_ask() {
     let presenter = PresenterArgs { presenter_token: Secret::new("token") };
-    let door = FrontDoor::open(Config { presenter, ..config() }).await;
-    for (token, check, asking) in [("guess", 401, 401), ("token", 204, 200)] {
-        assert_eq!(send(door.http.get(door.url("/v1/presenter")).bearer_auth(token)).await.0, check);
+    let door = FrontDoor::start(Config { presenter, ..config() }).await;
+
+    for (token, check_status, ask_status) in [("guess", 401, 401), ("token", 204, 200)] {
+        assert_eq!(
+            send(door.http.get(door.url("/v1/presenter")).bearer_auth(token)).await.status,
+            check_status
+        );
         let request = door.http.put(door.url("/v1/poll")).json(&question(json!({})));
-        assert_eq!(send(request.bearer_auth(token)).await.0, asking);
+        assert_eq!(send(request.bearer_auth(token)).await.status, ask_status);
     }
     assert_eq!(answer(&door, "sold", "a", 0).await, 200);
 }
@@ -124,37 +158,45 @@ async fn a_phone_can_answer_but_only_the_presenter_can_ask() {
 #[thorough::only]
 #[tokio::test]
 async fn the_poll_of_a_closed_page_ends_also_while_no_other_page_is_open() {
-    let door = FrontDoor::open(config()).await;
+    let door = FrontDoor::start(config()).await;
+    // This page never opens an event stream, so the front door considers it closed.
     let request = door.http.put(door.url("/v1/poll?page=closed")).json(&question(json!({})));
-    assert_eq!(send(request).await.0, 200);
-    let has_ended = async || poll(&door).await.is_null().then_some(());
+    assert_eq!(send(request).await.status, 200);
+
+    let has_ended = async || current_poll(&door).await.is_null().then_some(());
     testkit::eventually(DEADLINE, "the poll has ended", has_ended).await;
 }
 
 #[tokio::test]
 async fn each_run_of_a_lab_is_one_poll_whose_result_comes_from_the_run() {
-    let door = FrontDoor::open(config()).await;
+    let door = FrontDoor::start(config()).await;
     for (right, tally) in [(json!(1), json!([0, 1])), (Value::Null, Value::Null)] {
-        let open = show_lab(&door, json!({})).await;
-        let id = open["id"].as_str().expect("an id");
-        assert!(id.starts_with("lab-"), "{open}");
-        assert_eq!(open["answered"], 0, "{open}");
+        let open_poll = show_lab(&door, json!({})).await;
+        let id = open_poll["id"].as_str().expect("an id");
+        assert!(id.starts_with("lab-"), "{open_poll}");
+        assert_eq!(open_poll["answered"], 0, "{open_poll}");
         assert_eq!(answer(&door, id, "a", 1).await, 200);
+
+        // Starting the experiment closes the poll.
         show_lab(&door, json!({"is_running": true})).await;
         assert_eq!(answer(&door, id, "late", 1).await, 409);
+
         let result = json!({"right": right, "why": "A race."});
-        let expected = with(open, json!({"answered": 1, "is_closed": true, "tally": tally}));
-        assert_eq!(show_lab(&door, result.clone()).await, with(expected, result));
+        let expected = merge(open_poll, json!({"answered": 1, "is_closed": true, "tally": tally}));
+        assert_eq!(show_lab(&door, result.clone()).await, merge(expected, result));
     }
+
+    // A lab without guesses has no poll.
     assert!(show_lab(&door, json!({"guesses": []})).await.is_null());
 }
 
 #[tokio::test]
 async fn a_round_closes_the_poll_of_a_lab_and_keeps_it_for_the_result() {
-    let door = FrontDoor::open(config()).await;
-    let open = show_lab(&door, json!({})).await;
+    let door = FrontDoor::start(config()).await;
+    let open_poll = show_lab(&door, json!({})).await;
+
     let round = json!({"strategy": "none", "capacity": 1, "buyers": 2});
-    assert_eq!(send(door.http.post(door.url("/v1/rounds")).json(&round)).await.0, 202);
-    assert_eq!(poll(&door).await["is_closed"], true);
-    assert_eq!(show_lab(&door, json!({"right": 0})).await["id"], open["id"]);
+    assert_eq!(send(door.http.post(door.url("/v1/rounds")).json(&round)).await.status, 202);
+    assert_eq!(current_poll(&door).await["is_closed"], true);
+    assert_eq!(show_lab(&door, json!({"right": 0})).await["id"], open_poll["id"]);
 }

@@ -1,4 +1,4 @@
-//! Serving the web page and the API documentation.
+//! Tests how the front door serves the web page, its assets and the API documentation.
 
 use std::collections::BTreeSet;
 
@@ -12,10 +12,12 @@ use crate::stub::{FrontDoor, Stub, config};
 #[tokio::test]
 async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
     let presenter = PresenterArgs { presenter_token: Secret::new("no page needs this") };
-    let door = FrontDoor::open(Config { presenter, ..config() }).await;
-    let mut todo = ["/", "/notes", "/explore", "/workbench", "/buy"].map(str::to_owned).to_vec();
+    let door = FrontDoor::start(Config { presenter, ..config() }).await;
+
+    // Crawl the site from its entry points.
+    let mut to_visit = ["/", "/notes", "/explore", "/workbench", "/buy"].map(str::to_owned).to_vec();
     let mut seen = BTreeSet::new();
-    while let Some(path) = todo.pop() {
+    while let Some(path) = to_visit.pop() {
         if !seen.insert(path.clone()) {
             continue;
         }
@@ -25,27 +27,21 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
         assert!(policy.starts_with("default-src 'none'; script-src 'self'"), "{policy}");
         assert!(!policy.contains("unsafe"), "{policy}");
         assert_eq!(response.headers()["x-content-type-options"], "nosniff");
+
         let url = response.url().clone();
         let text = response.text().await.expect("text");
-        // What the HTML links to, and what the modules import.
-        todo.extend(
-            quoted_after(&text, "src=")
-                .chain(quoted_after(&text, "href="))
-                .filter(|p| p.starts_with("/assets")),
-        );
-        let modules = quoted_after(&text, "from ").filter(|module| module.starts_with('.'));
-        let modules = modules.map(|module| url.join(&module).expect("a path").path().to_owned());
-        todo.extend(modules);
+        to_visit.extend(referenced_paths(&url, &text));
     }
     assert!(seen.len() >= 10, "{seen:?}");
-    let code = door.get("/qr.svg").await.text().await.expect("text");
-    assert!(code.contains("<svg"), "{code}");
+
+    let qr_code = door.get("/qr.svg").await.text().await.expect("text");
+    assert!(qr_code.contains("<svg"), "{qr_code}");
 }
 
 #[tokio::test]
 async fn a_guest_who_types_the_address_by_hand_reaches_the_page_for_phones() {
     let presenter = PresenterArgs { presenter_token: Secret::new("no guest knows this") };
-    let door = FrontDoor::open(Config { presenter, ..config() }).await;
+    let door = FrontDoor::start(Config { presenter, ..config() }).await;
     for path in ["/buy/", "/Buy", "/BUY/", "/buy.", "/Buy%20"] {
         for query in ["", "?lang=es"] {
             let response = door.get(&format!("{path}{query}")).await;
@@ -63,17 +59,22 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
     std::fs::create_dir_all(folder.join("explore")).expect("a folder");
     let write = |name: &str, text: &str| std::fs::write(folder.join(name), text).expect("a file");
     let settings = Config { page: PageArgs { page_dir: Some(folder.clone()) }, ..config() };
-    let refusal = boxoffice::start(settings.clone(), Default::default()).await.expect_err("no page");
-    assert!(refusal.to_string().contains("has no explore/explore.html"), "{refusal}");
 
-    let pages_of_0_4 = [("stage.html", "/explore"), ("workbench.html", "/workbench")];
-    for (name, path) in pages_of_0_4 {
+    // The front door does not start with a folder that has no page.
+    let error = boxoffice::start(settings.clone(), Default::default()).await.expect_err("no page");
+    assert!(error.to_string().contains("has no explore/explore.html"), "{error}");
+
+    // The file names of version 0.4 still work.
+    let legacy_pages = [("stage.html", "/explore"), ("workbench.html", "/workbench")];
+    for (name, path) in legacy_pages {
         write(name, name);
-        assert_eq!(FrontDoor::open(settings.clone()).await.get(path).await.text().await.expect("text"), name);
+        let door = FrontDoor::start(settings.clone()).await;
+        assert_eq!(door.get(path).await.text().await.expect("text"), name);
     }
 
+    // Edits and new files are served without a restart.
     write("explore/explore.html", "before the edit");
-    let door = FrontDoor::open(settings).await;
+    let door = FrontDoor::start(settings).await;
     for (name, path, media_type) in [
         ("explore/explore.html", "/explore", "text/html; charset=utf-8"),
         ("explore/new.js", "/assets/explore/new.js", "text/javascript; charset=utf-8"),
@@ -85,11 +86,12 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
         assert_eq!(response.text().await.expect("text"), "edited");
     }
 
+    // Only visible files inside the folder are served, with no fallback to the built-in page.
     write("../outside.js", "private");
     write(".hidden.js", "private");
     let outside = parent.path().join("outside.js");
     std::os::unix::fs::symlink(&outside, folder.join("link.js")).expect("a link");
-    for name in [
+    let unserved_names = [
         "..%2Foutside.js",
         outside.to_str().expect("text"),
         "link.js",
@@ -97,7 +99,8 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
         "explore",
         "api.js",
         "%00",
-    ] {
+    ];
+    for name in unserved_names {
         assert_eq!(door.get(&format!("/assets/{name}")).await.status(), 404, "{name}");
     }
 }
@@ -105,50 +108,67 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
 #[tokio::test]
 async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
     // No inventory runs behind this front door.
-    let door = FrontDoor::open(config()).await;
+    let door = FrontDoor::start(config()).await;
     let script = door.get("/assets/strategy-list.js").await.text().await.expect("text");
     let list = script.strip_prefix("export const STRATEGIES = ").and_then(|rest| rest.strip_suffix(";\n"));
     let list: Vec<Value> = serde_json::from_str(list.expect("one constant")).expect("JSON");
 
     assert_eq!(list.len(), Strategy::ALL.len());
-    let place =
+    let position_of =
         |strategy: Strategy| list.iter().position(|entry| entry["name"] == strategy.name()).expect("listed");
     for &strategy in Strategy::ALL {
-        assert_eq!(list[place(strategy)]["isSafe"], strategy.never_oversells(), "{strategy}");
+        assert_eq!(list[position_of(strategy)]["isSafe"], strategy.never_oversells(), "{strategy}");
     }
     assert_eq!(list[0], json!({ "name": "none", "label": "none: no protection", "isSafe": false }));
-    let menu = "none process raft raft-unfenced atomic optimistic row advisory redis etcd consul raft-early \
-        raft-global";
-    assert!(menu.split(' ').map(|name| place(name.parse().expect("a strategy"))).is_sorted(), "{script}");
+
+    let menu_order = "none process raft raft-unfenced atomic optimistic row advisory redis etcd consul \
+        raft-early raft-global";
+    let positions = menu_order.split(' ').map(|name| position_of(name.parse().expect("a strategy")));
+    assert!(positions.is_sorted(), "{script}");
 }
 
 #[tokio::test]
 async fn behind_a_proxy_the_qr_code_has_the_address_that_the_browser_shows() {
-    let door = FrontDoor::open(config()).await;
-    let code = door.get("/qr.svg?origin=https%3A%2F%2Fshop.example").await.text().await.expect("text");
+    let door = FrontDoor::start(config()).await;
+    let qr_code = door.get("/qr.svg?origin=https%3A%2F%2Fshop.example").await.text().await.expect("text");
     let expected = qrcode::QrCode::new("https://shop.example/buy").expect("short");
-    assert_eq!(code, expected.render::<qrcode::render::svg::Color>().build());
-}
-
-fn quoted_after<'t>(text: &'t str, mark: &'static str) -> impl Iterator<Item = String> + 't {
-    let rests = text.split(mark).skip(1);
-    rests.filter_map(|rest| Some(rest.strip_prefix('"')?.split('"').next()?.to_owned()))
+    assert_eq!(qr_code, expected.render::<qrcode::render::svg::Color>().build());
 }
 
 #[tokio::test]
 async fn the_api_of_every_service_can_be_read_here() {
     let inventory = Stub::echo("inventory");
-    let door = FrontDoor::open(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
-    assert_eq!(door.json("/openapi/inventory.json").await["uri"], "/openapi.json");
+    let door = FrontDoor::start(Config { inventory_urls: vec![inventory.url()], ..config() }).await;
+    assert_eq!(door.get_json("/openapi/inventory.json").await["uri"], "/openapi.json");
     assert_eq!(door.get("/openapi/kitchen.json").await.status(), 404);
-    let own = door.json("/openapi.json").await;
+
+    let front_door_api = door.get_json("/openapi.json").await;
     for path in ["/v1/topology", "/v1/audit/{event_id}", "/v1/rounds", "/v1/stream"] {
-        assert!(own["paths"].get(path).is_some(), "{path} is not described");
+        assert!(front_door_api["paths"].get(path).is_some(), "{path} is not described");
     }
+
     let docs = door.get("/docs/").await;
     assert_eq!(docs.status(), 200);
     let initializer = door.get("/docs/services/swagger-initializer.js").await.text().await.expect("text");
     assert!(initializer.contains("/openapi/checkout.json"), "{initializer}");
     assert!(initializer.contains(r#""supportedSubmitMethods": []"#), "{initializer}");
     assert!(!initializer.contains("https://"), "{initializer}");
+}
+
+/// Returns the paths of the assets that the file at `url` links to, and of the modules that it imports.
+fn referenced_paths(url: &reqwest::Url, text: &str) -> Vec<String> {
+    let links = quoted_after(text, "src=").chain(quoted_after(text, "href="));
+    let assets = links.filter(|link| link.starts_with("/assets"));
+
+    let imports = quoted_after(text, "from ").filter(|import| import.starts_with('.'));
+    let modules = imports.map(|import| url.join(&import).expect("a path").path().to_owned());
+    assets.chain(modules).collect()
+}
+
+/// Returns each double-quoted string that directly follows `marker`.
+fn quoted_after<'t>(text: &'t str, marker: &'static str) -> impl Iterator<Item = String> + 't {
+    text.split(marker).skip(1).filter_map(|rest| {
+        let quoted = rest.strip_prefix('"')?.split('"').next()?;
+        Some(quoted.to_owned())
+    })
 }

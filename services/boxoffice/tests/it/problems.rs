@@ -1,5 +1,5 @@
-//! `/problems/<name>` explains every error. The names come from the source code, so a new error fails this
-//! test.
+//! Tests that `/problems/<slug>` explains every error. A slug is an error's name, such as `sold-out`. The
+//! slugs are collected from the source code, so a new error without an explanation fails this test.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,24 +12,27 @@ use crate::stub::{FrontDoor, config};
 
 #[tokio::test]
 async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
-    let mut names = BTreeSet::new();
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut slugs = BTreeSet::new();
     for folder in ["libs", "services", "lock-cluster/node"] {
-        add_names_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder), &mut names);
+        collect_slugs(&workspace.join(folder), &mut slugs);
     }
     // The error for an unknown variant lists all variants.
     let variants = serde_json::from_value::<Reason>("?".into()).expect_err("no reason").to_string();
-    names.extend(variants.split('`').filter(|text| is_name(text)).map(str::to_owned));
-    names.extend(ProblemKind::ALL.iter().map(|kind| kind.slug().to_owned()));
-    for one_of_each_form in ["event-exists", "body-too-large", "not-ready", "names-differ"] {
-        assert!(names.contains(one_of_each_form), "the search has missed {one_of_each_form}");
+    slugs.extend(variants.split('`').filter(|text| is_slug(text)).map(str::to_owned));
+    slugs.extend(ProblemKind::ALL.iter().map(|kind| kind.slug().to_owned()));
+
+    // Check the search itself, with one slug for each way to define an error.
+    for sample in ["event-exists", "body-too-large", "not-ready", "names-differ"] {
+        assert!(slugs.contains(sample), "the search has missed {sample}");
     }
 
-    let door = FrontDoor::open(config()).await;
+    let door = FrontDoor::start(config()).await;
     let mut missing = Vec::new();
-    for name in names {
-        let text = door.get(&format!("/problems/{name}")).await.text().await.expect("text");
-        if !text.starts_with(&format!("{name} (HTTP ")) {
-            missing.push(name);
+    for slug in slugs {
+        let text = door.get(&format!("/problems/{slug}")).await.text().await.expect("text");
+        if !text.starts_with(&format!("{slug} (HTTP ")) {
+            missing.push(slug);
         }
     }
     assert!(missing.is_empty(), "add {missing:?} to src/domain/problems.md");
@@ -38,7 +41,7 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
 
 #[tokio::test]
 async fn each_kind_has_its_own_slug_and_the_status_that_its_explanation_names() {
-    let door = FrontDoor::open(config()).await;
+    let door = FrontDoor::start(config()).await;
     for &kind in ProblemKind::ALL {
         assert_eq!(ProblemKind::of(&kind.problem()), Some(kind));
         let text = door.get(&format!("/problems/{}", kind.slug())).await.text().await.expect("text");
@@ -46,25 +49,36 @@ async fn each_kind_has_its_own_slug_and_the_status_that_its_explanation_names() 
     }
 }
 
-/// Adds the names of the errors that the code in this file or folder creates, outside of tests.
-fn add_names_in(path: &Path, names: &mut BTreeSet<String>) {
+/// Adds the slugs of the errors that the code in this file or folder creates, outside of tests.
+fn collect_slugs(path: &Path, slugs: &mut BTreeSet<String>) {
     if path.is_dir() && !path.ends_with("tests") {
         for entry in fs::read_dir(path).expect("a folder") {
-            add_names_in(&entry.expect("an entry").path(), names);
+            collect_slugs(&entry.expect("an entry").path(), slugs);
         }
     } else if path.extension().is_some_and(|extension| extension == "rs") {
-        let code: String = fs::read_to_string(path).expect("source code").split_whitespace().collect();
-        let pieces: Vec<_> = code.split("modtests{").next().unwrap_or_default().split('"').collect();
-        for (before, text) in pieces.iter().zip(&pieces[1..]).filter(|(_, text)| is_name(text)) {
-            let without_status = before.trim_end_matches(|c| matches!(c, 'A'..='Z' | '_' | ','));
-            if ["StatusCode::", "busy(", "Rejection::new("].iter().any(|call| without_status.ends_with(call))
-            {
-                names.insert((*text).to_owned());
-            }
+        collect_slugs_in_source(&fs::read_to_string(path).expect("source code"), slugs);
+    }
+}
+
+/// Adds each string literal that looks like a slug and is passed to an error's constructor.
+fn collect_slugs_in_source(source: &str, slugs: &mut BTreeSet<String>) {
+    const MARKERS: [&str; 3] = ["StatusCode::", "busy(", "Rejection::new("];
+
+    // Without whitespace, the search does not depend on line breaks.
+    let code: String = source.split_whitespace().collect();
+    let before_tests = code.split("modtests{").next().unwrap_or_default();
+    let pieces: Vec<_> = before_tests.split('"').collect();
+
+    for (preceding_code, literal) in pieces.iter().zip(&pieces[1..]) {
+        // Turns `StatusCode::NOT_FOUND,` into `StatusCode::`.
+        let without_status = preceding_code.trim_end_matches(|c| matches!(c, 'A'..='Z' | '_' | ','));
+        let follows_marker = MARKERS.iter().any(|marker| without_status.ends_with(marker));
+        if follows_marker && is_slug(literal) {
+            slugs.insert((*literal).to_owned());
         }
     }
 }
 
-fn is_name(text: &str) -> bool {
+fn is_slug(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'))
 }

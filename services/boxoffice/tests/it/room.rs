@@ -1,4 +1,5 @@
-//! `GET /v1/room`: what the phones know about their sale.
+//! Tests `GET /v1/room`. A room is an event that a talk's audience buys on its phones. Its view lists the
+//! seats that were sold more than once.
 
 use std::time::{Duration, Instant};
 
@@ -12,26 +13,41 @@ use testkit::repeat_until;
 
 use crate::stub::{FrontDoor, Stub, config};
 
-/// Status, tickets, and the number of free seats that was read.
-const PURCHASES: [(&str, i64, i64); 6] = [
-    ("completed", 1, 5),
-    ("cancelled", 1, 5),
-    ("completed", 2, 5),
-    ("completed", 2, 4),
-    ("rejected", 1, 5),
-    ("pending", 1, 3),
+#[derive(Clone, Copy)]
+struct Purchase {
+    status: &'static str,
+    quantity: i64,
+    /// The number of free seats that the purchase read, which determines its seat numbers.
+    available_read: i64,
+}
+
+/// The purchases of a room with five seats. The first four got six tickets in total.
+const PURCHASES: [Purchase; 6] = [
+    Purchase { status: "completed", quantity: 1, available_read: 5 }, // seat 1
+    Purchase { status: "cancelled", quantity: 1, available_read: 5 }, // seat 1
+    Purchase { status: "completed", quantity: 2, available_read: 5 }, // seats 1 and 2
+    Purchase { status: "completed", quantity: 2, available_read: 4 }, // seats 2 and 3
+    Purchase { status: "rejected", quantity: 1, available_read: 5 },
+    Purchase { status: "pending", quantity: 1, available_read: 3 },
 ];
 
+/// How long the front door caches a room.
+const CACHE_TTL_MS: u128 = 500;
 /// How long the front door waits for a service when it reads a room.
-const READING_MAX: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
-fn purchase(at: usize) -> Value {
-    let (status, quantity, read) = PURCHASES[at];
-    let timings =
-        json!({"total_ms": 1, "lock_wait_ms": 0, "section_ms": 1, "payment_ms": 0, "available_read": read});
+fn purchase_json(index: usize) -> Value {
+    let Purchase { status, quantity, available_read } = PURCHASES[index];
+    let timings = json!({
+        "total_ms": 1,
+        "lock_wait_ms": 0,
+        "section_ms": 1,
+        "payment_ms": 0,
+        "available_read": available_read
+    });
     let items = json!([{"event_id": "room-none-1", "quantity": quantity}]);
     json!({
-        "id": format!("secret-{at}"),
+        "id": format!("secret-{index}"),
         "status": status,
         "buyer": "ana",
         "items": items,
@@ -41,64 +57,89 @@ fn purchase(at: usize) -> Value {
 
 /// Reads the room again if a stall of the machine has caused a 503.
 async fn read_room_retrying(door: &FrontDoor) -> Value {
-    let read = async || Some(door.json("/v1/room").await).filter(|room| room["status"] != 503);
+    let read = async || Some(door.get_json("/v1/room").await).filter(|room| room["status"] != 503);
     repeat_until("the room is read in time", read).await
 }
 
 #[tokio::test]
 async fn all_phones_share_one_count_of_each_seat_until_the_stage_is_cleared() {
-    let event = json!({"id": "room-none-1", "name": "Room", "capacity": 5, "available": 1,
-        "held": 1, "sold": 6,
-        "oversold": 1, "availability": "available", "price": {"amount_minor": 1, "currency": "EUR"},
-        "created_at": "2020-01-01T00:00:00Z"});
-    let records = json!({"purchases": (0..PURCHASES.len()).map(purchase).collect::<Vec<_>>()});
-    let one = async |Path(id): Path<String>| Json(purchase(id["secret-".len()..].parse().expect("a number")));
+    let event = json!({
+        "id": "room-none-1",
+        "name": "Room",
+        "capacity": 5,
+        "available": 1,
+        "held": 1,
+        "sold": 6,
+        "oversold": 1,
+        "availability": "available",
+        "price": {"amount_minor": 1, "currency": "EUR"},
+        "created_at": "2020-01-01T00:00:00Z"
+    });
+    let records = json!({"purchases": (0..PURCHASES.len()).map(purchase_json).collect::<Vec<_>>()});
+    let get_purchase = async |Path(id): Path<String>| {
+        let index = id["secret-".len()..].parse().expect("a number");
+        Json(purchase_json(index))
+    };
     let routes = Router::new()
         .route("/v1/events", get(async move || Json(json!({"events": [event]}))))
         .route("/v1/audit-records/room-none-1", get(async move || Json(records)))
-        .route("/v1/purchases/{id}", get(one));
+        .route("/v1/purchases/{id}", get(get_purchase));
+
     // A refresh that times out leaves part of its count to the next one, so start over after a stall.
-    let (services, door, rooms, took) = repeat_until("readings without a timeout", async || {
-        let services = Stub::with(routes.clone());
+    let (services, door, rooms, elapsed) = repeat_until("readings without a timeout", async || {
+        let services = Stub::start(routes.clone());
         let urls = || vec![services.url()];
         let door =
-            FrontDoor::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
-        let began = Instant::now();
-        let rooms = join_all((0..50).map(|_| door.json("/v1/room"))).await;
-        let took = began.elapsed();
-        let has_timed_out = took >= READING_MAX && rooms.iter().any(|room| room["counted"] != 6);
-        (!has_timed_out).then_some((services, door, rooms, took))
+            FrontDoor::start(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+
+        let started_at = Instant::now();
+        let rooms = join_all((0..50).map(|_| door.get_json("/v1/room"))).await;
+        let elapsed = started_at.elapsed();
+        let has_timed_out = elapsed >= READ_TIMEOUT && rooms.iter().any(|room| room["counted"] != 6);
+        (!has_timed_out).then_some((services, door, rooms, elapsed))
     })
     .await;
 
     for room in rooms {
         assert_eq!(room["repeated"], json!([{"number": 1, "times": 3}, {"number": 2, "times": 2}]), "{room}");
-        assert_eq!((&room["counted"], &room["is_protected"]), (&json!(6), &json!(false)));
+        assert_eq!(room["counted"], 6);
+        assert_eq!(room["is_protected"], false);
         assert!(!room.to_string().contains("secret"), "{room}");
     }
-    let readings = services.count("GET /v1/events?prefix=room-");
-    assert!((1..=1 + took.as_millis() / 500).contains(&(readings as u128)), "{readings}");
+
+    // The 50 requests shared the cache, and each purchase with tickets was fetched once.
+    let refreshes = services.count("GET /v1/events?prefix=room-");
+    let refreshes_max = 1 + elapsed.as_millis() / CACHE_TTL_MS;
+    assert!((1..=refreshes_max).contains(&(refreshes as u128)), "{refreshes}");
     assert_eq!(services.count("GET /v1/purchases/"), 4);
 
-    door.http.delete(door.url("/v1/stage")).send().await.expect("an answer");
+    door.http.delete(door.url("/v1/stage")).send().await.expect("a response");
     let room = read_room_retrying(&door).await;
-    assert_eq!((&room["event"], &room["repeated"]), (&Value::Null, &json!([])), "{room}");
+    assert_eq!(room["event"], Value::Null, "{room}");
+    assert_eq!(room["repeated"], json!([]), "{room}");
 }
 
 #[tokio::test]
 async fn no_seat_is_counted_after_one_has_returned() {
-    let event = json!({"id": "room-none-1", "name": "Room", "capacity": 5, "available": 0,
-        "held": 0, "sold": 5,
-        "returned": 1, "oversold": 0, "availability": "sold_out", "price": {
-            "amount_minor": 1,
-            "currency": "EUR"
-        },
-        "created_at": "2020-01-01T00:00:00Z"});
+    let event = json!({
+        "id": "room-none-1",
+        "name": "Room",
+        "capacity": 5,
+        "available": 0,
+        "held": 0,
+        "sold": 5,
+        "returned": 1,
+        "oversold": 0,
+        "availability": "sold_out",
+        "price": {"amount_minor": 1, "currency": "EUR"},
+        "created_at": "2020-01-01T00:00:00Z"
+    });
     let services =
-        Stub::with(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));
+        Stub::start(Router::new().route("/v1/events", get(async move || Json(json!({"events": [event]})))));
     let urls = || vec![services.url()];
-    let door = FrontDoor::open(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
+    let door = FrontDoor::start(Config { inventory_urls: urls(), checkout_urls: urls(), ..config() }).await;
     let room = read_room_retrying(&door).await;
-    assert_eq!((&room["counted"], &room["repeated"]), (&json!(0), &json!([])), "{room}");
+    assert_eq!(room["counted"], 0, "{room}");
+    assert_eq!(room["repeated"], json!([]), "{room}");
     assert_eq!(services.count("GET /v1/audit-records"), 0);
 }

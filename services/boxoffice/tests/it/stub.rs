@@ -1,4 +1,5 @@
-//! Test support: stub services that record their requests, and a real front door to put before them.
+//! Test support: stub services that record their requests, and a real front door (the shop's edge service)
+//! that proxies to them.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -20,7 +21,8 @@ use tokio_util::sync::CancellationToken;
 
 /// A request that a stub received.
 #[derive(Debug, Clone)]
-pub(crate) struct Hit {
+pub(crate) struct RecordedRequest {
+    /// The method and URI, such as `GET /v1/events`.
     pub(crate) line: String,
     pub(crate) headers: HeaderMap,
 }
@@ -35,9 +37,10 @@ pub(crate) enum Mode {
     DropsResponses,
 }
 
+/// The state that a [`Stub`] shares with its handlers.
 #[derive(Clone)]
 struct Shared {
-    hits: Arc<Mutex<Vec<Hit>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
     mode: Arc<Mutex<Mode>>,
 }
 
@@ -52,17 +55,17 @@ pub(crate) struct Stub {
 impl Stub {
     /// Starts a stub that echoes every request, along with its own name.
     pub(crate) fn echo(name: &'static str) -> Self {
-        Self::with(Router::new().fallback(any(move |request| echo(name, request))))
+        Self::start(Router::new().fallback(any(move |request| echo(name, request))))
     }
 
     /// Starts a stub on a free port.
-    pub(crate) fn with(routes: Router) -> Self {
-        Self::at(([127, 0, 0, 1], 0).into(), routes)
+    pub(crate) fn start(routes: Router) -> Self {
+        Self::start_at(([127, 0, 0, 1], 0).into(), routes)
     }
 
     /// Starts a stub at this address.
-    pub(crate) fn at(addr: SocketAddr, routes: Router) -> Self {
-        let shared = Shared { hits: Arc::default(), mode: Arc::new(Mutex::new(Mode::Healthy)) };
+    pub(crate) fn start_at(addr: SocketAddr, routes: Router) -> Self {
+        let shared = Shared { requests: Arc::default(), mode: Arc::new(Mutex::new(Mode::Healthy)) };
         let ready = {
             let shared = shared.clone();
             get(move || async move {
@@ -72,7 +75,9 @@ impl Stub {
                 }
             })
         };
-        let router = routes.layer(from_fn_with_state(shared.clone(), remember)).route("/readyz", ready);
+        // `/readyz` is added after the middleware, so health checks are neither recorded nor broken.
+        let router = routes.layer(from_fn_with_state(shared.clone(), record_request)).route("/readyz", ready);
+
         let shutdown = CancellationToken::new();
         let listener = service_kit::bind(addr).expect("a port");
         let running = service_kit::serve(listener, router, service_kit::Hosts::default(), shutdown.clone());
@@ -83,16 +88,16 @@ impl Stub {
         format!("http://{}", self.addr)
     }
 
-    pub(crate) fn hits(&self) -> Vec<Hit> {
-        self.shared.hits.lock().expect("not poisoned").clone()
+    pub(crate) fn requests(&self) -> Vec<RecordedRequest> {
+        self.shared.requests.lock().expect("not poisoned").clone()
     }
 
-    /// Counts the requests whose `METHOD URI` starts with `line`.
-    pub(crate) fn count(&self, line: &str) -> usize {
-        self.hits().iter().filter(|hit| hit.line.starts_with(line)).count()
+    /// Counts the requests whose `METHOD URI` starts with `prefix`.
+    pub(crate) fn count(&self, prefix: &str) -> usize {
+        self.requests().iter().filter(|recorded| recorded.line.starts_with(prefix)).count()
     }
 
-    pub(crate) fn set(&self, mode: Mode) {
+    pub(crate) fn set_mode(&self, mode: Mode) {
         *self.shared.mode.lock().expect("not poisoned") = mode;
     }
 
@@ -109,10 +114,14 @@ impl Drop for Stub {
     }
 }
 
-async fn remember(State(shared): State<Shared>, request: Request, next: Next) -> Response {
-    let hit =
-        Hit { line: format!("{} {}", request.method(), request.uri()), headers: request.headers().clone() };
-    shared.hits.lock().expect("not poisoned").push(hit);
+/// Middleware that records each request, and breaks its response in [`Mode::DropsResponses`].
+async fn record_request(State(shared): State<Shared>, request: Request, next: Next) -> Response {
+    let recorded = RecordedRequest {
+        line: format!("{} {}", request.method(), request.uri()),
+        headers: request.headers().clone(),
+    };
+    shared.requests.lock().expect("not poisoned").push(recorded);
+
     let response = next.run(request).await;
     if *shared.mode.lock().expect("not poisoned") == Mode::DropsResponses {
         let broken = futures::stream::once(async { Err::<Bytes, _>(std::io::Error::other("lost")) });
@@ -121,23 +130,43 @@ async fn remember(State(shared): State<Shared>, request: Request, next: Next) ->
     response
 }
 
+/// Responds with the request's URI and body. `x-hop` is a hop-by-hop header, which a proxy must remove.
 async fn echo(name: &'static str, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let body = axum::body::to_bytes(body, usize::MAX).await.expect("a body");
     let text = String::from_utf8_lossy(&body);
-    let answer = json!({"by": name, "uri": parts.uri.to_string(), "body": text});
-    ([("served-by", name), ("connection", "x-hop"), ("x-hop", "1")], Json(answer)).into_response()
+    let echoed = json!({"by": name, "uri": parts.uri.to_string(), "body": text});
+    ([("served-by", name), ("connection", "x-hop"), ("x-hop", "1")], Json(echoed)).into_response()
 }
 
 /// Returns the routes of a lock cluster leader.
-pub(crate) fn leading_node(id: u64) -> Router {
-    let status = json!({"id": id, "role": "leader", "term": 3, "leader": id, "sessions": 1, "locks": 1,
-        "waiters": 2, "applied_index": 10, "last_log_index": 10, "holders": 1,
-        "members": [], "replication": [],
-        "changing_members": false, "cluster_time_ms": 0, "requests_waiting": 0, "commands_queued": 0});
-    let locks = json!({"locks": [{"name": "event/gala",
+pub(crate) fn leader_routes(id: u64) -> Router {
+    let status = json!({
+        "id": id,
+        "role": "leader",
+        "term": 3,
+        "leader": id,
+        "sessions": 1,
+        "locks": 1,
+        "waiters": 2,
+        "applied_index": 10,
+        "last_log_index": 10,
+        "holders": 1,
+        "members": [],
+        "replication": [],
+        "changing_members": false,
+        "cluster_time_ms": 0,
+        "requests_waiting": 0,
+        "commands_queued": 0
+    });
+    let lock = json!({
+        "name": "event/gala",
         "holder": {"label": "inventory-1", "fencing_token": 7, "held_ms": 3},
-        "waiters": [{"label": "inventory-2"}], "waiters_total": 1}]});
+        "waiters": [{"label": "inventory-2"}],
+        "waiters_total": 1
+    });
+    let locks = json!({"locks": [lock]});
+
     Router::new()
         .route("/v1/cluster", get(move || async move { Json(status) }))
         .route("/v1/locks", get(move || async move { Json(locks) }))
@@ -150,11 +179,11 @@ pub(crate) fn unreachable_url() -> String {
     "http://127.0.0.1:1".to_owned()
 }
 
-pub(crate) fn locks(lock_urls: Vec<String>) -> LockArgs {
+pub(crate) fn lock_args(lock_urls: Vec<String>) -> LockArgs {
     LockArgs { lock_urls, lock_token: None }
 }
 
-/// A front door without any service; tests replace what they need.
+/// Returns settings in which every service is unreachable. A test overrides the ones that it needs.
 pub(crate) fn config() -> Config {
     Config {
         listen: ([127, 0, 0, 1], 0).into(),
@@ -162,7 +191,7 @@ pub(crate) fn config() -> Config {
         inventory_urls: vec![unreachable_url()],
         billing_urls: vec![unreachable_url()],
         gateway_url: unreachable_url(),
-        cluster: locks(vec![unreachable_url()]),
+        cluster: lock_args(vec![unreachable_url()]),
         probe_every: Duration::from_millis(50),
         answer_within: Duration::from_secs(20),
         ..defaults()
@@ -178,7 +207,7 @@ pub(crate) struct FrontDoor {
 }
 
 impl FrontDoor {
-    pub(crate) async fn open(config: Config) -> Self {
+    pub(crate) async fn start(config: Config) -> Self {
         let shutdown = CancellationToken::new();
         let running = boxoffice::start(config, shutdown.clone()).await.expect("a front door");
         let http = reqwest::Client::builder().no_proxy().build().expect("a client");
@@ -190,27 +219,27 @@ impl FrontDoor {
     }
 
     pub(crate) async fn get(&self, path: &str) -> reqwest::Response {
-        self.http.get(self.url(path)).send().await.expect("an answer")
+        self.http.get(self.url(path)).send().await.expect("a response")
     }
 
-    pub(crate) async fn json(&self, path: &str) -> Value {
+    pub(crate) async fn get_json(&self, path: &str) -> Value {
         self.get(path).await.json().await.expect("JSON")
     }
 
     /// Waits until the topology reports this health for the instance.
     pub(crate) async fn wait_for_health(&self, url: &str, health: &str) {
         testkit::eventually(DEADLINE, &format!("{url} is {health}"), async || {
-            let topology = self.json("/v1/topology").await;
+            let topology = self.get_json("/v1/topology").await;
             let services = topology["services"].as_array().expect("services").iter();
             let mut instances =
                 services.flat_map(|service| service["instances"].as_array().expect("instances"));
-            let is = |instance: &&Value| instance["url"] == url && instance["health"] == health;
-            instances.find(is).map(drop)
+            let has_health = |instance: &Value| instance["url"] == url && instance["health"] == health;
+            instances.any(has_health).then_some(())
         })
         .await;
     }
 
-    pub(crate) async fn close(mut self) {
+    pub(crate) async fn stop(mut self) {
         self.shutdown.cancel();
         self.running.take().expect("running").join().await.expect("a clean end");
     }
