@@ -30,21 +30,23 @@ use crate::store::Store;
 /// # Errors
 /// The address is taken, or the database cannot be reached.
 pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
-    Box::pin(start_parts(config, shutdown))
+    Box::pin(serve(config, shutdown))
 }
 
-async fn start_parts(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
+async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let Config { service, late } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
+
     let faults = Faults::new(service.enable_faults, &http::FAULT_POINTS);
     let ledger = Ledger { store: Store::new(db.clone()) };
-    let state = http::AppState { ledger, faults: faults.clone(), late };
+    let state = http::AppState { ledger, faults: faults.clone(), slow_card_delay: late };
     let router = HttpService::new("gateway", &service.instance)
         .faults(faults)
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
         .with_long_bodies(&["/v1/captures/many", "/v1/ledger/lookup"])
         .router(http::routes().with_state(state).split_for_parts());
+
     let running = service_kit::serve(listener, router, service.hosts, shutdown);
     Ok(running.finally(async move { db.close().await }))
 }

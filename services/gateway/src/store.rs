@@ -1,7 +1,7 @@
 //! The gateway's database: the table `entry`, with one row for each ledger line.
 //!
 //! The table is append-only. Unique constraints reject a duplicate idempotency key, or a duplicate line
-//! number within a reference. The business logic is in `domain/ledger.rs`.
+//! number within a reference (the merchant's payment id). The business logic is in `domain/ledger.rs`.
 
 mod audit;
 mod counts;
@@ -21,19 +21,21 @@ use crate::domain::history::{History, Line};
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = ticketing_migrations::GATEWAY;
 
+/// Reads and appends ledger lines. Clones share the database.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     db: Db,
-    appends: Arc<Batch<NumberedLine, Append>>,
+    /// Combines concurrent appends into one statement (group commit).
+    append_batch: Arc<Batch<NumberedLine, Append>>,
 }
 
-/// The lines that matter for a call.
+/// The stored lines that decide a call's result.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct RelatedLines {
     /// The lines of the call's reference.
     pub(crate) history: History,
     /// The line with the call's key. It may belong to another reference.
-    pub(crate) with_key: Option<Line>,
+    pub(crate) line_with_key: Option<Line>,
 }
 
 /// A line, and its position among the lines of its reference. The first number is 0.
@@ -54,21 +56,22 @@ pub(crate) enum Append {
 
 impl Store {
     pub(crate) fn new(db: Db) -> Self {
-        Self { appends: Batch::start(db.clone(), |db, lines| Box::pin(insert(db, lines))), db }
+        Self { append_batch: Batch::start(db.clone(), |db, lines| Box::pin(insert(db, lines))), db }
     }
 
     /// Reads a reference's lines and the line with `key`. One statement gives a consistent snapshot of both.
-    pub(crate) async fn find(&self, reference: &PaymentId, key: &str) -> sqlx::Result<Found> {
+    pub(crate) async fn find(&self, reference: &PaymentId, key: &str) -> sqlx::Result<RelatedLines> {
         const SQL: &str = "
             select entry_id, merchant_key, reference, kind, card, authorization_id, amount_minor, currency, at
             from entry where reference = $1 or merchant_key = $2 order by number";
         let rows = with_reader!(self.db, c => {
             sqlx::query_as(SQL).bind(reference.as_str()).bind(key).fetch_all(c).await
         })?;
-        let mut lines = parse(rows)?;
-        let with_key = lines.iter().find(|line| line.key == key).cloned();
+
+        let mut lines = parse_rows(rows)?;
+        let line_with_key = lines.iter().find(|line| line.key == key).cloned();
         lines.retain(|line| line.reference == *reference);
-        Ok(Found { history: History { lines }, with_key })
+        Ok(RelatedLines { history: History { lines }, line_with_key })
     }
 
     /// Returns every line of a reference, oldest first.
@@ -76,7 +79,10 @@ impl Store {
         const SQL: &str = "
             select entry_id, merchant_key, reference, kind, card, authorization_id, amount_minor, currency, at
             from entry where reference = $1 order by number";
-        parse(with_reader!(self.db, c => sqlx::query_as(SQL).bind(reference.as_str()).fetch_all(c).await)?)
+        let rows = with_reader!(self.db, c => {
+            sqlx::query_as(SQL).bind(reference.as_str()).fetch_all(c).await
+        })?;
+        parse_rows(rows)
     }
 
     /// Returns the lines of these references. Leaves out references that have none.
@@ -95,8 +101,9 @@ impl Store {
             }
             sql.push(") order by number").build_query_as().fetch_all(c).await
         })?;
+
         let mut histories: BTreeMap<_, History> = BTreeMap::new();
-        for line in parse(rows)? {
+        for line in parse_rows(rows)? {
             histories.entry(line.reference.clone()).or_default().lines.push(line);
         }
         Ok(histories)
@@ -104,7 +111,7 @@ impl Store {
 
     /// Appends a line. It shares one commit with the lines that other calls append at the same moment.
     pub(crate) async fn append(&self, line: NumberedLine) -> sqlx::Result<Append> {
-        self.appends.write(line).await
+        self.append_batch.write(line).await
     }
 
     /// Appends lines with one statement. Returns the result of each.
@@ -118,7 +125,7 @@ impl Store {
 async fn insert(db: &Db, lines: &[NumberedLine]) -> sqlx::Result<Vec<Append>> {
     const SQL: &str = "
         insert into entry (reference, number, entry_id, merchant_key, kind, card, authorization_id, amount_minor, currency, at) ";
-    let inserted: Vec<String> = with_writer!(db, c => {
+    let inserted_ids: Vec<String> = with_writer!(db, c => {
         let mut sql = QueryBuilder::new(SQL);
         sql.push_values(lines, |mut row, NumberedLine { number, line }| {
             row.push_bind(line.reference.as_str())
@@ -134,12 +141,13 @@ async fn insert(db: &Db, lines: &[NumberedLine]) -> sqlx::Result<Vec<Append>> {
         });
         sql.push(" on conflict do nothing returning entry_id").build_query_scalar().fetch_all(c).await
     })?;
+
     let result_of =
-        |line: &Line| if inserted.contains(&line.id) { Append::Written } else { Append::Conflict };
+        |line: &Line| if inserted_ids.contains(&line.id) { Append::Written } else { Append::Conflict };
     Ok(lines.iter().map(|numbered| result_of(&numbered.line)).collect())
 }
 
-fn parse(rows: Vec<LineRow>) -> sqlx::Result<Vec<Line>> {
+fn parse_rows(rows: Vec<LineRow>) -> sqlx::Result<Vec<Line>> {
     rows.into_iter().map(Line::try_from).collect()
 }
 
@@ -157,6 +165,7 @@ struct LineRow {
     at: DateTime<Utc>,
 }
 
+/// All kinds, for the reverse lookup of [`kind_name`].
 const KINDS: [EntryKind; 6] = [
     EntryKind::Authorize,
     EntryKind::Decline,
@@ -166,6 +175,7 @@ const KINDS: [EntryKind; 6] = [
     EntryKind::Refund,
 ];
 
+/// Returns the value of the `kind` column.
 fn kind_name(kind: EntryKind) -> &'static str {
     match kind {
         EntryKind::Authorize => "authorize",
@@ -182,23 +192,23 @@ impl TryFrom<LineRow> for Line {
 
     fn try_from(row: LineRow) -> sqlx::Result<Self> {
         let kind = KINDS.into_iter().find(|kind| kind_name(*kind) == row.kind);
-        let card = row.card.map(|name| Card::try_from(name).map_err(|_| unreadable("card")));
+        let card = row.card.map(|name| Card::try_from(name).map_err(|_| decode_error("card")));
         let amount =
             Currency::parse(&row.currency).and_then(|currency| Money::new(row.amount_minor, currency));
         Ok(Self {
             id: row.entry_id,
             key: row.merchant_key,
-            reference: PaymentId::parse(row.reference).map_err(|_| unreadable("reference"))?,
-            kind: kind.ok_or_else(|| unreadable("kind"))?,
+            reference: PaymentId::parse(row.reference).map_err(|_| decode_error("reference"))?,
+            kind: kind.ok_or_else(|| decode_error("kind"))?,
             card: card.transpose()?,
             authorization_id: row.authorization_id,
-            amount: amount.map_err(|_| unreadable("amount"))?,
+            amount: amount.map_err(|_| decode_error("amount"))?,
             at: row.at,
         })
     }
 }
 
 /// Returns the error for a value that this version does not write.
-fn unreadable(column: &str) -> sqlx::Error {
+fn decode_error(column: &str) -> sqlx::Error {
     sqlx::Error::ColumnDecode { index: column.to_owned(), source: "not a value of this version".into() }
 }

@@ -1,7 +1,7 @@
 //! The test cards, which simulate the failures of real payment gateways.
 //!
-//! A card's behaviour depends only on the reference's history in the database. So it survives a restart, and
-//! references do not affect each other.
+//! A card's behaviour depends only on the stored history of the *reference*, the merchant's payment id. So it
+//! survives a restart, and references do not affect each other.
 
 use ticketing_types::billing::Card;
 
@@ -17,33 +17,32 @@ pub(crate) enum ResponseMode {
 
 /// What a card does with an authorization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnAuthorize {
+pub(crate) enum AuthorizeOutcome {
     /// Reserves the money.
-    Pay(ResponseMode),
+    Approve(ResponseMode),
     Decline,
     /// Fails before money is reserved.
     Fail,
 }
 
-/// Decides on an authorization. `failed` and `charged` count the reference's earlier failed and successful
-/// authorizations.
-pub(crate) fn on_authorize(card: Card, failed: usize, charged: usize) -> OnAuthorize {
-    let first_charge = charged == 0;
+/// Decides on an authorization, given the reference's earlier `failures` and successful `authorizations`.
+pub(crate) fn on_authorize(card: Card, failures: usize, authorizations: usize) -> AuthorizeOutcome {
+    let is_first_charge = authorizations == 0;
     match card {
-        Card::CardDeclined => OnAuthorize::Decline,
-        Card::CardFlaky if failed == 0 && first_charge => OnAuthorize::Fail,
-        Card::CardSlow if first_charge => OnAuthorize::Pay(ResponseMode::Late),
-        Card::CardLostReply if first_charge => OnAuthorize::Pay(ResponseMode::Lost),
+        Card::CardDeclined => AuthorizeOutcome::Decline,
+        Card::CardFlaky if failures == 0 && is_first_charge => AuthorizeOutcome::Fail,
+        Card::CardSlow if is_first_charge => AuthorizeOutcome::Approve(ResponseMode::Late),
+        Card::CardLostReply if is_first_charge => AuthorizeOutcome::Approve(ResponseMode::Lost),
         Card::CardOk | Card::CardExpiring | Card::CardFlaky | Card::CardSlow | Card::CardLostReply => {
-            OnAuthorize::Pay(ResponseMode::Immediate)
+            AuthorizeOutcome::Approve(ResponseMode::Immediate)
         }
     }
 }
 
-/// Decides how to respond to a capture. `captured` counts the reference's earlier captures.
-pub(crate) fn on_capture(card: Card, captured: usize) -> ResponseMode {
+/// Decides how to respond to a capture. `captures` counts the reference's earlier captures.
+pub(crate) fn on_capture(card: Card, captures: usize) -> ResponseMode {
     match card {
-        Card::CardLostReply if captured == 0 => ResponseMode::Lost,
+        Card::CardLostReply if captures == 0 => ResponseMode::Lost,
         _ => ResponseMode::Immediate,
     }
 }
@@ -54,17 +53,32 @@ mod tests {
 
     #[test]
     fn each_card_has_its_problem_once_per_reference() {
-        use OnAuthorize::{Decline, Fail, Pay};
-        assert_eq!(on_authorize(Card::CardOk, 0, 0), Pay(ResponseMode::Immediate));
-        assert_eq!(on_authorize(Card::CardDeclined, 4, 0), Decline);
-        assert_eq!(on_authorize(Card::CardFlaky, 0, 0), Fail);
-        assert_eq!(on_authorize(Card::CardFlaky, 1, 0), Pay(ResponseMode::Immediate));
-        assert_eq!(on_authorize(Card::CardSlow, 0, 0), Pay(ResponseMode::Late));
-        assert_eq!(on_authorize(Card::CardSlow, 0, 1), Pay(ResponseMode::Immediate));
-        assert_eq!(on_authorize(Card::CardLostReply, 0, 0), Pay(ResponseMode::Lost));
-        assert_eq!(on_authorize(Card::CardLostReply, 0, 1), Pay(ResponseMode::Immediate));
-        assert_eq!(on_capture(Card::CardLostReply, 0), ResponseMode::Lost);
-        assert_eq!(on_capture(Card::CardLostReply, 1), ResponseMode::Immediate);
-        assert_eq!(on_capture(Card::CardOk, 0), ResponseMode::Immediate);
+        use AuthorizeOutcome::{Approve, Decline, Fail};
+        use ResponseMode::{Immediate, Late, Lost};
+
+        // (card, earlier failures, earlier authorizations, expected outcome)
+        let authorize_cases = [
+            (Card::CardOk, 0, 0, Approve(Immediate)),
+            (Card::CardDeclined, 4, 0, Decline),
+            (Card::CardFlaky, 0, 0, Fail),
+            (Card::CardFlaky, 1, 0, Approve(Immediate)),
+            (Card::CardSlow, 0, 0, Approve(Late)),
+            (Card::CardSlow, 0, 1, Approve(Immediate)),
+            (Card::CardLostReply, 0, 0, Approve(Lost)),
+            (Card::CardLostReply, 0, 1, Approve(Immediate)),
+        ];
+        for (card, failures, authorizations, expected) in authorize_cases {
+            assert_eq!(on_authorize(card, failures, authorizations), expected, "{card:?}");
+        }
+
+        // (card, earlier captures, expected response)
+        let capture_cases = [
+            (Card::CardLostReply, 0, Lost),
+            (Card::CardLostReply, 1, Immediate),
+            (Card::CardOk, 0, Immediate),
+        ];
+        for (card, captures, expected) in capture_cases {
+            assert_eq!(on_capture(card, captures), expected, "{card:?}");
+        }
     }
 }

@@ -1,4 +1,5 @@
-//! The ledger lines of one reference, and their sums.
+//! The ledger lines of one *reference* (the merchant's payment id), and the state that follows from them. A
+//! line records one executed call. The API and the database call it an *entry*.
 
 use chrono::{DateTime, Utc};
 use ticketing_types::billing::Card;
@@ -9,6 +10,7 @@ use ticketing_types::{Money, PaymentId};
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Line {
     pub(crate) id: String,
+    /// The call's idempotency key. A failure has its own id here, so that the key stays free for a retry.
     pub(crate) key: String,
     pub(crate) reference: PaymentId,
     pub(crate) kind: EntryKind,
@@ -60,7 +62,7 @@ impl History {
         self.of_kind(kind).count()
     }
 
-    /// Returns the sum of the lines of a kind.
+    /// Returns the total amount of the lines of a kind, in minor units such as cents.
     pub(crate) fn sum_minor(&self, kind: EntryKind) -> i64 {
         self.of_kind(kind).fold(0, |sum, line| sum.saturating_add(line.amount.amount_minor()))
     }
@@ -76,9 +78,9 @@ impl History {
     /// Whether the authorization was voided, alone or with the whole reference, or has expired.
     pub(crate) fn is_voided(&self, authorization_id: &str) -> bool {
         let card = self.authorization(authorization_id).and_then(|line| line.card);
-        card == Some(Card::CardExpiring)
-            || self.is_closed()
-            || self.has_line_for(EntryKind::Void, authorization_id)
+        // This test card's authorizations expire immediately.
+        let has_expired = card == Some(Card::CardExpiring);
+        has_expired || self.is_closed() || self.has_line_for(EntryKind::Void, authorization_id)
     }
 
     /// Returns the authorizations that still reserve money.
@@ -87,22 +89,22 @@ impl History {
             .filter(|line| !self.is_captured(&line.id) && !self.is_voided(&line.id))
     }
 
+    /// Summarizes the history for a ledger lookup.
     pub(crate) fn totals(&self, reference: PaymentId) -> LedgerTotals {
-        let count = |kind| i64::try_from(self.count(kind)).unwrap_or(i64::MAX);
+        let to_i64 = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        let voided = self.of_kind(EntryKind::Authorize).filter(|line| self.is_voided(&line.id));
         LedgerTotals {
             reference,
-            authorizations: count(EntryKind::Authorize),
-            voided_authorizations: self
-                .of_kind(EntryKind::Authorize)
-                .map(|line| i64::from(self.is_voided(&line.id)))
-                .sum(),
-            captures: count(EntryKind::Capture),
+            authorizations: to_i64(self.count(EntryKind::Authorize)),
+            voided_authorizations: to_i64(voided.count()),
+            captures: to_i64(self.count(EntryKind::Capture)),
             captured_minor: self.sum_minor(EntryKind::Capture),
             refunded_minor: self.sum_minor(EntryKind::Refund),
             entries: self.lines.iter().map(EntryRecord::from).collect(),
         }
     }
 
+    /// Whether a line of this kind refers to the authorization.
     fn has_line_for(&self, kind: EntryKind, authorization_id: &str) -> bool {
         self.of_kind(kind).any(|line| line.authorization_id.as_deref() == Some(authorization_id))
     }

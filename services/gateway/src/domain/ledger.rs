@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::card::ResponseMode;
 use super::history::{History, Line};
 use super::rules::{self, Call, Decision, NewLine, Rejection};
-use crate::store::{Append, Found, NumberedLine, Store};
+use crate::store::{Append, NumberedLine, RelatedLines, Store};
 
 /// The most attempts to append a line. Each conflict means that another call has succeeded.
 const ATTEMPTS_MAX: u32 = 100;
@@ -27,7 +27,7 @@ pub(crate) struct Ledger {
 
 /// A call's ledger line, and how to respond.
 #[derive(Debug)]
-pub(crate) struct Written {
+pub(crate) struct Executed {
     pub(crate) line: Line,
     /// The call is a retry: the line existed.
     pub(crate) replayed: bool,
@@ -39,6 +39,7 @@ pub(crate) struct Written {
 pub(crate) enum LedgerError {
     #[error(transparent)]
     Rejected(#[from] Rejection),
+    /// Every attempt to append had a conflict.
     #[error("other calls changed this reference {ATTEMPTS_MAX} times in a row; nothing was done")]
     Contended,
     #[error(transparent)]
@@ -47,31 +48,33 @@ pub(crate) enum LedgerError {
 
 impl Ledger {
     /// Executes a call, or finds its line if it is a retry.
-    pub(crate) async fn execute(&self, call: &Call) -> Result<Written, LedgerError> {
+    pub(crate) async fn execute(&self, call: &Call) -> Result<Executed, LedgerError> {
         // 1. Read. An authorization is usually its reference's first call, so it skips the read. If lines do
         //    exist, step 3 gets a conflict.
-        let mut found = match call {
-            Call::Authorize(_) => Found::default(),
+        let mut related = match call {
+            Call::Authorize(_) => RelatedLines::default(),
             _ => self.store.find(call.reference(), call.key()).await?,
         };
         for _ in 0..ATTEMPTS_MAX {
             // 2. Decide.
-            let new = match rules::decide(call, found.with_key.as_ref(), &found.history)? {
+            let new_line = match rules::decide(call, related.line_with_key.as_ref(), &related.history)? {
                 Decision::Replay(line) => {
-                    return Ok(Written { line, replayed: true, response_mode: ResponseMode::Immediate });
+                    return Ok(Executed { line, replayed: true, response_mode: ResponseMode::Immediate });
                 }
-                Decision::Append(new) => new,
+                Decision::Append(new_line) => new_line,
             };
 
             // 3. Append. A failure gets a line, too, so that `card_flaky` fails only once.
-            let response_mode = new.response_mode;
-            let next = next_line(call, new, &found.history);
-            match self.store.append(next.clone()).await? {
-                Append::Written if next.line.kind == EntryKind::Failure => {
+            let response_mode = new_line.response_mode;
+            let numbered = next_line(call, new_line, &related.history);
+            match self.store.append(numbered.clone()).await? {
+                Append::Written if numbered.line.kind == EntryKind::Failure => {
                     return Err(Rejection::FailedBeforeCharging.into());
                 }
-                Append::Written => return Ok(Written { line: next.line, replayed: false, response_mode }),
-                Append::Conflict => found = self.store.find(call.reference(), call.key()).await?,
+                Append::Written => {
+                    return Ok(Executed { line: numbered.line, replayed: false, response_mode });
+                }
+                Append::Conflict => related = self.store.find(call.reference(), call.key()).await?,
             }
         }
         Err(LedgerError::Contended)
@@ -90,12 +93,12 @@ impl Ledger {
         for capture in captures {
             // `remove` skips a second capture of the same reference, which would get the same line number.
             let Some(history) = histories.remove(&capture.reference) else { continue };
-            let with_key = history.lines.iter().find(|line| line.key == capture.key);
+            let line_with_key = history.lines.iter().find(|line| line.key == capture.key);
             let call = Call::Capture(capture);
-            match rules::decide(&call, with_key, &history) {
+            match rules::decide(&call, line_with_key, &history) {
                 Ok(Decision::Replay(line)) => captured.push(line),
-                Ok(Decision::Append(new)) if new.response_mode == ResponseMode::Immediate => {
-                    to_append.push(next_line(&call, new, &history));
+                Ok(Decision::Append(new_line)) if new_line.response_mode == ResponseMode::Immediate => {
+                    to_append.push(next_line(&call, new_line, &history));
                 }
                 Ok(Decision::Append(_)) | Err(_) => {}
             }
@@ -103,9 +106,9 @@ impl Ledger {
 
         // 3. Append.
         let results = self.store.append_all(&to_append).await?;
-        for (next, result) in to_append.into_iter().zip(results) {
+        for (numbered, result) in to_append.into_iter().zip(results) {
             if result == Append::Written {
-                captured.push(next.line);
+                captured.push(numbered.line);
             }
         }
         Ok(captured)
@@ -113,18 +116,18 @@ impl Ledger {
 }
 
 /// Returns the line that a call adds to this history, with the next number.
-fn next_line(call: &Call, new: NewLine, history: &History) -> NumberedLine {
+fn next_line(call: &Call, new_line: NewLine, history: &History) -> NumberedLine {
     let id = Uuid::now_v7().to_string();
     // A failure must not use up the call's key: a retry with that key has to be executed.
-    let key = if new.kind == EntryKind::Failure { id.clone() } else { call.key().to_owned() };
+    let key = if new_line.kind == EntryKind::Failure { id.clone() } else { call.key().to_owned() };
     let line = Line {
         id,
         key,
         reference: call.reference().clone(),
-        kind: new.kind,
-        card: new.card,
-        authorization_id: new.authorization_id,
-        amount: new.amount,
+        kind: new_line.kind,
+        card: new_line.card,
+        authorization_id: new_line.authorization_id,
+        amount: new_line.amount,
         at: Utc::now(),
     };
     NumberedLine { number: i64::try_from(history.lines.len()).unwrap_or(i64::MAX), line }

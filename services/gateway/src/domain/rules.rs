@@ -10,7 +10,7 @@ use ticketing_types::billing::Card;
 use ticketing_types::gateway::{Authorize, Capture, EntryKind, Refund, Void};
 use ticketing_types::{Currency, Money, PaymentId};
 
-use super::card::{self, OnAuthorize, ResponseMode};
+use super::card::{self, AuthorizeOutcome, ResponseMode};
 use super::history::{History, Line};
 
 /// A merchant's call. Its *key* is the idempotency key, and its *reference* is the merchant's payment id.
@@ -43,7 +43,7 @@ impl Call {
 
     /// Whether `line` is the result of an earlier attempt of this call. A void's amount is computed, so it is
     /// not compared.
-    fn wrote(&self, line: &Line) -> bool {
+    fn is_retry_of(&self, line: &Line) -> bool {
         if self.reference() != &line.reference {
             return false;
         }
@@ -109,34 +109,46 @@ pub(crate) enum Decision {
     Append(NewLine),
 }
 
-/// Decides on a call. `with_key` is an earlier line with the call's key, if the ledger has found one.
-pub(crate) fn decide(call: &Call, with_key: Option<&Line>, history: &History) -> Result<Decision, Rejection> {
-    if let Some(line) = with_key {
-        return if call.wrote(line) { Ok(Decision::Replay(line.clone())) } else { Err(Rejection::KeyReused) };
+/// Decides on a call. `line_with_key` is an earlier line with the call's key, if the ledger has found one.
+pub(crate) fn decide(
+    call: &Call,
+    line_with_key: Option<&Line>,
+    history: &History,
+) -> Result<Decision, Rejection> {
+    if let Some(line) = line_with_key {
+        return if call.is_retry_of(line) {
+            Ok(Decision::Replay(line.clone()))
+        } else {
+            Err(Rejection::KeyReused)
+        };
     }
-    match call {
+
+    let new_line = match call {
         Call::Authorize(call) => authorize(call, history),
         Call::Capture(call) => capture(call, history),
         Call::Void(call) => void(call, history),
         Call::Refund(call) => refund(call, history),
-    }
-    .map(Decision::Append)
+    };
+    new_line.map(Decision::Append)
 }
 
+/// Reserves money, unless the test card declines or fails.
 fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Rejection> {
     if history.is_closed() {
         return Err(Rejection::ReferenceClosed);
     }
-    let failed = history.count(EntryKind::Failure);
-    let charged = history.count(EntryKind::Authorize);
-    let (kind, response_mode) = match card::on_authorize(call.card, failed, charged) {
-        OnAuthorize::Pay(response_mode) => (EntryKind::Authorize, response_mode),
-        OnAuthorize::Decline => (EntryKind::Decline, ResponseMode::Immediate),
-        OnAuthorize::Fail => (EntryKind::Failure, ResponseMode::Immediate),
+
+    let failures = history.count(EntryKind::Failure);
+    let authorizations = history.count(EntryKind::Authorize);
+    let (kind, response_mode) = match card::on_authorize(call.card, failures, authorizations) {
+        AuthorizeOutcome::Approve(response_mode) => (EntryKind::Authorize, response_mode),
+        AuthorizeOutcome::Decline => (EntryKind::Decline, ResponseMode::Immediate),
+        AuthorizeOutcome::Fail => (EntryKind::Failure, ResponseMode::Immediate),
     };
     Ok(NewLine { card: Some(call.card), response_mode, ..NewLine::new(kind, call.amount) })
 }
 
+/// Takes money that an authorization has reserved.
 fn capture(call: &Capture, history: &History) -> Result<NewLine, Rejection> {
     // Check this first, so that voiding a whole reference also ends an authorization that the gateway has
     // lost.
@@ -151,17 +163,20 @@ fn capture(call: &Capture, history: &History) -> Result<NewLine, Rejection> {
     if call.amount.amount_minor() > authorization.amount.amount_minor() {
         return Err(Rejection::ExceedsAuthorization);
     }
-    let captured = history.count(EntryKind::Capture);
+
+    let response_mode = match authorization.card {
+        Some(card) => card::on_capture(card, history.count(EntryKind::Capture)),
+        None => ResponseMode::Immediate,
+    };
     Ok(NewLine {
         card: authorization.card,
         authorization_id: Some(authorization.id.clone()),
-        response_mode: authorization
-            .card
-            .map_or(ResponseMode::Immediate, |card| card::on_capture(card, captured)),
+        response_mode,
         ..NewLine::new(EntryKind::Capture, call.amount)
     })
 }
 
+/// Releases one authorization, or all of the reference's if the call names none.
 fn void(call: &Void, history: &History) -> Result<NewLine, Rejection> {
     let amount = match &call.authorization_id {
         Some(id) => {
@@ -172,25 +187,30 @@ fn void(call: &Void, history: &History) -> Result<NewLine, Rejection> {
             authorization.amount
         }
         None if history.count(EntryKind::Capture) > 0 => return Err(Rejection::AlreadyCaptured),
-        None => history
-            .open_authorizations()
-            .map(|line| line.amount)
-            .reduce(|sum, amount| sum.plus(amount).unwrap_or(sum))
-            .unwrap_or_else(zero_amount),
+        None => reserved_amount(history),
     };
     Ok(NewLine { authorization_id: call.authorization_id.clone(), ..NewLine::new(EntryKind::Void, amount) })
 }
 
+/// Pays back captured money, up to the amount that has not been refunded yet.
 fn refund(call: &Refund, history: &History) -> Result<NewLine, Rejection> {
     if history.of_kind(EntryKind::Capture).any(|line| line.amount.currency() != call.amount.currency()) {
         return Err(Rejection::CurrencyMismatch);
     }
+
     let captured = history.sum_minor(EntryKind::Capture);
     let refundable_minor = captured - history.sum_minor(EntryKind::Refund);
     if call.amount.amount_minor() > refundable_minor {
         return Err(Rejection::OverRefund { refundable_minor });
     }
     Ok(NewLine::new(EntryKind::Refund, call.amount))
+}
+
+/// Returns the sum of the open authorizations. Skips an amount that cannot be added to the sum so far.
+fn reserved_amount(history: &History) -> Money {
+    let amounts = history.open_authorizations().map(|line| line.amount);
+    let total = amounts.reduce(|sum, amount| sum.plus(amount).unwrap_or(sum));
+    total.unwrap_or_else(zero_amount)
 }
 
 /// The amount of a void that found no reserved money. XXX is "no currency" in ISO 4217.
@@ -233,10 +253,11 @@ mod tests {
         Call::Refund(Refund { key: key.into(), reference: reference(), amount: eur(amount_minor) })
     }
 
-    /// Does what the ledger does: finds the key, and appends the line.
+    /// Does what the ledger does: finds the key, and appends the line. The line's id is the call's key, so
+    /// a test can refer to an authorization by its key.
     fn apply(history: &mut History, call: &Call) -> Result<Decision, Rejection> {
-        let known = history.lines.iter().find(|line| line.key == call.key()).cloned();
-        let decision = decide(call, known.as_ref(), history)?;
+        let line_with_key = history.lines.iter().find(|line| line.key == call.key()).cloned();
+        let decision = decide(call, line_with_key.as_ref(), history)?;
         if let Decision::Append(line) = &decision {
             history.lines.push(Line {
                 id: call.key().into(),
@@ -282,6 +303,7 @@ mod tests {
         apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
         apply(&mut history, &capture("c", "a", 500)).expect("captured");
         assert_eq!(apply(&mut history, &capture("c", "a", 400)), Err(Rejection::KeyReused));
+
         apply(&mut history, &refund("r", 100)).expect("refunded");
         assert_eq!(apply(&mut history, &refund("r", 200)), Err(Rejection::KeyReused));
     }
@@ -292,6 +314,7 @@ mod tests {
         apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
         apply(&mut history, &void("v")).expect("voided");
         assert_eq!(history.lines[1].amount, eur(500));
+
         assert_eq!(apply(&mut history, &authorize("late", Card::CardOk)), Err(Rejection::ReferenceClosed));
         assert_eq!(apply(&mut history, &capture("c", "a", 500)), Err(Rejection::AuthorizationVoided));
         assert_eq!(history.open_authorizations().count(), 0);
@@ -303,8 +326,10 @@ mod tests {
         apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
         assert_eq!(apply(&mut history, &refund("r", 1)), Err(Rejection::OverRefund { refundable_minor: 0 }));
         assert_eq!(apply(&mut history, &capture("c", "a", 501)), Err(Rejection::ExceedsAuthorization));
+
         apply(&mut history, &capture("c", "a", 500)).expect("captured");
         assert_eq!(apply(&mut history, &void("v")), Err(Rejection::AlreadyCaptured));
+
         apply(&mut history, &refund("r", 400)).expect("refunded");
         assert_eq!(
             apply(&mut history, &refund("s", 101)),

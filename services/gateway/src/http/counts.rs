@@ -1,4 +1,4 @@
-//! The handler that supplies the front door's metrics.
+//! Reports the references (payment ids) that were charged more than once, for the front door's metrics.
 
 use axum::Json;
 use axum::extract::State;
@@ -6,6 +6,7 @@ use service_kit::Problem;
 use ticketing_types::PaymentId;
 
 use super::AppState;
+use super::error::database_error;
 
 /// List the references that have several authorizations, or several captures.
 #[utoipa::path(
@@ -15,5 +16,6 @@ use super::AppState;
     responses((status = 200, body = Vec<PaymentId>))
 )]
 pub(super) async fn repeated(State(state): State<AppState>) -> Result<Json<Vec<PaymentId>>, Problem> {
-    state.ledger.store.repeated_references().await.map(Json).map_err(|error| service_db::problem(&error))
+    let references = state.ledger.store.repeated_references().await.map_err(database_error)?;
+    Ok(Json(references))
 }

@@ -7,7 +7,8 @@ use super::error::declined;
 use crate::domain::ledger::LedgerError;
 use crate::domain::rules::Rejection;
 
-fn problems() -> Vec<Problem> {
+/// Returns one example of each error response.
+fn all_problems() -> Vec<Problem> {
     let rejections = [
         Rejection::KeyReused,
         Rejection::ReferenceClosed,
@@ -19,15 +20,13 @@ fn problems() -> Vec<Problem> {
         Rejection::OverRefund { refundable_minor: 1 },
         Rejection::FailedBeforeCharging,
     ];
-    let rejected = rejections.map(|rejection| LedgerError::Rejected(rejection).into());
-    rejected
-        .into_iter()
-        .chain([declined(), LedgerError::Contended.into(), service_db::problem(&sqlx::Error::PoolTimedOut)])
-        .collect()
+    let rejected = rejections.map(|rejection| Problem::from(LedgerError::Rejected(rejection)));
+    let others = [declined(), LedgerError::Contended.into(), service_db::problem(&sqlx::Error::PoolTimedOut)];
+    rejected.into_iter().chain(others).collect()
 }
 
 #[test]
 fn every_error_is_documented_and_nothing_else_is() {
     let openapi = serde_json::to_value(super::routes().get_openapi()).expect("JSON");
-    check_documented(&openapi, problems(), []);
+    check_documented(&openapi, all_problems(), []);
 }

@@ -1,4 +1,4 @@
-//! Turns rejections and errors into responses. The handlers choose the status of a success.
+//! Maps the payment gateway's rejections and errors to [`Problem`]s, its JSON error responses.
 
 use std::time::Duration;
 
@@ -8,21 +8,22 @@ use ticketing_types::ProblemKind;
 use crate::domain::ledger::LedgerError;
 use crate::domain::rules::Rejection;
 
+/// The `Retry-After` time for transient failures.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl From<LedgerError> for Problem {
     fn from(error: LedgerError) -> Self {
         match error {
-            LedgerError::Rejected(rejection) => rejected(&rejection),
+            LedgerError::Rejected(rejection) => rejection_to_problem(&rejection),
             LedgerError::Contended => {
                 ProblemKind::DatabaseBusy.problem().retry_after(RETRY_AFTER).detail(error.to_string())
             }
-            LedgerError::Database(error) => service_db::problem(&error),
+            LedgerError::Database(error) => database_error(error),
         }
     }
 }
 
-fn rejected(rejection: &Rejection) -> Problem {
+fn rejection_to_problem(rejection: &Rejection) -> Problem {
     let kind = match rejection {
         Rejection::KeyReused => ProblemKind::KeyReused,
         Rejection::ReferenceClosed => ProblemKind::ReferenceClosed,
@@ -34,12 +35,18 @@ fn rejected(rejection: &Rejection) -> Problem {
         Rejection::OverRefund { .. } => ProblemKind::OverRefund,
         Rejection::FailedBeforeCharging => ProblemKind::ProcessorUnavailable,
     };
+
     let problem = kind.problem().detail(rejection.to_string());
     match rejection {
         Rejection::OverRefund { refundable_minor } => problem.with("refundable", refundable_minor),
         Rejection::FailedBeforeCharging => problem.retry_after(RETRY_AFTER),
         _ => problem,
     }
+}
+
+/// Returns the response for a failed query.
+pub(super) fn database_error(error: sqlx::Error) -> Problem {
+    service_db::problem(&error)
 }
 
 /// Returns the 402 for a declined card. A decline has a ledger line, so a retry is declined again.

@@ -1,7 +1,7 @@
 //! The payment gateway's HTTP routes: five that move money, and four that read the ledger.
 //!
 //! Authorize, capture, void and refund differ only in their [`Call`], and share [`execute`]. `error.rs` turns
-//! rejections into responses.
+//! rejections into responses. A *reference* is the merchant's payment id.
 
 mod counts;
 #[cfg(test)]
@@ -25,10 +25,12 @@ use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use self::error::{database_error, declined};
 use crate::domain::card::ResponseMode;
 use crate::domain::ledger::Ledger;
 use crate::domain::rules::Call;
 
+/// The fault injection hooks, before and after the ledger executes a call.
 pub(crate) const FAULT_POINTS: [&str; 2] = [BEFORE_CHARGE, AFTER_CHARGE];
 const BEFORE_CHARGE: &str = "gateway.before-charge";
 const AFTER_CHARGE: &str = "gateway.after-charge";
@@ -46,7 +48,7 @@ pub(crate) struct AppState {
     pub(crate) ledger: Ledger,
     pub(crate) faults: Faults,
     /// The response delay for `card_slow`.
-    pub(crate) late: Duration,
+    pub(crate) slow_card_delay: Duration,
 }
 
 #[derive(OpenApi)]
@@ -137,11 +139,14 @@ async fn capture_many(
     if calls.len() > CAPTURES_MAX {
         return Err(Problem::invalid("/captures", "up to 1000 captures can be requested at once"));
     }
-    calls.iter().try_for_each(|call| check_key(&call.key))?;
+    for call in &calls {
+        check_key(&call.key)?;
+    }
+
     let references: Vec<_> = calls.iter().map(|call| call.reference.clone()).collect();
     let scopes = || references.iter().map(|id| id.as_str());
     state.faults.hit_all(BEFORE_CHARGE, &context, scopes()).await?;
-    let lines = state.ledger.capture_many(calls).await.map_err(|error| service_db::problem(&error))?;
+    let lines = state.ledger.capture_many(calls).await.map_err(database_error)?;
     state.faults.hit_all(AFTER_CHARGE, &context, scopes()).await?;
     Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
 }
@@ -195,29 +200,34 @@ async fn refund(
 /// Executes a call, and responds as its test card specifies: immediately, late or never.
 async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<Response, Problem> {
     check_key(call.key())?;
+
     let reference = call.reference().as_str();
     state.faults.at(BEFORE_CHARGE, context).scope(reference).hit().await?;
-    let written = state.ledger.execute(&call).await?;
+    let executed = state.ledger.execute(&call).await?;
     // The line is committed. If the response is lost now, the merchant does not know the outcome.
     state.faults.at(AFTER_CHARGE, context).scope(reference).hit().await?;
-    match written.response_mode {
+
+    match executed.response_mode {
         ResponseMode::Immediate => {}
-        ResponseMode::Late => tokio::time::sleep(state.late).await,
+        ResponseMode::Late => tokio::time::sleep(state.slow_card_delay).await,
         ResponseMode::Lost => context.fault.drop_reply(),
     }
-    if written.line.kind == EntryKind::Decline {
-        return Err(error::declined());
+
+    if executed.line.kind == EntryKind::Decline {
+        return Err(declined());
     }
-    let entry = Json(LedgerEntry::from(written.line));
-    Ok(if written.replayed {
-        ([(IDEMPOTENT_REPLAYED, "true")], entry).into_response()
+    let entry = Json(LedgerEntry::from(executed.line));
+    if executed.replayed {
+        Ok(([(IDEMPOTENT_REPLAYED, "true")], entry).into_response())
     } else {
-        (StatusCode::CREATED, entry).into_response()
-    })
+        Ok((StatusCode::CREATED, entry).into_response())
+    }
 }
 
+/// Validates an idempotency key.
 fn check_key(key: &str) -> Result<(), Problem> {
-    if (1..=KEY_LEN_MAX).contains(&key.len()) && key.bytes().all(|byte| byte.is_ascii_graphic()) {
+    let has_valid_length = (1..=KEY_LEN_MAX).contains(&key.len());
+    if has_valid_length && key.bytes().all(|byte| byte.is_ascii_graphic()) {
         Ok(())
     } else {
         Err(Problem::invalid("/key", "a key must be 1 to 255 visible ASCII characters"))
@@ -239,13 +249,13 @@ async fn lookup(
     if lookup.references.len() > REFERENCES_MAX {
         return Err(Problem::invalid("/references", "up to 1000 references can be looked up at once"));
     }
-    state.ledger.store.lookup(&lookup.references).await.map(Json).map_err(|error| service_db::problem(&error))
+    state.ledger.store.lookup(&lookup.references).await.map(Json).map_err(database_error)
 }
 
 /// List all references for the whole-shop audit.
 #[utoipa::path(get, path = "/v1/audit-ids", tag = "gateway", responses((status = 200, body = StoredIds)))]
 async fn audit_ids(State(state): State<AppState>) -> Result<Json<StoredIds>, Problem> {
-    state.ledger.store.stored_ids().await.map(Json).map_err(|error| service_db::problem(&error))
+    state.ledger.store.stored_ids().await.map(Json).map_err(database_error)
 }
 
 /// List a reference's ledger entries, oldest first.
@@ -258,6 +268,6 @@ async fn lines(
     State(state): State<AppState>,
     ApiPath(reference): ApiPath<PaymentId>,
 ) -> Result<Json<Vec<LedgerEntry>>, Problem> {
-    let lines = state.ledger.store.lines(&reference).await.map_err(|error| service_db::problem(&error))?;
+    let lines = state.ledger.store.lines(&reference).await.map_err(database_error)?;
     Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
 }

@@ -1,4 +1,5 @@
-//! Reads each reference's totals and entries for the audit, and detects missing entries.
+//! Reads the ledger for the shop's audit: the totals and entries of each reference (payment id). Missing,
+//! duplicate and unreadable entries are reported as *conflicts*.
 
 use service_db::{Checked, with_reader};
 use sqlx::QueryBuilder;
@@ -8,24 +9,26 @@ use ticketing_types::{PaymentId, gateway};
 use super::{NumberedLine, Store};
 use crate::domain::history::History;
 
-const ENTRIES: &str = "
+const SELECT_ENTRIES: &str = "
     select reference, number, entry_id, merchant_key, kind, card, authorization_id, amount_minor, currency, at from entry";
 /// Omits references that were only closed. They moved no money, and their carts may name unknown events.
-const REFERENCES: &str = "select distinct reference from entry where kind <> 'void' or amount_minor > 0";
-const SHARED_ENTRIES: &str = "
+const SELECT_REFERENCES: &str =
+    "select distinct reference from entry where kind <> 'void' or amount_minor > 0";
+/// Returns a conflict message for each entry id that occurs more than once.
+const SELECT_DUPLICATE_IDS: &str = "
     select min(reference) || ' and ' || max(reference) || ' both have the entry ' || entry_id
     from entry group by entry_id having count(*) > 1";
 
 impl Store {
     /// Returns all references, and reports duplicate entry ids as conflicts.
     pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
-        let texts = |sql: &'static str| async move {
+        let fetch_strings = |sql: &'static str| async move {
             with_reader!(self.db, c => sqlx::query_scalar(sql).fetch_all(c).await)
         };
         Ok(StoredIds {
             event_ids: Vec::new(),
-            purchase_ids: texts(REFERENCES).await?,
-            conflicts: texts(SHARED_ENTRIES).await?,
+            purchase_ids: fetch_strings(SELECT_REFERENCES).await?,
+            conflicts: fetch_strings(SELECT_DUPLICATE_IDS).await?,
         })
     }
 
@@ -33,33 +36,39 @@ impl Store {
     pub(crate) async fn lookup(&self, references: &[PaymentId]) -> sqlx::Result<gateway::Ledger> {
         let rows: Vec<Checked<NumberedLine>> = with_reader!(self.db, c => {
             // The list starts with '', because an empty list is not valid SQL.
-            let mut sql = QueryBuilder::new(ENTRIES);
+            let mut sql = QueryBuilder::new(SELECT_ENTRIES);
             sql.push(" where reference in (''");
             for reference in references {
                 sql.push(", ").push_bind(reference.as_str());
             }
             sql.push(") order by reference, number").build_query_as().fetch_all(c).await
         })?;
-        let mut histories = Vec::<(PaymentId, History)>::new();
-        let mut conflicts = Vec::new();
-        for row in rows {
-            let Some(NumberedLine { number, line }) = row.or_note("entry", &mut conflicts) else { continue };
-            if histories.last().is_none_or(|(reference, _)| *reference != line.reference) {
-                histories.push((line.reference.clone(), History::default()));
-            }
-            let Some((_, History { lines })) = histories.last_mut() else { continue };
-            // A new entry's number is the entry count. After a gap, that number may already be taken, and
-            // every append would conflict.
-            if usize::try_from(number) != Ok(lines.len()) {
-                conflicts.push(format!(
-                    "{} has the entry {number} where {} is expected",
-                    line.reference,
-                    lines.len()
-                ));
-            }
-            lines.push(line);
-        }
-        let totals = histories.into_iter().map(|(reference, history)| history.totals(reference)).collect();
-        Ok(gateway::Ledger { totals, conflicts })
+        Ok(summarize(rows))
     }
+}
+
+/// Computes each reference's totals, and checks its entry numbers. `rows` is sorted by reference and number.
+fn summarize(rows: Vec<Checked<NumberedLine>>) -> gateway::Ledger {
+    let mut histories = Vec::<(PaymentId, History)>::new();
+    let mut conflicts = Vec::new();
+    for row in rows {
+        let Some(NumberedLine { number, line }) = row.or_note("entry", &mut conflicts) else { continue };
+
+        let is_new_reference = histories.last().is_none_or(|(reference, _)| *reference != line.reference);
+        if is_new_reference {
+            histories.push((line.reference.clone(), History::default()));
+        }
+        let Some((_, history)) = histories.last_mut() else { continue };
+
+        // A new entry's number is the entry count. After a gap, that number may already be taken, and every
+        // append would conflict.
+        let expected = history.lines.len();
+        if usize::try_from(number) != Ok(expected) {
+            conflicts.push(format!("{} has the entry {number} where {expected} is expected", line.reference));
+        }
+        history.lines.push(line);
+    }
+
+    let totals = histories.into_iter().map(|(reference, history)| history.totals(reference)).collect();
+    gateway::Ledger { totals, conflicts }
 }

@@ -1,4 +1,4 @@
-//! Finds the references that were charged more than once, for the metrics.
+//! Finds the references (payment ids) that were charged more than once, for the metrics.
 
 use service_db::with_snapshot;
 use ticketing_types::PaymentId;
@@ -7,7 +7,7 @@ use super::Store;
 
 /// An ordinary sale has its authorization at number 0 and its capture at number 1, so the subquery runs only
 /// for the others.
-const REPEATED: &str = "
+const SELECT_REPEATED: &str = "
     select distinct e.reference from entry e
     where (e.kind = 'authorize' and e.number > 0 or e.kind = 'capture' and e.number > 1)
       and (select count(*) from entry other where other.reference = e.reference and other.kind = e.kind) > 1";
@@ -15,6 +15,6 @@ const REPEATED: &str = "
 impl Store {
     /// Returns the references that have several authorizations, or several captures.
     pub(crate) async fn repeated_references(&self) -> sqlx::Result<Vec<PaymentId>> {
-        with_snapshot!(self.db, c => sqlx::query_scalar(REPEATED).fetch_all(c).await)
+        with_snapshot!(self.db, c => sqlx::query_scalar(SELECT_REPEATED).fetch_all(c).await)
     }
 }

@@ -1,4 +1,4 @@
-//! The gateway over HTTP, on both engines.
+//! Tests of the payment gateway over HTTP, on SQLite and PostgreSQL.
 
 mod cards;
 mod input;
