@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::support::AllInOne;
-use crate::support::client::{ApiClient, BEFORE_HOLDS_EXPIRE, assert_audit_passes, send_retrying};
+use crate::support::client::{ApiClient, BEFORE_HOLDS_EXPIRE, assert_audit_passes, local_url, send_retrying};
 
 const TOKEN: &str = "what-the-clients-say";
 
@@ -104,7 +104,16 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
         send_retrying(hold_request(api, port(&unauthorized), "gala", "atomic")).await.is(201);
 
         // A front door with the same settings is not ready, and names the variable to set.
-        let front_door = boxoffice::Config { listen: ([127, 0, 0, 1], 0).into(), cluster, ..defaults() };
+        let ports = api.ports();
+        let front_door = boxoffice::Config {
+            listen: ([127, 0, 0, 1], 0).into(),
+            checkout_urls: ports.checkout.map(local_url).to_vec(),
+            inventory_urls: ports.inventory.map(local_url).to_vec(),
+            billing_urls: ports.billing.map(local_url).to_vec(),
+            gateway_url: local_url(ports.gateway),
+            cluster,
+            ..defaults()
+        };
         let front_door = boxoffice::start(front_door, shutdown.clone()).await.unwrap();
         let status = testkit::eventually(DEADLINE, "a front door that is refused to say so", async || {
             let readiness = send_retrying(api.request_on(port(&front_door), Method::GET, "/readyz")).await;
