@@ -2,11 +2,11 @@
 
 pub(crate) mod clock;
 pub(crate) mod http;
+mod loop_skipper;
 pub(crate) mod orphans;
 pub(crate) mod process;
 mod renaming;
 pub(crate) mod sleeps;
-mod turns;
 
 use std::ffi::OsString;
 use std::io;
@@ -21,10 +21,10 @@ use crate::model::call::{Call, Name, Next, Reply};
 use crate::model::world::World;
 use clock::Moment;
 use http::{BadCall, Caller, PendingCall, Server};
+use loop_skipper::Turns;
 use process::Process;
 use renaming::Renaming;
 use sleeps::{Lengths, Sleeps};
-use turns::Turns;
 
 /// How long to wait for a concurrent second call, which would explain why a copy diverged from an earlier
 /// run.
