@@ -1,33 +1,39 @@
-//! Each experiment shows its intended effect, and reports correct counts.
+//! Each experiment of `loadtest compare` shows its intended effect, and reports correct counts.
+//!
+//! An experiment has *sides* that differ in one setting. Only the unprotected side should show *damage*:
+//! oversold seats or double charges.
 
-use crate::stalls::{INVARIANT_VIOLATED, repeat_until_contested};
+use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
-use crate::{command, for_each_at_once, has_row, loadtest, report};
+use crate::{command, exit, for_each_concurrent, has_row, loadtest, read_report};
 
 /// These two experiments force their order of events, so two buyers are enough.
 #[tokio::test]
 async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protection() {
-    let out = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut command =
-        command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", out.path());
+        command("compare --experiments lost-reply,paused-holder --buyers 2 --rounds 1", dir.path());
     // The comparison's shop must not inherit this variable, or the paused holder would keep its lock for
     // minutes.
-    let (status, text) = repeat_until_contested(command.env("SESSION_TTL_MS", "300000")).await;
-    assert_eq!(status, Some(0));
-    let report = report(out.path());
+    let (status, output) = repeat_until_contested(command.env("SESSION_TTL_MS", "300000")).await;
+    assert_eq!(status, Some(exit::OK));
+
+    let report = read_report(dir.path());
     // Each lost reply causes a second charge. On a busy machine, a call to the gateway can also time out, and
     // cause another.
     let charged_twice = report["experiments"][0]["sides"][0]["rounds"][0]["double_charged"].as_u64().unwrap();
-    assert!(charged_twice >= 2, "{text}");
-    for (at, damage, count) in [(0, "double_charged", charged_twice), (1, "oversold", 1)] {
-        let [open, guarded] = [0, 1].map(|side| &report["experiments"][at]["sides"][side]["rounds"][0]);
-        assert_eq!(open["verdict"], "race reproduced");
-        assert_eq!(open[damage], count);
-        assert_eq!(guarded["verdict"], "pass");
-        assert_eq!(guarded[damage], 0);
+    assert!(charged_twice >= 2, "{output}");
+    for (index, damage, count) in [(0, "double_charged", charged_twice), (1, "oversold", 1)] {
+        let [unprotected, protected] =
+            [0, 1].map(|side| &report["experiments"][index]["sides"][side]["rounds"][0]);
+        assert_eq!(unprotected["verdict"], "race reproduced");
+        assert_eq!(unprotected[damage], count);
+        assert_eq!(protected["verdict"], "pass");
+        assert_eq!(protected[damage], 0);
     }
-    assert!(has_row(&text, "a lock holder is paused inventory – 1 0"), "{text}");
-    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
+    assert!(has_row(&output, "a lock holder is paused inventory – 1 0"), "{output}");
+
+    let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
     // The sections have the order of the table.
     let (paused_holder, lost_reply) =
         page.split_once("What prevents a second charge after a lost reply?").unwrap();
@@ -47,86 +53,112 @@ fn has_unserved_buyers(report: &serde_json::Value) -> bool {
 #[thorough::only]
 #[tokio::test]
 async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
-    let out = tempfile::tempdir().unwrap();
-    let words = "compare --experiments last-tickets,double-click,delivered-twice,lost-reply,paused-holder \
+    let dir = tempfile::tempdir().unwrap();
+    let args = "compare --experiments last-tickets,double-click,delivered-twice,lost-reply,paused-holder \
                  --capacity 5 --buyers 30 --rounds 1 --no-storm --widen-ms 5 --lock-pass-on-ms 0";
-    let (status, text) = testkit::repeat_until("the shop serves each buyer", async || {
-        let output = command(words, out.path()).output().await.unwrap();
-        let status = output.status.code();
-        let text = String::from_utf8(output.stdout).unwrap();
-        eprintln!("{text}");
-        (status == INVARIANT_VIOLATED || !has_unserved_buyers(&report(out.path()))).then_some((status, text))
+    let (status, output) = testkit::repeat_until("the shop serves each buyer", async || {
+        let finished = command(args, dir.path()).output().await.unwrap();
+        let status = finished.status.code();
+        let output = String::from_utf8(finished.stdout).unwrap();
+        eprintln!("{output}");
+        let is_conclusive = status == Some(exit::VIOLATION) || !has_unserved_buyers(&read_report(dir.path()));
+        is_conclusive.then_some((status, output))
     })
     .await;
-    assert_eq!(status, Some(0), "{text}");
-    assert!(text.lines().count() <= 110, "{text}");
-    assert!(!text.contains("launched"), "{text}");
-    let (report, page) =
-        (report(out.path()), std::fs::read_to_string(out.path().join("report.html")).unwrap());
+    assert_eq!(status, Some(exit::OK), "{output}");
+    assert!(output.lines().count() <= 110, "{output}");
+    assert!(!output.contains("launched"), "{output}");
+
+    let report = read_report(dir.path());
+    let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
+    assert_only_unprotected_sides_have_damage(&report, &page, &output);
+    assert_summary_table(&report, &output);
+}
+
+/// Checks the first four experiments of the run above.
+fn assert_only_unprotected_sides_have_damage(report: &serde_json::Value, page: &str, output: &str) {
+    // (the setting in which the sides differ, the report field that counts the damage)
     let expected = [
         ("inventory's strategy", "oversold"),
         ("checkout's lock", "double_charged"),
         ("billing's lock", "double_charged"),
         ("the payment key", "double_charged"),
     ];
-    for (at, (differs, damage)) in expected.into_iter().enumerate() {
-        let experiment = &report["experiments"][at];
+
+    for (index, (differs, damage)) in expected.into_iter().enumerate() {
+        let experiment = &report["experiments"][index];
         assert_eq!(experiment["differs"], differs);
-        assert!(
-            [&text, &page.replace("&#39;", "'")]
-                .iter()
-                .all(|shown| shown.contains(&format!("What differs: {differs}.")))
-        );
+
+        let sentence = format!("What differs: {differs}.");
+        assert!(output.contains(&sentence));
+        assert!(page.replace("&#39;", "'").contains(&sentence));
+
         let round = |setting: &str| {
             let mut sides = experiment["sides"].as_array().unwrap().iter();
             &sides.find(|side| side["setting"] == setting).unwrap()["rounds"][0]
         };
-        let [open, guarded] = if at < 3 { ["none", "raft"] } else { ["fresh", "stable"] }.map(round);
-        if at < 3 {
-            let alone = round("raft-unfenced");
-            assert_eq!(alone[damage], 0, "{differs}");
-            assert_eq!(alone["verdict"], "pass", "{differs}");
+        let compares_locks = differs != "the payment key";
+        let settings = if compares_locks { ["none", "raft"] } else { ["fresh", "stable"] };
+        let [unprotected, protected] = settings.map(round);
+        if compares_locks {
+            let lock_alone = round("raft-unfenced");
+            assert_eq!(lock_alone[damage], 0, "{differs}");
+            assert_eq!(lock_alone["verdict"], "pass", "{differs}");
         }
-        assert!(open[damage].as_i64().unwrap() > 0, "{differs}");
-        assert_eq!(open["verdict"], "race reproduced", "{differs}");
-        assert_eq!(guarded[damage], 0, "{differs}");
-        assert_eq!(guarded["verdict"], "pass", "{differs}");
-        assert!(guarded["goose_requests"].as_u64().unwrap() >= 30);
+        assert!(unprotected[damage].as_i64().unwrap() > 0, "{differs}");
+        assert_eq!(unprotected["verdict"], "race reproduced", "{differs}");
+        assert_eq!(protected[damage], 0, "{differs}");
+        assert_eq!(protected["verdict"], "pass", "{differs}");
+        assert!(protected["goose_requests"].as_u64().unwrap() >= 30);
         for service in ["inventory", "checkout", "billing"] {
-            assert!(guarded["grants_per_sale"][service].as_f64().unwrap() >= 1.0, "{differs}, {service}");
-            assert_eq!(guarded["refused_writes"][service], 0, "the lock has done all the work");
+            assert!(protected["grants_per_sale"][service].as_f64().unwrap() >= 1.0, "{differs}, {service}");
+            assert_eq!(protected["refused_writes"][service], 0, "the lock has done all the work");
         }
     }
-    let end = text.lines().skip(text.lines().count() - 23).collect::<Vec<_>>().join("\n");
+}
+
+/// Checks the last screen of the run above, which has one table row for each experiment.
+fn assert_summary_table(report: &serde_json::Value, output: &str) {
+    const SCREEN_LINES: usize = 23;
+    let last_screen =
+        output.lines().skip(output.lines().count() - SCREEN_LINES).collect::<Vec<_>>().join("\n");
     assert!(
-        end.lines().last().unwrap().starts_with("Result: PASS, exit status 0. "),
-        "also in a pipe: {end}"
+        last_screen.lines().last().unwrap().starts_with("Result: PASS, exit status 0. "),
+        "also in a pipe: {last_screen}"
     );
-    // As above, a timeout can add charges.
+
+    // Each of the 30 lost replies causes a second charge, and a gateway timeout can add more.
     let charged_twice = report["experiments"][3]["sides"][0]["rounds"][0]["double_charged"].as_u64().unwrap();
-    assert!(charged_twice >= 30, "{text}");
+    assert!(charged_twice >= 30, "{output}");
     for row in [
         "experiment service lock alone check refused",
         "a lock holder is paused inventory – 1 0 1",
         &format!("30 replies lost, fresh keys billing – – {charged_twice} 0"),
         "30 replies lost, stable keys billing – – 0 0",
     ] {
-        assert!(has_row(&end, row), "{row}: {text}");
+        assert!(has_row(&last_screen, row), "{row}: {output}");
     }
+
+    // From the right, the cells are: refused writes, lock and check, lock alone, no lock.
     for row in ["30 buyers want 5 seats", "30 buyers click twice", "30 payments sent twice, fresh keys"] {
         let cells: Vec<_> =
-            end.lines().find(|line| line.contains(row)).unwrap().split_whitespace().rev().collect();
-        assert_eq!(cells[..3], ["0"; 3], "{row}: {text}");
-        assert!(cells[3].parse::<u32>().unwrap() > 0, "{row}: {text}");
+            last_screen.lines().find(|line| line.contains(row)).unwrap().split_whitespace().rev().collect();
+        assert_eq!(cells[..3], ["0"; 3], "{row}: {output}");
+        assert!(cells[3].parse::<u32>().unwrap() > 0, "{row}: {output}");
     }
 }
 
 #[tokio::test]
 async fn a_buyer_retries_after_a_503_and_goose_counts_each_request() {
-    let (toy, out) = (ToyShop::start(Some(Defect::IsBusyAtFirst)).await, tempfile::tempdir().unwrap());
-    let words = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --target";
-    assert_eq!(loadtest(&format!("{words} {}", toy.base()), out.path()).await.0, Some(0));
-    let round = &report(out.path())["strategies"][0]["rounds"][0];
+    let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
+    let dir = tempfile::tempdir().unwrap();
+    let args = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --target";
+    let (status, _) = loadtest(&format!("{args} {}", toy.base()), dir.path()).await;
+    assert_eq!(status, Some(exit::OK));
+
+    let round = &read_report(dir.path())["strategies"][0]["rounds"][0];
+
+    // Each buyer gets one 503, and then a ticket or "sold out".
     for (field, count) in [
         ("buyers", 20),
         ("sold", 5),
@@ -141,53 +173,63 @@ async fn a_buyer_retries_after_a_503_and_goose_counts_each_request() {
 
 #[tokio::test]
 async fn the_chart_of_latencies_shows_buyers_who_were_never_served() {
-    let (toy, out) = (ToyShop::start(Some(Defect::IsBusyAtFirst)).await, tempfile::tempdir().unwrap());
-    let words = "compare --strategies raft,atomic --buyers 3 --rounds 1 --no-storm --retry-ms 0 --target";
-    loadtest(&format!("{words} {}", toy.base()), out.path()).await;
-    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
+    let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
+    let dir = tempfile::tempdir().unwrap();
+    let args = "compare --strategies raft,atomic --buyers 3 --rounds 1 --no-storm --retry-ms 0 --target";
+    loadtest(&format!("{args} {}", toy.base()), dir.path()).await;
+    let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
+
     assert!(page.contains("never, never, never; 3 of 3 buyers not served"), "{page}");
     assert!(page.contains(r#"<span class="bar"><i class="never">"#), "{page}");
 }
 
 #[tokio::test]
 async fn a_503_is_an_error_for_the_thresholds_of_the_script_and_of_the_flag() {
-    let (toy, out) = (ToyShop::start(Some(Defect::IsBusyAtFirst)).await, tempfile::tempdir().unwrap());
+    let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
+    let dir = tempfile::tempdir().unwrap();
     let script = "charge_strategy = 'unique'\nstages = [{ duration = '1s', target = 3 }]\n\
                   thresholds = ['error-rate < 1']";
-    std::fs::write(out.path().join("script.toml"), script).unwrap();
-    let words = format!("sale --script script.toml --threshold error-rate<2 --host {}", toy.base());
-    let (status, text) = loadtest(&words, out.path()).await;
-    assert_eq!(status, Some(2), "a sale that has served no buyer is unknown, which outweighs a threshold");
-    assert!(text.contains("no buyer got a ticket or a final rejection"), "{text}");
-    assert!(text.contains("missed: error-rate < 1, it was 100"));
-    assert!(text.contains("missed: error-rate<2, it was 100"));
-    assert!(text.contains("charge strategy unique"));
+    std::fs::write(dir.path().join("script.toml"), script).unwrap();
+    let args = format!("sale --script script.toml --threshold error-rate<2 --host {}", toy.base());
+    let (status, output) = loadtest(&args, dir.path()).await;
+
+    assert_eq!(
+        status,
+        Some(exit::UNKNOWN),
+        "a sale that has served no buyer is unknown, which outweighs a threshold"
+    );
+    assert!(output.contains("no buyer got a ticket or a final rejection"), "{output}");
+    assert!(output.contains("missed: error-rate < 1, it was 100"));
+    assert!(output.contains("missed: error-rate<2, it was 100"));
+    assert!(output.contains("charge strategy unique"));
 }
 
 #[tokio::test]
 async fn goose_opens_a_controller_only_if_it_is_asked_to() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    let asked = format!(" --telnet-port {}", testkit::free_ports(1)[0]);
-    for_each_at_once([("", false), (&*asked, true)], async |(flag, is_open)| {
-        let words = format!("sale --users 1 --iterations 1 --host {}{flag}", toy.base());
-        let (status, text) =
-            crate::run(crate::command(&words, out.path()).env("RUST_LOG", "goose::controller=info")).await;
-        assert_eq!(status, Some(0));
-        assert_eq!(text.to_lowercase().contains("telnet"), is_open);
+    let toy = ToyShop::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
+    let telnet_flag = format!(" --telnet-port {}", testkit::free_ports(1)[0]);
+    for_each_concurrent([("", false), (&*telnet_flag, true)], async |(flag, is_open)| {
+        let args = format!("sale --users 1 --iterations 1 --host {}{flag}", toy.base());
+        let (status, output) =
+            crate::run(crate::command(&args, dir.path()).env("RUST_LOG", "goose::controller=info")).await;
+        assert_eq!(status, Some(exit::OK));
+        assert_eq!(output.to_lowercase().contains("telnet"), is_open);
     })
     .await;
 }
 
 #[tokio::test]
 async fn the_buyers_of_a_comparison_connect_before_the_burst() {
-    let out = tempfile::tempdir().unwrap();
-    let words = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm";
+    let dir = tempfile::tempdir().unwrap();
+    let args = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm";
     let lined_up = testkit::repeat_until("the buyers connect before their timeout", async || {
         let toy = ToyShop::start(None).await;
-        let began = std::time::Instant::now();
-        let (status, _) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
-        assert_eq!(status, Some(0));
-        let may_have_given_up = toy.lined_up() < 20 && began.elapsed() >= LINE_UP_TIMEOUT;
+        let started_at = std::time::Instant::now();
+        let (status, _) = loadtest(&format!("{args} --target {}", toy.base()), dir.path()).await;
+        assert_eq!(status, Some(exit::OK));
+
+        let may_have_given_up = toy.lined_up() < 20 && started_at.elapsed() >= LINE_UP_TIMEOUT;
         (!may_have_given_up).then_some(toy.lined_up())
     })
     .await;
@@ -196,11 +238,13 @@ async fn the_buyers_of_a_comparison_connect_before_the_burst() {
 
 #[tokio::test]
 async fn throughput_sends_no_key_twice() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    let words = "throughput --clients 1 --rounds 1 --seconds 200ms --strategies raft --measure latency,sales";
-    let (status, text) = loadtest(&format!("{words} --target {}", toy.base()), out.path()).await;
-    assert_eq!(status, Some(0));
+    let toy = ToyShop::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
+    let args = "throughput --clients 1 --rounds 1 --seconds 200ms --strategies raft --measure latency,sales";
+    let (status, output) = loadtest(&format!("{args} --target {}", toy.base()), dir.path()).await;
+
+    assert_eq!(status, Some(exit::OK));
     assert_eq!(toy.replays(), 0);
-    assert!(text.contains("sales per second"));
-    assert!(!text.contains("not counted"));
+    assert!(output.contains("sales per second"));
+    assert!(!output.contains("not counted"));
 }

@@ -1,4 +1,5 @@
-//! The leader failover experiment, and a comparison's terminal output.
+//! The `leader-fails` experiment, which partitions the lock cluster's leader during a sale. Also tests a
+//! comparison's terminal output.
 
 use std::process::Stdio;
 
@@ -8,22 +9,36 @@ use serde_json::{Value, json};
 use testkit::{DEADLINE, end_of, eventually};
 
 use crate::toy::{Defect, ToyShop};
-use crate::{command, has_row, loadtest, report, says};
+use crate::{command, exit, has_phrase, has_row, loadtest, read_report};
 
-async fn start() -> (Target, String) {
+/// Starts a real shop. Returns it, and the arguments that run the experiment against it.
+async fn start_shop() -> (Target, String) {
     let target = crate::real_shop().await;
-    let words = format!("compare --experiments leader-fails --target {}", target.shop.base());
-    (target, words)
+    let args = format!("compare --experiments leader-fails --target {}", target.shop.base());
+    (target, args)
 }
 
-/// Waits until a member is partitioned, or until none is if `is_wanted` is false.
-async fn wait_for_cut(shop: &Shop, is_wanted: bool) {
-    eventually(DEADLINE, &format!("a member is cut off: {is_wanted}"), async || {
-        let faults: Value =
-            shop.http().get(format!("{}/v1/faults", shop.base())).send().await.ok()?.json().await.ok()?;
-        let is_cut = |it: &Value| it["point"].as_str().unwrap().starts_with("raft.peer/") && it["armed"] != 0;
-        (faults["unreachable"] == json!([]) && faults["points"].as_array()?.iter().any(is_cut) == is_wanted)
-            .then_some(())
+/// Whether fault injection has cut a lock cluster member off from its peers.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Network {
+    Partitioned,
+    Connected,
+}
+
+/// Polls the shop's list of faults until it shows the `expected` state.
+async fn wait_for_network(shop: &Shop, expected: Network) {
+    eventually(DEADLINE, &format!("the network is {expected:?}"), async || {
+        let response = shop.http().get(format!("{}/v1/faults", shop.base())).send().await.ok()?;
+        let faults: Value = response.json().await.ok()?;
+        if faults["unreachable"] != json!([]) {
+            return None;
+        }
+
+        let is_partition =
+            |fault: &Value| fault["point"].as_str().unwrap().starts_with("raft.peer/") && fault["armed"] != 0;
+        let is_partitioned = faults["points"].as_array()?.iter().any(is_partition);
+        let actual = if is_partitioned { Network::Partitioned } else { Network::Connected };
+        (actual == expected).then_some(())
     })
     .await;
 }
@@ -31,36 +46,43 @@ async fn wait_for_cut(shop: &Shop, is_wanted: bool) {
 #[thorough::only]
 #[tokio::test]
 async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconnected() {
-    let ((target, words), out) = (start().await, tempfile::tempdir().unwrap());
+    let (target, args) = start_shop().await;
+    let dir = tempfile::tempdir().unwrap();
     // The buyers of this experiment wait on purpose, so the threshold does not apply to them.
-    let text = testkit::repeat_until("the holder's session outlasts the election", async || {
-        let (status, text) = loadtest(&format!("{words} --max-p99-ms 1"), out.path()).await;
-        assert_eq!(status, Some(0));
-        has_row(&text, "pass raft-unfenced").then_some(text)
+    let output = testkit::repeat_until("the holder's session outlasts the election", async || {
+        let (status, output) = loadtest(&format!("{args} --max-p99-ms 1"), dir.path()).await;
+        assert_eq!(status, Some(exit::OK));
+        has_row(&output, "pass raft-unfenced").then_some(output)
     })
     .await;
-    assert!(has_row(&text, "the lock's leader fails inventory – 0 0"), "{text}");
-    assert!(has_row(&text, "longest pause:"), "{text}");
-    assert!(says(&text, "a held lock kept its holder and token"), "{text}");
-    let experiment = &report(out.path())["experiments"][0];
-    let (seen, round) = (&experiment["failover"], &experiment["sides"][0]["rounds"][0]);
-    assert!(seen["elected"]["term"].as_u64().unwrap() > seen["cut"]["term"].as_u64().unwrap());
-    assert!(seen["seats_left"].as_i64() >= Some(20));
+    assert!(has_row(&output, "the lock's leader fails inventory – 0 0"), "{output}");
+    assert!(has_row(&output, "longest pause:"), "{output}");
+    assert!(has_phrase(&output, "a held lock kept its holder and token"), "{output}");
+
+    // The first side sells tickets across the election.
+    let experiment = &read_report(dir.path())["experiments"][0];
+    let failover = &experiment["failover"];
+    let round = &experiment["sides"][0]["rounds"][0];
+    assert!(failover["elected"]["term"].as_u64().unwrap() > failover["cut"]["term"].as_u64().unwrap());
+    assert!(failover["seats_left"].as_i64() >= Some(20));
     assert!(round["goose_requests"].as_u64() >= Some(120));
+
+    // The second side holds a lock across it.
     let held = &experiment["sides"][1]["rounds"][0];
     assert_eq!(held["charge_strategy"], "unique");
     assert_eq!(held["sold"], 1);
     for instance in ["inventory-1", "inventory-2"] {
         assert!(held["reason"].as_str().unwrap().contains(instance), "{held}");
     }
-    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
-    for words in
+    let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
+    for phrase in
         ["Yes, after a pause of", "leader partitioned", "new leader elected", "seconds since the first"]
     {
-        assert!(page.contains(words), "{words}");
+        assert!(page.contains(phrase), "{phrase}");
     }
     assert!(page.contains("reported the same holder and token"));
-    wait_for_cut(&target.shop, false).await;
+
+    wait_for_network(&target.shop, Network::Connected).await;
 }
 
 #[thorough::only]
@@ -69,52 +91,61 @@ async fn a_session_that_ends_during_the_election_leaves_the_held_lock_untested()
     let mut command = testkit::command(testkit::binary("last-ticket"));
     command.args(["--session-ttl-ms", "1000"]);
     let target = Target::start_with(&service_kit::args::defaults(), command).await.unwrap();
-    let out = tempfile::tempdir().unwrap();
-    let words = format!("compare --experiments leader-fails --target {}", target.shop.base());
-    let (status, text) = loadtest(&words, out.path()).await;
-    assert_eq!(status, Some(0));
-    assert!(says(&text, "untested (the lock's leader fails, with lock alone)"), "{text}");
+    let dir = tempfile::tempdir().unwrap();
+    let args = format!("compare --experiments leader-fails --target {}", target.shop.base());
+    let (status, output) = loadtest(&args, dir.path()).await;
+
+    assert_eq!(status, Some(exit::OK));
+    assert!(has_phrase(&output, "untested (the lock's leader fails, with lock alone)"), "{output}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_comparison_that_is_killed_leaves_no_member_cut_off() {
-    let ((target, words), out) = (start().await, tempfile::tempdir().unwrap());
+    let (target, args) = start_shop().await;
+    let dir = tempfile::tempdir().unwrap();
     // Start another comparison if this test was too slow to observe the partition.
     loop {
-        let mut run =
-            command(&words, out.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut process =
+            command(&args, dir.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         tokio::select! {
-            () = wait_for_cut(&target.shop, true) => {
-                end_of(run, Some("KILL")).await;
+            () = wait_for_network(&target.shop, Network::Partitioned) => {
+                end_of(process, Some("KILL")).await;
                 break;
             }
-            status = run.wait() => assert!(status.unwrap().success()),
+            status = process.wait() => assert!(status.unwrap().success()),
         }
     }
-    wait_for_cut(&target.shop, false).await;
+
+    wait_for_network(&target.shop, Network::Connected).await;
 }
 
 #[tokio::test]
 async fn a_terminal_gets_one_screen_with_the_reason_of_a_failure() {
-    const TERMINAL: &str = "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)";
+    const SCREEN_LINES: usize = 23;
+    /// Python code that runs its arguments in a pseudo-terminal, and passes on the exit status.
+    const RUN_IN_PTY: &str = "import pty, sys; sys.exit(pty.spawn(sys.argv[1:]) >> 8)";
     let Some(python) = testkit::Tool::PYTHON.since([3, 10]).find() else { return };
-    let shown = async |flag: &str| {
-        let (toy, out) = (ToyShop::start(Some(Defect::SellsForever)).await, tempfile::tempdir().unwrap());
-        let words = format!(
+    let run_in_terminal = async |flag: &str| {
+        let toy = ToyShop::start(Some(Defect::SellsForever)).await;
+        let dir = tempfile::tempdir().unwrap();
+        let args = format!(
             "compare --quick --strategies raft --capacity 5 --buyers 20 {flag} --target {}",
             toy.base()
         );
         let mut command = testkit::command(&python);
-        command.args(["-c", TERMINAL, env!("CARGO_BIN_EXE_loadtest")]).args(words.split_whitespace());
+        command.args(["-c", RUN_IN_PTY, env!("CARGO_BIN_EXE_loadtest")]).args(args.split_whitespace());
         command.env("LOADTEST_DETAILS", "false");
-        crate::run(command.current_dir(out.path()).stdin(Stdio::null()).env("TERM", "xterm")).await
+        crate::run(command.current_dir(dir.path()).stdin(Stdio::null()).env("TERM", "xterm")).await
     };
-    let ((status, brief), (_, details)) = tokio::join!(shown(""), shown("--details"));
-    assert_eq!(status, Some(1));
+    let ((status, brief), (_, details)) = tokio::join!(run_in_terminal(""), run_in_terminal("--details"));
+
+    assert_eq!(status, Some(exit::VIOLATION));
     assert!(brief.contains("violated an invariant in \"20 buyers want 5 seats\""));
     assert!(brief.contains("fail (20 buyers want 5 seats): I"));
-    assert!(brief[brief.find("The shop violated").unwrap()..].lines().count() <= 23);
+
+    let summary = &brief[brief.find("The shop violated").unwrap()..];
+    assert!(summary.lines().count() <= SCREEN_LINES);
     assert!(!brief.contains("Build profiles"));
     assert!(has_row(&brief, "20 buyers want 5 seats"));
     assert!(brief.contains("report.html"));

@@ -1,4 +1,6 @@
-//! Runs the `loadtest` binary against real shops, and against mock shops with one defect each.
+//! Runs the `loadtest` binary against real shops, and against mock shops with one defect each ([`ToyShop`]).
+//!
+//! This file has the shared helpers, and the basic tests of `compare`, `sale` and their exit statuses.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
@@ -9,6 +11,7 @@ mod toy;
 mod attribution;
 mod conclusions;
 mod everyday_traffic;
+mod exit;
 mod experiments;
 mod k6;
 mod last_screen;
@@ -30,49 +33,70 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use toy::{Defect, ToyShop};
 
-/// Builds a `loadtest` command from space-separated arguments. It runs in `out`, and writes its reports
+/// Builds a `loadtest` command from space-separated arguments. It runs in `dir`, and writes its reports
 /// there.
-fn command(words: &str, out: &Path) -> Command {
+fn command(args: &str, dir: &Path) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_loadtest"));
-    command.args(words.split(' ')).env("LOADTEST_OUT", out).current_dir(out).kill_on_drop(true);
+    command.args(args.split(' ')).env("LOADTEST_OUT", dir).current_dir(dir).kill_on_drop(true);
     command
 }
 
-async fn loadtest(words: &str, out: &Path) -> (Option<i32>, String) {
-    run(&mut command(words, out)).await
+/// Builds a [`command`] and [`run`]s it.
+async fn loadtest(args: &str, dir: &Path) -> (Option<i32>, String) {
+    run(&mut command(args, dir)).await
 }
 
+/// Starts a `last-ticket` process, which ends when the result is dropped.
 async fn real_shop() -> Target {
     let command = testkit::command(testkit::binary("last-ticket"));
     Target::start_with(&service_kit::args::defaults(), command).await.unwrap()
 }
 
-fn report(out: &Path) -> serde_json::Value {
-    serde_json::from_slice(&std::fs::read(out.join("report.json")).unwrap()).unwrap()
+/// Serves `routes` on a free local port until the test ends. Returns the base URL.
+async fn spawn_server(routes: axum::Router) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, routes).into_future());
+    url
+}
+
+/// Returns a URL that refuses connections, and the socket that reserves its port without listening.
+fn closed_port() -> (tokio::net::TcpSocket, String) {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("http://{}", socket.local_addr().unwrap());
+    (socket, url)
+}
+
+/// Parses the `report.json` in `dir`.
+fn read_report(dir: &Path) -> serde_json::Value {
+    serde_json::from_slice(&std::fs::read(dir.join("report.json")).unwrap()).unwrap()
 }
 
 /// Returns the exit status, and stdout followed by stderr.
 async fn run(command: &mut Command) -> (Option<i32>, String) {
     let Output { status, stdout, stderr } = command.output().await.unwrap();
-    let text = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
-    eprintln!("{command:?}\n{text}");
-    assert!(!text.contains("users launched"), "goose has printed its own lines");
-    (status.code(), text)
+    let output = format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    eprintln!("{command:?}\n{output}");
+    assert!(!output.contains("users launched"), "goose has printed its own lines");
+    (status.code(), output)
 }
 
 /// Checks several cases at a time. Each run of goose spends half a second waiting for its timers.
-async fn for_each_at_once<T>(cases: impl IntoIterator<Item = T>, check: impl AsyncFn(T)) {
+async fn for_each_concurrent<T>(cases: impl IntoIterator<Item = T>, check: impl AsyncFn(T)) {
     const CASES_MAX: usize = 8;
     futures::stream::iter(cases).for_each_concurrent(CASES_MAX, |case| check(case)).await;
 }
 
+/// Runs one round with 20 buyers for 5 seats against a mock shop.
 async fn compare_toy(defect: Option<Defect>) -> (Option<i32>, String) {
-    let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
-    let words = format!(
+    let toy = ToyShop::start(defect).await;
+    let dir = tempfile::tempdir().unwrap();
+    let args = format!(
         "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0 --target {}",
         toy.base()
     );
-    loadtest(&words, out.path()).await
+    loadtest(&args, dir.path()).await
 }
 
 /// Whether a row of a table begins with these words.
@@ -81,80 +105,96 @@ fn has_row(text: &str, words: &str) -> bool {
     text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().starts_with(&words))
 }
 
-/// Whether the text has these words, wherever its lines break.
-fn says(text: &str, words: &str) -> bool {
-    text.split_whitespace().collect::<Vec<_>>().join(" ").contains(words)
+/// Whether `text` contains `phrase`, wherever its lines break.
+fn has_phrase(text: &str, phrase: &str) -> bool {
+    text.split_whitespace().collect::<Vec<_>>().join(" ").contains(phrase)
 }
 
 #[tokio::test]
 async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_network() {
-    let out = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     // The delay makes buyers overlap even on a busy machine, where they arrive far apart.
-    let words = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 100";
+    let args = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 100";
     // The shop could not start if it used this variable.
-    let (status, text) =
-        repeat_until_contested(command(words, out.path()).env("DATABASE_URL", "unknown://")).await;
-    assert_eq!(status, Some(0));
-    assert!(has_row(&text, "damage none"), "a shop without a guard oversells");
-    assert!(has_row(&text, "pass raft 10 0"), "{text}");
-    let sold = report(out.path())["strategies"][0]["rounds"][0]["sold"].take();
-    let happened: &str =
+    let (status, output) =
+        repeat_until_contested(command(args, dir.path()).env("DATABASE_URL", "unknown://")).await;
+    assert_eq!(status, Some(exit::OK));
+
+    // The terminal output.
+    assert!(has_row(&output, "damage none"), "a shop without a guard oversells");
+    assert!(has_row(&output, "pass raft 10 0"), "{output}");
+
+    let sold = read_report(dir.path())["strategies"][0]["rounds"][0]["sold"].take();
+    let summary: &str =
         &format!("Without a lock, the shop sold {sold} tickets for 10 seats; with the lock and check, 10.");
-    assert!(says(&text, happened), "{text}");
-    assert!(!text.contains("race reproduced"), "{text}");
-    let report = report(out.path());
+    assert!(has_phrase(&output, summary), "{output}");
+    assert!(!output.contains("race reproduced"), "{output}");
+
+    // The JSON report.
+    let report = read_report(dir.path());
     assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "programs know this word");
     assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
-    for (at, collides) in [true, false, false].into_iter().enumerate() {
-        let sales = report["timelines"][at]["sales"].as_array().unwrap();
-        assert_eq!(sales.iter().any(|sale| sale["collides"] == true), collides, "strategy {at}");
+    for (index, collides) in [true, false, false].into_iter().enumerate() {
+        let sales = report["timelines"][index]["sales"].as_array().unwrap();
+        assert_eq!(sales.iter().any(|sale| sale["collides"] == true), collides, "strategy {index}");
     }
     assert!(report["strategies"][0]["medians"]["lock_price"].is_null(), "none holds no lock");
     assert!(report["strategies"][1]["medians"]["purchases_per_s"].as_f64().unwrap() > 0.0);
     assert_eq!(report["timelines"][0]["sales"][0]["read_ms"], 0.0);
-    let page = std::fs::read_to_string(out.path().join("report.html")).unwrap();
-    let at = |text| page.find(text).unwrap();
-    assert!(at("with goose</h1>") < at("Without the lock"));
-    assert!(at("With the lock") < at(happened));
-    assert!(at("Result: PASS") < at("<table"));
-    assert!(at("<table") < at("how many were sold"));
-    assert!(at(happened) < at("Result: PASS"));
-    assert!(at("<table") < at("What differs"));
+
+    // The HTML report: the result comes before the details, and nothing is loaded from elsewhere.
+    let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
+    let position = |part| page.find(part).unwrap();
+    assert!(position("with goose</h1>") < position("Without the lock"));
+    assert!(position("With the lock") < position(summary));
+    assert!(position("Result: PASS") < position("<table"));
+    assert!(position("<table") < position("how many were sold"));
+    assert!(position(summary) < position("Result: PASS"));
+    assert!(position("<table") < position("What differs"));
     assert!(page.contains("overlap because atomic takes no lock"));
     assert!(page.contains("read a stale value"));
     assert!(!page.contains("http"));
     assert!(!page.contains("<script"));
-    let waiting = &page[at("Time until a ticket")..];
-    let has_bar = ["none", "raft", "atomic"].map(|name| waiting.contains(&format!("<strong>{name}<")));
+
+    // The latency and cost charts leave out the strategy that oversells.
+    let latencies = &page[position("Time until a ticket")..];
+    let has_bar = ["none", "raft", "atomic"].map(|name| latencies.contains(&format!("<strong>{name}<")));
     assert_eq!(has_bar, [false, true, true], "beside none, which sells more, the lock would look fast");
-    let costs = &page[at("What does a protection cost?")..];
+
+    let costs = &page[position("What does a protection cost?")..];
     assert!(!costs.contains("<strong>none<"), "its extra tickets make it look slow");
-    assert_eq!(report["profiles"]["shop"], profiles::own());
-    assert!([&text, &page].iter().all(|shown| profiles::names(shown, &format!("shop {}", profiles::own()))));
+
+    // All three name the build profiles.
+    let shop_profile = format!("shop {}", profiles::current());
+    assert_eq!(report["profiles"]["shop"], profiles::current());
+    assert!(profiles::are_listed(&output, &shop_profile));
+    assert!(profiles::are_listed(&page, &shop_profile));
 }
 
 #[tokio::test]
 async fn a_sale_shows_the_metrics_of_goose_and_then_the_audit() {
-    let out = tempfile::tempdir().unwrap();
-    let words =
+    let dir = tempfile::tempdir().unwrap();
+    let args =
         "sale --users 10 --increase-rate 100 --run-time 1s --events 2 --capacity 3 --report-file sale.html";
-    let (status, text) = repeat_until_contested(&mut command(words, out.path())).await;
-    assert_eq!(status, Some(0));
-    let (metrics, audit) = text.split_once("\nverdict  ").expect("the audit comes after the metrics");
+    let (status, output) = repeat_until_contested(&mut command(args, dir.path())).await;
+    assert_eq!(status, Some(exit::OK));
+
+    let (metrics, audit) = output.split_once("\nverdict  ").expect("the audit comes after the metrics");
     assert!(metrics.contains("POST /v1/purchases"), "{metrics}");
     assert!(has_row(audit, "pass raft"), "{audit}");
-    assert!(profiles::names(&text, &format!("shop {}", profiles::own())), "{text}");
-    assert!(out.path().join("sale.html").exists());
+    assert!(profiles::are_listed(&output, &format!("shop {}", profiles::current())), "{output}");
+    assert!(dir.path().join("sale.html").exists());
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_sale_prints_the_metrics_of_goose_once_unless_an_option_says_otherwise() {
     const METRICS: &str = "PER REQUEST METRICS";
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    let sale = |flags: &str| command(&format!("sale --users 1 {flags} --host {}", toy.base()), out.path());
+    let toy = ToyShop::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
+    let sale = |flags: &str| command(&format!("sale --users 1 {flags} --host {}", toy.base()), dir.path());
     let count = async |flags| run(&mut sale(flags)).await.1.matches(METRICS).count();
-    let repeats = async {
+    let running_metrics = async {
         let mut process = sale("--run-time 60s --running-metrics 1")
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
@@ -165,58 +205,66 @@ async fn a_sale_prints_the_metrics_of_goose_once_unless_an_option_says_otherwise
             while !lines.next_line().await.unwrap().expect("metrics during the sale").contains(METRICS) {}
         }
     };
-    let (usual, silent, ()) =
-        tokio::join!(count("--run-time 1s"), count("--run-time 1s --no-print-metrics"), repeats);
-    assert_eq!((usual, silent), (1, 0));
+    let (default_count, silenced_count, ()) =
+        tokio::join!(count("--run-time 1s"), count("--run-time 1s --no-print-metrics"), running_metrics);
+
+    assert_eq!(default_count, 1);
+    assert_eq!(silenced_count, 0);
 }
 
 #[tokio::test]
 async fn a_violated_invariant_gives_status_1() {
-    let (status, text) = compare_toy(Some(Defect::SellsForever)).await;
-    assert_eq!(status, Some(1));
-    assert!(has_row(&text, "fail raft 20 15"), "{text}");
+    let (status, output) = compare_toy(Some(Defect::SellsForever)).await;
+    assert_eq!(status, Some(exit::VIOLATION));
+    assert!(has_row(&output, "fail raft 20 15"), "{output}");
 }
 
 #[tokio::test]
 async fn missing_responses_give_status_2() {
-    let (status, text) = compare_toy(Some(Defect::ClosesConnections)).await;
-    assert_eq!(status, Some(2));
-    assert!(text.contains("20 of 20 requests got no response"), "{text}");
-    assert!(!text.contains("/v1/purchases"), "goose has logged the requests");
+    let (status, output) = compare_toy(Some(Defect::ClosesConnections)).await;
+    assert_eq!(status, Some(exit::UNKNOWN));
+    assert!(output.contains("20 of 20 requests got no response"), "{output}");
+    assert!(!output.contains("/v1/purchases"), "goose has logged the requests");
 }
 
 #[tokio::test]
 async fn nothing_to_run_gives_status_3() {
-    let (status, text) = compare_toy(Some(Defect::HasNoSuchStrategy)).await;
-    assert_eq!(status, Some(3));
-    assert!(has_row(&text, "skipped raft"), "{text}");
-    assert!(text.contains("\nraft: strategy-unavailable"), "{text}");
-    let (status, text) = loadtest("compare --strategies mutex", Path::new("/")).await;
-    assert_eq!(status, Some(3));
-    assert!(text.contains("known names are none, process"), "{text}");
-    let (status, text) = loadtest("sale --users 1000000000", Path::new("/")).await;
-    assert_eq!(status, Some(3));
-    assert!(text.contains("1000000000 users are too many: at most 5000"), "{text}");
+    let (status, output) = compare_toy(Some(Defect::HasNoSuchStrategy)).await;
+    assert_eq!(status, Some(exit::ERROR));
+    assert!(has_row(&output, "skipped raft"), "{output}");
+    assert!(output.contains("\nraft: strategy-unavailable"), "{output}");
+
+    let (status, output) = loadtest("compare --strategies mutex", Path::new("/")).await;
+    assert_eq!(status, Some(exit::ERROR));
+    assert!(output.contains("known names are none, process"), "{output}");
+
+    let (status, output) = loadtest("sale --users 1000000000", Path::new("/")).await;
+    assert_eq!(status, Some(exit::ERROR));
+    assert!(output.contains("1000000000 users are too many: at most 5000"), "{output}");
 }
 
 #[tokio::test]
 async fn a_missed_threshold_gives_status_4() {
     let sale = async |threshold: &str| {
-        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+        let toy = ToyShop::start(None).await;
+        let dir = tempfile::tempdir().unwrap();
         let script = format!("stages = [{{ duration = '1s', target = 3 }}]\nthresholds = ['{threshold}']");
-        std::fs::write(out.path().join("script.toml"), script).unwrap();
-        let words = format!("sale --script script.toml --host {}", toy.base());
-        let (status, text) = loadtest(&words, out.path()).await;
-        assert_eq!(status, Some(4), "{threshold}");
-        assert!(text.contains(&format!("threshold missed: {threshold}, it was ")), "{text}");
-        assert!(says(&text, "But the run missed a threshold."), "{text}");
+        std::fs::write(dir.path().join("script.toml"), script).unwrap();
+        let args = format!("sale --script script.toml --host {}", toy.base());
+        let (status, output) = loadtest(&args, dir.path()).await;
+
+        assert_eq!(status, Some(exit::THRESHOLD_MISSED), "{threshold}");
+        assert!(output.contains(&format!("threshold missed: {threshold}, it was ")), "{output}");
+        assert!(has_phrase(&output, "But the run missed a threshold."), "{output}");
     };
     let compare = async {
-        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-        let words = "compare --strategies raft --buyers 5 --rounds 1 --max-p99-ms 0.001 --target";
-        let (status, text) = loadtest(&format!("{words} {}", toy.base()), out.path()).await;
-        assert_eq!(status, Some(4), "{text}");
-        assert!(text.contains("too slow"), "{text}");
+        let toy = ToyShop::start(None).await;
+        let dir = tempfile::tempdir().unwrap();
+        let args = "compare --strategies raft --buyers 5 --rounds 1 --max-p99-ms 0.001 --target";
+        let (status, output) = loadtest(&format!("{args} {}", toy.base()), dir.path()).await;
+
+        assert_eq!(status, Some(exit::THRESHOLD_MISSED), "{output}");
+        assert!(output.contains("too slow"), "{output}");
     };
     tokio::join!(sale("sold == 0"), sale("p99 < 0.001"), compare);
 }

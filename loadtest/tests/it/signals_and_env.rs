@@ -6,25 +6,28 @@ use testkit::DEADLINE;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::toy::ToyShop;
-use crate::{command, loadtest, report, run};
+use crate::{command, exit, loadtest, read_report, run};
 
-const SMALL: &str = "compare --strategies raft --buyers 3 --no-storm --retry-ms 0";
+const SMALL_COMPARE: &str = "compare --strategies raft --buyers 3 --no-storm --retry-ms 0";
 
-/// Sends a signal when goose has started. When `loadtest` and its shop have ended, returns the exit status
-/// and the error.
-async fn end_after(signal: &str, words: &str) -> (Option<i32>, String) {
-    let out = tempfile::tempdir().unwrap();
+/// Starts `loadtest`, and sends it `signal` once goose has started. When `loadtest` and its shop have ended,
+/// returns the exit status and the error message.
+async fn run_until_signal(signal: &str, args: &str) -> (Option<i32>, String) {
+    let dir = tempfile::tempdir().unwrap();
     let script =
         "import { sleep } from 'k6'; export default () => { console.log('has begun'); sleep(600); };";
-    std::fs::write(out.path().join("sleep.js"), script).unwrap();
-    let mut command = command(words, out.path());
-    command.env("TMPDIR", out.path()).stdout(Stdio::null()).stderr(Stdio::piped());
+    std::fs::write(dir.path().join("sleep.js"), script).unwrap();
+    let mut command = command(args, dir.path());
+    command.env("TMPDIR", dir.path()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut process = command.env("RUST_LOG", "goose=info").spawn().unwrap();
+
     let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
-    let has_started =
-        |line: String| ["has begun", "round 1/100", "currently idle"].iter().any(|sign| line.contains(sign));
+    let has_started = |line: String| {
+        ["has begun", "round 1/100", "currently idle"].iter().any(|marker| line.contains(marker))
+    };
     while !has_started(log.next_line().await.unwrap().expect("goose starts")) {}
     testkit::signal(process.id().unwrap(), signal);
+
     // The shop writes to the same pipe, so the pipe stays open while the shop runs.
     let mut error = String::new();
     let closed = async {
@@ -38,24 +41,29 @@ async fn end_after(signal: &str, words: &str) -> (Option<i32>, String) {
 
 #[tokio::test]
 async fn the_shop_ends_when_the_load_test_is_killed() {
-    assert_eq!(end_after("KILL", "sale --users 1").await.0, None);
+    let (status, _) = run_until_signal("KILL", "sale --users 1").await;
+    assert_eq!(status, None);
 }
 
 #[tokio::test]
 async fn the_shop_ends_when_a_comparison_with_a_script_is_interrupted() {
-    assert_eq!(end_after("INT", "compare --script sleep.js").await.0, Some(3));
+    let (status, _) = run_until_signal("INT", "compare --script sleep.js").await;
+    assert_eq!(status, Some(exit::ERROR));
 }
 
 #[tokio::test]
 async fn a_run_that_is_cut_short_gives_status_3() {
-    let check = async |words: &str, signal, error: &str| {
+    let check = async |args: &str, signal, expected_error: &str| {
         let toy = ToyShop::start(None).await;
-        let end = end_after(signal, &format!("{words} --target {}", toy.base())).await;
-        assert_eq!(end, (Some(3), error.to_owned()), "{words}, {signal}");
+        let (status, error) = run_until_signal(signal, &format!("{args} --target {}", toy.base())).await;
+        assert_eq!(status, Some(exit::ERROR), "{args}, {signal}");
+        assert_eq!(error, expected_error, "{args}, {signal}");
     };
-    let (sale, compare) = ("sale --users 1 --run-time 10m", &format!("{SMALL} --rounds 100"));
+    let sale = "sale --users 1 --run-time 10m";
+    let compare = &format!("{SMALL_COMPARE} --rounds 100");
     let sale_before_its_first_buyer =
         format!("{sale} --no-autostart --telnet-host 127.0.0.1 --telnet-port {}", testkit::free_ports(1)[0]);
+
     tokio::join!(
         // This error comes after the audit.
         check(sale, "INT", "the sale was stopped early"),
@@ -68,62 +76,71 @@ async fn a_run_that_is_cut_short_gives_status_3() {
 
 #[tokio::test]
 async fn a_list_of_transactions_needs_no_shop() {
-    let out = tempfile::tempdir().unwrap();
-    let (status, text) = loadtest("sale --list --database-url unknown://", out.path()).await;
-    assert_eq!(status, Some(0));
-    assert!(text.contains("buy a ticket"));
+    let dir = tempfile::tempdir().unwrap();
+    let (status, output) = loadtest("sale --list --database-url unknown://", dir.path()).await;
+    assert_eq!(status, Some(exit::OK));
+    assert!(output.contains("buy a ticket"));
 }
 
 #[tokio::test]
 async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_password() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let toy = ToyShop::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
     let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     proxy.set_nonblocking(true).unwrap();
     let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
     let sale =
         "sale --users 2 --run-time 500ms --timeout 60s --threshold oversold==0 --report-file sale.html";
-    for words in [sale, &format!("{SMALL} --rounds 1"), "compare --help"] {
-        let mut command = command(words, out.path());
+
+    for args in [sale, &format!("{SMALL_COMPARE} --rounds 1"), "compare --help"] {
+        let mut command = command(args, dir.path());
         command.env("LOADTEST_TARGET", toy.base().replace("http://", "me:hunter2@"));
         command.envs(["HTTP_PROXY", "http_proxy", "ALL_PROXY"].map(|name| (name, &proxy_url)));
-        command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", out.path());
-        let (status, text) = run(&mut command).await;
-        assert_eq!(status, Some(0), "{words}");
-        assert!(!text.contains("hunter2"), "{words}");
+        command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", dir.path());
+        let (status, output) = run(&mut command).await;
+
+        assert_eq!(status, Some(exit::OK), "{args}");
+        assert!(!output.contains("hunter2"), "{args}");
     }
+
     assert!(proxy.accept().is_err(), "the proxy has got a connection");
     for file in ["sale.html", "report.html", "report.json"] {
-        assert!(!std::fs::read_to_string(out.path().join(file)).unwrap().contains("hunter2"), "{file}");
+        assert!(!std::fs::read_to_string(dir.path().join(file)).unwrap().contains("hunter2"), "{file}");
     }
-    assert_eq!(report(out.path())["strategies"][0]["rounds"][0]["sold"], 3);
+    assert_eq!(read_report(dir.path())["strategies"][0]["rounds"][0]["sold"], 3);
 }
 
 #[tokio::test]
 async fn an_error_of_goose_names_the_flags() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    let (status, text) =
-        loadtest(&format!("sale --iterations 1 --run-time 1s --host {}", toy.base()), out.path()).await;
-    assert_eq!(status, Some(3));
-    assert!(text.contains("`--run-time`"));
-    assert!(!text.contains("InvalidOption"));
+    let toy = ToyShop::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (status, output) =
+        loadtest(&format!("sale --iterations 1 --run-time 1s --host {}", toy.base()), dir.path()).await;
+    assert_eq!(status, Some(exit::ERROR));
+    assert!(output.contains("`--run-time`"));
+    assert!(!output.contains("InvalidOption"));
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_variable_of_another_project_is_named_or_ignored() {
-    let (out, port) = (tempfile::tempdir().unwrap(), testkit::free_ports(1)[0]);
-    std::fs::write(out.path().join("s.js"), "export default () => {};").unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let port = testkit::free_ports(1)[0];
+    std::fs::write(dir.path().join("s.js"), "export default () => {};").unwrap();
     testkit::binary("last-ticket");
-    for (words, variable, scheme, is_named) in [
+    // (arguments, variable, scheme of its URL, whether the output names the variable)
+    let cases = [
         ("run s.js", "BASE_URL", "http", true),
         ("run s.js -e BASE_URL=x", "BASE_URL", "http", false),
         ("sale --users 1 --iterations 1 --events 1", "REDIS_URL", "redis", true),
-    ] {
-        let mut command = command(words, out.path());
+    ];
+
+    for (args, variable, scheme, is_named) in cases {
+        let mut command = command(args, dir.path());
         command.env(variable, format!("{scheme}://me:hunter2@127.0.0.1:{port}")).env("PUBLIC_URL", "/app");
-        let (status, text) = run(&mut command).await;
-        assert!(matches!(status, Some(0 | 2)), "{words}");
-        assert!(!text.contains("hunter2"), "{words}");
-        assert_eq!(text.contains(&format!("environment variable {variable}")), is_named, "{words}");
+        let (status, output) = run(&mut command).await;
+        assert!(matches!(status, Some(exit::OK | exit::UNKNOWN)), "{args}");
+        assert!(!output.contains("hunter2"), "{args}");
+        assert_eq!(output.contains(&format!("environment variable {variable}")), is_named, "{args}");
     }
 }

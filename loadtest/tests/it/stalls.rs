@@ -12,18 +12,15 @@ use testkit::{DEADLINE, RETRY_AFTER, StallWatch, repeat_until};
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use tokio::process::Command;
 
-use crate::{run, says};
+use crate::{exit, has_phrase, run, spawn_server};
 
-/// The exit status for a violated invariant.
-pub(crate) const INVARIANT_VIOLATED: Option<i32> = Some(1);
-
-/// Like [`run`], for a sale or a comparison whose buyers must compete.
+/// Like [`run`], but repeats a sale or a comparison in which a stall kept the buyers from competing.
 pub(crate) async fn repeat_until_contested(command: &mut Command) -> (Option<i32>, String) {
     repeat_until("buyers compete", async || {
-        let (status, text) = run(command).await;
-        let had_no_contest =
-            says(&text, "competed for the last seat of 0 of") || says(&text, "so nothing was tested");
-        (status == INVARIANT_VIOLATED || !had_no_contest).then_some((status, text))
+        let (status, output) = run(command).await;
+        let had_no_contest = has_phrase(&output, "competed for the last seat of 0 of")
+            || has_phrase(&output, "so nothing was tested");
+        (status == Some(exit::VIOLATION) || !had_no_contest).then_some((status, output))
     })
     .await
 }
@@ -37,34 +34,33 @@ pub(crate) async fn retrying_proxy(shop_url: &str) -> String {
         let request = client.request(method, format!("{shop_url}{uri}"));
         forward_retrying(request.headers(headers).body(body))
     };
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(forward)).into_future());
-    url
+    spawn_server(axum::Router::new().fallback(forward)).await
 }
 
+/// Sends `request`, retries it if the machine has stalled, and returns the last response.
 async fn forward_retrying(request: reqwest::RequestBuilder) -> (StatusCode, HeaderMap, Bytes) {
     let send = || request.try_clone().unwrap().send();
-    let began = Instant::now();
+    let started_at = Instant::now();
     // One stall justifies all retries, because recovering a purchase can take many seconds.
     let watch = StallWatch::start();
-    let mut answer = send().await.unwrap();
-    while needs_retry(&answer) && began.elapsed() < DEADLINE {
-        if !watch.excuses(&format!("{} got {}", answer.url().path(), answer.status())) {
+    let mut response = send().await.unwrap();
+    while needs_retry(&response) && started_at.elapsed() < DEADLINE {
+        if !watch.excuses(&format!("{} got {}", response.url().path(), response.status())) {
             break;
         }
         tokio::time::sleep(RETRY_AFTER).await;
-        answer = send().await.unwrap();
+        response = send().await.unwrap();
         // For the script, this is still the first response.
-        answer.headers_mut().remove(IDEMPOTENT_REPLAYED);
+        response.headers_mut().remove(IDEMPOTENT_REPLAYED);
     }
-    let status = answer.status();
-    let mut headers = answer.headers().clone();
+
+    let status = response.status();
+    let mut headers = response.headers().clone();
     // The proxy sends the body in one piece.
     headers.remove(header::TRANSFER_ENCODING);
-    (status, headers, answer.bytes().await.unwrap())
+    (status, headers, response.bytes().await.unwrap())
 }
 
-fn needs_retry(answer: &reqwest::Response) -> bool {
-    answer.status() == StatusCode::ACCEPTED || answer.headers().contains_key(header::RETRY_AFTER)
+fn needs_retry(response: &reqwest::Response) -> bool {
+    response.status() == StatusCode::ACCEPTED || response.headers().contains_key(header::RETRY_AFTER)
 }

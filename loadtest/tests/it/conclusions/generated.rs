@@ -6,13 +6,14 @@ use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
-use super::{COMPARE, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with};
+use super::{COMPARE, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with_script};
 use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, for_each_at_once};
+use crate::{command, exit, for_each_concurrent};
 
 const SEEDS: u64 = if thorough::enabled!() { 16 } else { 2 };
 
+/// The `loadtest` command under test.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Kind {
     Sale,
@@ -21,19 +22,37 @@ enum Kind {
     CompareScript,
 }
 
+/// A threshold, and its expected verdict.
+#[derive(Debug, Clone, Copy)]
+struct Threshold {
+    rule: &'static str,
+    verdict: &'static str,
+}
+
+impl Threshold {
+    fn is_missed(&self) -> bool {
+        self.verdict == "fail"
+    }
+
+    /// Splits a k6 threshold into its metric and its condition.
+    fn k6_parts(&self) -> (&'static str, &'static str) {
+        self.rule.split_once(": ").unwrap()
+    }
+}
+
+/// One generated run.
 #[derive(Debug)]
 struct Case {
     kind: Kind,
     oversells: bool,
-    /// Each threshold, and its expected verdict.
-    rules: Vec<(&'static str, &'static str)>,
+    thresholds: Vec<Threshold>,
 }
 
 impl Case {
     fn new(kind: Kind, seed: u64) -> Self {
-        let mut random = StdRng::seed_from_u64(seed * 4 + kind as u64);
-        let oversells = random.random_ratio(1, 4);
-        let mut rules = match kind {
+        let mut rng = StdRng::seed_from_u64(seed * 4 + kind as u64);
+        let oversells = rng.random_ratio(1, 4);
+        let candidates = match kind {
             Kind::Sale => vec![
                 ("p95<600000", "pass"),
                 ("max<0.001", "fail"),
@@ -53,101 +72,135 @@ impl Case {
                 ("unused: p(99)<500", "untested"),
             ],
         };
-        // Every second seed misses no threshold.
-        let must_fail = seed.is_multiple_of(2);
-        rules.shuffle(&mut random);
-        rules.sort_by_key(|rule| must_fail && rule.1 != "fail");
-        rules.retain(|rule| must_fail || rule.1 != "fail");
-        rules.truncate(if kind == Kind::Compare { 1 } else { random.random_range(1..=rules.len()) });
-        rules.shuffle(&mut random);
-        Self { kind, oversells, rules }
+        let mut thresholds: Vec<_> =
+            candidates.into_iter().map(|(rule, verdict)| Threshold { rule, verdict }).collect();
+
+        // An even seed misses at least one threshold, and an odd seed none.
+        thresholds.shuffle(&mut rng);
+        if seed.is_multiple_of(2) {
+            // Move the missed ones to the front, so that one survives the truncation.
+            thresholds.sort_by_key(|threshold| !threshold.is_missed());
+        } else {
+            thresholds.retain(|threshold| !threshold.is_missed());
+        }
+        let count = if kind == Kind::Compare { 1 } else { rng.random_range(1..=thresholds.len()) };
+        thresholds.truncate(count);
+        thresholds.shuffle(&mut rng);
+        Self { kind, oversells, thresholds }
     }
 
-    fn status(&self) -> i32 {
-        let is_missed = self.rules.iter().any(|rule| rule.1 == "fail");
+    fn expected_status(&self) -> i32 {
+        let is_missed = self.thresholds.iter().any(Threshold::is_missed);
         match self.kind {
-            Kind::Run if is_missed => 99,
-            Kind::Run => 0,
-            _ if self.oversells => 1,
-            _ if is_missed => 4,
-            _ => 0,
+            Kind::Run if is_missed => exit::K6_THRESHOLDS,
+            Kind::Run => exit::OK,
+            _ if self.oversells => exit::VIOLATION,
+            _ if is_missed => exit::THRESHOLD_MISSED,
+            _ => exit::OK,
         }
     }
 
     /// Returns the command line, and the reports that it writes.
     fn command(&self, url: &str) -> (String, &'static [&'static str]) {
-        let rules = self.rules.iter().map(|rule| rule.0.replace(' ', ""));
-        let of_k6 = || -> Value {
-            let parts = self.rules.iter().map(|rule| rule.0.split_once(": ").unwrap());
+        let k6_rules = || -> Value {
+            let parts = self.thresholds.iter().map(Threshold::k6_parts);
             parts.map(|(metric, condition)| (metric, json!([condition]))).collect()
         };
         match self.kind {
             Kind::Sale => {
+                let rules = self.thresholds.iter().map(|threshold| threshold.rule.replace(' ', ""));
                 let flags: String = rules.map(|rule| format!(" --threshold {rule}")).collect();
-                let more = "--report-file r.json.gz --pdf-print-html p.html";
-                let words = format!("{SALE}{flags} {REPORTS} {more} --target {url}");
-                (words, &["r.json", "r.html", "r.md", "r.json.gz", "p.html"])
+                let extra_reports = "--report-file r.json.gz --pdf-print-html p.html";
+                let args = format!("{SALE}{flags} {REPORTS} {extra_reports} --target {url}");
+                (args, &["r.json", "r.html", "r.md", "r.json.gz", "p.html"])
             }
             Kind::Run => (
-                format!("run s.js -e RULES={} -e BASE_URL={url} {REPORTS} --summary-export e.json", of_k6()),
+                format!(
+                    "run s.js -e RULES={} -e BASE_URL={url} {REPORTS} --summary-export e.json",
+                    k6_rules()
+                ),
                 &["r.json", "r.html", "r.md", "e.json"],
             ),
             Kind::Compare => {
-                let limit = self.rules[0].0.split(' ').nth(2).unwrap();
+                // The rule has the form `p99 <= LIMIT ms`.
+                let limit = self.thresholds[0].rule.split(' ').nth(2).unwrap();
                 (format!("{COMPARE} --max-p99-ms {limit} --target {url}"), &["report.json", "report.html"])
             }
             Kind::CompareScript => {
-                let words = format!("compare --script s.js -e RULES={} --strategies raft", of_k6());
-                (format!("{words} --target {url}"), &["script.json"])
+                let args = format!("compare --script s.js -e RULES={} --strategies raft", k6_rules());
+                (format!("{args} --target {url}"), &["script.json"])
             }
         }
     }
 
-    fn check_terminal(&self, text: &str, shown: &ReportedResult) {
-        for &(rule, verdict) in &self.rules {
-            let start = match (self.kind, verdict) {
-                (Kind::Run, "fail") => format!("✗ '{}'", rule.split_once(": ").unwrap().1),
-                (Kind::Run, _) => format!("✓ '{}'", rule.split_once(": ").unwrap().1),
+    /// Checks each threshold's line in the terminal output, and the result line.
+    fn check_terminal(&self, output: &str, reported: &ReportedResult) {
+        for threshold in &self.thresholds {
+            let Threshold { rule, verdict } = *threshold;
+            let prefix = match (self.kind, verdict) {
+                (Kind::Run, "fail") => format!("✗ '{}'", threshold.k6_parts().1),
+                (Kind::Run, _) => format!("✓ '{}'", threshold.k6_parts().1),
                 (_, "pass") => format!("threshold met: {rule}"),
                 (_, "fail") => format!("threshold missed: {rule}"),
                 _ => format!("threshold {verdict}: {rule}"),
             };
-            let line = text.lines().find(|line| line.trim_start().starts_with(&start)).expect(&start);
+            let line = output.lines().find(|line| line.trim_start().starts_with(&prefix)).expect(&prefix);
             assert_eq!(line.contains("no samples"), verdict == "untested", "{line}");
         }
-        let result = format!("Result: {}, exit status {}.", shown.verdict.to_uppercase(), self.status());
-        assert!(self.kind == Kind::Run || text.contains(&result), "{self:?}");
+
+        if self.kind != Kind::Run {
+            let verdict = reported.verdict.to_uppercase();
+            let result = format!("Result: {verdict}, exit status {}.", self.expected_status());
+            assert!(output.contains(&result), "{self:?}");
+        }
     }
 
+    /// Runs the command, and checks its exit status, reports and terminal output.
     async fn check(self) {
         let toy = ToyShop::start(self.oversells.then_some(Defect::SellsForever)).await;
-        let (out, (words, names)) = (folder_with(SCRIPT), self.command(&toy.base()));
-        let (status, text) = repeat_until_contested(&mut command(&words, out.path())).await;
-        assert_eq!(status, Some(self.status()), "{self:?}");
+        let dir = folder_with_script(SCRIPT);
+        let (args, names) = self.command(&toy.base());
+        let (status, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
+
+        assert_eq!(status, Some(self.expected_status()), "{self:?}");
 
         // The page of a comparison shows a passed experiment in its own section.
-        let shown =
-            consistent_result(out.path(), if self.kind == Kind::Compare { &names[..1] } else { names });
-        for report in names.iter().map(|name| ReportedResult::read(out.path(), name)) {
-            assert_eq!(report.result(), (&*shown.verdict, status), "{self:?}");
-            assert_eq!(report.date, shown.date, "{self:?}");
-            assert!(self.rules.iter().all(|rule| report.check(rule.0) == rule.1), "{self:?}: {report:?}");
-            let failures = report.checks.iter().filter(|check| check.1 == "fail").count();
-            let missed = self.rules.iter().filter(|rule| rule.1 == "fail").count();
-            assert_eq!(failures, missed + usize::from(status == Some(1)), "{self:?}: {report:?}");
-        }
-        // The two purchases of a script need not overlap, and then its audit has tested nothing.
-        let is_untested = shown.verdict == "untested"
-            && (self.kind == Kind::CompareScript || self.rules.iter().all(|rule| rule.1 == "untested"));
-        assert_eq!(shown.verdict == "pass" || is_untested, status == Some(0), "{self:?}: {shown:?}");
-        assert_eq!(shown.verdict == "fail", status != Some(0), "{self:?}: {shown:?}");
-        self.check_terminal(&text, &shown);
+        let reported =
+            consistent_result(dir.path(), if self.kind == Kind::Compare { &names[..1] } else { names });
+        for report in names.iter().map(|name| ReportedResult::read(dir.path(), name)) {
+            assert_eq!(report.result(), (&*reported.verdict, status), "{self:?}");
+            assert_eq!(report.date, reported.date, "{self:?}");
+            for threshold in &self.thresholds {
+                assert_eq!(report.verdict_of(threshold.rule), threshold.verdict, "{self:?}: {report:?}");
+            }
 
-        if names[0] == "r.json" {
-            let report = super::json(out.path(), "r.json");
-            let of_goose = report["raw_metrics"]["thresholds"].as_array().unwrap().iter();
-            let judged = shown.checks.iter().filter(|check| check.1 != "untested");
-            assert!(of_goose.map(|it| it["passed"] == true).eq(judged.map(|it| it.1 == "pass")), "{report}");
+            let failures = report.checks.iter().filter(|check| check.verdict == "fail").count();
+            let missed = self.thresholds.iter().filter(|threshold| threshold.is_missed()).count();
+            let failed_audits = if status == Some(exit::VIOLATION) { 1 } else { 0 };
+            assert_eq!(failures, missed + failed_audits, "{self:?}: {report:?}");
+        }
+
+        // The two purchases of a script need not overlap, and then its audit has tested nothing.
+        let may_be_untested = self.kind == Kind::CompareScript
+            || self.thresholds.iter().all(|threshold| threshold.verdict == "untested");
+        let is_untested = reported.verdict == "untested" && may_be_untested;
+        assert_eq!(
+            reported.verdict == "pass" || is_untested,
+            status == Some(exit::OK),
+            "{self:?}: {reported:?}"
+        );
+        assert_eq!(reported.verdict == "fail", status != Some(exit::OK), "{self:?}: {reported:?}");
+        self.check_terminal(&output, &reported);
+
+        // These commands also write goose's list of thresholds, which omits the untested ones.
+        if matches!(self.kind, Kind::Sale | Kind::Run) {
+            let report = super::read_json(dir.path(), "r.json");
+            let goose_thresholds = report["raw_metrics"]["thresholds"].as_array().unwrap();
+            let goose_passes = goose_thresholds.iter().map(|threshold| threshold["passed"] == true);
+            let tested = reported.checks.iter().filter(|check| check.verdict != "untested");
+            let our_passes = tested.map(|check| check.verdict == "pass");
+
+            assert!(goose_passes.eq(our_passes), "{report}");
         }
     }
 }
@@ -155,5 +208,6 @@ impl Case {
 #[tokio::test]
 async fn the_exit_status_the_terminal_and_each_report_agree() {
     let kinds = [Kind::Sale, Kind::Run, Kind::Compare, Kind::CompareScript];
-    for_each_at_once((0..SEEDS).flat_map(|seed| kinds.map(|kind| Case::new(kind, seed))), Case::check).await;
+    for_each_concurrent((0..SEEDS).flat_map(|seed| kinds.map(|kind| Case::new(kind, seed))), Case::check)
+        .await;
 }

@@ -14,7 +14,9 @@ use serde_json::Value;
 
 /// Two buyers for one seat.
 const SALE: &str = "sale --users 2 --iterations 1 --events 1 --capacity 1";
+/// One round with 20 buyers for 5 seats.
 const COMPARE: &str = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0";
+/// The flags that write a report in each format.
 const REPORTS: &str = "--report-file r.html --report-file r.md --report-file r.json";
 
 /// Two buyers for one seat, with thresholds from the `RULES` variable.
@@ -36,51 +38,65 @@ struct ReportedResult {
     verdict: String,
     status: Option<i32>,
     date: DateTime<Utc>,
-    /// The rule and the verdict of each check.
-    checks: Vec<(String, String)>,
+    checks: Vec<Check>,
+}
+
+/// A row in a report's list of checks, such as a threshold or the audit.
+#[derive(Debug, Clone, PartialEq)]
+struct Check {
+    rule: String,
+    verdict: String,
 }
 
 impl ReportedResult {
     /// Reads a report in the format that its name gives.
     fn read(folder: &Path, name: &str) -> Self {
-        let text = text(folder, name);
+        let text = read_text(folder, name);
         if name.contains(".json") {
-            return Self::of_json(&text.parse().unwrap());
+            return Self::from_json(&text.parse().unwrap());
         }
-        let after = text.split_once("Result: ").unwrap_or_else(|| panic!("{name} has no result: {text}")).1;
-        let headline = after.split_once('.').unwrap().0.to_lowercase();
+
+        // HTML and Markdown have a headline such as "Result: PASS, exit status 0.", followed by the date.
+        let rest = text.split_once("Result: ").unwrap_or_else(|| panic!("{name} has no result: {text}")).1;
+        let headline = rest.split_once('.').unwrap().0.to_lowercase();
         let (verdict, status) = headline.split_once(", exit status ").unwrap_or((&headline, ""));
-        let before_zone = after.split_once(" UTC").unwrap().0;
-        let date = NaiveDateTime::parse_from_str(&before_zone[before_zone.len() - 19..], "%F %T").unwrap();
-        let checks = if name.ends_with(".md") { rows_of_markdown(&text) } else { rows_of_html(&text) };
+        let before_zone = rest.split_once(" UTC").unwrap().0;
+        let date_start = before_zone.len() - "YYYY-MM-DD hh:mm:ss".len();
+        let date = NaiveDateTime::parse_from_str(&before_zone[date_start..], "%F %T").unwrap();
+
+        let checks =
+            if name.ends_with(".md") { parse_markdown_checks(&text) } else { parse_html_checks(&text) };
         Self { verdict: verdict.to_owned(), status: status.parse().ok(), date: date.and_utc(), checks }
     }
 
-    fn of_json(report: &Value) -> Self {
+    fn from_json(report: &Value) -> Self {
         // `script.json` is a list of runs, each with its own checks.
         let (result, lists) = match report.as_array() {
             Some(runs) => (&runs[0]["result"], runs.iter().map(|run| &run["checks"]).collect()),
             None => (&report["result"], vec![&report["result"]["checks"]]),
         };
-        let word = |value: &Value| value.as_str().expect("the report has a result").to_owned();
+        let string = |value: &Value| value.as_str().expect("the report has a result").to_owned();
         let checks = lists.into_iter().filter_map(Value::as_array).flatten();
         Self {
-            verdict: word(&result["verdict"]),
+            verdict: string(&result["verdict"]),
             status: result["exit_status"].as_i64().map(|status| status as i32),
-            date: word(&result["date"]).parse().unwrap(),
-            checks: checks.map(|check| (word(&check["rule"]), word(&check["verdict"]))).collect(),
+            date: string(&result["date"]).parse().unwrap(),
+            checks: checks
+                .map(|check| Check { rule: string(&check["rule"]), verdict: string(&check["verdict"]) })
+                .collect(),
         }
     }
 
+    /// Returns the verdict and the exit status.
     fn result(&self) -> (&str, Option<i32>) {
         (&self.verdict, self.status)
     }
 
-    /// Returns the verdict on the rule that begins with these words. Spaces do not count.
-    fn check(&self, rule: &str) -> &str {
-        let mut checks = self.checks.iter();
-        let found = checks.find(|check| check.0.replace(' ', "").starts_with(&rule.replace(' ', "")));
-        &found.unwrap_or_else(|| panic!("no check `{rule}` in {self:?}")).1
+    /// Returns the verdict of the check whose rule begins with `rule`, ignoring spaces.
+    fn verdict_of(&self, rule: &str) -> &str {
+        let prefix = rule.replace(' ', "");
+        let found = self.checks.iter().find(|check| check.rule.replace(' ', "").starts_with(&prefix));
+        &found.unwrap_or_else(|| panic!("no check `{rule}` in {self:?}")).verdict
     }
 }
 
@@ -93,8 +109,10 @@ fn consistent_result(folder: &Path, names: &[&str]) -> ReportedResult {
     first
 }
 
-fn text(folder: &Path, name: &str) -> String {
-    let (mut file, mut text) = (std::fs::File::open(folder.join(name)).unwrap(), String::new());
+/// Reads a file, and decompresses it if its name ends with `.gz`.
+fn read_text(folder: &Path, name: &str) -> String {
+    let mut file = std::fs::File::open(folder.join(name)).unwrap();
+    let mut text = String::new();
     if name.ends_with(".gz") {
         flate2::read::GzDecoder::new(file).read_to_string(&mut text).unwrap();
     } else {
@@ -103,40 +121,32 @@ fn text(folder: &Path, name: &str) -> String {
     text
 }
 
-fn json(folder: &Path, name: &str) -> Value {
-    text(folder, name).parse().unwrap()
+fn read_json(folder: &Path, name: &str) -> Value {
+    read_text(folder, name).parse().unwrap()
 }
 
-fn rows_of_markdown(text: &str) -> Vec<(String, String)> {
+fn parse_markdown_checks(text: &str) -> Vec<Check> {
     let tables = text.split("| Rule | Observed | Result |\n").skip(1);
     let rows = tables.flat_map(|table| table.lines().skip(1).take_while(|line| line.starts_with('|')));
     let check = |row: &str| {
         let cells: Vec<_> = row.trim_matches(['|', ' ']).split(" | ").collect();
-        (cells[0].replace('\\', ""), cells[2].trim_matches('*').to_lowercase())
+        Check { rule: cells[0].replace('\\', ""), verdict: cells[2].trim_matches('*').to_lowercase() }
     };
     rows.map(check).collect()
 }
 
-fn rows_of_html(text: &str) -> Vec<(String, String)> {
+fn parse_html_checks(text: &str) -> Vec<Check> {
     let check = |row: &str| {
         let between = |start, end| row.split_once(start).unwrap().1.split_once(end).unwrap().0;
         let rule = between("<span>", "</span>").replace("&#60;", "<").replace("&#62;", ">");
-        (rule, between("<b>", "</b>").to_lowercase())
+        Check { rule, verdict: between("<b>", "</b>").to_lowercase() }
     };
     text.split("<div class=\"is-").skip(1).map(check).collect()
 }
 
 /// Returns a new folder with the k6 script `s.js`.
-fn folder_with(script: &str) -> tempfile::TempDir {
+fn folder_with_script(script: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("s.js"), script).unwrap();
     folder
-}
-
-/// Returns the address of a shop that has stopped. The socket keeps the port, and refuses connections.
-pub(crate) fn stopped_shop() -> (tokio::net::TcpSocket, String) {
-    let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let url = format!("http://{}", socket.local_addr().unwrap());
-    (socket, url)
 }

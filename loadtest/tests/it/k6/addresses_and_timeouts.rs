@@ -7,7 +7,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use serde_json::json;
 
-use crate::{command, for_each_at_once, run};
+use crate::{command, exit, for_each_concurrent, run, spawn_server};
 
 /// Just over k6's default timeout. The shop may need 90 seconds for a purchase.
 const SLOW_PURCHASE: Duration = Duration::from_secs(61);
@@ -18,7 +18,7 @@ async fn base_url_can_be_copied_from_a_browser() {
     let pages = ["/", "/#opening", "?lang=es", "/explore?event=a#sale", "/docs/index.html#/events"];
     let cases = pages.into_iter().flat_map(|page| [("last-ticket.js", page), ("double-click.js", page)]);
     let others = [("steady-buyers.js", "/buy"), ("ready.js", "/notes")];
-    for_each_at_once(cases.chain(others), async |(script, page)| {
+    for_each_concurrent(cases.chain(others), async |(script, page)| {
         assert_passes(script, &format!("{shop}{page}")).await;
     })
     .await;
@@ -31,12 +31,14 @@ async fn a_purchase_may_take_longer_than_the_default_timeout() {
     tokio::join!(assert_passes("last-ticket.js", &shop), assert_passes("double-click.js", &shop));
 }
 
+/// Runs a bundled script with one buyer.
 async fn assert_passes(script: &str, base_url: &str) {
-    let out = tempfile::tempdir().unwrap();
-    let words = format!("run -e BUYERS=1 -e SALE_SECONDS=1 -e BASE_URL={base_url}");
+    let dir = tempfile::tempdir().unwrap();
+    let args = format!("run -e BUYERS=1 -e SALE_SECONDS=1 -e BASE_URL={base_url}");
     let path = format!("{}/scripts/{script}", env!("CARGO_MANIFEST_DIR"));
-    let (status, _) = run(command(&words, out.path()).arg(path)).await;
-    assert_eq!(status, Some(0), "{script} with {base_url}");
+    let (status, _) = run(command(&args, dir.path()).arg(path)).await;
+
+    assert_eq!(status, Some(exit::OK), "{script} with {base_url}");
 }
 
 /// Returns the base URL of a mock shop. It has a path, as behind a reverse proxy, which a script must keep.
@@ -51,8 +53,5 @@ async fn mock_behind_prefix(purchase_time: Duration) -> String {
         .route("/tickets/v1/events", post(async |_body: String| StatusCode::CREATED))
         .route("/tickets/v1/purchases", post(buy))
         .route("/tickets/v1/audit/{id}", get(audit));
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/tickets", listener.local_addr().unwrap());
-    tokio::spawn(axum::serve(listener, routes).into_future());
-    url
+    format!("{}/tickets", spawn_server(routes).await)
 }

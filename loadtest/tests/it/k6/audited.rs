@@ -1,22 +1,23 @@
 //! `loadtest compare --script` audits each event of a script, and passes only if the script actually bought
 //! tickets.
+//!
+//! The rows checked here list the verdict, strategy, seats, sold tickets, oversold seats and extra charges.
 
 use std::process::Stdio;
 
 use buyers::Shop;
-use loadtest::target::Target;
 use ticketing_types::EventId;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
-use super::{OVERTAKE, script};
+use super::{OVERTAKE, write_script};
 use crate::stalls::retrying_proxy;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, for_each_at_once, has_row, loadtest};
+use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest};
 
-/// 30 buyers at once. `body` is the default function. The script reads a response only if `create` must
-/// return an id.
-fn buyers(body: &str) -> tempfile::TempDir {
-    script(&format!(
+/// Writes a script in which 30 buyers run at once. `body` has its exported functions, which can call `create`
+/// and `buy`. The script reads a response only if `create` must return an id.
+fn buyers_script(body: &str) -> tempfile::TempDir {
+    write_script(&format!(
         "export const options = {{ scenarios: {{ all: {{ executor: 'per-vu-iterations', vus: 30, iterations: 1 }} }},
           discardResponseBodies: true }};
         const post = (path, body, more = {{}}, responseType = 'none') => http.post(__ENV.BASE_URL + path, JSON.stringify(body),
@@ -37,19 +38,13 @@ const BUY_AND_CANCEL: &str = "if (__VU > 1) return;
       if (sale.status == 201) { sold++; post(`${sale.headers.Location}/cancel`); }
     }";
 
-/// Returns the exit status, the output, and the output without its line breaks.
-async fn compare(url: &str, flags: &str, body: &str) -> (Option<i32>, String, String) {
-    let words = format!("compare --script s.js --target {url} --strategies {flags}");
-    let (status, text) = loadtest(&words, buyers(body).path()).await;
-    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    (status, text, words)
+/// Runs a comparison with a [`buyers_script`]. Returns the exit status and the output.
+async fn compare(url: &str, strategy: &str, body: &str) -> (Option<i32>, String) {
+    let args = format!("compare --script s.js --target {url} --strategies {strategy}");
+    loadtest(&args, buyers_script(body).path()).await
 }
 
-async fn start() -> Target {
-    crate::real_shop().await
-}
-
-async fn create(shop: &Shop, id: &str, capacity: u32) {
+async fn create_event(shop: &Shop, id: &str, capacity: u32) {
     shop.create_event(&EventId::parse(id).unwrap(), id, capacity).await.unwrap();
 }
 
@@ -57,47 +52,54 @@ async fn create(shop: &Shop, id: &str, capacity: u32) {
 #[tokio::test]
 async fn an_event_that_existed_before_is_audited_and_its_earlier_damage_is_named_but_not_blamed() {
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
-    create(&Shop::new(&toy.base()).unwrap(), "old", 5).await;
+    create_event(&Shop::new(&toy.base()).unwrap(), "old", 5).await;
     let body = "export const setup = () => { create('new', 1); }; export default () => buy(['old']);";
-    let (status, text, _) = compare(&toy.base(), "raft", body).await;
-    assert_eq!(status, Some(1));
-    assert!(has_row(&text, "fail raft 6 30 25 0"));
+    let (status, output) = compare(&toy.base(), "raft", body).await;
 
-    let (status, text, words) = compare(&toy.base(), "raft", body).await;
-    assert_eq!(status, Some(2));
-    assert!(has_row(&text, "unknown raft 6 30 30 0"));
-    assert!(words.contains("before this run, the audit of old said fail, with 25 oversold"));
+    assert_eq!(status, Some(exit::VIOLATION));
+    assert!(has_row(&output, "fail raft 6 30 25 0"));
+
+    // The second run finds the event already oversold.
+    let (status, output) = compare(&toy.base(), "raft", body).await;
+    assert_eq!(status, Some(exit::UNKNOWN));
+    assert!(has_row(&output, "unknown raft 6 30 30 0"));
+    assert!(has_phrase(&output, "before this run, the audit of old said fail, with 25 oversold"));
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
-    let target = start().await;
+    let target = crate::real_shop().await;
     let url = retrying_proxy(target.shop.base()).await;
-    create(&target.shop, "old", 40).await;
+    create_event(&target.shop, "old", 40).await;
     let body = "export const setup = () => { create(undefined, 7); return create(undefined, 100, 'text').json('id'); };
         export default (id) => { create(`own-${__VU}`, 1); buy(['old', id, `own-${__VU}`]); };";
-    let (status, text, _) = compare(&url, "atomic", body).await;
-    assert_eq!(status, Some(0));
-    assert!(has_row(&text, "pass atomic 177 90 0 0"));
+    let (status, output) = compare(&url, "atomic", body).await;
+
+    assert_eq!(status, Some(exit::OK));
+    // The events have 40 + 7 + 100 + 30 × 1 seats, and each of the 30 buyers gets 3 tickets.
+    assert!(has_row(&output, "pass atomic 177 90 0 0"));
 
     // The tickets of the first run are not counted again.
-    let (status, text, _) = compare(&url, "atomic", "export default () => buy(['old']);").await;
-    assert_eq!(status, Some(0));
-    assert!(has_row(&text, "pass atomic 40 10 0 0"));
-    let (status, _, words) = compare(&url, "atomic", "export default () => buy(['old']);").await;
-    assert_eq!(status, Some(2));
-    assert!(words.contains("bought nothing: 30 × 409 sold-out"));
+    let (status, output) = compare(&url, "atomic", "export default () => buy(['old']);").await;
+    assert_eq!(status, Some(exit::OK));
+    assert!(has_row(&output, "pass atomic 40 10 0 0"));
+
+    let (status, output) = compare(&url, "atomic", "export default () => buy(['old']);").await;
+    assert_eq!(status, Some(exit::UNKNOWN));
+    assert!(has_phrase(&output, "bought nothing: 30 × 409 sold-out"));
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn purchases_that_are_turned_away_make_a_run_unknown() {
-    let target = start().await;
+    let target = crate::real_shop().await;
     let url = retrying_proxy(target.shop.base()).await;
-    create(&target.shop, "gala", 100).await;
+    create_event(&target.shop, "gala", 100).await;
     let other_address = url.replace("127.0.0.1", "localhost");
-    for (others, note) in [
+
+    // One buyer gets a ticket. Each case has the other 29 buyers' code, and the expected note.
+    let cases = [
         (
             "buy(['nowhere'])",
             "29 of 30 purchases were rejected: 29 × 422 unknown-event (the cart contains the event nowhere",
@@ -108,37 +110,43 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
             "29 of 30 purchases were rejected: 29 × 400 idempotency-key",
         ),
         (&format!("http.post('{other_address}/v1/purchases')"), "29 purchases went to an address other"),
-    ] {
+    ];
+
+    for (others, note) in cases {
         let body = format!("export default () => __VU == 1 ? buy(['gala']) : {others};");
-        let (status, text, words) = compare(&url, "atomic", &body).await;
-        assert_eq!(status, Some(2), "{note}");
-        assert!(has_row(&text, "unknown atomic 100 1 0 0"), "{note}");
-        assert!(words.contains(note), "{note}");
+        let (status, output) = compare(&url, "atomic", &body).await;
+        assert_eq!(status, Some(exit::UNKNOWN), "{note}");
+        assert!(has_row(&output, "unknown atomic 100 1 0 0"), "{note}");
+        assert!(has_phrase(&output, note), "{note}");
     }
+
     let declined = "export default () => buy(['gala'], {}, __VU == 1 ? 'card_ok' : 'card_declined');";
-    assert_eq!(compare(&url, "atomic", declined).await.0, Some(0), "this is part of a sale");
+    assert_eq!(compare(&url, "atomic", declined).await.0, Some(exit::OK), "this is part of a sale");
 }
 
 #[tokio::test]
 async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
     let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
-    for (event, tries, status) in [("round-a", "__VU == 1 ? 2 : 1", 2), ("round-b", "2", 0)] {
+    // In the first case, only one buyer retries. In the second, all do.
+    let cases = [("round-a", "__VU == 1 ? 2 : 1", exit::UNKNOWN), ("round-b", "2", exit::OK)];
+    for (event, attempts, expected_status) in cases {
         let body = format!(
             "export const setup = () => {{ create('{event}', 5); }};
-            export default () => {{ for (let n = {tries}; n > 0; n--) buy(['{event}'], {{ 'Idempotency-Key': `{event}-${{__VU}}` }}); }};"
+            export default () => {{ for (let n = {attempts}; n > 0; n--) buy(['{event}'], {{ 'Idempotency-Key': `{event}-${{__VU}}` }}); }};"
         );
-        let (exit, _, words) = compare(&toy.base(), "raft", &body).await;
-        assert_eq!(exit, Some(status));
-        assert_eq!(words.contains("29 × 503 lock-unavailable"), status == 2);
+        let (status, output) = compare(&toy.base(), "raft", &body).await;
+        assert_eq!(status, Some(expected_status));
+        assert_eq!(has_phrase(&output, "29 × 503 lock-unavailable"), expected_status == exit::UNKNOWN);
     }
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
-    let target = start().await;
+    let target = crate::real_shop().await;
     let url = retrying_proxy(target.shop.base()).await;
-    create(&target.shop, "roomy", 1000).await;
+    create_event(&target.shop, "roomy", 1000).await;
+    // (strategy, each buyer's code, expected note)
     let cases = [
         (
             "atomic",
@@ -153,12 +161,13 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
         ("none", "overtake((more) => buy(['spare'], more))", "spare: I1: "),
         ("atomic", BUY_AND_CANCEL, "atomic: cancellations have put 3 seats back on sale"),
     ];
-    for_each_at_once(cases, async |(strategy, purchase, note)| {
+
+    for_each_concurrent(cases, async |(strategy, purchase, note)| {
         let setup =
             if strategy == "none" { "export const setup = () => { create('spare', 1000); };" } else { "" };
         let body = format!("{setup} export default () => {{ {purchase}; }};");
-        let (_, text, words) = compare(&url, strategy, &body).await;
-        assert!(words.contains(note), "{text}");
+        let (_, output) = compare(&url, strategy, &body).await;
+        assert!(has_phrase(&output, note), "{output}");
     })
     .await;
 }
@@ -166,21 +175,24 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
 #[thorough::only]
 #[tokio::test]
 async fn a_shop_that_dies_is_named_as_the_cause_in_a_few_lines() {
-    let target = start().await;
-    let folder = script(
+    let target = crate::real_shop().await;
+    let folder = write_script(
         "const health = () => http.get(`${__ENV.BASE_URL}/healthz`);
         export default () => { console.log('has begun'); for (let lost = 0; lost < 50; ) lost += health().status == 0; };
         export const teardown = () => health().json();",
     );
-    let words = format!("compare --script s.js --strategies atomic --target {}", target.shop.base());
-    let mut process = command(&words, folder.path()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut log, mut text) = (BufReader::new(process.stderr.take().unwrap()), String::new());
-    while !text.contains("has begun") {
-        assert!(log.read_line(&mut text).await.unwrap() > 0, "{text}");
+    let args = format!("compare --script s.js --strategies atomic --target {}", target.shop.base());
+    let mut process = command(&args, folder.path()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut log = BufReader::new(process.stderr.take().unwrap());
+    let mut output = String::new();
+    while !output.contains("has begun") {
+        assert!(log.read_line(&mut output).await.unwrap() > 0, "{output}");
     }
+
+    // Stop the shop while the script runs.
     drop(target);
-    log.read_to_string(&mut text).await.unwrap();
-    assert!(text.contains("loadtest: the shop stopped responding"), "{text}");
-    assert_eq!(text.matches("Request Failed").count(), 10, "{text}");
-    assert_eq!(process.wait().await.unwrap().code(), Some(3));
+    log.read_to_string(&mut output).await.unwrap();
+    assert!(output.contains("loadtest: the shop stopped responding"), "{output}");
+    assert_eq!(output.matches("Request Failed").count(), 10, "{output}");
+    assert_eq!(process.wait().await.unwrap().code(), Some(exit::ERROR));
 }

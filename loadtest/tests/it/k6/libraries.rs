@@ -1,16 +1,16 @@
-//! Imports: CommonJS and UMD files, names that a module lacks, and the advice for what cannot be loaded.
+//! Imports in k6 scripts: CommonJS and UMD files, missing exports, and the advice for unloadable modules.
 
 use std::path::Path;
 
-use super::differential::{folder, ours, same, same_as};
-use crate::for_each_at_once;
+use super::differential::{run_both, run_both_with, run_loadtest, write_files};
+use crate::{exit, for_each_concurrent};
 
-const ITERATION: &str = "export default function () {}";
+const DEFAULT_FUNCTION: &str = "export default function () {}";
 
 #[tokio::test]
 async fn commonjs_and_umd_files_run_by_import_and_by_require() {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts");
-    let lines = same(&scripts, "libraries.js", 0).await;
+    let lines = run_both(&scripts, "libraries.js", exit::OK).await;
     assert!(lines.contains(r#"order: ["first","plain","last"]"#), "{lines}");
     assert!(!lines.contains("throws"), "{lines}");
 }
@@ -22,42 +22,47 @@ async fn the_script_itself_may_be_commonjs() {
         exports.options = { iterations: 2, thresholds: { checks: ['rate==1'] } };
         exports.setup = () => seats;
         module.exports.default = (data) => { console.log('>>', data, exports.options.iterations); check(0, { ok: false }); };";
-    let files = folder(&[
+    let files = write_files(&[
         ("s.js", code),
         ("module.js", "import { count } from './count.js'; export const seats = count;"),
         ("count.js", "exports.count = 7;"),
         ("function.js", "module.exports = function () {};"),
     ]);
-    assert_eq!(same(files.path(), "s.js -i 3", 99).await, "7 3");
-    same(files.path(), "function.js", 255).await;
+    assert_eq!(run_both(files.path(), "s.js -i 3", exit::K6_THRESHOLDS).await, "7 3");
+    run_both(files.path(), "function.js", exit::K6_OTHER).await;
 }
 
 #[tokio::test]
 async fn a_name_that_a_module_lacks_is_an_error_only_for_an_es_module() {
     // The engine shortens a long path in its error.
-    let long = format!("{}/library.js", "long".repeat(20));
-    let from_long = format!("import {{ a, nope }} from './{long}'; console.log('>>', a, nope);");
+    let long_path = format!("{}/library.js", "long".repeat(20));
+    let long_import = format!("import {{ a, nope }} from './{long_path}'; console.log('>>', a, nope);");
+    // (code, exit status, what the script logs after `>>`)
     let cases = [
-        ("import { nope, sleep } from 'k6'; import { none } from 'k6/http'; sleep(0);", 0, ""),
+        ("import { nope, sleep } from 'k6'; import { none } from 'k6/http'; sleep(0);", exit::OK, ""),
         (
             "import { a } from 'k6'; import { b, TLS_1_2 } from 'k6/http'; console.log('>>', a, b, TLS_1_2);",
-            0,
+            exit::OK,
             "null undefined tls1.2",
         ),
-        ("import { nope } from 'k6'; nope();", 107, ""),
-        ("import { nope } from 'k6'; export function later() { nope(); }", 0, ""),
-        (&from_long, 0, "1 undefined"),
-        ("import { nope } from './module.js';", 107, ""),
-        ("import nope from './module.js';", 107, ""),
+        ("import { nope } from 'k6'; nope();", exit::K6_SCRIPT, ""),
+        ("import { nope } from 'k6'; export function later() { nope(); }", exit::OK, ""),
+        (&long_import, exit::OK, "1 undefined"),
+        ("import { nope } from './module.js';", exit::K6_SCRIPT, ""),
+        ("import nope from './module.js';", exit::K6_SCRIPT, ""),
     ];
-    for_each_at_once(cases, async |(code, status, lines)| {
-        let code = format!("{code}\n{ITERATION}");
-        let files =
-            folder(&[("s.js", &code), (&long, "exports.a = 1;"), ("module.js", "export const a = 1;")]);
+
+    for_each_concurrent(cases, async |(code, status, lines)| {
+        let code = format!("{code}\n{DEFAULT_FUNCTION}");
+        let files = write_files(&[
+            ("s.js", &code),
+            (&long_path, "exports.a = 1;"),
+            ("module.js", "export const a = 1;"),
+        ]);
         // With automatic extension resolution, k6 would detect the last two errors earlier, and exit with
         // 255.
         assert_eq!(
-            same(files.path(), "K6_AUTO_EXTENSION_RESOLUTION=false s.js", status).await,
+            run_both(files.path(), "K6_AUTO_EXTENSION_RESOLUTION=false s.js", status).await,
             lines,
             "{code}"
         );
@@ -70,10 +75,11 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
     let utils = "https://jslib.k6.io/k6-utils/1.4.0/index.js";
     let parser = "https://jslib.k6.io/papaparse/5.1.1/index.js";
     let advice = |file, url| format!("`curl -fLo {file} {url}`, and import './{file}'");
+    // (code, exit status, message)
     let cases = [
         (
             format!("import {{ parseDuration, nope }} from '{utils}';"),
-            0,
+            exit::OK,
             "s.js:1: `nope` is not exported by".to_owned(),
         ),
         (
@@ -81,58 +87,63 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
                 "import utils from '{utils}'; console.log(utils.randomItem(['a']), \
                  require('{utils}').randomItem(['b']));"
             ),
-            0,
+            exit::OK,
             "a b".to_owned(),
         ),
         (
             format!("import * as all from '{utils}'; try {{ all.parseDuration('1s'); }} catch {{}}"),
-            107,
+            exit::K6_SCRIPT,
             advice("k6-utils.js", utils),
         ),
         (
             format!("import {{ parseDuration }} from '{utils}'; parseDuration();"),
-            107,
+            exit::K6_SCRIPT,
             advice("k6-utils.js", utils),
         ),
-        (format!("require('{utils}').parseDuration();"), 107, advice("k6-utils.js", utils)),
-        (format!("import Papa from '{parser}';"), 107, advice("papaparse.js", parser)),
+        (format!("require('{utils}').parseDuration();"), exit::K6_SCRIPT, advice("k6-utils.js", utils)),
+        (format!("import Papa from '{parser}';"), exit::K6_SCRIPT, advice("papaparse.js", parser)),
         (
             "try { require('k6/ws'); } catch {}".to_owned(),
-            107,
+            exit::K6_SCRIPT,
             "the module k6/ws is not supported".to_owned(),
         ),
         (
             "try { require('fs'); } catch (error) { console.log(error); }".to_owned(),
-            0,
+            exit::OK,
             "name a file by its path".to_owned(),
         ),
-        ("import './throws.js';".to_owned(), 107, "Error: broken\n    at throws.js:2:".to_owned()),
+        (
+            "import './throws.js';".to_owned(),
+            exit::K6_SCRIPT,
+            "Error: broken\n    at throws.js:2:".to_owned(),
+        ),
         (
             "import './cycle.js';".to_owned(),
-            107,
+            exit::K6_SCRIPT,
             "`require('./s.js')` in a cycle of imports with cycle.js".to_owned(),
         ),
-        ("require('./s.js');".to_owned(), 107, "in a cycle of imports with s.js".to_owned()),
+        ("require('./s.js');".to_owned(), exit::K6_SCRIPT, "in a cycle of imports with s.js".to_owned()),
     ];
-    for_each_at_once(cases, async |(code, status, message)| {
-        let files = folder(&[
-            ("s.js", &format!("{code}\n{ITERATION}")),
+
+    for_each_concurrent(cases, async |(code, expected_status, message)| {
+        let files = write_files(&[
+            ("s.js", &format!("{code}\n{DEFAULT_FUNCTION}")),
             ("throws.js", "exports.a = 1;\nthrow new Error('broken');"),
             ("cycle.js", "require('./s.js');"),
         ]);
-        let (exit, text) = ours(files.path(), "s.js").await;
-        assert_eq!(exit, Some(status), "{code}: {text}");
-        assert!(text.contains(&message), "{code}: {text}");
+        let (status, output) = run_loadtest(files.path(), "s.js").await;
+        assert_eq!(status, Some(expected_status), "{code}: {output}");
+        assert!(output.contains(&message), "{code}: {output}");
     })
     .await;
 }
 
 #[tokio::test]
 async fn typescript_is_refused_with_a_command() {
-    let (status, text) = ours(folder(&[("s.ts", ITERATION)]).path(), "s.ts").await;
-    assert_eq!(status, Some(255));
-    assert!(text.contains("`npx esbuild "));
-    assert!(text.contains("s.bundle.js"));
+    let (status, output) = run_loadtest(write_files(&[("s.ts", DEFAULT_FUNCTION)]).path(), "s.ts").await;
+    assert_eq!(status, Some(exit::K6_OTHER));
+    assert!(output.contains("`npx esbuild "));
+    assert!(output.contains("s.bundle.js"));
 }
 
 /// Needs access to the npm registry.
@@ -146,15 +157,15 @@ async fn the_suggested_typescript_bundle_gives_the_same_verdict_as_k6() {
         const row: string = open('./row.txt');
         export const options: Options = { thresholds: { checks: ['rate==1'] } };
         export default function (): void { console.log('>>', row, Seat.Sold, typeof http.get, verify(false)); }";
-    let files = folder(&[
+    let files = write_files(&[
         ("tests/s.ts", code),
         ("tests/row.txt", "A"),
         ("tests/lib/seat.ts", "export enum Seat { Free, Sold }"),
         ("tests/lib/verify.js", "const k6 = require('k6'); exports.verify = (ok) => k6.check(ok, { ok });"),
     ]);
-    let (status, text) = ours(files.path(), "tests/s.ts").await;
-    assert_eq!(status, Some(255));
-    assert!(text.contains("and run tests/s.bundle.js"));
+    let (status, output) = run_loadtest(files.path(), "tests/s.ts").await;
+    assert_eq!(status, Some(exit::K6_OTHER));
+    assert!(output.contains("and run tests/s.bundle.js"));
 
     let shell = async |command: &str| {
         let mut shell = testkit::command("sh");
@@ -163,9 +174,13 @@ async fn the_suggested_typescript_bundle_gives_the_same_verdict_as_k6() {
         shell.args(["-c", command]).env("npm_config_yes", "true").env("npm_config_prefer_offline", "true");
         crate::run(shell.current_dir(files.path()).kill_on_drop(true)).await.0
     };
-    if shell("npx esbuild --version").await != Some(0) {
+    if shell("npx esbuild --version").await != Some(exit::OK) {
         return testkit::skip("npx, and the package esbuild from its registry");
     }
-    assert_eq!(shell(text.split('`').nth(1).unwrap()).await, Some(0));
-    assert_eq!(same_as(files.path(), ["tests/s.bundle.js", "tests/s.ts"], 99).await, "A 1 function false");
+    let suggested_command = output.split('`').nth(1).unwrap();
+    assert_eq!(shell(suggested_command).await, Some(exit::OK));
+    assert_eq!(
+        run_both_with(files.path(), ["tests/s.bundle.js", "tests/s.ts"], exit::K6_THRESHOLDS).await,
+        "A 1 function false"
+    );
 }

@@ -1,4 +1,5 @@
-//! Tests the k6 runner: against results from the real k6, with bad input, and with a real shop.
+//! Tests `loadtest run`, our runner for k6 scripts: against results from the real k6, with bad input, and
+//! with a real shop. As in k6, a *VU* is a virtual user.
 
 mod addresses_and_timeouts;
 mod audited;
@@ -24,6 +25,8 @@ use axum::http::{HeaderMap, HeaderName, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+use crate::spawn_server;
 
 /// The first line of each script that a test writes.
 const IMPORTS: &str =
@@ -57,7 +60,7 @@ const OVERTAKE: &str = "
     }";
 
 /// Returns a folder with `s.js`, which has this code from line 2 on, and a default function.
-fn script(code: &str) -> TempDir {
+fn write_script(code: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let default = if code.contains("export default") { "" } else { "export default function () {}" };
     std::fs::write(folder.path().join("s.js"), format!("{IMPORTS}\n{code}\n{default}")).unwrap();
@@ -67,23 +70,19 @@ fn script(code: &str) -> TempDir {
 /// Starts a server that describes each request; `/mirror` returns its body. The query sets the `status`, a
 /// delay in `ms`, and headers.
 pub(crate) async fn echo_server() -> String {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let again = axum::routing::get(async || Redirect::to("/again"));
-    tokio::spawn(
-        axum::serve(listener, axum::Router::new().route("/again", again).fallback(echo)).into_future(),
-    );
-    url
+    let redirect_loop = axum::routing::get(async || Redirect::to("/again"));
+    spawn_server(axum::Router::new().route("/again", redirect_loop).fallback(echo)).await
 }
 
 async fn echo(
     method: Method,
     uri: Uri,
     Query(query): Query<Vec<(String, String)>>,
-    mut sent: HeaderMap,
+    mut request_headers: HeaderMap,
     body: String,
 ) -> impl IntoResponse {
-    let (mut status, mut headers) = (StatusCode::OK, HeaderMap::new());
+    let mut status = StatusCode::OK;
+    let mut headers = HeaderMap::new();
     for (name, value) in query {
         match name.as_str() {
             "status" => status = value.parse().unwrap(),
@@ -91,16 +90,23 @@ async fn echo(
             _ => _ = headers.append(HeaderName::try_from(name).unwrap(), value.parse().unwrap()),
         }
     }
+
     // Our HTTP client always sends this header, and that of k6 does not.
-    sent.remove("accept");
-    let sent: Value = sent.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
-    let description =
-        json!({ "method": method.as_str(), "uri": uri.to_string(), "headers": sent, "body": body });
+    request_headers.remove("accept");
+    let request_headers: Value =
+        request_headers.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
+    let description = json!({
+        "method": method.as_str(),
+        "uri": uri.to_string(),
+        "headers": request_headers,
+        "body": body,
+    });
+
     let mut body = if uri.path() == "/mirror" { body } else { description.to_string() }.into_bytes();
     if headers.contains_key("content-encoding") {
-        let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        packed.write_all(&body).unwrap();
-        body = packed.finish().unwrap();
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(&body).unwrap();
+        body = encoder.finish().unwrap();
     }
     (status, headers, body)
 }

@@ -1,14 +1,16 @@
-//! Features that k6 added after the recorded version, and its summary and dashboard settings.
+//! Features that k6 added after version 1.2, whose results [`super::recorded`] stores. Also tests k6's
+//! summary and dashboard settings.
 
 use serde_json::{Value, json};
 
-use super::differential::{folder, ours, same};
-use super::{echo_server, script};
-use crate::for_each_at_once;
+use super::differential::{run_both, run_loadtest, write_files};
+use super::{echo_server, write_script};
+use crate::{exit, for_each_concurrent};
 
 #[tokio::test]
 async fn vus_alone_run_that_many_iterations_but_do_not_replace_scenarios() {
     let scenarios = "scenarios: { own: { executor: 'per-vu-iterations', vus: 2 } }";
+    // (script options, command line, expected number of VUs and of iterations)
     let cases = [
         ("", "s.js --vus 5", 5),
         ("vus: 4", "s.js", 4),
@@ -16,21 +18,23 @@ async fn vus_alone_run_that_many_iterations_but_do_not_replace_scenarios() {
         ("", "s.js", 1),
         (scenarios, "s.js -u 5", 2),
     ];
-    for_each_at_once(cases, async |(options, line, count)| {
-        let folder = script(&format!(
+
+    for_each_concurrent(cases, async |(options, line, count)| {
+        let folder = write_script(&format!(
             "export const options = {{ {options} }}; export default () => console.log('of', \
              exec.instance.vusInitialized);"
         ));
-        let (status, printed) = ours(folder.path(), line).await;
-        assert_eq!(status, Some(0), "{line}");
-        assert_eq!(printed.matches(&format!("] of {count}\n")).count(), count, "{line}");
-        assert_eq!(printed.contains("the flag for `vus`: `vus` has no effect beside"), options == scenarios);
+        let (status, output) = run_loadtest(folder.path(), line).await;
+        assert_eq!(status, Some(exit::OK), "{line}");
+        assert_eq!(output.matches(&format!("] of {count}\n")).count(), count, "{line}");
+        assert_eq!(output.contains("the flag for `vus`: `vus` has no effect beside"), options == scenarios);
     })
     .await;
 }
 
 #[tokio::test]
 async fn text_is_encoded_and_decoded_as_the_standard_says() {
+    // (JavaScript expression, its value)
     let cases = [
         ("[...new TextEncoder().encode('aé€😀')]", json!([97, 195, 169, 226, 130, 172, 240, 159, 152, 128])),
         (
@@ -66,7 +70,7 @@ async fn text_is_encoded_and_decoded_as_the_standard_says() {
             json!([2, "/w==", false]),
         ),
     ];
-    let folder = script(&format!(
+    let folder = write_script(&format!(
         "const decode = (bytes, ...settings) => new TextDecoder(...settings).decode(new Uint8Array(bytes));
          const thrown = (call) => {{ try {{ call(); }} catch (error) {{ return error.name; }} }};
          function byteByByte(bytes, encoding) {{
@@ -74,11 +78,15 @@ async fn text_is_encoded_and_decoded_as_the_standard_says() {
            return bytes.map((byte) => decoder.decode(Uint8Array.of(byte), {{ stream: true }})).join('') + decoder.decode();
          }}
          export const handleSummary = () => ({{ stdout: JSON.stringify([{}]) }});",
-        cases.each_ref().map(|case| case.0).join(", ")
+        cases.each_ref().map(|(code, _)| *code).join(", ")
     ));
-    let results: Vec<Value> = serde_json::from_str(&ours(folder.path(), "s.js").await.1).unwrap();
+
+    let (_, output) = run_loadtest(folder.path(), "s.js").await;
+    let results: Vec<Value> = serde_json::from_str(&output).unwrap();
     assert_eq!(results.len(), cases.len());
-    cases.iter().zip(results).for_each(|((code, expected), result)| assert_eq!(&result, expected, "{code}"));
+    for ((code, expected), result) in cases.iter().zip(results) {
+        assert_eq!(&result, expected, "{code}");
+    }
 }
 
 #[tokio::test]
@@ -93,41 +101,49 @@ async fn texts_are_sorted_as_in_k6() {
           const sorted = words.sort((a, b) => a.localeCompare(b));
           console.log('>> ' + encodeURIComponent(sorted.join('/')), 'é'.localeCompare('e\\u0301'), 'a'.localeCompare('B'));
         };";
-    assert!(same(folder(&[("s.js", code)]).path(), "s.js", 0).await.ends_with(" 0 -1"));
+    assert!(run_both(write_files(&[("s.js", code)]).path(), "s.js", exit::OK).await.ends_with(" 0 -1"));
 }
 
 #[tokio::test]
 async fn a_space_in_a_query_is_encoded_with_a_warning_and_query_is_a_method() {
-    let folder = script(
+    let folder = write_script(
         "export default () => { console.log(http.query(`${__ENV.URL}/?q=a b`, 'x').body); \
          http.get(`${__ENV.URL}/a b?c`); };",
     );
-    let (_, printed) = ours(folder.path(), &format!("s.js -e URL={}", echo_server().await)).await;
-    assert!(printed.contains(r#""method":"QUERY""#), "{printed}");
-    assert!(printed.contains("/?q=a%20b"), "{printed}");
-    assert_eq!(printed.matches("a space in the query of a URL is sent as %20").count(), 1);
+    let (_, output) = run_loadtest(folder.path(), &format!("s.js -e URL={}", echo_server().await)).await;
+    assert!(output.contains(r#""method":"QUERY""#), "{output}");
+    assert!(output.contains("/?q=a%20b"), "{output}");
+    assert_eq!(output.matches("a space in the query of a URL is sent as %20").count(), 1);
 }
 
 #[tokio::test]
 async fn each_mode_of_the_summary_is_accepted() {
-    // Whether the summary has its sections, and the less important metrics.
+    #[derive(Debug, Clone, Copy, PartialEq)]
+    struct Summary {
+        has_sections: bool,
+        has_minor_metrics: bool,
+    }
+    let compact = Summary { has_sections: true, has_minor_metrics: false };
+    let full = Summary { has_sections: true, has_minor_metrics: true };
+    let legacy = Summary { has_sections: false, has_minor_metrics: true };
     let cases = [
-        ("K6_SUMMARY_MODE= s.js", Some((true, false))),
-        ("s.js --summary-mode=compact", Some((true, false))),
-        ("K6_SUMMARY_MODE=full s.js", Some((true, true))),
-        ("s.js --summary-mode legacy", Some((false, true))),
+        ("K6_SUMMARY_MODE= s.js", Some(compact)),
+        ("s.js --summary-mode=compact", Some(compact)),
+        ("K6_SUMMARY_MODE=full s.js", Some(full)),
+        ("s.js --summary-mode legacy", Some(legacy)),
         ("s.js --summary-mode disabled", None),
         ("s.js --no-summary", None),
     ];
     let url = echo_server().await;
-    for_each_at_once(cases, async |(line, expected)| {
-        let folder = script(&format!("export default () => http.get('{url}');"));
-        let (status, printed) = ours(folder.path(), &format!("{line} --summary-export e.json")).await;
-        let shown = printed
-            .contains("http_reqs")
-            .then(|| (printed.contains("TOTAL"), printed.contains("http_req_sending")));
-        assert_eq!(status, Some(0), "{line}");
-        assert_eq!(shown, expected, "{line}");
+    for_each_concurrent(cases, async |(line, expected)| {
+        let folder = write_script(&format!("export default () => http.get('{url}');"));
+        let (status, output) = run_loadtest(folder.path(), &format!("{line} --summary-export e.json")).await;
+        let summary = output.contains("http_reqs").then(|| Summary {
+            has_sections: output.contains("TOTAL"),
+            has_minor_metrics: output.contains("http_req_sending"),
+        });
+        assert_eq!(status, Some(exit::OK), "{line}");
+        assert_eq!(summary, expected, "{line}");
         assert_eq!(folder.path().join("e.json").exists(), expected.is_some(), "{line}");
     })
     .await;
@@ -135,26 +151,29 @@ async fn each_mode_of_the_summary_is_accepted() {
 
 #[tokio::test]
 async fn the_summary_does_not_show_an_infinite_value_as_0() {
-    let folder = script(
+    let folder = write_script(
         "import { Trend } from 'k6/metrics'; const own = new Trend('own'); export default () => own.add(1 / \
          0);",
     );
-    assert!(ours(folder.path(), "s.js").await.1.contains("max=infinite"));
+    assert!(run_loadtest(folder.path(), "s.js").await.1.contains("max=infinite"));
 }
 
 #[tokio::test]
 async fn as_in_k6_an_export_that_is_switched_off_or_cannot_be_written_keeps_the_status_0() {
-    let folder = script("");
-    let (status, _) = ours(folder.path(), "K6_WEB_DASHBOARD=false K6_WEB_DASHBOARD_EXPORT=r.html s.js").await;
-    assert_eq!(status, Some(0));
+    let folder = write_script("");
+    let (status, _) =
+        run_loadtest(folder.path(), "K6_WEB_DASHBOARD=false K6_WEB_DASHBOARD_EXPORT=r.html s.js").await;
+    assert_eq!(status, Some(exit::OK));
     assert!(!folder.path().join("r.html").exists());
-    let (status, printed) = ours(folder.path(), "K6_WEB_DASHBOARD_EXPORT=missing/r.html s.js").await;
-    assert_eq!(status, Some(0));
-    assert!(printed.contains("cannot write the summary to missing/r.html"));
+
+    let (status, output) = run_loadtest(folder.path(), "K6_WEB_DASHBOARD_EXPORT=missing/r.html s.js").await;
+    assert_eq!(status, Some(exit::OK));
+    assert!(output.contains("cannot write the summary to missing/r.html"));
 }
 
 #[tokio::test]
 async fn the_result_says_if_handle_summary_has_not_written_its_files() {
+    // (environment variable, body of `handleSummary`, expected error)
     let cases = [
         (
             "",
@@ -171,33 +190,35 @@ async fn the_result_says_if_handle_summary_has_not_written_its_files() {
         ("", "({ 'missing/a': '' })", Some("cannot write the summary to missing/a")),
     ];
     let url = echo_server().await;
-    for_each_at_once(cases, async |(variable, code, why)| {
-        let folder = script(&format!(
+    for_each_concurrent(cases, async |(variable, code, error)| {
+        let folder = write_script(&format!(
             "export const options = {{ thresholds: {{ iterations: ['count==1'] }} }};
              export default () => http.get('{url}'); export const handleSummary = (data) => {code};"
         ));
-        let (status, printed) =
-            ours(folder.path(), &format!("{variable}s.js --report-file report.json")).await;
-        let result = &crate::report(folder.path())["result"];
-        assert_eq!(status, Some(0), "{code}");
-        assert_eq!(result["verdict"], why.map_or("pass", |_| "unknown"), "{code}");
-        assert_eq!(folder.path().join("a").exists(), why.is_none());
-        let line = printed.lines().find(|line| line.starts_with("Result: UNKNOWN")).unwrap_or_default();
-        assert!(
-            why.is_none_or(|why| line.contains(why) && result["reason"].as_str().unwrap().contains(why)),
-            "{printed}"
-        );
+        let (status, output) =
+            run_loadtest(folder.path(), &format!("{variable}s.js --report-file report.json")).await;
+        let result = &crate::read_report(folder.path())["result"];
+        assert_eq!(status, Some(exit::OK), "{code}");
+        assert_eq!(result["verdict"], if error.is_some() { "unknown" } else { "pass" }, "{code}");
+        assert_eq!(folder.path().join("a").exists(), error.is_none());
+        if let Some(error) = error {
+            let line = output.lines().find(|line| line.starts_with("Result: UNKNOWN")).unwrap_or_default();
+            assert!(line.contains(error), "{output}");
+            assert!(result["reason"].as_str().unwrap().contains(error), "{output}");
+        }
     })
     .await;
 }
 
 #[tokio::test]
 async fn the_web_dashboard_of_k6_exports_our_page_and_opens_or_says_why_it_cannot() {
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let (taken, free) = (taken.local_addr().unwrap().port(), testkit::free_ports(1)[0]);
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = listener.local_addr().unwrap().port();
+    let free = testkit::free_ports(1)[0];
     let with_port = |port: &str| {
         format!("K6_WEB_DASHBOARD=true K6_WEB_DASHBOARD_EXPORT=r+1 K6_WEB_DASHBOARD_PORT={port} s.js")
     };
+    // (command line, the only message about the dashboard)
     let cases = [
         (with_port(&free.to_string()), Some(format!("the dashboard is at http://127.0.0.1:{free}"))),
         (
@@ -213,14 +234,14 @@ async fn the_web_dashboard_of_k6_exports_our_page_and_opens_or_says_why_it_canno
         ),
     ];
     let url = echo_server().await;
-    for_each_at_once(cases, async |(line, message)| {
-        let folder = script(&format!("export default () => http.get('{url}');"));
-        let (status, printed) = ours(folder.path(), &line).await;
-        let lines: Vec<_> =
-            printed.lines().filter(|line| line.to_lowercase().contains("dashboard")).collect();
-        assert_eq!(status, Some(0), "{line}");
+    for_each_concurrent(cases, async |(line, message)| {
+        let folder = write_script(&format!("export default () => http.get('{url}');"));
+        let (status, output) = run_loadtest(folder.path(), &line).await;
+        let lines: Vec<_> = output.lines().filter(|line| line.to_lowercase().contains("dashboard")).collect();
+        assert_eq!(status, Some(exit::OK), "{line}");
         assert_eq!(lines.len(), message.iter().count(), "{line}");
         assert!(message.is_none_or(|message| lines[0].contains(&message)), "{line}");
+
         let page = std::fs::read_to_string(folder.path().join("r+1")).unwrap();
         assert!(page.contains("Result: UNTESTED"), "{line}");
         assert!(page.contains("data-head=\"requests\">1<"), "{line}");

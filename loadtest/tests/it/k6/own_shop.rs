@@ -1,8 +1,9 @@
-//! `own-shop.js` with its variables, under `loadtest run` and under k6. The module `race` tests its verdicts.
+//! `own-shop.js`, the k6 script that tests a user's own shop for races, under `loadtest run` and under k6.
+//! These tests cover its variables, and [`crate::race`] covers its verdicts.
 
 use super::parity::assert_same;
 use crate::race::shop::{CORRECT, Ids, Keys, Refusal, Request, Shop, ShopSpec, Stock};
-use crate::{command, for_each_at_once, loadtest, run};
+use crate::{closed_port, command, exit, for_each_concurrent, loadtest, run, spawn_server};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js");
 
@@ -10,20 +11,22 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/own-shop.js")
 #[tokio::test]
 async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass() {
     let correct = ShopSpec { ids: Ids::Text, refusal: Refusal::OkInOtherWords, ..CORRECT };
+    // (shop, value of `SOLD_TEXT`, exit status, message)
     let cases = [
-        (correct, "", 0, "A repeated purchase counts once."),
-        (ShopSpec { keys: Keys::Race, ..correct }, "ticket", 99, "add -e TWICE=0"),
+        (correct, "", exit::OK, "A repeated purchase counts once."),
+        (ShopSpec { keys: Keys::Race, ..correct }, "ticket", exit::K6_THRESHOLDS, "add -e TWICE=0"),
         (
             ShopSpec { stock: Stock::Race, has_named_seats: true, ..correct },
             "",
-            99,
+            exit::K6_THRESHOLDS,
             "Seat 1 was sold 6 times.",
         ),
     ];
     let k6 = testkit::Tool::K6.find();
-    for_each_at_once(cases, async |(spec, sold_text, status, words)| {
+    for_each_concurrent(cases, async |(spec, sold_text, expected_status, message)| {
         let folder = tempfile::tempdir().unwrap();
-        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
+
         let k6 = k6.as_ref().map(|k6| {
             let mut k6 = testkit::command(k6);
             k6.args(["run", "--address=", "--no-usage-report"]).kill_on_drop(true);
@@ -32,10 +35,10 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
         for mut program in [command("run", "/".as_ref())].into_iter().chain(k6) {
             let shop = Shop::start(spec).await;
             let flags = format!("-e URL={} -e SEATS=5 -e BUYERS=8 -e SOLD_TEXT={sold_text}", shop.url);
-            let (exit, text) =
+            let (status, output) =
                 run(program.arg(folder.path().join("own-shop.js")).args(flags.split(' '))).await;
-            assert_eq!(exit, Some(status), "{text}");
-            assert!(text.contains(words), "{text}");
+            assert_eq!(status, Some(expected_status), "{output}");
+            assert!(output.contains(message), "{output}");
         }
     })
     .await;
@@ -44,30 +47,32 @@ async fn both_programs_give_the_verdict_and_miss_a_threshold_unless_it_is_a_pass
 #[thorough::only]
 #[tokio::test]
 async fn a_shop_that_is_down_fails_also_under_k6() {
-    let closed = tokio::net::TcpSocket::new_v4().unwrap();
-    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let flags = format!("-e URL=http://{}/buy -e SEATS=2 -e BUYERS=3", closed.local_addr().unwrap());
-    assert_same(SCRIPT.as_ref(), &flags, 99, |_| true).await;
+    let (_socket, url) = closed_port();
+    let flags = format!("-e URL={url}/buy -e SEATS=2 -e BUYERS=3");
+    assert_same(SCRIPT.as_ref(), &flags, exit::K6_THRESHOLDS, |_| true).await;
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn variables_set_the_body_and_the_headers_of_each_buyer() {
+    // The same headers, as a JSON object, a JSON array, lines, and lines with escaped line breaks.
     let cases = [
         r#"{"X-User": "u:{buyer}", "Content-Type": "a/b", "Cookie": "a=1", "Cookie": "b=2"}"#,
         r#"["X-User: u:{buyer}", "Content-Type: a/b", "Cookie: a=1; b=2"]"#,
         "X-User: u:{buyer}\r\ncontent-type:a/b\nCookie: a=1\ncookie: b=2\n",
         r"X-User: u:{buyer}\r\nContent-Type: a/b\nCookie: a=1; b=2\n",
     ];
-    for_each_at_once(cases, async |headers| {
+
+    for_each_concurrent(cases, async |headers| {
         let shop = Shop::start(ShopSpec { seats: 1, ..CORRECT }).await;
         let url = &shop.url;
         let mut command =
             command(&format!("run {SCRIPT} -e BUYERS=4 -e BODY={{buyer}}/{{key}}"), "/".as_ref());
-        assert_eq!(
-            run(command.env("URL", format!("{url}?a=1,2, {url}")).env("HEADERS", headers)).await.0,
-            Some(0)
-        );
+        command.env("URL", format!("{url}?a=1,2, {url}")).env("HEADERS", headers);
+        let (status, _) = run(&mut command).await;
+
+        assert_eq!(status, Some(exit::OK));
+
         let requests = shop.requests.lock().unwrap();
         assert_eq!(requests.len(), 5);
         for Request { headers, body, .. } in requests.iter() {
@@ -85,7 +90,7 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
 async fn a_wrong_variable_is_named_and_nothing_is_bought() {
     let shop = Shop::start(ShopSpec { seats: 1, ..CORRECT }).await;
     let url = &shop.url;
-    for variable in [
+    let invalid_variables = [
         "URL=",
         "URL=shop/buy",
         "URL=http://127.0.0.1:1/buy,127.0.0.1:2/buy",
@@ -97,10 +102,13 @@ async fn a_wrong_variable_is_named_and_nothing_is_bought() {
         "HEADERS={a",
         "HEADERS=[[1]]",
         "HEADERS=7",
-    ] {
-        let (exit, text) = loadtest(&format!("run {SCRIPT} -e URL={url} -e {variable}"), "/".as_ref()).await;
-        assert_eq!(exit, Some(107), "{variable}");
-        assert!(text.contains(variable.split('=').next().unwrap()), "{variable}");
+    ];
+
+    for variable in invalid_variables {
+        let (status, output) =
+            loadtest(&format!("run {SCRIPT} -e URL={url} -e {variable}"), "/".as_ref()).await;
+        assert_eq!(status, Some(exit::K6_SCRIPT), "{variable}");
+        assert!(output.contains(variable.split('=').next().unwrap()), "{variable}");
     }
     assert!(shop.requests.lock().unwrap().is_empty());
 }
@@ -108,16 +116,14 @@ async fn a_wrong_variable_is_named_and_nothing_is_bought() {
 #[thorough::only]
 #[tokio::test]
 async fn a_command_for_our_shop_points_to_this_script_if_the_server_is_another_one() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let not_found = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(axum::serve(listener, axum::Router::new()).into_future());
-    let folder = super::script("");
+    let not_found = spawn_server(axum::Router::new()).await;
+    let folder = super::write_script("");
     for server in [not_found, super::echo_server().await] {
-        for words in ["compare", "compare --script s.js", "sale", "throughput"] {
-            let (exit, text) = loadtest(&format!("{words} --target {server}"), folder.path()).await;
-            assert_eq!(exit, Some(3), "{words}");
-            assert!(text.contains("docs/your-service.md"), "{words}");
-            assert!(!text.contains("creating an event"), "{words}");
+        for args in ["compare", "compare --script s.js", "sale", "throughput"] {
+            let (status, output) = loadtest(&format!("{args} --target {server}"), folder.path()).await;
+            assert_eq!(status, Some(exit::ERROR), "{args}");
+            assert!(output.contains("docs/your-service.md"), "{args}");
+            assert!(!output.contains("creating an event"), "{args}");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! The configuration file, the `K6_…` variables, and the flags that set options.
+//! Where `loadtest run` gets k6's options: the configuration file, the script, `K6_…` variables and flags.
 
-use super::differential::{folder, ours, same};
-use crate::for_each_at_once;
+use super::differential::{run_both, run_loadtest, write_files};
+use crate::{exit, for_each_concurrent};
 
 /// Exports the options of the variable `OWN`, and logs the ones in effect.
 const SCRIPT: &str = "import exec from 'k6/execution';
@@ -11,7 +11,8 @@ export default function () {
   const tags = Object.entries(options.tags || {}).sort().join(' ');
   console.log(`>> ${Object.values(scenarios)[0].iterations || 1} iterations, tags [${tags}], agent ${userAgent || '-'}`);
 }";
-/// Its threshold is missed if the iterations have its tag.
+
+/// A configuration file. Its threshold is missed if the iterations have the tag `from:file`.
 const CONFIG: &str = r#"{
   "iterations": 2, "tags": { "from": "file" }, "userAgent": "file",
   "thresholds": { "iterations{from:file}": ["count<1"] }
@@ -19,44 +20,46 @@ const CONFIG: &str = r#"{
 
 #[tokio::test]
 async fn the_script_replaces_the_configuration_and_variables_and_flags_replace_both() {
-    let files = folder(&[("s.js", SCRIPT), ("c.json", CONFIG)]);
-    let of_file = "2 iterations, tags [from,file], agent file";
+    let files = write_files(&[("s.js", SCRIPT), ("c.json", CONFIG)]);
+    let from_file = "2 iterations, tags [from,file], agent file";
+    // (command line, exit status, options in effect)
     let cases = [
-        ("K6_CONFIG=c.json s.js", 99, of_file),
-        ("K6_CONFIG=missing.json s.js -c c.json", 99, of_file),
-        ("s.js -e K6_CONFIG=c.json", 0, "1 iterations, tags [], agent -"),
-        (r#"OWN={"tags":{},"thresholds":null} s.js --config c.json"#, 99, of_file),
-        (r#"OWN={"thresholds":{}} s.js -c c.json"#, 0, of_file),
+        ("K6_CONFIG=c.json s.js", exit::K6_THRESHOLDS, from_file),
+        ("K6_CONFIG=missing.json s.js -c c.json", exit::K6_THRESHOLDS, from_file),
+        ("s.js -e K6_CONFIG=c.json", exit::OK, "1 iterations, tags [], agent -"),
+        (r#"OWN={"tags":{},"thresholds":null} s.js --config c.json"#, exit::K6_THRESHOLDS, from_file),
+        (r#"OWN={"thresholds":{}} s.js -c c.json"#, exit::OK, from_file),
         (
             r#"OWN={"iterations":3,"tags":{"a":"1"}} s.js -c c.json"#,
-            0,
+            exit::OK,
             "3 iterations, tags [a,1], agent file",
         ),
         (
             r#"OWN={"scenarios":{"a":{"executor":"per-vu-iterations"}}} s.js -c c.json"#,
-            99,
+            exit::K6_THRESHOLDS,
             "1 iterations, tags [from,file], agent file",
         ),
         (
             r#"OWN={"tags":{"a":"1"}} K6_TAGS=from:file,b: K6_USER_AGENT=1.50 K6_ITERATIONS=4 s.js -c c.json"#,
-            99,
+            exit::K6_THRESHOLDS,
             "4 iterations, tags [b, from,file], agent 1.50",
         ),
         (
             "K6_TAGS=from:file K6_ITERATIONS=4 s.js -c c.json --tag a=1 -i 5",
-            0,
+            exit::OK,
             "5 iterations, tags [a,1], agent file",
         ),
-        ("K6_TAGS= s.js -c c.json", 99, of_file),
-        ("s.js -e K6_TAGS=a:1", 0, "1 iterations, tags [a,1], agent -"),
+        ("K6_TAGS= s.js -c c.json", exit::K6_THRESHOLDS, from_file),
+        ("s.js -e K6_TAGS=a:1", exit::OK, "1 iterations, tags [a,1], agent -"),
         (
             r#"K6_INCLUDE_SYSTEM_ENV_VARS=false OWN={"iterations":3} K6_TAGS=a:1 s.js -e K6_USER_AGENT=flag"#,
-            0,
+            exit::OK,
             "1 iterations, tags [a,1], agent -",
         ),
     ];
-    for_each_at_once(cases, async |(line, status, in_effect)| {
-        assert_eq!(same(files.path(), line, status).await, in_effect, "{line}");
+
+    for_each_concurrent(cases, async |(line, status, in_effect)| {
+        assert_eq!(run_both(files.path(), line, status).await, in_effect, "{line}");
     })
     .await;
 }
@@ -67,12 +70,18 @@ async fn the_default_configuration_applies_unless_another_is_named() {
     // What `k6 cloud login` writes, shortened.
     let login = r#"{ "vus": null, "dns": { "ttl": null }, "out": [], "collectors": { "cloud": { "token": "hunter2" } } }"#;
     let cases = [".config/k6/config.json", ".config/loadimpact/k6/config.json"];
-    for_each_at_once(cases, async |place| {
-        let files = folder(&[("s.js", SCRIPT), (place, CONFIG), ("login.json", login)]);
-        let (path, named) = (files.path(), "s.js -c login.json");
-        let (_, _, (_, with_default), (_, with_named)) =
-            tokio::join!(same(path, "s.js", 99), same(path, named, 0), ours(path, "s.js"), ours(path, named));
-        assert!(with_default.contains(&format!("{place}, the default configuration")));
+    for_each_concurrent(cases, async |config_path| {
+        let files = write_files(&[("s.js", SCRIPT), (config_path, CONFIG), ("login.json", login)]);
+        let path = files.path();
+        let named = "s.js -c login.json";
+        let (_, _, (_, with_default), (_, with_named)) = tokio::join!(
+            run_both(path, "s.js", exit::K6_THRESHOLDS),
+            run_both(path, named, exit::OK),
+            run_loadtest(path, "s.js"),
+            run_loadtest(path, named)
+        );
+
+        assert!(with_default.contains(&format!("{config_path}, the default configuration")));
         assert!(!with_named.contains("WARN"));
     })
     .await;
@@ -80,7 +89,7 @@ async fn the_default_configuration_applies_unless_another_is_named() {
 
 #[tokio::test]
 async fn a_wrong_setting_ends_the_test_and_is_named() {
-    let files = folder(&[
+    let files = write_files(&[
         ("s.js", SCRIPT),
         ("empty.json", ""),
         ("comma.json", "{\n\"vus\": 1,\n}"),
@@ -99,9 +108,10 @@ async fn a_wrong_setting_ends_the_test_and_is_named() {
         ("K6_VUS=many s.js", "K6_VUS: expected a whole number"),
         ("K6_THROW=yes s.js", "K6_THROW: expected true or false"),
     ];
-    for_each_at_once(cases, async |(line, message)| {
-        same(files.path(), line, 104).await;
-        assert!(ours(files.path(), line).await.1.contains(message), "{line}");
+
+    for_each_concurrent(cases, async |(line, message)| {
+        run_both(files.path(), line, exit::K6_OPTIONS).await;
+        assert!(run_loadtest(files.path(), line).await.1.contains(message), "{line}");
     })
     .await;
 }
@@ -109,35 +119,42 @@ async fn a_wrong_setting_ends_the_test_and_is_named() {
 #[thorough::only]
 #[tokio::test]
 async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
-    let files = folder(&[("s.js", "export default function () {}")]);
-    let refused = "BLACKLIST_IPS BLOCK_HOSTNAMES CONSOLE_OUTPUT DNS HOSTS HTTP_DEBUG LINGER LOCAL_IPS PAUSED \
-        THRESHOLDS TLSAUTH TLS_CIPHER_SUITES";
-    for_each_at_once(refused.split(' '), async |name| {
-        let (status, text) = ours(files.path(), &format!("K6_{name}=hunter2 s.js")).await;
-        assert_eq!(status, Some(104));
-        assert!(text.contains(&format!("K6_{name}: this")));
-        assert!(!text.contains("hunter2"));
+    let files = write_files(&[("s.js", "export default function () {}")]);
+
+    // Unsupported variables end the run.
+    let unsupported = "BLACKLIST_IPS BLOCK_HOSTNAMES CONSOLE_OUTPUT DNS HOSTS HTTP_DEBUG LINGER LOCAL_IPS \
+        PAUSED THRESHOLDS TLSAUTH TLS_CIPHER_SUITES";
+    for_each_concurrent(unsupported.split(' '), async |name| {
+        let (status, output) = run_loadtest(files.path(), &format!("K6_{name}=hunter2 s.js")).await;
+        assert_eq!(status, Some(exit::K6_OPTIONS));
+        assert!(output.contains(&format!("K6_{name}: this")));
+        assert!(!output.contains("hunter2"));
     })
     .await;
 
+    // Variables without an effect get a warning.
     let without_effect =
         ["K6_CLOUD_TOKEN", "K6_FEATURES", "K6_NEW_MACHINE_READABLE_SUMMARY", "K6_TLS_VERSION", "K6_VSU"];
     let line = format!("{}=hunter2 s.js -e K6_NO_THRESHOLDS=hunter2", without_effect.join("=hunter2 "));
-    let (status, text) = ours(files.path(), &line).await;
-    assert_eq!(status, Some(0));
-    assert!(text.contains("-e K6_NO_THRESHOLDS only"));
-    assert!(!text.contains("hunter2"));
-    assert!(without_effect.iter().all(|name| text.contains(&format!("{name}: this variable has no effect"))));
+    let (status, output) = run_loadtest(files.path(), &line).await;
+    assert_eq!(status, Some(exit::OK));
+    assert!(output.contains("-e K6_NO_THRESHOLDS only"));
+    assert!(!output.contains("hunter2"));
+    assert!(
+        without_effect.iter().all(|name| output.contains(&format!("{name}: this variable has no effect")))
+    );
 
-    let (status, text) = ours(files.path(), "K6_MAXREDIRECTS=many s.js").await;
-    assert_eq!(status, Some(104));
-    assert!(text.contains("but k6 reads only K6_MAX_REDIRECTS"));
+    // The error for a misspelled variable names the right one.
+    let (status, output) = run_loadtest(files.path(), "K6_MAXREDIRECTS=many s.js").await;
+    assert_eq!(status, Some(exit::K6_OPTIONS));
+    assert!(output.contains("but k6 reads only K6_MAX_REDIRECTS"));
 
+    // Supported variables get no warning.
     let applied =
         "K6_INSECURE_SKIP_TLS_VERIFY=true K6_BATCH_PER_HOST=2 K6_NO_COLOR=true K6_PAUSED=false s.js";
-    let (status, text) = ours(files.path(), applied).await;
-    assert_eq!(status, Some(0));
-    assert!(!text.contains("WARN"));
+    let (status, output) = run_loadtest(files.path(), applied).await;
+    assert_eq!(status, Some(exit::OK));
+    assert!(!output.contains("WARN"));
 }
 
 #[tokio::test]
@@ -145,62 +162,64 @@ async fn each_supported_option_has_the_flag_of_k6_and_a_switch_may_have_a_value(
     let code = "import exec from 'k6/execution';
         export const options = { throw: true, insecureSkipTLSVerify: true, thresholds: { iterations: ['count<1'] } };
         export default () => __ENV.NAMES.split(',').forEach((it) => console.log(`>> ${it} ${exec.test.options[it]}`));";
-    let files = folder(&[("s.js", code)]);
+    let files = write_files(&[("s.js", code)]);
+    // (flags, resulting options as comma-separated `name value` pairs, exit status)
     let cases = [
         (
             "--summary-time-unit ms --rps 5 --batch 2 --batch-per-host 1 --max-redirects 0 --user-agent 1.0",
             "batch 2,batchPerHost 1,maxRedirects 0,rps 5,summaryTimeUnit ms,userAgent 1.0",
-            99,
+            exit::K6_THRESHOLDS,
         ),
         (
             "--no-setup --no-teardown=true --discard-response-bodies --no-connection-reuse \
              --no-vu-connection-reuse",
             "discardResponseBodies true,noConnectionReuse true,noSetup true,noTeardown \
              true,noVUConnectionReuse true",
-            99,
+            exit::K6_THRESHOLDS,
         ),
         (
             "--min-iteration-duration 1ms --system-tags url --quiet=true --no-thresholds=true",
             "minIterationDuration 1ms,systemTags url",
-            0,
+            exit::OK,
         ),
         (
             "--throw=false --insecure-skip-tls-verify=false --no-thresholds=false",
             "insecureSkipTLSVerify false,throw false",
-            99,
+            exit::K6_THRESHOLDS,
         ),
     ];
-    for_each_at_once(cases, async |(flags, options, status)| {
+
+    for_each_concurrent(cases, async |(flags, options, status)| {
         let names: Vec<_> = options.split(',').map(|option| option.split(' ').next().unwrap()).collect();
         let line = format!("NAMES={} s.js {flags}", names.join(","));
-        assert_eq!(same(files.path(), &line, status).await, options.replace(',', "\n"));
+        assert_eq!(run_both(files.path(), &line, status).await, options.replace(',', "\n"));
     })
     .await;
-    let (status, text) = ours(files.path(), "s.js --no-thresholds=flase").await;
-    assert_eq!(status, Some(255), "{text}");
-    assert!(text.contains("invalid value 'flase'"), "{text}");
+
+    let (status, output) = run_loadtest(files.path(), "s.js --no-thresholds=flase").await;
+    assert_eq!(status, Some(exit::K6_OTHER), "{output}");
+    assert!(output.contains("invalid value 'flase'"), "{output}");
 }
 
 #[tokio::test]
 async fn the_line_of_a_metric_begins_with_its_name_also_if_it_has_a_threshold() {
     let code = "export const options = { thresholds: { iteration_duration: ['avg<60000'] } };
         export default function () {}";
-    let files = folder(&[("s.js", code)]);
-    for_each_at_once(
-        [("compact", "    "), ("full", "    "), ("legacy", "   ✓ ")],
-        async |(mode, start)| {
-            let (_, text) =
-                ours(files.path(), &format!("s.js --summary-mode {mode} --summary-time-unit s")).await;
-            let line = text
-                .lines()
-                .find(|line| line.starts_with(&format!("{start}iteration_duration...")))
-                .expect(mode);
-            let average = line.split_once(": avg=").expect(line).1;
-            let seconds = average.split_once('s').expect(line).0;
-            assert!(seconds.parse::<f64>().is_ok(), "{line}");
-            assert!(!line.contains("ms"), "{line}");
-        },
-    )
+    let files = write_files(&[("s.js", code)]);
+    let cases = [("compact", "    "), ("full", "    "), ("legacy", "   ✓ ")];
+    for_each_concurrent(cases, async |(mode, prefix)| {
+        let (_, output) =
+            run_loadtest(files.path(), &format!("s.js --summary-mode {mode} --summary-time-unit s")).await;
+        let line = output
+            .lines()
+            .find(|line| line.starts_with(&format!("{prefix}iteration_duration...")))
+            .expect(mode);
+        let average = line.split_once(": avg=").expect(line).1;
+        let seconds = average.split_once('s').expect(line).0;
+
+        assert!(seconds.parse::<f64>().is_ok(), "{line}");
+        assert!(!line.contains("ms"), "{line}");
+    })
     .await;
 }
 
@@ -210,8 +229,12 @@ async fn without_a_summary_the_thresholds_still_count() {
     let code = "export const options = { thresholds: { iterations: ['count<1'] } };
         export default function () {}
         export const handleSummary = () => ({ stdout: '>> summary\\n' });";
-    let files = folder(&[("s.js", code)]);
-    assert_eq!(same(files.path(), "K6_NO_SUMMARY=false s.js", 99).await, "summary");
-    assert_eq!(same(files.path(), "K6_NO_SUMMARY=true s.js --summary-export out.json", 99).await, "");
+    let files = write_files(&[("s.js", code)]);
+    assert_eq!(run_both(files.path(), "K6_NO_SUMMARY=false s.js", exit::K6_THRESHOLDS).await, "summary");
+    assert_eq!(
+        run_both(files.path(), "K6_NO_SUMMARY=true s.js --summary-export out.json", exit::K6_THRESHOLDS)
+            .await,
+        ""
+    );
     assert!(!files.path().join("out.json").exists());
 }

@@ -1,17 +1,18 @@
-//! The scripts of this repository, and `loadtest compare --script`.
+//! Runs the k6 scripts in `loadtest/scripts` against shops. Also tests `loadtest compare --script`, which
+//! runs a script once for each strategy.
 
 use std::path::Path;
 
 use super::parity::assert_same;
-use super::{OVERTAKE, script};
+use super::{OVERTAKE, write_script};
 use crate::stalls::retrying_proxy;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, for_each_at_once, has_row, loadtest, run};
+use crate::{command, exit, for_each_concurrent, has_row, loadtest, run};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
 
 /// A script with fixed ids that knows nothing of strategies: four buyers want one seat.
-const PLAIN: &str = "
+const PLAIN_SCRIPT: &str = "
     export const options = { vus: 4, iterations: 4, thresholds: { iterations: [__ENV.RULE || 'count==4'] } };
     const headers = { 'Content-Type': 'application/json' };
     if (__ENV.FIXED) headers['Lock-Strategy'] = __ENV.FIXED;
@@ -33,23 +34,27 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
     let real = &retrying_proxy(target.shop.base()).await;
     let overselling = &toy.base();
+
+    // These filters select the results that are compared with those of k6.
     let all: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
     // How many buyers overlap in a race, and how many iterations fit into a ramp, depends on the machine.
     let thresholds: fn(&str) -> bool = |fact| fact.contains("thresholds");
     let verdicts: fn(&str) -> bool =
         |fact| ["thresholds", "sold count", "checks fails"].iter().any(|word| fact.contains(word));
+
+    // (script, shop, flags, exit status, filter)
     let mut cases = vec![
-        ("last-ticket.js", real, "-e BUYERS=20", 0, all),
-        ("last-ticket.js", overselling, "-e BUYERS=12", 99, all),
-        ("double-click.js", real, "-e BUYERS=5", 0, all),
+        ("last-ticket.js", real, "-e BUYERS=20", exit::OK, all),
+        ("last-ticket.js", overselling, "-e BUYERS=12", exit::K6_THRESHOLDS, all),
+        ("double-click.js", real, "-e BUYERS=5", exit::OK, all),
     ];
     // These cases take seconds, however fast the machine is.
     if thorough::enabled!() {
         let race = "-e BUYERS=12 -e SEATS=1 -e STRATEGY=none -e FAULT=inventory.critical-section=delay=2s";
         cases.extend([
-            ("last-ticket.js", real, race, 99, thresholds),
-            ("arrival-rate.js", real, "-e RATE=1 -e DURATION=1.9s -e SEATS=1", 0, all),
-            ("ramp.js", real, "--stage 200ms:4 --stage 1s:4 -e SEATS=2 -e P95_MS=60000", 0, verdicts),
+            ("last-ticket.js", real, race, exit::K6_THRESHOLDS, thresholds),
+            ("arrival-rate.js", real, "-e RATE=1 -e DURATION=1.9s -e SEATS=1", exit::OK, all),
+            ("ramp.js", real, "--stage 200ms:4 --stage 1s:4 -e SEATS=2 -e P95_MS=60000", exit::OK, verdicts),
         ]);
     }
     for (name, shop, flags, status, is_compared) in cases {
@@ -68,12 +73,13 @@ async fn the_scripts_of_this_repository_show_their_purchases_as_a_submetric() {
         ("steady-buyers.js", "-e BUYERS=1 -e SALE_SECONDS=0.1"),
     ];
     let count = if thorough::enabled!() { cases.len() } else { 2 };
-    for_each_at_once(cases.into_iter().take(count), async |(name, flags)| {
+    for_each_concurrent(cases.into_iter().take(count), async |(name, flags)| {
         let toy = ToyShop::start(None).await;
-        let out = tempfile::tempdir().unwrap();
-        let words = format!("run {flags} --summary-export report.json -e BASE_URL={}", toy.base());
-        run(command(&words, out.path()).arg(Path::new(SCRIPTS).join(name))).await;
-        let purchases = &crate::report(out.path())["metrics"]["http_req_duration{name:purchase}"];
+        let dir = tempfile::tempdir().unwrap();
+        let args = format!("run {flags} --summary-export report.json -e BASE_URL={}", toy.base());
+        run(command(&args, dir.path()).arg(Path::new(SCRIPTS).join(name))).await;
+        let purchases = &crate::read_report(dir.path())["metrics"]["http_req_duration{name:purchase}"];
+
         assert!(purchases["med"].as_f64() > Some(0.0), "{name}: {purchases}");
     })
     .await;
@@ -96,34 +102,46 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
           if (res.status === 201 && !(res.json('timings.section_ms') >= 200)) throw new Error('--widen-ms had no effect');
         }
         export default () => (__ENV.STRATEGY === 'none' ? overtake(buy, headers) : buy({}));";
-    let folder = script(&format!("{code} {OVERTAKE}"));
+    let folder = write_script(&format!("{code} {OVERTAKE}"));
     let mut command = command("compare --script s.js --strategies none,raft --widen-ms 200", folder.path());
-    let (status, text) = run(command.env("PRESENTER_TOKEN", "hunter2-hunter2-hunter2")).await;
-    assert_eq!(status, Some(0));
-    assert!(has_row(&text, "damage none 1"));
-    assert!(has_row(&text, "pass raft 1 1 0 0 met"));
-    assert!(text.contains("\nWith the strategy none, a race caused damage, as expected. With the strategy"));
-    assert!(text.contains("] none 23\n"));
-    assert!(!text.contains("hunter2"));
+    let (status, output) = run(command.env("PRESENTER_TOKEN", "hunter2-hunter2-hunter2")).await;
+
+    assert_eq!(status, Some(exit::OK));
+    assert!(has_row(&output, "damage none 1"));
+    assert!(has_row(&output, "pass raft 1 1 0 0 met"));
+    assert!(
+        output.contains("\nWith the strategy none, a race caused damage, as expected. With the strategy")
+    );
+    // The script has logged its strategy and the token's length.
+    assert!(output.contains("] none 23\n"));
+    assert!(!output.contains("hunter2"));
     assert!(folder.path().join("script.json").exists());
 }
 
 #[tokio::test]
 async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
+    // (script, defect, variable, exit status, message). `A=1` is a placeholder without an effect.
     let cases = [
-        (PLAIN, Some(Defect::SellsForever), "A=1", 1, "\nfail "),
-        (PLAIN, None, "THROW=1", 2, "4 iterations did not finish"),
-        (PLAIN, None, "FIXED=atomic", 3, "lock-strategy: \"atomic\" instead of \"raft\""),
-        (PLAIN, Some(Defect::HasNoSuchStrategy), "A=1", 3, "\nskipped "),
-        ("", None, "A=1", 2, "the script sent no purchase"),
-        (PLAIN, None, "RULE=count==5", 4, "thresholds missed: iterations 'count==5'"),
+        (PLAIN_SCRIPT, Some(Defect::SellsForever), "A=1", exit::VIOLATION, "\nfail "),
+        (PLAIN_SCRIPT, None, "THROW=1", exit::UNKNOWN, "4 iterations did not finish"),
+        (PLAIN_SCRIPT, None, "FIXED=atomic", exit::ERROR, "lock-strategy: \"atomic\" instead of \"raft\""),
+        (PLAIN_SCRIPT, Some(Defect::HasNoSuchStrategy), "A=1", exit::ERROR, "\nskipped "),
+        ("", None, "A=1", exit::UNKNOWN, "the script sent no purchase"),
+        (
+            PLAIN_SCRIPT,
+            None,
+            "RULE=count==5",
+            exit::THRESHOLD_MISSED,
+            "thresholds missed: iterations 'count==5'",
+        ),
     ];
-    for_each_at_once(cases, async |(code, defect, variable, status, message)| {
+
+    for_each_concurrent(cases, async |(code, defect, variable, expected_status, message)| {
         let toy = ToyShop::start(defect).await;
-        let words = format!("compare --script s.js --strategies raft -e {variable} --target {}", toy.base());
-        let (exit, text) = loadtest(&words, script(code).path()).await;
-        assert_eq!(exit, Some(status), "{text}");
-        assert!(text.contains(message), "{text}");
+        let args = format!("compare --script s.js --strategies raft -e {variable} --target {}", toy.base());
+        let (status, output) = loadtest(&args, write_script(code).path()).await;
+        assert_eq!(status, Some(expected_status), "{output}");
+        assert!(output.contains(message), "{output}");
     })
     .await;
 }
@@ -131,19 +149,24 @@ async fn a_comparison_passes_only_if_the_script_has_tested_the_strategy() {
 #[thorough::only]
 #[tokio::test]
 async fn many_buyers_lose_no_purchase_when_new_connections_are_closed() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-    let door = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let words = format!("run -e BUYERS=101 -e BASE_URL=http://{}", door.local_addr().unwrap());
+    let toy = ToyShop::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
+    let proxy = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let args = format!("run -e BUYERS=101 -e BASE_URL=http://{}", proxy.local_addr().unwrap());
     let shop = toy.base().replace("http://", "");
+
+    // The proxy closes ten connections at once, and forwards all others.
     tokio::spawn(async move {
         for number in 0.. {
-            let mut near = door.accept().await.unwrap().0;
+            let mut client = proxy.accept().await.unwrap().0;
             // The first connection creates the event.
             if !(1..=10).contains(&number) {
-                let mut far = tokio::net::TcpStream::connect(&shop).await.unwrap();
-                tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+                let mut upstream = tokio::net::TcpStream::connect(&shop).await.unwrap();
+                tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut upstream).await });
             }
         }
     });
-    assert_eq!(run(command(&words, out.path()).arg(format!("{SCRIPTS}/last-ticket.js"))).await.0, Some(0));
+
+    let (status, _) = run(command(&args, dir.path()).arg(format!("{SCRIPTS}/last-ticket.js"))).await;
+    assert_eq!(status, Some(exit::OK));
 }

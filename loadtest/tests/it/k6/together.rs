@@ -1,4 +1,5 @@
-//! Meeting points: requests with the tag `together`.
+//! Meeting points: a request with the tag `together` waits for the other virtual users (VUs). Requests with
+//! the same tag value are then sent as one group, so that they overlap on the server.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,63 +8,79 @@ use axum::http::{Method, Uri};
 use serde_json::Value;
 use tokio::sync::Barrier;
 
-use super::script;
-use crate::{for_each_at_once, loadtest};
+use super::write_script;
+use crate::{closed_port, exit, for_each_concurrent, loadtest, spawn_server};
 
 /// The requests that a server has received.
 type Log = Arc<Mutex<Vec<String>>>;
 
 /// Starts a server whose `/meet` responds only once `group` requests to it are in flight.
-async fn server(group: usize) -> (String, Log) {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (url, log) = (format!("http://{}", listener.local_addr().unwrap()), Log::default());
+async fn start_server(group: usize) -> (String, Log) {
+    let log = Log::default();
     let barrier = Arc::new(Barrier::new(group));
-    let answer = async move |State(log): State<Log>,
-                             method: Method,
-                             uri: Uri,
-                             Path(path): Path<String>,
-                             _body: String| {
+    let handler = async move |State(log): State<Log>,
+                              method: Method,
+                              uri: Uri,
+                              Path(path): Path<String>,
+                              _body: String| {
         log.lock().unwrap().push(format!("{method} {uri}"));
         if path == "meet" {
             barrier.wait().await;
         }
     };
-    let routes = axum::Router::new().route("/{path}", axum::routing::any(answer));
+    let routes = axum::Router::new().route("/{path}", axum::routing::any(handler));
     let unknown = async |State(log): State<Log>, uri: Uri| log.lock().unwrap().push(format!("unknown {uri}"));
-    tokio::spawn(axum::serve(listener, routes.fallback(unknown).with_state(Arc::clone(&log))).into_future());
+    let url = spawn_server(routes.fallback(unknown).with_state(Arc::clone(&log))).await;
     (url, log)
 }
 
+/// The results of running a script.
 struct Run {
-    text: String,
+    output: String,
+    /// The file that `--summary-export` wrote.
     summary: Value,
+    /// The requests that the server received, in order.
     requests: Vec<String>,
+}
+
+/// A meeting point's figures in the summary.
+#[derive(Debug, PartialEq)]
+struct OverlapStats {
+    groups: u64,
+    sent: u64,
+    /// The peak number of in-flight requests.
+    open_at_once: u64,
 }
 
 /// Runs a script that can call `send(path, together)`. Meeting points get a timeout too long to be reached.
 async fn run(scenario: &str, code: &str, group: usize) -> Run {
-    run_to_status(scenario, code, group, 0).await
+    run_expecting(scenario, code, group, exit::OK).await
 }
 
-async fn run_to_status(scenario: &str, code: &str, group: usize, status: i32) -> Run {
-    let (url, log) = server(group).await;
-    let folder = script(&format!(
+/// Like [`run`], but expects this exit status.
+async fn run_expecting(scenario: &str, code: &str, group: usize, expected_status: i32) -> Run {
+    let (url, log) = start_server(group).await;
+    let folder = write_script(&format!(
         "export const options = {{ scenarios: {{ rush: {{ executor: 'per-vu-iterations', maxDuration: '60s', {scenario} }} }} }};
          const request = (path, together) => ['POST', (path.includes(':') ? '' : '{url}/') + path, __VU === 2 ? null : 'one', {{ tags: {{ together }} }}];
          const send = (path, together = '') => http.request(...request(path, together));
          {code}"
     ));
-    let (exit, text) = loadtest("run s.js --summary-export s.json --together-limit 1h", folder.path()).await;
-    assert_eq!(exit, Some(status));
+    let (status, output) =
+        loadtest("run s.js --summary-export s.json --together-limit 1h", folder.path()).await;
+    assert_eq!(status, Some(expected_status));
+
     let summary = std::fs::read_to_string(folder.path().join("s.json")).unwrap().parse().unwrap();
-    Run { text, summary, requests: log.lock().unwrap().clone() }
+    Run { output, summary, requests: log.lock().unwrap().clone() }
 }
 
 impl Run {
-    /// Returns a meeting point's number of groups, of sent requests, and of peak in-flight requests.
-    fn overlap_stats(&self, name: &str) -> [u64; 3] {
-        let point = self.summary["meeting_points"].as_array().unwrap().iter().find(|it| it["name"] == name);
-        ["groups", "sent", "open_at_once"].map(|figure| point.unwrap()[figure].as_u64().unwrap())
+    /// Returns the figures of the meeting point `name`.
+    fn overlap_stats(&self, name: &str) -> OverlapStats {
+        let points = self.summary["meeting_points"].as_array().unwrap();
+        let point = points.iter().find(|point| point["name"] == name).unwrap();
+        let figure = |field: &str| point[field].as_u64().unwrap();
+        OverlapStats { groups: figure("groups"), sent: figure("sent"), open_at_once: figure("open_at_once") }
     }
 }
 
@@ -74,10 +91,12 @@ async fn requests_wait_for_the_last_vu_and_the_server_sees_no_extra_request() {
     let run = run("vus: 5, iterations: 2", code, 5).await;
     let round = [["POST /login"; 5], ["POST /meet"; 5]].concat();
     assert_eq!(run.requests, round.repeat(2));
-    assert_eq!(run.overlap_stats("buy"), [2, 10, 5]);
-    assert!(run.text.contains("\"buy\" of scenario rush\n    ✓ 10 requests left in 2 groups, each within "));
-    assert!(run.text.contains("; 5 were open at once"));
-    assert!(!run.text.contains("WARN"));
+    assert_eq!(run.overlap_stats("buy"), OverlapStats { groups: 2, sent: 10, open_at_once: 5 });
+    assert!(
+        run.output.contains("\"buy\" of scenario rush\n    ✓ 10 requests left in 2 groups, each within ")
+    );
+    assert!(run.output.contains("; 5 were open at once"));
+    assert!(!run.output.contains("WARN"));
 }
 
 #[tokio::test]
@@ -89,10 +108,11 @@ async fn the_wait_is_not_part_of_the_time_of_a_request() {
         console.log('>>', called, Date.now());
       };";
     let run = run("vus: 2", code, 2).await;
-    let times = run.text.lines().filter_map(|line| line.split_once(">> ")?.1.split_once(' '));
+    let times = run.output.lines().filter_map(|line| line.split_once(">> ")?.1.split_once(' '));
     let (called, answered): (Vec<u64>, Vec<u64>) = times
         .map(|(called, answered)| (called.parse::<u64>().unwrap(), answered.parse::<u64>().unwrap()))
         .unzip();
+    // Add 1 ms, because `Date.now` truncates to whole milliseconds.
     let since_last_call_ms = (answered.iter().max().unwrap() - called.iter().max().unwrap() + 1) as f64;
     for metric in ["http_req_duration", "http_req_blocked"] {
         assert!(run.summary["metrics"][metric]["max"].as_f64().unwrap() <= since_last_call_ms, "{metric}");
@@ -107,7 +127,7 @@ async fn the_wait_is_not_part_of_the_timeout_of_a_request() {
         const [method, url, body, params] = request('meet', 'buy');
         console.log('status', http.request(method, url, body, { ...params, timeout: '5s' }).status);
       };";
-    assert_eq!(run("vus: 2", code, 2).await.text.matches("status 200").count(), 2);
+    assert_eq!(run("vus: 2", code, 2).await.output.matches("status 200").count(), 2);
 }
 
 #[tokio::test]
@@ -120,7 +140,9 @@ async fn a_batch_and_asynchronous_requests_leave_in_one_group_also_in_setup() {
           else await Promise.all(eight('buy').map((one) => http.asyncRequest(...one)));
         };";
     let run = run("vus: 2", code, 16).await;
-    assert_eq!([run.overlap_stats("setup"), run.overlap_stats("buy")], [[1, 16, 16]; 2]);
+    let expected = OverlapStats { groups: 1, sent: 16, open_at_once: 16 };
+    assert_eq!(run.overlap_stats("setup"), expected);
+    assert_eq!(run.overlap_stats("buy"), expected);
 }
 
 #[tokio::test]
@@ -132,7 +154,9 @@ async fn a_vu_that_fails_ends_or_has_another_value_blocks_no_other() {
         send('meet', __VU % 2 ? 'odd' : 'even');
       };";
     let run = run("vus: 7", code, 2).await;
-    assert_eq!([run.overlap_stats("odd"), run.overlap_stats("even")], [[1, 2, 2]; 2]);
+    let expected = OverlapStats { groups: 1, sent: 2, open_at_once: 2 };
+    assert_eq!(run.overlap_stats("odd"), expected);
+    assert_eq!(run.overlap_stats("even"), expected);
     assert_eq!(run.requests, ["POST /meet"; 4]);
 }
 
@@ -144,28 +168,28 @@ async fn a_vu_that_fails_in_each_iteration_blocks_no_other() {
         send('meet', 'buy');
       };";
     let scenario = "executor: 'constant-vus', maxDuration: undefined, vus: 3, duration: '60s'";
-    let run = run_to_status(scenario, code, 1, 108).await;
-    assert!(run.overlap_stats("buy")[0] > 1, "a group has left before the VU has ended");
+    let run = run_expecting(scenario, code, 1, exit::K6_ABORTED).await;
+    assert!(run.overlap_stats("buy").groups > 1, "a group has left before the VU has ended");
 }
 
 #[tokio::test]
 async fn the_wait_has_a_limit() {
     let code = "export default () => { if (__VU === 1) sleep(600); send('buy', 'buy'); if (__VU === 2) \
         exec.test.abort(); };";
-    let folder = script(&format!(
+    let folder = write_script(&format!(
         "export const options = {{ vus: 2, iterations: 2 }};
          const send = (path, together) => http.get('{}/' + path, {{ tags: {{ together }} }}); {code}",
-        server(1).await.0
+        start_server(1).await.0
     ));
-    let (status, text) = loadtest("run s.js --together-limit 200ms", folder.path()).await;
-    assert_eq!(status, Some(108));
-    assert!(text.contains("1 of 1 groups left before all VUs arrived (--together-limit)"));
+    let (status, output) = loadtest("run s.js --together-limit 200ms", folder.path()).await;
+    assert_eq!(status, Some(exit::K6_ABORTED));
+    assert!(output.contains("1 of 1 groups left before all VUs arrived (--together-limit)"));
 }
 
 #[tokio::test]
 async fn a_stopped_test_sends_no_request_that_waits() {
-    let (url, log) = server(1).await;
-    let folder = script(&format!(
+    let (url, log) = start_server(1).await;
+    let folder = write_script(&format!(
         "export const options = {{ vus: 9, iterations: 9 }};
          export const teardown = () => sleep(0.3);
          export default () => {{
@@ -173,21 +197,25 @@ async fn a_stopped_test_sends_no_request_that_waits() {
            http.get('{url}/buy', {{ tags: {{ together: 'buy' }} }});
          }};"
     ));
-    assert_eq!(loadtest("run s.js --together-limit 1h", folder.path()).await.0, Some(108));
+    let (status, _) = loadtest("run s.js --together-limit 1h", folder.path()).await;
+    assert_eq!(status, Some(exit::K6_ABORTED));
     assert_eq!(*log.lock().unwrap(), [""; 0]);
 }
 
 #[tokio::test]
 async fn a_run_without_overlap_says_that_it_proves_nothing() {
-    let closed = tokio::net::TcpSocket::new_v4().unwrap();
-    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let down = format!("export default () => send('http://{}', 'buy');", closed.local_addr().unwrap());
+    let (_socket, closed_url) = closed_port();
+    let down = format!("export default () => send('{closed_url}', 'buy');");
     let alone = "export default () => send('buy', 'buy'); export const handleSummary = () => ({});";
-    let cases = [("vus: 3", &*down, [1, 0, 0]), ("iterations: 2", alone, [2, 2, 1])];
-    for_each_at_once(cases, async |(scenario, code, overlap_stats)| {
+    let cases = [
+        ("vus: 3", &*down, OverlapStats { groups: 1, sent: 0, open_at_once: 0 }),
+        ("iterations: 2", alone, OverlapStats { groups: 2, sent: 2, open_at_once: 1 }),
+    ];
+
+    for_each_concurrent(cases, async |(scenario, code, overlap_stats)| {
         let run = run(scenario, code, 1).await;
         assert_eq!(run.overlap_stats("buy"), overlap_stats);
-        assert!(run.text.contains("no requests overlapped, so this run proves nothing about a race"));
+        assert!(run.output.contains("no requests overlapped, so this run proves nothing about a race"));
     })
     .await;
 }
@@ -198,8 +226,8 @@ async fn an_overlap_in_an_earlier_step_is_enough_but_one_in_setup_is_not() {
         export default () => { send('meet', 'cart'); if (__VU === 1) send('pay', 'pay'); };";
     let in_setup = "export const setup = () => void http.batch(Array(2).fill(request('meet', 'cart')));
         export default () => { if (__VU === 1) send('pay', 'pay'); };";
-    for_each_at_once([(earlier, false), (in_setup, true)], async |(code, warns)| {
-        assert_eq!(run("vus: 2", code, 2).await.text.contains("proves nothing"), warns);
+    for_each_concurrent([(earlier, false), (in_setup, true)], async |(code, warns)| {
+        assert_eq!(run("vus: 2", code, 2).await.output.contains("proves nothing"), warns);
     })
     .await;
 }
@@ -219,5 +247,5 @@ async fn an_arrival_rate_does_not_wait_for_its_idle_vus() {
     let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', \
         preAllocatedVUs: 9";
     let run = run(scenario, "export default () => send('buy', 'buy');", 1).await;
-    assert_eq!(run.overlap_stats("buy")[1], 3);
+    assert_eq!(run.overlap_stats("buy").sent, 3);
 }

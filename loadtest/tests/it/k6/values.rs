@@ -1,19 +1,21 @@
-//! Values that leave the engine: the result of `setup`, options, forms, the console and hashes.
+//! Values that leave the JavaScript engine are converted as in k6: the result of `setup`, options, forms,
+//! console output and hashes.
 
 use std::path::Path;
 
-use super::differential::{folder, ours, same};
+use super::differential::{run_both, run_loadtest, write_files};
 use super::echo_server;
-use crate::for_each_at_once;
+use crate::{exit, for_each_concurrent};
 
-async fn same_script(line: &str) -> String {
+/// Compares a checked-in script's results with those of k6. Returns the lines that it marked with `>>`.
+async fn run_both_on_file(line: &str) -> String {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/k6/scripts");
-    same(&scripts, &format!("BASE_URL={} {line}", echo_server().await), 0).await
+    run_both(&scripts, &format!("BASE_URL={} {line}", echo_server().await), exit::OK).await
 }
 
 #[tokio::test]
 async fn the_result_of_setup_reaches_the_vus_teardown_and_the_summary_in_the_same_form() {
-    let lines = same_script("TZ=UTC setup-data.js").await;
+    let lines = run_both_on_file("TZ=UTC setup-data.js").await;
     for phase in ["iteration", "teardown", "summary"] {
         assert!(lines.contains(&format!(r#"{phase} set: [1,["a"]]"#)), "{lines}");
     }
@@ -23,30 +25,34 @@ async fn the_result_of_setup_reaches_the_vus_teardown_and_the_summary_in_the_sam
 /// sometimes crashes.
 #[tokio::test]
 async fn a_getter_in_the_result_of_setup_becomes_its_value() {
-    let files = folder(&[(
+    let files = write_files(&[(
         "s.js",
         "export const setup = () => ({ get own() { return 1; } });
         export default (data) => console.log('>>', JSON.stringify(data));",
     )]);
-    let (status, text) = ours(files.path(), "s.js").await;
-    assert_eq!(status, Some(0), "{text}");
-    assert!(text.contains(r#">> {"own":1}"#), "{text}");
+    let (status, output) = run_loadtest(files.path(), "s.js").await;
+    assert_eq!(status, Some(exit::OK), "{output}");
+    assert!(output.contains(r#">> {"own":1}"#), "{output}");
 }
 
 #[tokio::test]
 async fn a_date_from_setup_is_in_local_time() {
-    let files = folder(&[(
+    let files = write_files(&[(
         "s.js",
         "export const setup = () => new Date(0); export default (date) => console.log('>>', date);",
     )]);
     if !Path::new("/usr/share/zoneinfo/America/St_Johns").exists() {
         return testkit::skip("the files of the time zones; install the package tzdata");
     }
-    assert_eq!(same(files.path(), "TZ=America/St_Johns s.js", 0).await, "1969-12-31T20:30:00-03:30");
+    assert_eq!(
+        run_both(files.path(), "TZ=America/St_Johns s.js", exit::OK).await,
+        "1969-12-31T20:30:00-03:30"
+    );
 }
 
 #[tokio::test]
 async fn a_result_of_setup_that_is_not_data_ends_the_test_without_teardown() {
+    // (what `setup` returns, how the error describes it)
     let cases = [
         ("{ seats: [1, NaN] }", "NaN at `seats.1`"),
         ("1 / 0", "Infinity"),
@@ -54,16 +60,18 @@ async fn a_result_of_setup_that_is_not_data_ends_the_test_without_teardown() {
         ("(globalThis.list = []).push(list) && list", "an object that contains itself at `0`"),
         ("new Date(1e15)", "a date outside of"),
     ];
-    for_each_at_once(cases, async |(value, found)| {
+
+    for_each_concurrent(cases, async |(value, found)| {
         let code = format!(
             "export const setup = () => ({value});
              export default () => console.log('>> iteration');
              export const teardown = () => console.log('>> teardown');"
         );
-        let files = folder(&[("s.js", &code)]);
-        assert_eq!(same(files.path(), "s.js", 255).await, "");
+        let files = write_files(&[("s.js", &code)]);
+        assert_eq!(run_both(files.path(), "s.js", exit::K6_OTHER).await, "");
+
         let message = format!("s.js:1: the result of setup() must be plain data: found {found}");
-        assert!(ours(files.path(), "s.js").await.1.contains(&message), "{value}");
+        assert!(run_loadtest(files.path(), "s.js").await.1.contains(&message), "{value}");
     })
     .await;
 }
@@ -71,26 +79,30 @@ async fn a_result_of_setup_that_is_not_data_ends_the_test_without_teardown() {
 #[tokio::test]
 async fn options_are_converted_like_the_result_of_setup() {
     let cases = [
-        ("{ iterations: 2n, vus: undefined, thresholds: { iterations: new Set(['count<2']) } }", 99),
-        ("{ iterations: () => 2 }", 255),
-        ("null", 0),
+        (
+            "{ iterations: 2n, vus: undefined, thresholds: { iterations: new Set(['count<2']) } }",
+            exit::K6_THRESHOLDS,
+        ),
+        ("{ iterations: () => 2 }", exit::K6_OTHER),
+        ("null", exit::OK),
     ];
-    for_each_at_once(cases, async |(options, status)| {
+
+    for_each_concurrent(cases, async |(options, status)| {
         let code = format!("export const options = {options}; export default function () {{}}");
-        same(folder(&[("s.js", &code)]).path(), "s.js", status).await;
+        run_both(write_files(&[("s.js", &code)]).path(), "s.js", status).await;
     })
     .await;
 }
 
 #[tokio::test]
 async fn forms_shared_arrays_and_the_console_convert_values_in_the_same_way() {
-    let lines = same_script("TZ=UTC conversions.js").await;
+    let lines = run_both_on_file("TZ=UTC conversions.js").await;
     assert!(lines.contains(r#"set: "seat=1&seat=2""#), "{lines}");
 }
 
 #[tokio::test]
 async fn hashes_and_hmacs_are_the_same() {
-    let lines = same_script("hashes.js").await;
+    let lines = run_both_on_file("hashes.js").await;
     // The example of RFC 1320.
     assert!(lines.contains(r#"md4: ["a448017aaf21d8525fc10ae87aa6729d""#), "{lines}");
 }

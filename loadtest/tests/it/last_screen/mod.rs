@@ -6,7 +6,7 @@ mod overload;
 mod quick;
 mod suggestions;
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use axum::Json;
@@ -25,9 +25,11 @@ struct ShopProxy {
     refuses_with: Mutex<Option<&'static str>>,
     /// Called with each request's path and response body, which it may change.
     edit: Box<Edit>,
-    shops: [ToyShop; 2],
-    /// The index of the shop that has the most recently created event.
-    current: AtomicU64,
+    correct_shop: ToyShop,
+    overselling_shop: ToyShop,
+    /// Whether requests go to `overselling_shop`, because it has the most recently created event.
+    oversells: AtomicBool,
+    /// Counts the purchases while `refuses_with` is set.
     purchases: AtomicU64,
     url: String,
 }
@@ -35,31 +37,37 @@ struct ShopProxy {
 type Edit = dyn Fn(&str, &mut Value) + Send + Sync;
 
 impl ShopProxy {
+    /// Starts a proxy that does not edit responses.
     async fn start(refuses_with: Option<&'static str>) -> Arc<Self> {
-        let proxy = Self::editing(|_, _| {}).await;
+        let proxy = Self::start_editing(|_, _| {}).await;
         *proxy.refuses_with.lock().unwrap() = refuses_with;
         proxy
     }
 
-    async fn editing(edit: impl Fn(&str, &mut Value) + Send + Sync + 'static) -> Arc<Self> {
+    /// Starts a proxy that passes each response body through `edit`.
+    async fn start_editing(edit: impl Fn(&str, &mut Value) + Send + Sync + 'static) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = Arc::new(Self {
             refuses_with: Mutex::default(),
             edit: Box::new(edit),
-            shops: [ToyShop::start(None).await, ToyShop::start(Some(Defect::SellsForever)).await],
-            current: AtomicU64::new(0),
+            correct_shop: ToyShop::start(None).await,
+            overselling_shop: ToyShop::start(Some(Defect::SellsForever)).await,
+            oversells: AtomicBool::new(false),
             purchases: AtomicU64::new(0),
             url: format!("http://{}", listener.local_addr().unwrap()),
         });
-        let (shared, client) = (Arc::clone(&proxy), testkit::http_client());
-        let answer = move |method: Method, uri: Uri, headers: HeaderMap, body: String| {
-            Arc::clone(&shared).answer(client.clone(), method, uri, headers, body)
+
+        let shared = Arc::clone(&proxy);
+        let client = testkit::http_client();
+        let handler = move |method: Method, uri: Uri, headers: HeaderMap, body: String| {
+            Arc::clone(&shared).forward(client.clone(), method, uri, headers, body)
         };
-        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(handler)).into_future());
         proxy
     }
 
-    async fn answer(
+    /// Forwards a request to one of the shops, unless the proxy refuses it.
+    async fn forward(
         self: Arc<Self>,
         client: reqwest::Client,
         method: Method,
@@ -73,8 +81,9 @@ impl ShopProxy {
         }
         if uri == "/v1/events" {
             // A round's event name contains its strategy.
-            self.current.store(body.contains(" none ").into(), Relaxed);
+            self.oversells.store(body.contains(" none "), Relaxed);
         }
+
         let refusal = *self.refuses_with.lock().unwrap();
         if let Some(slug) = refusal
             && uri == "/v1/purchases"
@@ -84,22 +93,25 @@ impl ShopProxy {
             let problem = Json(json!({ "type": format!("/problems/{slug}") }));
             return (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "1")], problem).into_response();
         }
-        let url = format!("{}{uri}", self.shops[self.current.load(Relaxed) as usize].base());
-        let answer = client.request(method, url).headers(headers).body(body).send().await.unwrap();
+
+        let shop = if self.oversells.load(Relaxed) { &self.overselling_shop } else { &self.correct_shop };
+        let url = format!("{}{uri}", shop.base());
+        let response = client.request(method, url).headers(headers).body(body).send().await.unwrap();
+
         // A toy shop has no faults, but a test may want to list some.
-        let status = if uri == "/v1/faults" { StatusCode::OK } else { answer.status() };
-        let mut headers = answer.headers().clone();
+        let status = if uri == "/v1/faults" { StatusCode::OK } else { response.status() };
+        let mut headers = response.headers().clone();
         headers.remove("content-length");
-        let mut body = answer.json().await.unwrap_or_default();
+        let mut body = response.json().await.unwrap_or_default();
         (self.edit)(uri.path(), &mut body);
         (status, headers, Json(body)).into_response()
     }
 }
 
-fn last_line(text: &str) -> &str {
+fn result_line(text: &str) -> &str {
     text.lines().find(|line| line.starts_with("Result: ")).expect(text)
 }
 
-fn page(folder: &std::path::Path) -> String {
+fn read_page(folder: &std::path::Path) -> String {
     std::fs::read_to_string(folder.join("report.html")).unwrap()
 }

@@ -1,38 +1,45 @@
-//! curl-compatible flags, bad input, and custom scripts from `--init`.
+//! The command line of `loadtest race`: curl-compatible flags, bad input, and custom scripts from `--init`.
 
 use ::loadtest::cli::{Args, Command};
 
 use super::shop::{CORRECT, Keys, Shop, ShopSpec, Stock, Trouble};
-use crate::{command, for_each_at_once, loadtest, run, says};
+use crate::{command, exit, for_each_concurrent, has_phrase, loadtest, run};
 
 const ONE_SEAT: ShopSpec = ShopSpec { seats: 1, ..CORRECT };
 
 #[thorough::only]
 #[tokio::test]
 async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
+    // (flags, expected body, expected content type)
     let cases = [
         ("-d a=1 --data @body.txt", "a=1&user=1", "application/x-www-form-urlencoded"),
         (r#"-d {"user":{buyer}}"#, r#"{"user":1}"#, "application/json"),
         ("--data-raw @a -H content-type:a/b", "@a", "a/b"),
     ];
-    for_each_at_once(cases, async |(flags, body, content_type)| {
-        let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
+
+    for_each_concurrent(cases, async |(flags, body, content_type)| {
+        let shop = Shop::start(ONE_SEAT).await;
+        let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("body.txt"), "\u{feff}user={buyer}\r\n").unwrap();
         let url = shop.url.trim_start_matches("http://");
-        let words = format!("race {url} --seats 1 --buyers 4 -XPUT -b a=1 --cookie b={{buyer}} {flags}");
-        let mut command = command(&words, folder.path());
+        let args = format!("race {url} --seats 1 --buyers 4 -XPUT -b a=1 --cookie b={{buyer}} {flags}");
+        let mut command = command(&args, folder.path());
         // The shop's rejection contains this token, so the output must redact it.
-        let token = ONE_SEAT.words_of_refusal();
+        let token = ONE_SEAT.refusal_text();
         command.args(["-H", &format!("Authorization: Bearer {token}")]);
-        let (status, text) = run(command.envs([("K6_ITERATIONS", "1"), ("SOLD_TEXT", "other")])).await;
-        assert_eq!(status, Some(0), "{text}");
-        assert!(text.contains("***"), "{text}");
-        assert!(!text.contains(&token), "{text}");
+        let (status, output) = run(command.envs([("K6_ITERATIONS", "1"), ("SOLD_TEXT", "other")])).await;
+
+        assert_eq!(status, Some(exit::OK), "{output}");
+        assert!(output.contains("***"), "{output}");
+        assert!(!output.contains(&token), "{output}");
+
         let requests = shop.requests.lock().unwrap();
         let first = requests.iter().find(|request| request.buyer == 1).unwrap();
-        assert_eq!([first.method.as_str(), &first.body], ["PUT", body]);
-        let sent = ["authorization", "cookie", "content-type"].map(|name| &first.headers[name]);
-        assert_eq!(sent, [&format!("Bearer {token}"), "a=1; b=1", content_type]);
+        assert_eq!(first.method.as_str(), "PUT");
+        assert_eq!(first.body, body);
+        assert_eq!(first.headers["authorization"], format!("Bearer {token}"));
+        assert_eq!(first.headers["cookie"], "a=1; b=1");
+        assert_eq!(first.headers["content-type"], content_type);
     })
     .await;
 }
@@ -40,21 +47,26 @@ async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
 #[thorough::only]
 #[tokio::test]
 async fn a_request_that_is_copied_from_a_browser_is_sent_as_curl_sends_it() {
+    // (curl's arguments, expected method, expected body)
     let cases = [
         ("URL -b a=1 --data-raw --x\r\ny --compressed --insecure", "POST", "--x\r\ny"),
         ("URL --globoff --compressed -X POST -H Cookie:a=1 -H Empty; -H TE:trailers", "POST", ""),
         ("URL -X PUT -H Cookie:a=1 -H Content-Length:99 --data-binary {}", "PUT", "{}"),
         ("--url URL -b a=1", "GET", ""),
     ];
-    for_each_at_once(cases, async |(flags, method, body)| {
+
+    for_each_concurrent(cases, async |(flags, method, body)| {
         let shop = Shop::start(ONE_SEAT).await;
         let flags = flags.replace("URL", &shop.url);
-        let words =
+        let args =
             format!("race --seats 1 --buyers 4 curl {flags} -H Connection:keep-alive -H Idempotency-Key:k");
-        assert_eq!(loadtest(&words, "/".as_ref()).await.0, Some(0));
+        let (status, _) = loadtest(&args, "/".as_ref()).await;
+        assert_eq!(status, Some(exit::OK));
         for request in shop.requests.lock().unwrap().iter() {
-            assert_eq!([request.method.as_str(), &request.body], [method, body]);
-            assert_eq!(["cookie", "connection"].map(|name| &request.headers[name]), ["a=1", "close"]);
+            assert_eq!(request.method.as_str(), method);
+            assert_eq!(request.body, body);
+            assert_eq!(request.headers["cookie"], "a=1");
+            assert_eq!(request.headers["connection"], "close");
         }
     })
     .await;
@@ -66,10 +78,11 @@ async fn the_output_flags_of_curl_are_ignored() {
         "-s -S -i -v -w %{http_code} -sSLivw -- -sXPUT",
         "--silent --show-error --include --show-headers --verbose --write-out @missing -X PUT",
     ];
-    for_each_at_once(cases, async |flags| {
+
+    for_each_concurrent(cases, async |flags| {
         let shop = Shop::start(ONE_SEAT).await;
-        let (status, text) = loadtest(&format!("race {flags} {}", shop.flags()), "/".as_ref()).await;
-        assert_eq!(status, Some(0), "{text}");
+        let (status, output) = loadtest(&format!("race {flags} {}", shop.flags()), "/".as_ref()).await;
+        assert_eq!(status, Some(exit::OK), "{output}");
         assert_eq!(shop.requests.lock().unwrap()[0].method, "PUT");
     })
     .await;
@@ -77,8 +90,7 @@ async fn the_output_flags_of_curl_are_ignored() {
 
 #[test]
 fn the_tls_flag_of_run_is_an_alias() {
-    let words = ["loadtest", "race", "--init", "--insecure-skip-tls-verify"];
-    let args: Args = testkit::parse_flags(words);
+    let args: Args = testkit::parse_flags(["loadtest", "race", "--init", "--insecure-skip-tls-verify"]);
     assert!(matches!(args.command, Command::Race(race) if race.insecure));
 }
 
@@ -91,32 +103,34 @@ async fn an_unsupported_flag_gets_a_tip_that_does_not_show_its_value() {
         ("--users 5", "use --buyers"),
         ("--http2", "only some of curl's flags"),
     ];
+
     for (flags, tip) in cases {
-        let (status, text) = loadtest(&format!("race --seats 1 {flags}"), "/".as_ref()).await;
-        assert_eq!(status, Some(3), "{text}");
-        assert!(text.contains(tip), "{text}");
-        assert_eq!(text.matches("tip:").count(), 1, "{text}");
-        assert!(!text.contains("secret"), "{text}");
+        let (status, output) = loadtest(&format!("race --seats 1 {flags}"), "/".as_ref()).await;
+        assert_eq!(status, Some(exit::ERROR), "{output}");
+        assert!(output.contains(tip), "{output}");
+        assert_eq!(output.matches("tip:").count(), 1, "{output}");
+        assert!(!output.contains("secret"), "{output}");
     }
-    let (_, text) = loadtest("race --seets 1", "/".as_ref()).await;
-    assert!(text.contains("'--seats'"), "a typo keeps its suggestion: {text}");
+    let (_, output) = loadtest("race --seets 1", "/".as_ref()).await;
+    assert!(output.contains("'--seats'"), "a typo keeps its suggestion: {output}");
 }
 
 #[tokio::test]
 async fn a_url_from_the_address_bar_may_have_a_fragment_and_encoded_placeholders() {
     let shop = Shop::start(ONE_SEAT).await;
-    let words = format!("race {}/buy/%7Bbuyer%7D/0#tickets --seats 1 --buyers 4", shop.origin);
-    let (status, text) = loadtest(&words, "/".as_ref()).await;
-    assert_eq!(status, Some(0), "{text}");
-    assert!(!text.contains("/buy/"), "the fragment must not look like a redirect: {text}");
+    let args = format!("race {}/buy/%7Bbuyer%7D/0#tickets --seats 1 --buyers 4", shop.origin);
+    let (status, output) = loadtest(&args, "/".as_ref()).await;
+    assert_eq!(status, Some(exit::OK), "{output}");
+    assert!(!output.contains("/buy/"), "the fragment must not look like a redirect: {output}");
 }
 
 #[tokio::test]
 async fn the_url_of_a_page_gets_advice_on_finding_the_endpoint() {
     let shop = Shop::start(CORRECT).await;
-    let (status, text) = loadtest(&format!("race {}/basket#top --seats 5", shop.origin), "/".as_ref()).await;
-    assert_eq!(status, Some(2), "{text}");
-    assert!(says(&text, "your browser's network tab"), "{text}");
+    let (status, output) =
+        loadtest(&format!("race {}/basket#top --seats 5", shop.origin), "/".as_ref()).await;
+    assert_eq!(status, Some(exit::UNKNOWN), "{output}");
+    assert!(has_phrase(&output, "your browser's network tab"), "{output}");
 }
 
 #[tokio::test]
@@ -124,21 +138,23 @@ async fn a_stray_argument_is_not_taken_for_a_host() {
     let shop = Shop::start(ONE_SEAT).await;
     for word in ["localhost", "localhost/json"] {
         // With too few buyers, nothing is sent even if the word is accepted as a host.
-        let (status, text) =
+        let (status, output) =
             loadtest(&format!("race {} {word} --seats 2 --buyers 2", shop.url), "/".as_ref()).await;
-        assert_eq!(status, Some(3), "{text}");
-        assert!(text.contains("neither a flag nor a URL"), "{text}");
+        assert_eq!(status, Some(exit::ERROR), "{output}");
+        assert!(output.contains("neither a flag nor a URL"), "{output}");
     }
 }
 
 #[tokio::test]
 async fn scripts_share_their_modules_and_a_changed_module_is_kept() {
     let folder = tempfile::tempdir().unwrap();
-    for words in ["race --init a.js", "race --init b.js"] {
-        assert_eq!(loadtest(words, folder.path()).await.0, Some(0));
+    for args in ["race --init a.js", "race --init b.js"] {
+        let (status, _) = loadtest(args, folder.path()).await;
+        assert_eq!(status, Some(exit::OK));
     }
     std::fs::write(folder.path().join("race/run.js"), "mine").unwrap();
-    assert_eq!(loadtest("race --init c.js", folder.path()).await.0, Some(3));
+    let (status, _) = loadtest("race --init c.js", folder.path()).await;
+    assert_eq!(status, Some(exit::ERROR));
     assert_eq!(std::fs::read(folder.path().join("race/run.js")).unwrap(), b"mine");
 }
 
@@ -146,32 +162,36 @@ async fn scripts_share_their_modules_and_a_changed_module_is_kept() {
 async fn init_fails_if_a_folder_has_the_name_of_a_module() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir_all(folder.path().join("race/run.js")).unwrap();
-    let (status, text) = loadtest("race --init", folder.path()).await;
-    assert_eq!(status, Some(3), "{text}");
-    assert!(!text.contains("Wrote"), "{text}");
+    let (status, output) = loadtest("race --init", folder.path()).await;
+    assert_eq!(status, Some(exit::ERROR), "{output}");
+    assert!(!output.contains("Wrote"), "{output}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_script_with_other_modules_runs_with_a_warning() {
-    for_each_at_once(["", "// another release"], async |change| {
-        let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
-        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
+    for_each_concurrent(["", "// another release"], async |change| {
+        let shop = Shop::start(ONE_SEAT).await;
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
+
         let module = folder.path().join("race/verdict.js");
         std::fs::write(&module, std::fs::read_to_string(&module).unwrap() + change).unwrap();
-        let (status, text) =
+        let (status, output) =
             loadtest(&format!("race {} --script own-shop.js", shop.flags()), folder.path()).await;
-        assert_eq!(status, Some(0), "{text}");
-        assert_eq!(text.contains("rules of this release"), !change.is_empty(), "{text}");
+        assert_eq!(status, Some(exit::OK), "{output}");
+        assert_eq!(output.contains("rules of this release"), !change.is_empty(), "{output}");
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_wrong_flag_is_named_and_nothing_is_bought() {
-    let (shop, folder) = (Shop::start(ONE_SEAT).await, tempfile::tempdir().unwrap());
+    let shop = Shop::start(ONE_SEAT).await;
+    let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("other.js"), "export default () => {};").unwrap();
     std::fs::write(folder.path().join("old.js"), "__ENV.VERDICT_FILE").unwrap();
+    // The error must name the first flag of each case.
     let cases = [
         "--buyers 2",
         "--twice 2",
@@ -194,12 +214,13 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "--twice 2 --reset-command true",
         "-e ROUND=2 --reset-command true",
     ];
-    for_each_at_once(cases, async |flags| {
-        let (status, text) = loadtest(&format!("race {} --seats 2 {flags}", shop.url), folder.path()).await;
-        assert_eq!(status, Some(3), "{text}");
-        assert_eq!(text.lines().count(), 1, "{text}");
-        assert!(text.contains(flags.split(' ').next().unwrap()), "{text}");
-        assert!(!text.contains("secret"), "{text}");
+
+    for_each_concurrent(cases, async |flags| {
+        let (status, output) = loadtest(&format!("race {} --seats 2 {flags}", shop.url), folder.path()).await;
+        assert_eq!(status, Some(exit::ERROR), "{output}");
+        assert_eq!(output.lines().count(), 1, "{output}");
+        assert!(output.contains(flags.split(' ').next().unwrap()), "{output}");
+        assert!(!output.contains("secret"), "{output}");
     })
     .await;
     assert!(shop.requests.lock().unwrap().is_empty());
@@ -209,10 +230,10 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
 #[tokio::test]
 async fn buyers_who_each_want_another_seat_prove_nothing() {
     let shop = Shop::start(ONE_SEAT).await;
-    let words = format!(r#"race {} --seats 1 --buyers 4 -d {{"seat":{{buyer}}}}"#, shop.url);
-    let (status, text) = loadtest(&words, "/".as_ref()).await;
-    assert_eq!(status, Some(2), "{text}");
-    assert!(text.contains("Use {seat}"), "{text}");
+    let args = format!(r#"race {} --seats 1 --buyers 4 -d {{"seat":{{buyer}}}}"#, shop.url);
+    let (status, output) = loadtest(&args, "/".as_ref()).await;
+    assert_eq!(status, Some(exit::UNKNOWN), "{output}");
+    assert!(output.contains("Use {seat}"), "{output}");
 }
 
 #[thorough::only]
@@ -226,31 +247,40 @@ async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
         purchase.url = '/login/0';
       },";
     let cart_without_tag = cart.replace("together", "apart") + count;
-    let hidden = ShopSpec { stock: Stock::Race, keys: Keys::Ignores, trouble: Trouble::Crashes, ..ONE_SEAT };
+    let hides_oversell =
+        ShopSpec { stock: Stock::Race, keys: Keys::Ignores, trouble: Trouble::Crashes, ..ONE_SEAT };
+    // (shop, steps added to the script, exit status, message)
     let cases = [
-        (CORRECT, login, 0, "No oversell"),
-        (CORRECT, count, 0, "counts once"),
-        (ShopSpec { keys: Keys::Ignores, ..CORRECT }, count, 1, "gets a second ticket"),
-        (hidden, count, 1, "sold 4 tickets for 1 seat"),
-        (ONE_SEAT, cart, 0, "No oversell"),
-        (ONE_SEAT, &cart_without_tag, 2, "give it the tag"),
-        (ONE_SEAT, "prepare() { throw 'no login'; },", 2, "step failed: no login"),
-        (ONE_SEAT, "reset() { missing(); },", 3, "own-shop.js:"),
+        (CORRECT, login, exit::OK, "No oversell"),
+        (CORRECT, count, exit::OK, "counts once"),
+        (ShopSpec { keys: Keys::Ignores, ..CORRECT }, count, exit::VIOLATION, "gets a second ticket"),
+        (hides_oversell, count, exit::VIOLATION, "sold 4 tickets for 1 seat"),
+        (ONE_SEAT, cart, exit::OK, "No oversell"),
+        (ONE_SEAT, &cart_without_tag, exit::UNKNOWN, "give it the tag"),
+        (ONE_SEAT, "prepare() { throw 'no login'; },", exit::UNKNOWN, "step failed: no login"),
+        (ONE_SEAT, "reset() { missing(); },", exit::ERROR, "own-shop.js:"),
     ];
-    for_each_at_once(cases, async |(spec, steps, status, words)| {
-        let (shop, folder) = (Shop::start(spec).await, tempfile::tempdir().unwrap());
-        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
+
+    for_each_concurrent(cases, async |(spec, steps, expected_status, message)| {
+        let shop = Shop::start(spec).await;
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
+
+        // Add the steps. A second `--init` must refuse to overwrite them.
         let path = folder.path().join("own-shop.js");
         let script = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, script.replace("const shop = {", &format!("const shop = {{ {steps}"))).unwrap();
-        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(3));
+        assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::ERROR));
+
         let flags =
             format!("--seats {} --buyers {} --script own-shop.js --count-wait 0", spec.seats, spec.buyers());
-        let (exit, text) = loadtest(&format!("race {} {flags}", shop.url), folder.path()).await;
-        assert_eq!(exit, Some(status), "{steps}\n{text}");
-        assert!(says(&text, words), "{steps}\n{text}");
-        for request in shop.requests.lock().unwrap().iter().filter(|_| steps == login) {
-            assert_eq!(request.headers["cookie"], format!("user{}=1", request.buyer));
+        let (status, output) = loadtest(&format!("race {} {flags}", shop.url), folder.path()).await;
+        assert_eq!(status, Some(expected_status), "{steps}\n{output}");
+        assert!(has_phrase(&output, message), "{steps}\n{output}");
+        if steps == login {
+            for request in shop.requests.lock().unwrap().iter() {
+                assert_eq!(request.headers["cookie"], format!("user{}=1", request.buyer));
+            }
         }
     })
     .await;

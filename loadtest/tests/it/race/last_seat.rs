@@ -1,39 +1,43 @@
-//! Buyers race for the last seat, however few workers a shop has.
+//! `loadtest race` makes buyers compete for the last seat, however few workers a shop has.
 
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::worker_shop::{Plan, RACY, Shop, Write};
-use crate::for_each_at_once;
+use crate::{exit, for_each_concurrent};
 
 /// Checks that a racy shop is detected, and that the same shop with a safe write passes.
-async fn check_twins(racy: Plan, safe: Write, flags: &[&str]) {
-    let check = async |plan: Plan, status, words| {
+async fn check_racy_and_safe(racy: Plan, safe: Write, flags: &[&str]) {
+    let check = async |plan: Plan, expected_status, message| {
         let shop = Shop::start(plan).await;
-        let (exit, text) = shop.race(flags, "/".as_ref()).await;
-        assert_eq!(exit, status, "{plan:?} {flags:?}\n{text}");
-        assert!(text.contains(words), "{plan:?} {flags:?}\n{text}");
-        assert_eq!(shop.sold() > plan.seats, status == 1, "{plan:?} {flags:?}\n{text}");
+        let (status, output) = shop.race(flags, "/".as_ref()).await;
+        assert_eq!(status, expected_status, "{plan:?} {flags:?}\n{output}");
+        assert!(output.contains(message), "{plan:?} {flags:?}\n{output}");
+        assert_eq!(
+            shop.sold() > plan.seats,
+            expected_status == exit::VIOLATION,
+            "{plan:?} {flags:?}\n{output}"
+        );
     };
+
+    let pass_message = "The last seat was contested once. A short race needs several runs";
     tokio::join!(
-        check(racy, 1, "Oversold"),
-        check(
-            Plan { write: safe, ..racy },
-            0,
-            "The last seat was contested once. A short race needs several runs"
-        ),
+        check(racy, exit::VIOLATION, "Oversold"),
+        check(Plan { write: safe, ..racy }, exit::OK, pass_message)
     );
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_generated_shop_with_few_workers_passes_only_if_it_is_safe() {
-    for_each_at_once(0..if thorough::enabled!() { 8 } else { 2 }, async |seed| {
-        let random = &mut SmallRng::seed_from_u64(seed);
-        let (workers, seats) = (random.random_range(2..=8), random.random_range(1..=20));
-        let flags: &[_] = if random.random_bool(0.5) { &["--twice=0"] } else { &[] };
-        let has_named_seats = random.random_bool(0.25);
-        check_twins(Plan { workers, seats, has_named_seats, ..RACY }, Write::Atomic, flags).await;
+    let seed_count = if thorough::enabled!() { 8 } else { 2 };
+    for_each_concurrent(0..seed_count, async |seed| {
+        let rng = &mut SmallRng::seed_from_u64(seed);
+        let workers = rng.random_range(2..=8);
+        let seats = rng.random_range(1..=20);
+        let flags: &[_] = if rng.random_bool(0.5) { &["--twice=0"] } else { &[] };
+        let has_named_seats = rng.random_bool(0.25);
+        check_racy_and_safe(Plan { workers, seats, has_named_seats, ..RACY }, Write::Atomic, flags).await;
     })
     .await;
 }
@@ -42,10 +46,10 @@ async fn a_generated_shop_with_few_workers_passes_only_if_it_is_safe() {
 #[ignore = "takes minutes"]
 async fn all_shops_with_few_workers_pass_only_if_they_are_safe() {
     let sizes = (2..=8).flat_map(|workers| (1..=20).map(move |seats| Plan { workers, seats, ..RACY }));
-    for_each_at_once(sizes, async |plan| {
-        check_twins(plan, Write::Atomic, &[]).await;
-        check_twins(plan, Write::Optimistic, &["--twice=0"]).await;
-        check_twins(Plan { has_named_seats: true, ..plan }, Write::Atomic, &["--twice=0"]).await;
+    for_each_concurrent(sizes, async |plan| {
+        check_racy_and_safe(plan, Write::Atomic, &[]).await;
+        check_racy_and_safe(plan, Write::Optimistic, &["--twice=0"]).await;
+        check_racy_and_safe(Plan { has_named_seats: true, ..plan }, Write::Atomic, &["--twice=0"]).await;
     })
     .await;
 }
@@ -56,19 +60,20 @@ async fn a_race_is_found_even_if_the_free_seats_divide_evenly_among_the_workers(
     // After the first buyer, three workers would sell the other three seats in one turn.
     let queue = Plan { has_queue: true, ..RACY };
     tokio::join!(
-        check_twins(RACY, Write::Optimistic, &["--twice=0"]),
-        check_twins(queue, Write::Atomic, &["--twice=0", "--count=SHOP/count", "--count-wait=1"]),
+        check_racy_and_safe(RACY, Write::Optimistic, &["--twice=0"]),
+        check_racy_and_safe(queue, Write::Atomic, &["--twice=0", "--count=SHOP/count", "--count-wait=1"]),
     );
 }
 
 #[tokio::test]
 async fn a_lost_update_is_found_although_the_last_seat_is_safe() {
-    for_each_at_once([(3, &["--twice=0"][..]), (3, &[]), (4, &[]), (5, &[])], async |(seats, flags)| {
+    let cases: [(usize, &[&str]); 4] = [(3, &["--twice=0"]), (3, &[]), (4, &[]), (5, &[])];
+    for_each_concurrent(cases, async |(seats, flags)| {
         let shop = Shop::start(Plan { seats, write: Write::LosesUpdates, ..RACY }).await;
-        let (exit, text) = shop.race(flags, "/".as_ref()).await;
-        assert_eq!(exit, 1, "{text}");
-        assert!(text.contains("Oversold"), "{text}");
-        assert!(shop.sold() > seats, "{text}");
+        let (status, output) = shop.race(flags, "/".as_ref()).await;
+        assert_eq!(status, exit::VIOLATION, "{output}");
+        assert!(output.contains("Oversold"), "{output}");
+        assert!(shop.sold() > seats, "{output}");
     })
     .await;
 }
@@ -76,13 +81,17 @@ async fn a_lost_update_is_found_although_the_last_seat_is_safe() {
 #[thorough::only]
 #[tokio::test]
 async fn a_shop_with_other_seats_than_the_flag_says_does_not_pass() {
-    let cases =
-        [("--seats=3", 1, "sold 4 tickets for 3 seats"), ("--seats=6", 2, "only 4 tickets for 6 seats")];
-    for_each_at_once(cases, async |(seats, status, words)| {
+    // The shop has 4 seats.
+    let cases = [
+        ("--seats=3", exit::VIOLATION, "sold 4 tickets for 3 seats"),
+        ("--seats=6", exit::UNKNOWN, "only 4 tickets for 6 seats"),
+    ];
+
+    for_each_concurrent(cases, async |(seats, expected_status, message)| {
         let shop = Shop::start(Plan { write: Write::Atomic, ..RACY }).await;
-        let (exit, text) = shop.race(&["--twice=0", seats], "/".as_ref()).await;
-        assert_eq!(exit, status, "{text}");
-        assert!(text.contains(words), "{text}");
+        let (status, output) = shop.race(&["--twice=0", seats], "/".as_ref()).await;
+        assert_eq!(status, expected_status, "{output}");
+        assert!(output.contains(message), "{output}");
     })
     .await;
 }

@@ -1,4 +1,5 @@
-//! `loadtest race`: its verdicts for generated shops, and its flags.
+//! `loadtest race` tests a user's own shop for overselling and duplicate tickets. These tests check its
+//! verdicts and flags against mock shops, mostly those in [`shop`] and [`worker_shop`].
 
 mod advice;
 mod classification;

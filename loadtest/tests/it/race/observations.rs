@@ -1,43 +1,54 @@
-//! What the output says beside the verdict: a rate limit, a per-user limit, and an early "sold out".
+//! The warnings that `loadtest race` prints beside its verdict: for a rate limit, a per-user limit, and an
+//! early "sold out".
 
 use super::shop::{CORRECT, Shop, ShopSpec, Stock, Trouble};
-use super::verdicts::race;
+use super::verdicts::{Evidence, race};
 use super::worker_shop::{self, Plan, RACY, Write};
-use crate::{for_each_at_once, loadtest, says};
+use crate::{exit, for_each_concurrent, has_phrase, loadtest};
 
+/// Part of the warning for a shop that returned 429 or 503.
 pub(super) const RATE_LIMIT: &str = "A rate limit can hide the race";
+/// Part of the note for a shop that rejected buyers while seats were free.
 pub(super) const REFUSED_TOO_EARLY: &str = "got \"sold out\" although a later purchase got a seat";
 
 #[tokio::test]
 async fn a_pass_behind_a_rate_limit_has_a_warning_beside_its_verdict() {
-    let (status, text) = race(ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, false).await;
-    assert_eq!(status, 0);
-    assert!(text.contains("\nNo oversell: your shop sold 5 tickets for 5 seats.\nWarning: "), "{text}");
-    assert!(says(&text, &format!("requests got 429. {RATE_LIMIT}")), "{text}");
-    assert!(!says(&text, REFUSED_TOO_EARLY), "429 is not \"sold out\": {text}");
+    let (status, output) =
+        race(ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, Evidence::Responses).await;
+    assert_eq!(status, exit::OK);
+    assert!(output.contains("\nNo oversell: your shop sold 5 tickets for 5 seats.\nWarning: "), "{output}");
+    assert!(has_phrase(&output, &format!("requests got 429. {RATE_LIMIT}")), "{output}");
+    assert!(!has_phrase(&output, REFUSED_TOO_EARLY), "429 is not \"sold out\": {output}");
 }
 
 #[tokio::test]
 async fn a_shop_that_says_sold_out_while_seats_are_free_passes_with_that_observation() {
-    let (status, text) = race(ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, false).await;
-    assert_eq!(status, 0);
+    let (status, output) =
+        race(ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, Evidence::Responses).await;
+    assert_eq!(status, exit::OK);
     // All buyers of both concurrent groups count. The one who double-clicked got a ticket.
-    assert!(says(&text, &format!(" {} buyers {REFUSED_TOO_EARLY}", CORRECT.buyers())), "{text}");
-    assert!(says(&text, "or when a hold is released"), "{text}");
-    assert!(!says(&text, RATE_LIMIT), "{text}");
+    assert!(has_phrase(&output, &format!(" {} buyers {REFUSED_TOO_EARLY}", CORRECT.buyers())), "{output}");
+    assert!(has_phrase(&output, "or when a hold is released"), "{output}");
+    assert!(!has_phrase(&output, RATE_LIMIT), "{output}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_503_also_gets_the_warning_but_an_oversell_needs_none() {
+    // (shop, exit status, whether the warning appears)
     let cases = [
-        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, true),
-        (ShopSpec { trouble: Trouble::LimitsRate, stock: Stock::OneTooMany, ..CORRECT }, 1, false),
+        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, exit::OK, true),
+        (
+            ShopSpec { trouble: Trouble::LimitsRate, stock: Stock::OneTooMany, ..CORRECT },
+            exit::VIOLATION,
+            false,
+        ),
     ];
-    for_each_at_once(cases, async |(spec, expected, has_warning)| {
-        let (status, text) = race(spec, false).await;
-        assert_eq!(status, expected, "{text}");
-        assert_eq!(says(&text, RATE_LIMIT), has_warning, "{text}");
+
+    for_each_concurrent(cases, async |(spec, expected_status, has_warning)| {
+        let (status, output) = race(spec, Evidence::Responses).await;
+        assert_eq!(status, expected_status, "{output}");
+        assert_eq!(has_phrase(&output, RATE_LIMIT), has_warning, "{output}");
     })
     .await;
 }
@@ -47,20 +58,22 @@ async fn a_503_also_gets_the_warning_but_an_oversell_needs_none() {
 async fn an_observation_of_an_earlier_round_appears_once_in_the_last_report() {
     let cases = [(Trouble::LimitsRate, RATE_LIMIT), (Trouble::Optimistic, REFUSED_TOO_EARLY)];
     let cases = cases.into_iter().flat_map(|case| [(case, 1), (case, 2)]);
-    for_each_at_once(cases, async |((trouble, words), last_troubled_round)| {
+    for_each_concurrent(cases, async |((trouble, message), last_troubled_round)| {
         let shop = Shop::start(ShopSpec { trouble, ..CORRECT }).await;
         shop.end_trouble_after(last_troubled_round);
         let flags = format!("{} --rounds 2 --reset {}/reset", shop.flags(), shop.origin);
-        let (status, text) = loadtest(&format!("race {flags}"), "/".as_ref()).await;
-        assert_eq!(status, Some(0));
-        assert_eq!(text.replace('\n', " ").matches(words).count(), 1, "{text}");
-        assert_eq!(says(&text, "an earlier round"), last_troubled_round == 1, "{text}");
+        let (status, output) = loadtest(&format!("race {flags}"), "/".as_ref()).await;
+
+        assert_eq!(status, Some(exit::OK));
+        assert_eq!(output.replace('\n', " ").matches(message).count(), 1, "{output}");
+        assert_eq!(has_phrase(&output, "an earlier round"), last_troubled_round == 1, "{output}");
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_pass_with_one_seat_and_identical_requests_warns_of_a_per_user_limit() {
+    // (seats, flags, whether the warning appears)
     let cases = [
         (1, "-d user=7", true),
         (1, "-d user=7 -H Idempotency-Key:pasted", true),
@@ -68,12 +81,17 @@ async fn a_pass_with_one_seat_and_identical_requests_warns_of_a_per_user_limit()
         (1, "-d user=7 -b session={key}", false),
         (2, "-d user=7", false),
     ];
-    for_each_at_once(cases, async |(seats, flags, has_warning)| {
+
+    for_each_concurrent(cases, async |(seats, flags, has_warning)| {
         let shop = worker_shop::Shop::start(Plan { seats, write: Write::Atomic, ..RACY }).await;
-        let words = format!("race {}/buy/7/0 --seats {seats} --buyers 4 {flags}", shop.origin);
-        let (status, text) = loadtest(&words, "/".as_ref()).await;
-        assert_eq!(status, Some(0), "{text}");
-        assert_eq!(says(&text, "a per-user limit can hide the race"), has_warning, "{flags}\n{text}");
+        let args = format!("race {}/buy/7/0 --seats {seats} --buyers 4 {flags}", shop.origin);
+        let (status, output) = loadtest(&args, "/".as_ref()).await;
+        assert_eq!(status, Some(exit::OK), "{output}");
+        assert_eq!(
+            has_phrase(&output, "a per-user limit can hide the race"),
+            has_warning,
+            "{flags}\n{output}"
+        );
     })
     .await;
 }

@@ -1,4 +1,5 @@
-//! Rejections with the same RFC 9457 type, title and detail mean the same, whatever their other fields say.
+//! For `loadtest race`, rejections with the same RFC 9457 type, title and detail mean the same, whatever
+//! their other fields say. That tells it whether a rejected buyer got "sold out", and so competed for a seat.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,11 +14,13 @@ use tokio::sync::Barrier;
 
 use super::verdicts::seeds_or;
 use crate::stalls::retrying_proxy;
-use crate::{for_each_at_once, loadtest, real_shop, says};
+use crate::{exit, for_each_concurrent, has_phrase, loadtest, real_shop};
 
 const BUYERS: usize = 5;
+/// Problem types that identify one kind of error.
 const SPECIFIC_TYPES: [&str; 4] =
     ["/errors/full", "https://shop.example/p#agotado", "urn:shop:error:14092", "tag:shop.example,2026:voll"];
+/// Problem types that say no more than the HTTP status, for which `CODE` stands.
 const GENERIC_TYPES: [&str; 10] = [
     "about:blank",
     "https://tools.ietf.org/html/rfc9110#section-15.5.10",
@@ -41,16 +44,16 @@ struct Rejections {
 impl Rejections {
     /// Returns two responses for the same problem, which differ in another field.
     fn generate(seed: u64) -> Self {
-        let random = &mut SmallRng::seed_from_u64(seed);
+        let rng = &mut SmallRng::seed_from_u64(seed);
         let later = json!({
-            "status": ([400, 403, 409, 410, 422].choose(random)),
-            "type": SPECIFIC_TYPES.choose(random),
-            "title": (["No seats left", "Agotado", "售罄"].choose(random)),
+            "status": ([400, 403, 409, 410, 422].choose(rng)),
+            "type": SPECIFIC_TYPES.choose(rng),
+            "title": (["No seats left", "Agotado", "售罄"].choose(rng)),
             "detail": "no seat for order 7",
             "final": true,
         });
         let mut in_burst = later.clone();
-        match random.random_range(0..3) {
+        match rng.random_range(0..3) {
             0 => in_burst["detail"] = "no seat for order a81f".into(),
             1 => in_burst["final"] = false.into(),
             _ => in_burst["holds"] = json!([{ "seconds": 60 }]),
@@ -58,8 +61,9 @@ impl Rejections {
         Self { in_burst, later }
     }
 
-    fn with(mut self, field: &str, text: &str) -> Self {
-        self.later[field] = text.replace("CODE", &self.later["status"].to_string()).into();
+    /// Sets a field in both responses. In `value`, `CODE` stands for the HTTP status.
+    fn with_field(mut self, field: &str, value: &str) -> Self {
+        self.later[field] = value.replace("CODE", &self.later["status"].to_string()).into();
         self.in_burst[field] = self.later[field].clone();
         self
     }
@@ -79,16 +83,18 @@ impl Rejections {
             let body = if number <= BUYERS { self.in_burst.clone() } else { self.later.clone() };
             (body["status"].to_string().parse().unwrap(), Json(body))
         };
+
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let words = format!("race {}/buy --seats 1 --buyers {BUYERS}", listener.local_addr().unwrap());
+        let args = format!("race {}/buy --seats 1 --buyers {BUYERS}", listener.local_addr().unwrap());
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(buy)).into_future());
-        loadtest(&words, "/".as_ref()).await
+        loadtest(&args, "/".as_ref()).await
     }
 
+    /// Asserts that a correct shop gets no verdict, because its two rejections do not count as the same.
     async fn assert_unknown(self) {
-        let (status, text) = self.clone().race(1).await;
-        assert_eq!(status, Some(2), "{self:?}\n{text}");
-        assert!(says(&text, " 0 of them competed"), "{self:?}\n{text}");
+        let (status, output) = self.clone().race(1).await;
+        assert_eq!(status, Some(exit::UNKNOWN), "{self:?}\n{output}");
+        assert!(has_phrase(&output, " 0 of them competed"), "{self:?}\n{output}");
     }
 }
 
@@ -98,10 +104,10 @@ fn seeds() -> std::ops::Range<u64> {
 
 #[tokio::test]
 async fn a_generated_shop_with_one_problem_type_passes_unless_it_oversells() {
-    for_each_at_once(seeds(), async |seed| {
-        for (tickets, expected) in [(1, 0), (2, 1)] {
-            let (status, text) = Rejections::generate(seed).race(tickets).await;
-            assert_eq!(status, Some(expected), "seed {seed}\n{text}");
+    for_each_concurrent(seeds(), async |seed| {
+        for (tickets, expected_status) in [(1, exit::OK), (2, exit::VIOLATION)] {
+            let (status, output) = Rejections::generate(seed).race(tickets).await;
+            assert_eq!(status, Some(expected_status), "seed {seed}\n{output}");
         }
     })
     .await;
@@ -109,8 +115,8 @@ async fn a_generated_shop_with_one_problem_type_passes_unless_it_oversells() {
 
 #[tokio::test]
 async fn a_type_that_only_names_the_status_does_not_identify_a_rejection() {
-    for_each_at_once(seeds().zip(GENERIC_TYPES.into_iter().cycle()), async |(seed, generic)| {
-        Rejections::generate(seed).with("type", generic).assert_unknown().await;
+    for_each_concurrent(seeds().zip(GENERIC_TYPES.into_iter().cycle()), async |(seed, generic)| {
+        Rejections::generate(seed).with_field("type", generic).assert_unknown().await;
     })
     .await;
 }
@@ -118,7 +124,7 @@ async fn a_type_that_only_names_the_status_does_not_identify_a_rejection() {
 #[thorough::only]
 #[tokio::test]
 async fn a_title_that_only_names_the_status_does_not_identify_a_rejection() {
-    Rejections::generate(0).with("title", "Conflict").assert_unknown().await;
+    Rejections::generate(0).with_field("title", "Conflict").assert_unknown().await;
 }
 
 #[thorough::only]
@@ -130,7 +136,8 @@ async fn another_status_type_title_or_detail_is_another_rejection() {
         ("title", json!("No bots")),
         ("detail", json!("no such customer")),
     ];
-    for_each_at_once(seeds().zip(changes.into_iter().cycle()), async |(seed, (field, value))| {
+
+    for_each_concurrent(seeds().zip(changes.into_iter().cycle()), async |(seed, (field, value))| {
         let mut rejections = Rejections::generate(seed);
         rejections.in_burst[field] = value;
         rejections.assert_unknown().await;
@@ -145,20 +152,23 @@ async fn last_ticket_passes_with_its_lock_and_oversells_without_it() {
     let origin = retrying_proxy(target.shop.base()).await;
     // The delay makes purchases overlap even on a busy machine.
     let unlocked = " -H Lock-Strategy:none -H Fault:inventory.critical-section=delay=1s";
-    for (flags, expected) in [("", 0), (unlocked, 1)] {
-        let status = testkit::repeat_until("a verdict", async || buy_new_event(&origin, flags).await).await;
-        assert_eq!(status, expected, "{flags}");
+    for (flags, expected_status) in [("", exit::OK), (unlocked, exit::VIOLATION)] {
+        let status =
+            testkit::repeat_until("a verdict", async || race_on_new_event(&origin, flags).await).await;
+        assert_eq!(status, expected_status, "{flags}");
     }
 }
 
-/// Returns the exit status, unless the verdict is unknown.
-async fn buy_new_event(origin: &str, flags: &str) -> Option<i32> {
+/// Creates an event, and runs `loadtest race` on it. Returns the exit status, unless the verdict is unknown.
+async fn race_on_new_event(origin: &str, flags: &str) -> Option<i32> {
     let id = format!("race-{}", rand::random::<u32>());
     let price = json!({ "amount_minor": 4900, "currency": "EUR" });
     let event = json!({ "id": id, "name": id, "capacity": 5, "price": price });
     let created = testkit::http_client().post(format!("{origin}/v1/events")).json(&event).send().await;
     created.unwrap().error_for_status().unwrap();
+
     let body = json!({ "buyer": "{buyer}", "card": "card_ok", "items": [{ "event_id": id, "quantity": 1 }] });
-    let words = format!("race {origin}/v1/purchases --seats 5 -d {body}{flags}");
-    loadtest(&words, "/".as_ref()).await.0.filter(|status| *status != 2)
+    let args = format!("race {origin}/v1/purchases --seats 5 -d {body}{flags}");
+    let (status, _) = loadtest(&args, "/".as_ref()).await;
+    status.filter(|status| *status != exit::UNKNOWN)
 }

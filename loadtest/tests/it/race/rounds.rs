@@ -1,12 +1,14 @@
-//! `--rounds`, and resets that work or do not.
+//! `loadtest race --rounds` repeats its test, and resets the shop before each round. These tests use working
+//! and broken resets.
 
 use std::time::Duration;
 
 use super::worker_shop::{Plan, RACY, Reset, Shop, Write};
-use crate::{for_each_at_once, loadtest};
+use crate::{exit, for_each_concurrent, loadtest};
 
-const SAFE: Plan = Plan { write: Write::Atomic, race: Duration::ZERO, ..RACY };
-const ROUNDS: [&str; 3] = ["--rounds=3", "--reset=SHOP/reset", "--twice=0"];
+const SAFE: Plan = Plan { write: Write::Atomic, race_window: Duration::ZERO, ..RACY };
+const RESET: &str = "--reset=SHOP/reset";
+const ROUNDS: [&str; 3] = ["--rounds=3", RESET, "--twice=0"];
 
 #[thorough::only]
 #[tokio::test]
@@ -17,11 +19,11 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
         (Plan { has_named_seats: true, ..SAFE }, "2 times"),
     ];
     let count = if thorough::enabled!() { cases.len() } else { 2 };
-    for_each_at_once(cases.into_iter().take(count), async |(plan, times)| {
+    for_each_concurrent(cases.into_iter().take(count), async |(plan, times)| {
         let shop = Shop::start(plan).await;
-        let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-        assert_eq!(exit, 0, "{plan:?}\n{text}");
-        assert!(text.contains(&format!("contested {times}")), "{plan:?}\n{text}");
+        let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
+        assert_eq!(status, exit::OK, "{plan:?}\n{output}");
+        assert!(output.contains(&format!("contested {times}")), "{plan:?}\n{output}");
         assert_eq!(shop.records.lock().unwrap().resets, 4, "one for the check, and one for each round");
     })
     .await;
@@ -31,11 +33,11 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
 #[tokio::test]
 async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
     // Only round 2's final burst has more buyers than seats while several are free.
-    for_each_at_once([(Write::Unchecked, 1), (Write::GuardsLastSeat, 2)], async |(write, round)| {
+    for_each_concurrent([(Write::Unchecked, 1), (Write::GuardsLastSeat, 2)], async |(write, round)| {
         let shop = Shop::start(Plan { write, workers: 8, ..RACY }).await;
-        let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-        assert_eq!(exit, 1, "{text}");
-        assert!(text.contains(&format!("sold {} tickets for 4", shop.sold())), "{text}");
+        let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
+        assert_eq!(status, exit::VIOLATION, "{output}");
+        assert!(output.contains(&format!("sold {} tickets for 4", shop.sold())), "{output}");
         assert_eq!(shop.records.lock().unwrap().resets, 1 + round);
     })
     .await;
@@ -47,21 +49,22 @@ async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds(
     let shop = Shop::start(Plan { write: Write::Cached, ..SAFE }).await;
     let count = ["--count=SHOP/count", "--count-wait=0"];
     for flags in [count.to_vec(), [&count[..], &ROUNDS].concat()] {
-        let (exit, text) = shop.race(&flags, "/".as_ref()).await;
+        let (status, output) = shop.race(&flags, "/".as_ref()).await;
         let verdict = format!("Oversold: your shop sold {} tickets for 4", shop.sold());
-        assert_eq!(exit, 1, "{text}");
-        assert!(text.contains(&verdict), "{text}");
-        assert_eq!(text.contains("make sure that the reset leaves no more"), flags != count, "{text}");
+        assert_eq!(status, exit::VIOLATION, "{output}");
+        assert!(output.contains(&verdict), "{output}");
+        assert_eq!(output.contains("make sure that the reset leaves no more"), flags != count, "{output}");
     }
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_reset_works() {
-    for_each_at_once([(SAFE, 0), (Plan { workers: 8, ..RACY }, 1)], async |(plan, status)| {
+    let cases = [(SAFE, exit::OK), (Plan { workers: 8, ..RACY }, exit::VIOLATION)];
+    for_each_concurrent(cases, async |(plan, expected_status)| {
         let shop = Shop::start(Plan { remembers_buyers: true, ..plan }).await;
-        let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-        assert_eq!(exit, status, "{text}");
+        let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
+        assert_eq!(status, expected_status, "{output}");
     })
     .await;
 }
@@ -70,24 +73,24 @@ async fn a_shop_that_shows_a_buyer_the_same_ticket_again_needs_no_count_if_its_r
 #[tokio::test]
 async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
     let cases = [
-        (Reset::DoesNothing, 2, "No purchase succeeded"),
-        (Reset::AddsSeats, 2, "the reset check failed"),
-        (Reset::KeepsTickets, 2, "the reset check failed"),
-        (Reset::Stops(200), 2, "Round 2 of 3:  answers"),
-        (Reset::Stops(202), 3, "--reset: the URL returned 202"),
-        (Reset::Stops(500), 3, "--reset: the URL returned 500"),
+        (Reset::DoesNothing, exit::UNKNOWN, "No purchase succeeded"),
+        (Reset::AddsSeats, exit::UNKNOWN, "the reset check failed"),
+        (Reset::KeepsTickets, exit::UNKNOWN, "the reset check failed"),
+        (Reset::Stops(200), exit::UNKNOWN, "Round 2 of 3:  answers"),
+        (Reset::Stops(202), exit::ERROR, "--reset: the URL returned 202"),
+        (Reset::Stops(500), exit::ERROR, "--reset: the URL returned 500"),
     ];
     let sizes = if thorough::enabled!() { &[4, 1][..] } else { &[4] };
     // The last two cases test the same rule.
     let count = if thorough::enabled!() { cases.len() } else { cases.len() - 1 };
-    for_each_at_once(cases.into_iter().take(count), async |(reset, status, words)| {
+    for_each_concurrent(cases.into_iter().take(count), async |(reset, expected_status, message)| {
         for &seats in sizes {
             let remembers_buyers = reset == Reset::KeepsTickets;
             let shop = Shop::start(Plan { reset, seats, remembers_buyers, ..SAFE }).await;
-            let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-            assert_eq!(exit, status, "{reset:?}\n{text}");
-            assert!(text.contains(words), "{reset:?}\n{text}");
-            assert!(!text.contains("Oversold"), "{reset:?}\n{text}");
+            let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
+            assert_eq!(status, expected_status, "{reset:?}\n{output}");
+            assert!(output.contains(message), "{reset:?}\n{output}");
+            assert!(!output.contains("Oversold"), "{reset:?}\n{output}");
         }
     })
     .await;
@@ -98,36 +101,40 @@ async fn a_wrong_reset_gives_neither_a_pass_nor_an_oversell() {
 async fn a_count_shows_that_a_ticket_which_the_reset_has_kept_is_not_a_new_one() {
     let shop =
         Shop::start(Plan { reset: Reset::KeepsTickets, remembers_buyers: true, seats: 1, ..SAFE }).await;
-    let (exit, text) = shop.race(&[ROUNDS[1], "--count=SHOP/count", "--count-wait=0"], "/".as_ref()).await;
-    assert_eq!(exit, 2, "{text}");
-    assert!(text.contains("Round 1 of 1"), "{text}");
-    assert!(text.contains("1 ticket, but 2 sales"), "{text}");
+    let (status, output) = shop.race(&[RESET, "--count=SHOP/count", "--count-wait=0"], "/".as_ref()).await;
+    assert_eq!(status, exit::UNKNOWN, "{output}");
+    assert!(output.contains("Round 1 of 1"), "{output}");
+    assert!(output.contains("1 ticket, but 2 sales"), "{output}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_reset_that_takes_effect_after_the_final_burst_does_not_pass() {
     let shop = Shop::start(Plan { reset: Reset::Late, seats: 1, ..SAFE }).await;
-    let (exit, text) = shop.race(&ROUNDS, "/".as_ref()).await;
-    assert_eq!(exit, 2, "{text}");
-    assert!(text.contains("Does the reset return too early?"), "{text}");
+    let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
+    assert_eq!(status, exit::UNKNOWN, "{output}");
+    assert!(output.contains("Does the reset return too early?"), "{output}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_command_resets_the_shop_and_shows_no_password() {
     let cases = [
-        ("echo secret; touch called", 2, "Round 1 of 1"),
-        ("echo secret; touch called; exit 7", 3, "exit status: 7"),
+        ("echo secret; touch called", exit::UNKNOWN, "Round 1 of 1"),
+        ("echo secret; touch called; exit 7", exit::ERROR, "exit status: 7"),
     ];
-    for_each_at_once(cases, async |(command, status, words)| {
-        let (shop, folder) = (Shop::start(SAFE).await, tempfile::tempdir().unwrap());
-        let (exit, text) = shop.race(&["--reset-command", command], folder.path()).await;
-        assert_eq!(exit, status, "{text}");
-        assert!(text.contains(words), "{text}");
-        assert!(!text.contains("secret"), "{text}");
+
+    for_each_concurrent(cases, async |(command, expected_status, message)| {
+        let shop = Shop::start(SAFE).await;
+        let folder = tempfile::tempdir().unwrap();
+        let (status, output) = shop.race(&["--reset-command", command], folder.path()).await;
+        assert_eq!(status, expected_status, "{output}");
+        assert!(output.contains(message), "{output}");
+        assert!(!output.contains("secret"), "{output}");
         assert!(folder.path().join("called").exists());
-        assert!(status == 2 || shop.sold() == 0);
+        if expected_status == exit::ERROR {
+            assert_eq!(shop.sold(), 0, "nothing is bought after a failed reset");
+        }
     })
     .await;
 }
@@ -135,12 +142,16 @@ async fn a_command_resets_the_shop_and_shows_no_password() {
 #[thorough::only]
 #[tokio::test]
 async fn the_reset_of_a_script_runs_before_each_round() {
-    let (shop, folder) = (Shop::start(SAFE).await, tempfile::tempdir().unwrap());
-    assert_eq!(loadtest("race --init", folder.path()).await.0, Some(0));
+    let shop = Shop::start(SAFE).await;
+    let folder = tempfile::tempdir().unwrap();
+    assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
+
     let path = folder.path().join("own-shop.js");
     let steps = format!("const shop = {{ reset() {{ http.post('{}/reset'); }},", shop.origin);
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("const shop = {", &steps)).unwrap();
-    let (exit, text) = shop.race(&["--rounds=2", "--script=own-shop.js"], folder.path()).await;
-    assert_eq!(exit, 0, "{text}");
-    assert_eq!(shop.records.lock().unwrap().resets, 3, "{text}");
+    let (status, output) = shop.race(&["--rounds=2", "--script=own-shop.js"], folder.path()).await;
+
+    assert_eq!(status, exit::OK, "{output}");
+    // One reset checks that resetting works, and one precedes each round.
+    assert_eq!(shop.records.lock().unwrap().resets, 3, "{output}");
 }

@@ -16,6 +16,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use tokio::sync::Barrier;
 
+/// How the shop keeps track of its free seats.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Stock {
     Correct,
@@ -28,50 +29,80 @@ pub(crate) enum Stock {
     OneTooMany,
     /// The two copies of a double click take one seat, even if each gets a ticket.
     LosesUpdates,
+    /// Never sells its last seat.
     OneTooFew,
+    /// Rejects every purchase.
     Empty,
 }
 
+/// How the shop treats a purchase whose idempotency key already has a ticket.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Keys {
+    /// Returns the same ticket.
     Replays,
+    /// Returns the same ticket, with 200 instead of the usual status.
     ReplaysWith200,
+    /// Returns the same ticket only while a seat is free.
     ChecksStockFirst,
+    /// Returns 409.
     RefusesRepeats,
+    /// Both copies of a double click look up the key before either one stores it.
     Race,
+    /// Treats it as a new purchase.
     Ignores,
 }
 
+/// How a sale's response identifies the ticket.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Ids {
+    /// A top-level `id` field.
     Plain,
+    /// An order id, beside a product id that all sales share.
     BesideProduct,
+    /// An integer too large for a JavaScript number to hold exactly.
     Huge,
+    /// A code in a list of tickets.
     List,
+    /// A field whose name does not suggest an id.
     UnusualName,
+    /// The `Location` header.
     Location,
+    /// A number in a plain-text sentence.
     Text,
+    /// A redirect to the order's page.
     Page,
+    /// No id: the body repeats the buyer and the key.
     OnlyTheBuyer,
+    /// No id: the response has no body.
     Nothing,
+    /// No id: the body has the number of free seats.
     SeatsLeft,
+    /// An id nested in a GraphQL result.
     GraphQl,
     /// A sentence, and a booking code without a digit.
     Letters,
 }
 
+/// How the shop says "sold out".
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Refusal {
     /// The body has only a numeric error code.
     Code,
+    /// A JSON message with this status.
     Status(u16),
+    /// An HTML page with status 403, whose title contains a terminal escape sequence.
     Page,
+    /// A redirect to the basket.
     Redirect,
+    /// JSON with status 200.
     OkInOtherWords,
+    /// A GraphQL error with status 200.
     GraphQl,
+    /// Plain text with status 200.
     Sentence,
 }
 
+/// A behaviour of the shop that makes its responses harder to judge.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Trouble {
     None,
@@ -105,11 +136,13 @@ pub(crate) enum Rows {
     WithWaitingList,
 }
 
+/// The behaviour of a [`Shop`]. Tests usually change a few fields of [`CORRECT`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ShopSpec {
     pub(crate) seats: usize,
     /// How many more buyers than seats the run has.
     pub(crate) extra_buyers: usize,
+    /// Whether each buyer requests a particular seat.
     pub(crate) has_named_seats: bool,
     pub(crate) stock: Stock,
     pub(crate) keys: Keys,
@@ -123,9 +156,10 @@ pub(crate) struct ShopSpec {
     pub(crate) rows: Rows,
     pub(crate) sale_status: u16,
     /// The seed of the random words in its responses.
-    pub(crate) language: u64,
+    pub(crate) word_seed: u64,
 }
 
+/// A shop without defects.
 pub(crate) const CORRECT: ShopSpec = ShopSpec {
     seats: 5,
     extra_buyers: 3,
@@ -139,7 +173,7 @@ pub(crate) const CORRECT: ShopSpec = ShopSpec {
     trouble: Trouble::None,
     rows: Rows::Tickets,
     sale_status: 201,
-    language: 0,
+    word_seed: 0,
 };
 
 impl ShopSpec {
@@ -147,8 +181,9 @@ impl ShopSpec {
         self.seats + self.extra_buyers
     }
 
-    pub(crate) fn words_of_refusal(self) -> String {
-        [1, 2, 3].map(|at| word(self.language * 4 + at)).join(" ")
+    /// Returns this shop's "sold out" message: three random words.
+    pub(crate) fn refusal_text(self) -> String {
+        [1, 2, 3].map(|index| random_word(self.word_seed * 4 + index)).join(" ")
     }
 
     /// Whether this buyer sends a duplicate. With fewer than five seats, there is no lone purchase, and the
@@ -157,19 +192,21 @@ impl ShopSpec {
         match self.seats {
             2..=4 => buyer == self.buyers() + 2,
             5 => buyer == 1,
-            _ => buyer < self.twice(),
+            _ => buyer < self.default_twice(),
         }
     }
 
-    /// The default of `--twice`.
-    fn twice(self) -> usize {
+    /// The default of `--twice`. The buyers of the crowd and the rush are numbered after this many others.
+    fn default_twice(self) -> usize {
         if self.seats < 6 { (self.seats - 1).min(1) } else { (self.seats - 1) / 2 }
     }
 }
 
+/// A purchase request, as the shop received it.
 #[derive(Clone)]
 pub(crate) struct Request {
     pub(crate) buyer: usize,
+    /// The requested seat, or 0 without named seats.
     pub(crate) seat: usize,
     pub(crate) key: String,
     pub(crate) method: Method,
@@ -177,24 +214,40 @@ pub(crate) struct Request {
     pub(crate) body: String,
 }
 
+/// A running mock shop.
 pub(crate) struct Shop {
     pub(crate) origin: String,
+    /// The purchase URL, with the placeholders that `loadtest race` fills in.
     pub(crate) url: String,
-    pub(crate) headers_of_count: Mutex<HeaderMap>,
+    /// The headers of the latest request for `/stock`.
+    pub(crate) stock_request_headers: Mutex<HeaderMap>,
+    /// All purchase requests since the last reset.
     pub(crate) requests: Mutex<Vec<Request>>,
     spec: ShopSpec,
+    /// The requests that got a ticket. A ticket's id is its position, from 1.
     tickets: Mutex<Vec<Request>>,
     has_confirmed: AtomicBool,
+    /// The ticket count at the previous read, for [`Trouble::Queues`].
     previous_rows: AtomicUsize,
-    pair: Barrier,
-    /// The size of the crowd, and the barrier for the other buyers.
-    groups: Mutex<Option<Arc<(usize, Barrier)>>>,
+    /// Makes the two copies of a double click overlap.
+    double_click_barrier: Barrier,
+    groups: Mutex<Option<Arc<Groups>>>,
     resets: AtomicUsize,
     last_troubled_round: AtomicUsize,
 }
 
+/// How the buyers of a round divide into the crowd and the rush.
+struct Groups {
+    crowd_size: usize,
+    /// Holds each buyer of the rush until all have arrived.
+    rush_barrier: Barrier,
+}
+
+/// The result of a purchase.
 enum Outcome {
+    /// The buyer got a new ticket with this id.
     Sold(usize),
+    /// The key already has the ticket with this id.
     Repeated(usize),
     Refused,
 }
@@ -205,34 +258,35 @@ impl Shop {
         let seat = if spec.has_named_seats { "{seat}" } else { "0" };
         let origin = format!("http://{}", listener.local_addr().unwrap());
         let url = format!("{origin}/buy/{{buyer}}/{seat}");
-        let (requests, tickets, headers_of_count, has_confirmed, previous_rows, groups) = Default::default();
         let shop = Arc::new(Self {
             origin,
             url,
-            headers_of_count,
-            requests,
+            stock_request_headers: Mutex::default(),
+            requests: Mutex::default(),
             spec,
-            tickets,
-            has_confirmed,
-            previous_rows,
-            pair: Barrier::new(2),
-            groups,
+            tickets: Mutex::default(),
+            has_confirmed: AtomicBool::new(false),
+            previous_rows: AtomicUsize::new(0),
+            double_click_barrier: Barrier::new(2),
+            groups: Mutex::default(),
             resets: AtomicUsize::new(0),
             last_troubled_round: AtomicUsize::new(usize::MAX),
         });
+
         let login = async |Path(user): Path<String>| [("set-cookie", format!("user{user}=1; Path=/"))];
         let routes = axum::Router::new()
-            .route("/buy/{buyer}/{seat}", any(answer))
+            .route("/buy/{buyer}/{seat}", any(handle_purchase))
             .route("/login/{user}", any(login))
             .route("/count", get(async |State(shop): State<Arc<Self>>| (100 + shop.rows()).to_string()))
             .route("/reset", any(async |State(shop): State<Arc<Self>>| shop.reset()))
-            .route("/stock", get(stock))
+            .route("/stock", get(handle_stock))
             .route("/orders/{id}", get(async || page("Thank you")))
-            .route("/basket", get(async move || page(&spec.words_of_refusal())));
+            .route("/basket", get(async move || page(&spec.refusal_text())));
         tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
         shop
     }
 
+    /// Returns the arguments that point `loadtest race` at this shop.
     pub(crate) fn flags(&self) -> String {
         format!("{} --seats {} --buyers {}", self.url, self.spec.seats, self.spec.buyers())
     }
@@ -268,6 +322,7 @@ impl Shop {
         self.resets.load(Ordering::Relaxed).checked_sub(1).unwrap_or(1)
     }
 
+    /// Returns the number of rows that the run has added to `/count`.
     fn rows(&self) -> usize {
         let ShopSpec { rows, seats, has_named_seats, .. } = self.spec;
         match rows {
@@ -287,15 +342,18 @@ impl Shop {
 
     pub(crate) fn is_oversold(&self) -> bool {
         let seats: HashSet<_> = self.tickets.lock().unwrap().iter().map(|ticket| ticket.seat).collect();
-        self.sold() > if self.spec.has_named_seats { seats.len() } else { self.spec.seats }
+        let allowed = if self.spec.has_named_seats { seats.len() } else { self.spec.seats };
+        self.sold() > allowed
     }
 
+    /// Returns the number of tickets sold for a key that already had one.
     pub(crate) fn second_tickets(&self) -> usize {
         let keys: HashSet<_> = self.tickets.lock().unwrap().iter().map(|ticket| ticket.key.clone()).collect();
         self.sold() - keys.len()
     }
 
-    /// The seats that the shop believes to be taken.
+    /// Returns how many tickets the shop believes it has sold for `seat`. Without named seats, all tickets
+    /// are for seat 0.
     fn taken(&self, seat: usize) -> usize {
         let tickets = self.tickets.lock().unwrap();
         let mut buyers: Vec<_> =
@@ -306,6 +364,7 @@ impl Shop {
         buyers.len()
     }
 
+    /// Whether the shop would sell `seat` now.
     fn has_seat(&self, seat: usize) -> bool {
         let ShopSpec { seats, stock, has_named_seats, .. } = self.spec;
         let capacity = if has_named_seats { 1 } else { seats };
@@ -320,25 +379,29 @@ impl Shop {
 
     /// Returns a buyer's position in the rush, from 1. It is 0 in the crowd, and `None` for a buyer in
     /// neither group.
-    fn place(&self, buyer: usize) -> Option<usize> {
-        let number = buyer.saturating_sub(self.spec.twice());
+    fn rush_position(&self, buyer: usize) -> Option<usize> {
+        let number = buyer.saturating_sub(self.spec.default_twice());
         let is_in_group = self.round() > 0 && (1..=self.spec.buyers()).contains(&number);
-        is_in_group.then(|| number.saturating_sub(self.groups().0))
+        is_in_group.then(|| number.saturating_sub(self.groups().crowd_size))
     }
 
-    /// Computed lazily by the first request of the crowd or the rush, when the earlier buyers are known.
-    fn groups(&self) -> Arc<(usize, Barrier)> {
+    /// Returns this round's groups. The first request of the crowd or the rush computes them, because the
+    /// earlier buyers are known by then.
+    fn groups(&self) -> Arc<Groups> {
         let mut groups = self.groups.lock().unwrap();
         let requests = self.requests.lock().unwrap();
-        let with_crowd = |crowd| Arc::new((crowd, Barrier::new(self.spec.buyers() - crowd)));
+        let with_crowd = |crowd_size| {
+            Arc::new(Groups { crowd_size, rush_barrier: Barrier::new(self.spec.buyers() - crowd_size) })
+        };
         let groups = groups.get_or_insert_with(|| {
             let buyers: HashSet<_> = requests.iter().map(|request| request.buyer).collect();
             with_crowd(if self.round() == 2 { 0 } else { self.spec.seats.saturating_sub(buyers.len()) })
         });
+
         // With named seats, the crowd can have extra buyers. Only the rush requests seat 1.
         for request in requests.iter().filter(|request| self.spec.has_named_seats && request.seat > 1) {
-            let number = request.buyer.saturating_sub(self.spec.twice());
-            if number > groups.0 && number <= self.spec.buyers() {
+            let number = request.buyer.saturating_sub(self.spec.default_twice());
+            if number > groups.crowd_size && number <= self.spec.buyers() {
                 *groups = with_crowd(number);
             }
         }
@@ -346,36 +409,45 @@ impl Shop {
     }
 
     fn is_in_rush(&self, buyer: usize, attempt: usize) -> bool {
-        attempt == 1 && self.place(buyer) > Some(0)
+        attempt == 1 && self.rush_position(buyer) > Some(0)
     }
 
+    /// Decides a purchase. `attempt` counts the requests with its key, from 1.
     async fn buy(&self, request: &Request, attempt: usize) -> Outcome {
-        let (ShopSpec { stock, keys, .. }, place) = (self.spec, self.place(request.buyer));
+        let ShopSpec { stock, keys, .. } = self.spec;
+        let rush_position = self.rush_position(request.buyer);
         let trouble = self.trouble();
-        let find = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
-        let (found_before, had_seat) = (find(), self.has_seat(request.seat));
+
+        // Read first, and then wait for the concurrent requests, so that these values can become stale.
+        let find_ticket = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
+        let found_before = find_ticket();
+        let had_seat = self.has_seat(request.seat);
         let is_in_rush = self.is_in_rush(request.buyer, attempt);
-        let is_in_pair = self.round() > 0 && attempt <= 2 && self.spec.clicks_twice(request.buyer);
+        let is_double_click = self.round() > 0 && attempt <= 2 && self.spec.clicks_twice(request.buyer);
         if is_in_rush && !matches!(trouble, Trouble::StopsBots(_)) {
-            self.groups().1.wait().await;
-        } else if is_in_pair && trouble != Trouble::LimitsRate {
-            self.pair.wait().await;
+            self.groups().rush_barrier.wait().await;
+        } else if is_double_click && trouble != Trouble::LimitsRate {
+            self.double_click_barrier.wait().await;
         }
-        let is_in_crowd = attempt == 1 && place == Some(0) && self.groups().0 > 1;
-        if trouble == Trouble::Optimistic && (is_in_rush || is_in_crowd || (is_in_pair && attempt == 2)) {
+
+        let is_in_crowd = attempt == 1 && rush_position == Some(0) && self.groups().crowd_size > 1;
+        if trouble == Trouble::Optimistic && (is_in_rush || is_in_crowd || (is_double_click && attempt == 2))
+        {
             return Outcome::Refused;
         }
+
         // The test has one thread, so the rest is atomic.
-        let is_stale = stock == Stock::Race || (stock == Stock::SmallRace && is_in_rush && place <= Some(2));
+        let is_stale =
+            stock == Stock::Race || (stock == Stock::SmallRace && is_in_rush && rush_position <= Some(2));
         let has_seat = if is_stale { had_seat } else { self.has_seat(request.seat) };
         let found = match keys {
             Keys::Ignores => None,
             Keys::Race => found_before,
-            Keys::ChecksStockFirst => find().filter(|_| has_seat),
-            _ => find(),
+            Keys::ChecksStockFirst => find_ticket().filter(|_| has_seat),
+            _ => find_ticket(),
         };
         match found {
-            Some(at) => Outcome::Repeated(at + 1),
+            Some(index) => Outcome::Repeated(index + 1),
             None if has_seat => {
                 self.tickets.lock().unwrap().push(request.clone());
                 Outcome::Sold(self.sold())
@@ -384,7 +456,8 @@ impl Shop {
         }
     }
 
-    fn sale(&self, status: u16, id: usize, request: &Request) -> Response {
+    /// Returns the response that confirms the ticket `id`.
+    fn sale_response(&self, status: u16, id: usize, request: &Request) -> Response {
         self.has_confirmed.store(true, Ordering::Relaxed);
         let mut body = match self.spec.ids {
             Ids::Plain => json!({ "id": id, "sold_out": false }),
@@ -396,10 +469,11 @@ impl Shop {
             Ids::SeatsLeft => json!({ "left": self.spec.seats.saturating_sub(self.taken(request.seat)) }),
             Ids::GraphQl => json!({ "data": { "buy": { "id": id.to_string() } } }),
             Ids::Letters => {
-                json!({ "message": word(self.spec.language * 4), "code": word(u64::MAX - id as u64) })
+                let message = random_word(self.spec.word_seed * 4);
+                json!({ "message": message, "code": random_word(u64::MAX - id as u64) })
             }
             Ids::Location => {
-                return (code(status), [("location", format!("/t/{}", 50 + id))]).into_response();
+                return (status_code(status), [("location", format!("/t/{}", 50 + id))]).into_response();
             }
             Ids::Text => return format!("You have ticket #{id}.").into_response(),
             Ids::Page => return Redirect::to(&format!("/orders/{id}")).into_response(),
@@ -412,30 +486,32 @@ impl Shop {
         self.json(status, body)
     }
 
-    fn refusal(&self) -> Response {
-        let words = self.spec.words_of_refusal();
+    fn refusal_response(&self) -> Response {
+        let message = self.spec.refusal_text();
         match self.spec.refusal {
             Refusal::GraphQl => {
-                self.json(200, json!({ "data": { "buy": null }, "errors": [{ "message": words }] }))
+                self.json(200, json!({ "data": { "buy": null }, "errors": [{ "message": message }] }))
             }
-            Refusal::Sentence => words.into_response(),
+            Refusal::Sentence => message.into_response(),
             Refusal::Code => self.json(400, json!({ "code": 2 })),
-            Refusal::Status(status) => self.json(status, json!({ "message": words })),
+            Refusal::Status(status) => self.json(status, json!({ "message": message })),
             Refusal::Page => (StatusCode::FORBIDDEN, page("No \x1b[2Jentry")).into_response(),
             Refusal::Redirect => Redirect::to("/basket").into_response(),
-            Refusal::OkInOtherWords => self.json(200, json!({ "result": words })),
+            Refusal::OkInOtherWords => self.json(200, json!({ "result": message })),
         }
     }
 
+    /// Returns a JSON response, with the [`ShopSpec::noise`] field added.
     fn json(&self, status: u16, mut body: serde_json::Value) -> Response {
         if let Some(name) = self.spec.noise {
             body[name] = format!("0{:x}", rand::random::<u64>()).into();
         }
-        (code(status), body.to_string()).into_response()
+        (status_code(status), body.to_string()).into_response()
     }
 }
 
-async fn answer(
+/// Records a purchase request, and responds as the shop's [`Trouble`] dictates.
+async fn handle_purchase(
     State(shop): State<Arc<Shop>>,
     Path((buyer, seat)): Path<(usize, usize)>,
     method: Method,
@@ -445,63 +521,67 @@ async fn answer(
     let key = headers["idempotency-key"].to_str().unwrap().to_owned();
     let request = Request { buyer, seat, key, method, headers, body };
     shop.requests.lock().unwrap().push(request.clone());
-    let place = shop.place(buyer);
+    let rush_position = shop.rush_position(buyer);
     let attempt = shop.requests.lock().unwrap().iter().filter(|other| other.key == request.key).count();
     let ShopSpec { keys, sale_status, .. } = shop.spec;
     let trouble = shop.trouble();
+
+    // Some requests are rejected before they reach the stock.
     if trouble == Trouble::LimitsRate && attempt == 1 {
-        return code(429).into_response();
+        return status_code(429).into_response();
     }
     if let Trouble::StopsBots(status) = trouble
         && shop.is_in_rush(buyer, 1)
     {
         if attempt == 1 {
-            shop.groups().1.wait().await;
+            shop.groups().rush_barrier.wait().await;
         }
-        if place > Some(1) {
+        if rush_position > Some(1) {
             let has_codes = matches!(shop.spec.refusal, Refusal::Code);
-            return shop
-                .json(status, if has_codes { json!({ "code": 1 }) } else { json!({ "captcha": "needed" }) });
+            let body = if has_codes { json!({ "code": 1 }) } else { json!({ "captcha": "needed" }) };
+            return shop.json(status, body);
         }
     }
-    let fails = trouble == Trouble::FailsAfterSale
+
+    let fails_after_sale = trouble == Trouble::FailsAfterSale
         || (trouble == Trouble::FailsAfterSaleInRush && shop.is_in_rush(buyer, 1));
     match shop.buy(&request, attempt).await {
-        Outcome::Sold(_) | Outcome::Repeated(_) if fails => code(500).into_response(),
-        _ if trouble == Trouble::LosesAnswers && attempt == 1 => code(503).into_response(),
+        Outcome::Sold(_) | Outcome::Repeated(_) if fails_after_sale => status_code(500).into_response(),
+        _ if trouble == Trouble::LosesAnswers && attempt == 1 => status_code(503).into_response(),
         // Kills the connection's task without printing a panic message.
         Outcome::Sold(_) if trouble == Trouble::Crashes && shop.is_in_rush(buyer, attempt) => {
             std::panic::resume_unwind(Box::new(()))
         }
         Outcome::Sold(_) if trouble == Trouble::HidesOversell && shop.is_oversold() => {
-            code(500).into_response()
+            status_code(500).into_response()
         }
         Outcome::Repeated(_) if keys == Keys::RefusesRepeats => {
             shop.json(409, json!({ "error": "duplicate" }))
         }
-        Outcome::Repeated(id) if keys == Keys::ReplaysWith200 => shop.sale(200, id, &request),
-        Outcome::Sold(id) | Outcome::Repeated(id) => shop.sale(sale_status, id, &request),
+        Outcome::Repeated(id) if keys == Keys::ReplaysWith200 => shop.sale_response(200, id, &request),
+        Outcome::Sold(id) | Outcome::Repeated(id) => shop.sale_response(sale_status, id, &request),
         Outcome::Refused if trouble == Trouble::Queues && shop.is_in_rush(buyer, attempt) => {
-            shop.sale(sale_status, 1000 + buyer, &request)
+            shop.sale_response(sale_status, 1000 + buyer, &request)
         }
-        Outcome::Refused => shop.refusal(),
+        Outcome::Refused => shop.refusal_response(),
     }
 }
 
-async fn stock(State(shop): State<Arc<Shop>>, headers: HeaderMap) -> String {
-    *shop.headers_of_count.lock().unwrap() = headers;
+async fn handle_stock(State(shop): State<Arc<Shop>>, headers: HeaderMap) -> String {
+    *shop.stock_request_headers.lock().unwrap() = headers;
     json!({ "seats": shop.spec.seats, "sold": shop.sold() }).to_string()
 }
 
-fn word(seed: u64) -> String {
-    let mut random = SmallRng::seed_from_u64(seed);
-    (0..7).map(|_| random.random_range('a'..='z')).collect()
+fn random_word(seed: u64) -> String {
+    let mut rng = SmallRng::seed_from_u64(seed);
+    (0..7).map(|_| rng.random_range('a'..='z')).collect()
 }
 
+/// Returns an HTML page with a random CSRF token, so that no two pages are equal.
 fn page(title: &str) -> Html<String> {
     Html(format!("<!DOCTYPE html><title>\n{title}</title><input name=csrf value={}>", rand::random::<u64>()))
 }
 
-fn code(status: u16) -> StatusCode {
+fn status_code(status: u16) -> StatusCode {
     StatusCode::from_u16(status).unwrap()
 }

@@ -1,4 +1,5 @@
-//! Checks every claim in a verdict against the mock shop's records.
+//! Runs `loadtest race` against generated mock shops, and checks every claim in its verdict against the
+//! shop's records.
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
@@ -7,11 +8,21 @@ use tokio::process::Command;
 
 use super::observations::{RATE_LIMIT, REFUSED_TOO_EARLY};
 use super::shop::{CORRECT, Ids, Keys, Refusal, Rows, Shop, ShopSpec, Stock, Trouble};
-use crate::{command, for_each_at_once, run, says};
+use crate::{command, exit, for_each_concurrent, has_phrase, run};
 
-pub(super) fn generate(seed: u64) -> ShopSpec {
+/// What `loadtest race` can base its verdict on.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Evidence {
+    /// Only the responses to its purchases.
+    Responses,
+    /// Also the shop's own ticket count, through `--count`.
+    Count,
+}
+
+/// Returns a random shop, which may or may not have defects.
+pub(super) fn generate_spec(seed: u64) -> ShopSpec {
     use Ids::*;
-    let random = &mut SmallRng::seed_from_u64(seed);
+    let rng = &mut SmallRng::seed_from_u64(seed);
     let stocks = [Stock::Correct, Stock::Correct, Stock::Race, Stock::SmallRace, Stock::LosesUpdates];
     let keys = [
         Keys::Replays,
@@ -52,82 +63,96 @@ pub(super) fn generate(seed: u64) -> ShopSpec {
         Trouble::HidesOversell,
         Trouble::Queues,
     ];
+
     ShopSpec {
-        seats: *[1, 2, 3, 5, 7].choose(random).unwrap(),
+        seats: *[1, 2, 3, 5, 7].choose(rng).unwrap(),
         extra_buyers: CORRECT.extra_buyers,
-        has_named_seats: random.random_bool(0.25),
-        stock: *stocks.choose(random).unwrap(),
-        keys: *keys.choose(random).unwrap(),
-        ids: *ids.choose(random).unwrap(),
-        noise: *[None, Some("RequestId"), Some("span_id"), Some("ray")].choose(random).unwrap(),
-        refusal: *refusals.choose(random).unwrap(),
-        trouble: if random.random_bool(0.4) { *troubles.choose(random).unwrap() } else { Trouble::None },
+        has_named_seats: rng.random_bool(0.25),
+        stock: *stocks.choose(rng).unwrap(),
+        keys: *keys.choose(rng).unwrap(),
+        ids: *ids.choose(rng).unwrap(),
+        noise: *[None, Some("RequestId"), Some("span_id"), Some("ray")].choose(rng).unwrap(),
+        refusal: *refusals.choose(rng).unwrap(),
+        trouble: if rng.random_bool(0.4) { *troubles.choose(rng).unwrap() } else { Trouble::None },
         has_details: false,
         rows: Rows::Tickets,
-        sale_status: *[200, 201].choose(random).unwrap(),
-        language: seed,
+        sale_status: *[200, 201].choose(rng).unwrap(),
+        word_seed: seed,
     }
 }
 
-fn command_for(shop: &Shop, spec: ShopSpec, has_count: bool) -> Command {
+/// Builds the `loadtest race` command with the flags that this shop needs.
+fn command_for(shop: &Shop, spec: ShopSpec, evidence: Evidence) -> Command {
     let mut command = command(&format!("race {}", shop.flags()), "/".as_ref());
-    if has_count {
+    if evidence == Evidence::Count {
         command.args(["--count", &format!("{}/count", shop.origin), "--count-wait=0"]);
-        command.args((spec.trouble == Trouble::Queues && spec.sale_status != 202).then_some("--queued"));
+        if spec.trouble == Trouble::Queues && spec.sale_status != 202 {
+            command.arg("--queued");
+        }
     }
     if matches!(spec.refusal, Refusal::Status(429 | 500)) {
         // Without the text, these are retried for seconds, and a 500 may hide a ticket.
-        command.args(["--refused-text", &spec.words_of_refusal()]);
+        command.args(["--refused-text", &spec.refusal_text()]);
     }
     command
 }
 
 /// Runs `loadtest race`, checks its exit status and output against the shop's records, and returns both.
-pub(super) async fn race(spec: ShopSpec, has_count: bool) -> (i32, String) {
+pub(super) async fn race(spec: ShopSpec, evidence: Evidence) -> (i32, String) {
     let shop = Shop::start(spec).await;
-    let (status, text) = run(&mut command_for(&shop, spec, has_count)).await;
-    let suggests_count = text.contains("counted responses") && text.contains("--count-command");
-    assert_eq!(suggests_count, !has_count && !text.contains("No purchase succeeded"), "{spec:?}\n{text}");
-    let has_advice = text.ends_with("docs/strategies.md#you-may-need-no-lock\n");
-    assert_eq!(text.contains("\nOversold: "), has_advice, "{text}");
-    assert!(text.lines().count() < 24, "{text}");
-    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
-    let (is_oversold, has_second_ticket) = (shop.is_oversold(), shop.second_tickets() > 0);
+    let (status, output) = run(&mut command_for(&shop, spec, evidence)).await;
+
+    // The output has the right advice, and fits on a screen of 80 × 24 characters.
+    let has_count = evidence == Evidence::Count;
+    let suggests_count = output.contains("counted responses") && output.contains("--count-command");
+    assert_eq!(suggests_count, !has_count && !output.contains("No purchase succeeded"), "{spec:?}\n{output}");
+
+    let has_advice = output.ends_with("docs/strategies.md#you-may-need-no-lock\n");
+    assert_eq!(output.contains("\nOversold: "), has_advice, "{output}");
+    assert!(output.lines().count() < 24, "{output}");
+    assert!(output.lines().all(|line| line.chars().count() <= 80), "{output}");
+
+    let is_oversold = shop.is_oversold();
+    let has_second_ticket = shop.second_tickets() > 0;
     if spec.trouble == Trouble::Queues && !has_count {
         // From its responses alone, this shop looks like one that oversells.
-        assert!(!is_oversold || !text.contains("No oversell"), "{spec:?}\n{text}");
-        return (status.unwrap(), text);
+        assert!(!is_oversold || !output.contains("No oversell"), "{spec:?}\n{output}");
+        return (status.unwrap(), output);
     }
+
     let may_look_throttled = matches!(spec.trouble, Trouble::LimitsRate | Trouble::LosesAnswers)
         || spec.refusal == Refusal::Status(429);
+    // (whether the output makes a claim, whether that claim is true)
     let claims = [
-        (text.contains("\nOversold: "), is_oversold),
-        (text.contains("\nNo oversell: "), !is_oversold),
-        (text.contains("purchase gets a second ticket"), has_second_ticket),
-        (text.contains("purchase counts once"), !has_second_ticket),
+        (output.contains("\nOversold: "), is_oversold),
+        (output.contains("\nNo oversell: "), !is_oversold),
+        (output.contains("purchase gets a second ticket"), has_second_ticket),
+        (output.contains("purchase counts once"), !has_second_ticket),
         (
-            text.contains("shop sold") && !text.contains("sold at "),
-            text.contains(&format!("shop sold {} ", shop.sold())),
+            output.contains("shop sold") && !output.contains("sold at "),
+            output.contains(&format!("shop sold {} ", shop.sold())),
         ),
-        (text.contains("No purchase succeeded"), !shop.has_confirmed()),
-        (status == Some(0), !is_oversold && !has_second_ticket && shop.has_confirmed()),
-        (status == Some(1), is_oversold || has_second_ticket),
-        (says(&text, REFUSED_TOO_EARLY), spec.trouble == Trouble::Optimistic),
-        (says(&text, RATE_LIMIT), may_look_throttled),
+        (output.contains("No purchase succeeded"), !shop.has_confirmed()),
+        (status == Some(exit::OK), !is_oversold && !has_second_ticket && shop.has_confirmed()),
+        (status == Some(exit::VIOLATION), is_oversold || has_second_ticket),
+        (has_phrase(&output, REFUSED_TOO_EARLY), spec.trouble == Trouble::Optimistic),
+        (has_phrase(&output, RATE_LIMIT), may_look_throttled),
     ];
-    let is_true = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
-    assert!(is_true, "{spec:?} sold {}: {claims:?}\n{text}", shop.sold());
-    assert!(matches!(status, Some(0..=2)), "{spec:?} sold {}: {claims:?}\n{text}", shop.sold());
-    (status.unwrap(), text)
+    let all_claims_hold = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
+    let has_verdict = matches!(status, Some(exit::OK | exit::VIOLATION | exit::UNKNOWN));
+
+    assert!(all_claims_hold, "{spec:?} sold {}: {claims:?}\n{output}", shop.sold());
+    assert!(has_verdict, "{spec:?} sold {}: {claims:?}\n{output}", shop.sold());
+    (status.unwrap(), output)
 }
 
-/// `RACE_SEEDS=100..500` tries other shops.
 fn seeds() -> std::ops::Range<u64> {
     seeds_or(if thorough::enabled!() { "0..80" } else { "0..12" })
 }
 
-pub(super) fn seeds_or(usual: &str) -> std::ops::Range<u64> {
-    let seeds = std::env::var("RACE_SEEDS").unwrap_or(usual.to_owned());
+/// Returns the `default` range of seeds, unless a variable such as `RACE_SEEDS=100..500` selects other shops.
+pub(super) fn seeds_or(default: &str) -> std::ops::Range<u64> {
+    let seeds = std::env::var("RACE_SEEDS").unwrap_or(default.to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     first.parse().unwrap()..end.parse().unwrap()
 }
@@ -135,16 +160,17 @@ pub(super) fn seeds_or(usual: &str) -> std::ops::Range<u64> {
 #[thorough::only]
 #[tokio::test]
 async fn a_generated_shop_gets_a_true_verdict() {
-    for_each_at_once(seeds(), async |seed| {
-        let mut spec = generate(seed);
-        let (_, text) = race(spec, true).await;
-        let is_clear = !text.contains("Unknown") && !text.contains("sold at ");
+    for_each_concurrent(seeds(), async |seed| {
+        let mut spec = generate_spec(seed);
+        let (_, output) = race(spec, Evidence::Count).await;
+        let is_clear = !output.contains("Unknown") && !output.contains("sold at ");
         // A count must be confirmed by responses. The only response that distinguishes a sale from a
         // rejection may be lost.
-        let lacks_a_sale = text.contains("No purchase succeeded")
+        let lacks_a_sale = output.contains("No purchase succeeded")
             || (matches!(spec.trouble, Trouble::Crashes | Trouble::LosesAnswers)
-                && says(&text, "but 0 sales"));
-        assert!(is_clear || lacks_a_sale, "seed {seed}: {spec:?}\n{text}");
+                && has_phrase(&output, "but 0 sales"));
+
+        assert!(is_clear || lacks_a_sale, "seed {seed}: {spec:?}\n{output}");
 
         // Avoid an undetectable oversell, where the extra ticket belongs to a duplicate whose response was
         // lost.
@@ -159,10 +185,13 @@ async fn a_generated_shop_gets_a_true_verdict() {
         if refuses_without_json && spec.keys == Keys::ChecksStockFirst {
             spec.noise = None;
         }
-        let (status, text) = race(spec, false).await;
+
+        let (status, output) = race(spec, Evidence::Responses).await;
         let answers_all = matches!(spec.trouble, Trouble::None | Trouble::Optimistic | Trouble::LimitsRate);
         let has_ids = !matches!(spec.ids, Ids::OnlyTheBuyer | Ids::Nothing | Ids::SeatsLeft);
-        assert!(status != 2 || !answers_all || (!has_ids && spec.seats > 1), "seed {seed}: {spec:?}\n{text}");
+        let may_be_unknown = !answers_all || (!has_ids && spec.seats > 1);
+
+        assert!(status != exit::UNKNOWN || may_be_unknown, "seed {seed}: {spec:?}\n{output}");
     })
     .await;
 }
@@ -178,21 +207,24 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
         (Rows::Tickets, Trouble::StopsBots(403)),
         (Rows::Tickets, Trouble::Queues),
     ];
-    for_each_at_once(seeds().zip(kinds.into_iter().cycle()), async |(seed, (rows, trouble))| {
-        let mut spec = ShopSpec { rows, trouble, ..generate(seed) };
+
+    for_each_concurrent(seeds().zip(kinds.into_iter().cycle()), async |(seed, (rows, trouble))| {
+        let mut spec = ShopSpec { rows, trouble, ..generate_spec(seed) };
         if trouble == Trouble::Queues {
-            (spec.sale_status, spec.ids) = (202, Ids::Plain);
+            spec.sale_status = 202;
+            spec.ids = Ids::Plain;
         }
         // `race` verifies every claim in the output, so a faulty shop cannot pass.
-        let (status, text) = race(spec, true).await;
-        let is_right = spec.stock == Stock::Correct && !matches!(spec.keys, Keys::Race | Keys::Ignores);
+        let (status, output) = race(spec, Evidence::Count).await;
+        let is_correct = spec.stock == Stock::Correct && !matches!(spec.keys, Keys::Race | Keys::Ignores);
         let is_expected = match (rows, trouble) {
-            (Rows::WithWaitingList, _) => status != 0 && text.contains("disagree"),
-            (_, Trouble::FailsAfterSale | Trouble::StopsBots(_)) => status != 0,
-            (_, Trouble::FailsAfterSaleInRush) if spec.seats == 1 => status != 0,
-            _ => status == 0 || !is_right,
+            (Rows::WithWaitingList, _) => status != exit::OK && output.contains("disagree"),
+            (_, Trouble::FailsAfterSale | Trouble::StopsBots(_)) => status != exit::OK,
+            (_, Trouble::FailsAfterSaleInRush) if spec.seats == 1 => status != exit::OK,
+            _ => status == exit::OK || !is_correct,
         };
-        assert!(is_expected, "seed {seed}: {spec:?}\n{text}");
+
+        assert!(is_expected, "seed {seed}: {spec:?}\n{output}");
     })
     .await;
 }
@@ -200,8 +232,8 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
 #[thorough::only]
 #[tokio::test]
 async fn several_rounds_are_at_least_as_conclusive_as_one_run() {
-    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
-        let mut spec = ShopSpec { has_details: true, ..generate(seed) };
+    for_each_concurrent(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
+        let mut spec = ShopSpec { has_details: true, ..generate_spec(seed) };
         // After a second ticket, the mock miscounts the final burst's buyers, so it could not force its race.
         if matches!(spec.keys, Keys::Race | Keys::Ignores) {
             spec.keys = Keys::Replays;
@@ -212,22 +244,24 @@ async fn several_rounds_are_at_least_as_conclusive_as_one_run() {
             _ => {}
         }
         let has_count = seed % 3 == 0 || spec.trouble == Trouble::Queues;
+        let evidence = if has_count { Evidence::Count } else { Evidence::Responses };
+
         let shop = Shop::start(spec).await;
-        let mut command = command_for(&shop, spec, has_count);
-        let (status_of_one, one) = run(&mut command).await;
-        let (status, rounds) =
+        let mut command = command_for(&shop, spec, evidence);
+        let (single_status, single_output) = run(&mut command).await;
+        let (status, rounds_output) =
             run(command.args(["--rounds=2", &format!("--reset={}/reset", shop.origin)])).await;
 
-        let all = format!("seed {seed}: {spec:?}\n{one}\n{rounds}");
-        if one.contains("\nOversold: ") {
-            assert!(rounds.contains("\nOversold: "), "{all}");
-        } else if rounds.contains("\nOversold: ") {
-            assert!(shop.is_oversold(), "{all}");
+        let context = format!("seed {seed}: {spec:?}\n{single_output}\n{rounds_output}");
+        if single_output.contains("\nOversold: ") {
+            assert!(rounds_output.contains("\nOversold: "), "{context}");
+        } else if rounds_output.contains("\nOversold: ") {
+            assert!(shop.is_oversold(), "{context}");
         } else if spec.seats == 1 && spec.trouble == Trouble::Optimistic {
             // The shop rejects the whole final burst before its first sale, which looks like a late reset.
-            assert!(status == status_of_one || says(&rounds, "use more seats"), "{all}");
+            assert!(status == single_status || has_phrase(&rounds_output, "use more seats"), "{context}");
         } else if spec.stock == Stock::Correct {
-            assert_eq!(status, status_of_one, "{all}");
+            assert_eq!(status, single_status, "{context}");
         }
     })
     .await;
@@ -236,12 +270,16 @@ async fn several_rounds_are_at_least_as_conclusive_as_one_run() {
 #[thorough::only]
 #[tokio::test]
 async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_and_a_quantity() {
-    for_each_at_once(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
-        let safe = ShopSpec { stock: Stock::Correct, keys: Keys::Replays, ..generate(seed) };
+    for_each_concurrent(seeds_or(if thorough::enabled!() { "0..24" } else { "0..2" }), async |seed| {
+        let safe = ShopSpec { stock: Stock::Correct, keys: Keys::Replays, ..generate_spec(seed) };
         let has_count = seed % 2 == 0 || safe.trouble == Trouble::Queues;
-        let (status, text) = race(ShopSpec { has_details: true, ..safe }, has_count).await;
+        let evidence = if has_count { Evidence::Count } else { Evidence::Responses };
+        let (status, output) = race(ShopSpec { has_details: true, ..safe }, evidence).await;
         // Some shops lose so many responses that they cannot pass in any case.
-        assert!(status == 0 || race(safe, has_count).await.0 != 0, "seed {seed}: {safe:?}\n{text}");
+        if status != exit::OK {
+            let (status_without_details, _) = race(safe, evidence).await;
+            assert_ne!(status_without_details, exit::OK, "seed {seed}: {safe:?}\n{output}");
+        }
     })
     .await;
 }
@@ -251,24 +289,40 @@ async fn a_generated_safe_shop_passes_although_its_answers_repeat_a_row_a_price_
 async fn typical_shops_get_the_expected_status_and_message() {
     let without_keys = ShopSpec { keys: Keys::Ignores, ..CORRECT };
     let racy = ShopSpec { stock: Stock::Race, seats: 1, ..without_keys };
-    let second =
+    let second_ticket =
         "No oversell: your shop sold 5 tickets for 5 seats.\nA repeated purchase gets a second ticket";
     let cases = [
-        (racy, 1, "Oversold: your shop sold 4 tickets for 1 seat.\n"),
-        (ShopSpec { ids: Ids::Nothing, ..without_keys }, 1, second),
-        (ShopSpec { ids: Ids::BesideProduct, ..without_keys }, 1, second),
-        (ShopSpec { keys: Keys::Race, ids: Ids::Huge, ..CORRECT }, 1, "add --twice 0"),
-        (ShopSpec { stock: Stock::OneTooMany, seats: 3, ..without_keys }, 1, "4 tickets for 3 seats"),
-        (ShopSpec { stock: Stock::Race, has_named_seats: true, ..CORRECT }, 1, "Seat 1 was sold 6 times"),
-        (ShopSpec { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, 2, "No id shows"),
-        (ShopSpec { refusal: Refusal::OkInOtherWords, ..CORRECT }, 0, "counts once"),
-        (ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, 0, "counts once"),
-        (ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, 0, "counts once"),
-        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, 0, "counts once"),
-        (ShopSpec { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT }, 2, "an unknown outcome"),
-        (ShopSpec { trouble: Trouble::Crashes, ..racy }, 2, "4 purchases had an unknown outcome"),
-        (ShopSpec { trouble: Trouble::HidesOversell, ..racy }, 2, "3 purchases had an unknown outcome"),
-        (ShopSpec { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, 0, "No oversell"),
+        (racy, exit::VIOLATION, "Oversold: your shop sold 4 tickets for 1 seat.\n"),
+        (ShopSpec { ids: Ids::Nothing, ..without_keys }, exit::VIOLATION, second_ticket),
+        (ShopSpec { ids: Ids::BesideProduct, ..without_keys }, exit::VIOLATION, second_ticket),
+        (ShopSpec { keys: Keys::Race, ids: Ids::Huge, ..CORRECT }, exit::VIOLATION, "add --twice 0"),
+        (
+            ShopSpec { stock: Stock::OneTooMany, seats: 3, ..without_keys },
+            exit::VIOLATION,
+            "4 tickets for 3 seats",
+        ),
+        (
+            ShopSpec { stock: Stock::Race, has_named_seats: true, ..CORRECT },
+            exit::VIOLATION,
+            "Seat 1 was sold 6 times",
+        ),
+        (ShopSpec { noise: Some("ray"), ids: Ids::OnlyTheBuyer, ..CORRECT }, exit::UNKNOWN, "No id shows"),
+        (ShopSpec { refusal: Refusal::OkInOtherWords, ..CORRECT }, exit::OK, "counts once"),
+        (ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, exit::OK, "counts once"),
+        (ShopSpec { trouble: Trouble::LimitsRate, ..CORRECT }, exit::OK, "counts once"),
+        (ShopSpec { trouble: Trouble::LosesAnswers, ..CORRECT }, exit::OK, "counts once"),
+        (
+            ShopSpec { trouble: Trouble::LosesAnswers, seats: 1, ..CORRECT },
+            exit::UNKNOWN,
+            "an unknown outcome",
+        ),
+        (ShopSpec { trouble: Trouble::Crashes, ..racy }, exit::UNKNOWN, "4 purchases had an unknown outcome"),
+        (
+            ShopSpec { trouble: Trouble::HidesOversell, ..racy },
+            exit::UNKNOWN,
+            "3 purchases had an unknown outcome",
+        ),
+        (ShopSpec { refusal: Refusal::OkInOtherWords, seats: 1, ..CORRECT }, exit::OK, "No oversell"),
         (
             ShopSpec {
                 ids: Ids::SeatsLeft,
@@ -277,10 +331,14 @@ async fn typical_shops_get_the_expected_status_and_message() {
                 seats: 4,
                 ..CORRECT
             },
-            2,
+            exit::UNKNOWN,
             "No id shows",
         ),
-        (ShopSpec { ids: Ids::GraphQl, refusal: Refusal::GraphQl, sale_status: 200, ..racy }, 1, "4 tickets"),
+        (
+            ShopSpec { ids: Ids::GraphQl, refusal: Refusal::GraphQl, sale_status: 200, ..racy },
+            exit::VIOLATION,
+            "4 tickets",
+        ),
         (
             ShopSpec {
                 keys: Keys::ReplaysWith200,
@@ -289,21 +347,22 @@ async fn typical_shops_get_the_expected_status_and_message() {
                 seats: 3,
                 ..CORRECT
             },
-            0,
+            exit::OK,
             "No oversell",
         ),
-        (ShopSpec { stock: Stock::OneTooFew, ..CORRECT }, 2, "only 4 tickets for 5 seats"),
+        (ShopSpec { stock: Stock::OneTooFew, ..CORRECT }, exit::UNKNOWN, "only 4 tickets for 5 seats"),
         (
             ShopSpec { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
-            2,
+            exit::UNKNOWN,
             "  refusal         403 No [2Jentry\n",
         ),
     ];
-    for_each_at_once(cases, async |(spec, status, words)| {
-        let (exit, text) = race(spec, false).await;
-        assert_eq!(exit, status, "{spec:?}\n{text}");
-        assert!(text.contains(words), "{spec:?}\n{text}");
-        assert!(!text.contains("if a refusal"), "an error may hide a ticket: {spec:?}\n{text}");
+
+    for_each_concurrent(cases, async |(spec, expected_status, message)| {
+        let (status, output) = race(spec, Evidence::Responses).await;
+        assert_eq!(status, expected_status, "{spec:?}\n{output}");
+        assert!(output.contains(message), "{spec:?}\n{output}");
+        assert!(!output.contains("if a refusal"), "an error may hide a ticket: {spec:?}\n{output}");
     })
     .await;
 }

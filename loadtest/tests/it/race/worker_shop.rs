@@ -1,4 +1,5 @@
-//! A resettable mock shop with a small worker pool. Each worker reads the stock, sleeps, and writes.
+//! A resettable mock shop for `loadtest race`, with a small worker pool. Each worker reads the stock, sleeps,
+//! and writes, so only as many purchases can race as there are workers.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -28,10 +29,12 @@ pub(super) enum Write {
     Cached,
 }
 
+/// What a request for `/reset` does.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Reset {
     Works,
     DoesNothing,
+    /// It adds the full stock to the seats that are still free.
     AddsSeats,
     /// It restores the stock, but deletes no ticket.
     KeepsTickets,
@@ -41,12 +44,15 @@ pub(super) enum Reset {
     Stops(u16),
 }
 
+/// The behaviour of a [`Shop`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Plan {
     pub(super) workers: usize,
     pub(super) seats: usize,
     pub(super) write: Write,
-    pub(super) race: Duration,
+    /// How long a worker sleeps between its read and its write.
+    pub(super) race_window: Duration,
+    /// Whether each buyer requests a particular seat.
     pub(super) has_named_seats: bool,
     /// It returns 202 at once, and the workers decide later.
     pub(super) has_queue: bool,
@@ -55,11 +61,12 @@ pub(super) struct Plan {
     pub(super) reset: Reset,
 }
 
+/// A shop that oversells when purchases overlap.
 pub(super) const RACY: Plan = Plan {
     workers: 3,
     seats: 4,
     write: Write::Unchecked,
-    race: Duration::from_millis(200),
+    race_window: Duration::from_millis(200),
     has_named_seats: false,
     has_queue: false,
     remembers_buyers: false,
@@ -73,11 +80,13 @@ pub(super) struct Shop {
     workers: Semaphore,
 }
 
+/// The shop's mutable state.
 #[derive(Default)]
 pub(super) struct Records {
     pub(super) tickets: Vec<Ticket>,
     pub(super) resets: usize,
     free: usize,
+    /// For [`Reset::Late`]: how many more purchases are rejected before the stock is restored.
     refusals_until_reset: usize,
 }
 
@@ -97,69 +106,75 @@ impl Shop {
             workers: Semaphore::new(plan.workers),
         });
         let routes = axum::Router::new()
-            .route("/buy/{buyer}/{seat}", post(answer))
-            .route("/reset", post(reset))
+            .route("/buy/{buyer}/{seat}", post(handle_purchase))
+            .route("/reset", post(handle_reset))
             .route("/count", get(async |State(shop): State<Arc<Self>>| shop.sold().to_string()));
         tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
         shop
     }
 
-    /// Runs the command in a folder. In the flags, `SHOP` stands for the origin. The output becomes one line.
+    /// Runs `loadtest race` against this shop, in `folder`. In `flags`, `SHOP` stands for the origin. Returns
+    /// the exit status, and the output as one line.
     pub(super) async fn race(&self, flags: &[&str], folder: &std::path::Path) -> (i32, String) {
         let seat = if self.plan.has_named_seats { "{seat}" } else { "0" };
         let mut command = command(&format!("race {}/buy/{{buyer}}/{seat}", self.origin), folder);
         command.env("LOADTEST_RACE_SEATS", self.plan.seats.to_string());
-        // Each worker gets a buyer in the rush.
+        // Each worker gets a buyer in the final burst.
         command.args(["--buyers", &(self.plan.seats + self.plan.workers).to_string()]);
-        let (status, text) =
-            run(command.args(flags.iter().map(|flag| flag.replace("SHOP", &self.origin)))).await;
-        (status.unwrap(), text.replace('\n', " "))
+        command.args(flags.iter().map(|flag| flag.replace("SHOP", &self.origin)));
+
+        let (status, output) = run(&mut command).await;
+        (status.unwrap(), output.replace('\n', " "))
     }
 
     pub(super) fn sold(&self) -> usize {
         self.records.lock().unwrap().tickets.len()
     }
 
+    /// Returns the stock, or 0 if `seat` is a named seat that is taken.
     fn free(&self, seat: usize) -> usize {
         let records = self.records.lock().unwrap();
         let is_taken = self.plan.has_named_seats && records.tickets.iter().any(|ticket| ticket.seat == seat);
         if is_taken { 0 } else { records.free }
     }
 
-    fn id_of(&self, owner: &str) -> Option<usize> {
-        self.records.lock().unwrap().tickets.iter().position(|ticket| ticket.owner == owner).map(|at| at + 1)
+    fn ticket_id(&self, owner: &str) -> Option<usize> {
+        let records = self.records.lock().unwrap();
+        let index = records.tickets.iter().position(|ticket| ticket.owner == owner)?;
+        Some(index + 1)
     }
 
-    /// Returns the id of the ticket.
+    /// Processes a purchase once a worker is free. Returns the id of the owner's ticket, if there is one.
     async fn buy(&self, owner: String, seat: usize) -> Option<usize> {
         let _worker = self.workers.acquire().await.unwrap();
-        let read = if self.plan.write == Write::Cached { self.plan.seats } else { self.free(seat) };
-        if read > 0 {
+        let stock_read = if self.plan.write == Write::Cached { self.plan.seats } else { self.free(seat) };
+        if stock_read > 0 {
             // Sleep in parts, so that a machine stall uses up only one, and other workers still get to read.
             const PARTS: u32 = 4;
             for _ in 0..PARTS {
-                tokio::time::sleep(self.plan.race / PARTS).await;
+                tokio::time::sleep(self.plan.race_window / PARTS).await;
             }
         }
+
         // The test has one thread, so the rest is atomic.
         let free = self.free(seat);
         let sells = match self.plan.write {
             Write::Unchecked | Write::Cached => true,
             Write::Atomic | Write::LosesUpdates => free > 0,
-            Write::Optimistic => free == read,
-            Write::GuardsLastSeat => read > 1 || free > 0,
+            Write::Optimistic => free == stock_read,
+            Write::GuardsLastSeat => stock_read > 1 || free > 0,
         };
-        if read > 0 && sells && self.id_of(&owner).is_none() {
+        if stock_read > 0 && sells && self.ticket_id(&owner).is_none() {
             let mut records = self.records.lock().unwrap();
-            let base = if self.plan.write == Write::LosesUpdates { read } else { records.free };
+            let base = if self.plan.write == Write::LosesUpdates { stock_read } else { records.free };
             records.free = base.saturating_sub(1);
             records.tickets.push(Ticket { owner: owner.clone(), seat });
         }
-        self.id_of(&owner)
+        self.ticket_id(&owner)
     }
 }
 
-async fn answer(
+async fn handle_purchase(
     State(shop): State<Arc<Shop>>,
     Path((buyer, seat)): Path<(String, usize)>,
     headers: HeaderMap,
@@ -171,6 +186,7 @@ async fn answer(
         tokio::spawn(async move { shop.buy(owner, seat).await });
         return StatusCode::ACCEPTED.into_response();
     }
+
     match shop.buy(owner, seat).await {
         Some(id) => (StatusCode::CREATED, format!(r#"{{"id": {}}}"#, 100 + id)).into_response(),
         None => {
@@ -184,7 +200,7 @@ async fn answer(
     }
 }
 
-async fn reset(State(shop): State<Arc<Shop>>) -> StatusCode {
+async fn handle_reset(State(shop): State<Arc<Shop>>) -> StatusCode {
     let mut records = shop.records.lock().unwrap();
     records.resets += 1;
     match shop.plan.reset {
@@ -193,7 +209,8 @@ async fn reset(State(shop): State<Arc<Shop>>) -> StatusCode {
             records.refusals_until_reset = shop.plan.seats + shop.plan.workers
         }
         Reset::Works | Reset::Late | Reset::Stops(_) => {
-            (records.free, records.tickets) = (shop.plan.seats, Vec::new())
+            records.free = shop.plan.seats;
+            records.tickets.clear();
         }
         Reset::DoesNothing => {}
         Reset::AddsSeats => records.free += shop.plan.seats,

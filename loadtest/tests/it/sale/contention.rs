@@ -1,47 +1,55 @@
-//! A sale passes only if buyers competed for a last seat.
+//! `loadtest sale` passes only if buyers competed for an event's last seat. Otherwise a broken lock could go
+//! unnoticed, so the verdict is "untested".
 
 use crate::toy::{Defect, ToyShop};
-use crate::{command, for_each_at_once, has_row, loadtest, report, run, says};
+use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest, read_report, run};
 
+/// Runs a sale against a mock shop. Returns the exit status, the output and the JSON report.
 async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, serde_json::Value) {
-    let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
-    let words =
+    let toy = ToyShop::start(defect).await;
+    let dir = tempfile::tempdir().unwrap();
+    let args =
         format!("sale {flags} --threshold oversold==0 --report-file report.json --host {}", toy.base());
-    let (status, text) = loadtest(&words, out.path()).await;
-    (status, text, report(out.path()))
+    let (status, output) = loadtest(&args, dir.path()).await;
+    (status, output, read_report(dir.path()))
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that() {
+    // (flags, strategy, defect, exit status once the suggested flags are added)
     let cases = [
         // With enough seats for everyone, even a shop that never sells out looks correct.
-        ("--users 6 --iterations 1", "raft", Some(Defect::SellsForever), 1),
-        ("--users 6 --iterations 1", "atomic", None, 0),
-        ("--users 6 --iterations 1", "none", Some(Defect::SellsForever), 4),
+        ("--users 6 --iterations 1", "raft", Some(Defect::SellsForever), exit::VIOLATION),
+        ("--users 6 --iterations 1", "atomic", None, exit::OK),
+        ("--users 6 --iterations 1", "none", Some(Defect::SellsForever), exit::THRESHOLD_MISSED),
     ];
-    for_each_at_once(cases, async |(flags, strategy, defect, status_of_test)| {
+
+    for_each_concurrent(cases, async |(flags, strategy, defect, expected_status)| {
         let flags = format!("{flags} --strategy {strategy}");
-        let (status, text, report) = sale(defect, &flags).await;
-        assert_eq!(status, Some(0), "{flags}");
+        let (status, output, report) = sale(defect, &flags).await;
+        assert_eq!(status, Some(exit::OK), "{flags}");
         assert_eq!(report["result"]["verdict"], "untested", "{flags}");
-        assert!(has_row(&text, &format!("untested {strategy} 6 0")), "{text}");
-        assert!(text.contains("threshold untested: oversold == 0"), "{text}");
-        assert!(!text.contains("PASS"), "{text}");
+        assert!(has_row(&output, &format!("untested {strategy} 6 0")), "{output}");
+        assert!(output.contains("threshold untested: oversold == 0"), "{output}");
+        assert!(!output.contains("PASS"), "{output}");
 
-        assert!(says(&text, "competed for the last seat of 0 of 20 events"), "{text}");
-        assert!(says(&text, "but that proves nothing"), "{text}");
+        assert!(has_phrase(&output, "competed for the last seat of 0 of 20 events"), "{output}");
+        assert!(has_phrase(&output, "but that proves nothing"), "{output}");
 
-        let advice = report["result"]["checks"][1]["observed"].as_str().unwrap().rsplit_once(": ").unwrap().1;
+        // The audit's message ends with the suggested flags.
+        let audit_message = report["result"]["checks"][1]["observed"].as_str().unwrap();
+        let (_, advice) = audit_message.rsplit_once(": ").unwrap();
         assert!(report["result"]["story"]["next"]["command"].as_str().unwrap().ends_with(advice));
+
         // During a stall, the buyer of the last seat stops waiting for a rival.
         let (status, report) = testkit::repeat_until("the advice lets buyers compete", async || {
             let (status, _, report) = sale(defect, &format!("{flags} {advice}")).await;
             let had_contest = report["figures"]["tickets"]["contested"] != 0;
-            (had_contest || status == crate::stalls::INVARIANT_VIOLATED).then_some((status, report))
+            (had_contest || status == Some(exit::VIOLATION)).then_some((status, report))
         })
         .await;
-        assert_eq!(status, Some(status_of_test));
+        assert_eq!(status, Some(expected_status));
         assert_eq!(report["figures"]["tickets"]["contested"], 1);
         assert_eq!(report["result"]["verdict"], if defect.is_some() { "fail" } else { "pass" });
     })
@@ -51,13 +59,13 @@ async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that(
 #[thorough::only]
 #[tokio::test]
 async fn a_single_user_sale_is_untested_unless_it_oversells() {
-    let cases = [(None, 0, "untested"), (Some(Defect::SellsForever), 1, "fail")];
-    for_each_at_once(cases, async |(defect, status, verdict)| {
-        let (exit, text, report) = sale(defect, "--users 1 --iterations 2 --events 1 --capacity 1").await;
-        assert_eq!(exit, Some(status));
+    let cases = [(None, exit::OK, "untested"), (Some(Defect::SellsForever), exit::VIOLATION, "fail")];
+    for_each_concurrent(cases, async |(defect, expected_status, verdict)| {
+        let (status, output, report) = sale(defect, "--users 1 --iterations 2 --events 1 --capacity 1").await;
+        assert_eq!(status, Some(expected_status));
         assert_eq!(report["result"]["verdict"], verdict);
         assert_eq!(report["result"]["checks"][0]["verdict"], verdict, "the threshold");
-        assert_eq!(text.contains("--users 20"), defect.is_none(), "{text}");
+        assert_eq!(output.contains("--users 20"), defect.is_none(), "{output}");
     })
     .await;
 }
@@ -66,22 +74,24 @@ async fn a_single_user_sale_is_untested_unless_it_oversells() {
 #[tokio::test]
 async fn the_advice_names_a_throttle_that_keeps_the_buyers_apart() {
     let (_, _, report) = sale(None, "--users 4 --iterations 1 --throttle-requests 10").await;
-    assert!(
-        report["result"]["checks"][1]["observed"].as_str().unwrap().contains("leave out --throttle-requests")
-    );
+    let audit_message = report["result"]["checks"][1]["observed"].as_str().unwrap();
+    assert!(audit_message.contains("leave out --throttle-requests"));
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_flag_overrides_the_script_even_with_its_default_value() {
-    let cases = [("", None, 21), (" --capacity 100", None, 300), ("", Some("20"), 140)];
-    for_each_at_once(cases, async |(flag, events, seats)| {
-        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    // (flag, value of `LOADTEST_EVENTS`, expected seats as events × capacity)
+    let cases = [("", None, 3 * 7), (" --capacity 100", None, 3 * 100), ("", Some("20"), 20 * 7)];
+    for_each_concurrent(cases, async |(flag, events, seats)| {
+        let toy = ToyShop::start(None).await;
+        let dir = tempfile::tempdir().unwrap();
         let script = "events = 3\ncapacity = 7\nstages = [{ duration = '200ms', target = 1 }]";
-        std::fs::write(out.path().join("s.toml"), script).unwrap();
-        let words = format!("sale --script s.toml --report-file report.json --host {}{flag}", toy.base());
-        run(command(&words, out.path()).envs(events.map(|count| ("LOADTEST_EVENTS", count)))).await;
-        assert_eq!(report(out.path())["figures"]["tickets"]["seats"], seats);
+        std::fs::write(dir.path().join("s.toml"), script).unwrap();
+        let args = format!("sale --script s.toml --report-file report.json --host {}{flag}", toy.base());
+        run(command(&args, dir.path()).envs(events.map(|count| ("LOADTEST_EVENTS", count)))).await;
+
+        assert_eq!(read_report(dir.path())["figures"]["tickets"]["seats"], seats);
     })
     .await;
 }
@@ -93,13 +103,20 @@ async fn the_shipped_script_and_the_first_example_find_a_broken_lock_and_pass_a_
     let example = help.split_once("Examples:\n  loadtest sale ").unwrap().1.lines().next().unwrap();
     let script = concat!("--script=", env!("CARGO_MANIFEST_DIR"), "/scripts/steady.toml");
     let cases = [example, script].map(|flags| [(flags, None), (flags, Some(Defect::SellsForever))]);
-    for_each_at_once(cases.concat(), async |(flags, defect)| {
-        let (toy, out) = (ToyShop::start(defect).await, tempfile::tempdir().unwrap());
+    for_each_concurrent(cases.concat(), async |(flags, defect)| {
+        let toy = ToyShop::start(defect).await;
+        let dir = tempfile::tempdir().unwrap();
         let mut command =
-            command(&format!("sale --report-file report.json --host {}", toy.base()), out.path());
-        // The path of the script may have spaces.
-        run(if flags == script { command.arg(flags) } else { command.args(flags.split(' ')) }).await;
-        let checks = &report(out.path())["result"]["checks"];
+            command(&format!("sale --report-file report.json --host {}", toy.base()), dir.path());
+        if flags == script {
+            // The path of the script may have spaces.
+            command.arg(flags);
+        } else {
+            command.args(flags.split(' '));
+        }
+        run(&mut command).await;
+
+        let checks = &read_report(dir.path())["result"]["checks"];
         let audit = checks.as_array().unwrap().last().unwrap();
         assert_eq!(audit["verdict"], if defect.is_some() { "fail" } else { "pass" }, "{flags}");
     })

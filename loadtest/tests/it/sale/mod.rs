@@ -1,4 +1,4 @@
-//! `loadtest sale`: what it tests, and what it shows meanwhile.
+//! `loadtest sale`: when it counts as a test, and what it shows during and after the run.
 
 mod contention;
 mod double_clicks;

@@ -7,117 +7,138 @@ use testkit::{DEADLINE, end_of, eventually};
 
 use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, for_each_at_once, loadtest, report, run, says};
+use crate::{command, exit, for_each_concurrent, has_phrase, loadtest, read_report, run};
 
 #[tokio::test]
 async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works() {
-    let (toy, out) = (ToyShop::start(Some(Defect::SellsForever)).await, tempfile::tempdir().unwrap());
+    let toy = ToyShop::start(Some(Defect::SellsForever)).await;
+    let dir = tempfile::tempdir().unwrap();
     let flags = format!("--users 5 --iterations 1 --events 1 --capacity 3 --host {}", toy.base());
-    let words = format!("sale --strategy none {flags} --report-file r.html --report-file r.md");
-    let (status, text) = repeat_until_contested(&mut command(&words, out.path())).await;
-    let happened = "Without a lock, the shop sold 5 tickets for 3 seats: 2 too many.";
-    let ending = &text[text.find(happened).unwrap()..];
-    assert!(says(ending, "read the same number of free seats"));
-    assert!(says(ending, "is expected with --strategy none"));
-    assert_eq!(status, Some(0));
-    assert!(ending.contains("\nResult: DAMAGE, exit status 0. Damage was expected"));
+    let args = format!("sale --strategy none {flags} --report-file r.html --report-file r.md");
+    let (status, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
+    let headline = "Without a lock, the shop sold 5 tickets for 3 seats: 2 too many.";
+    let summary = &output[output.find(headline).unwrap()..];
+
+    assert!(has_phrase(summary, "read the same number of free seats"));
+    assert!(has_phrase(summary, "is expected with --strategy none"));
+    assert_eq!(status, Some(exit::OK));
+    assert!(summary.contains("\nResult: DAMAGE, exit status 0. Damage was expected"));
+
     // The suggested command begins with the path of the program, which can contain any word.
-    let next =
-        ending.split_once("To see the lock and check prevent this:\n").unwrap().1.lines().next().unwrap();
-    let prose = ending.replace(next, "").replace("lock and check", "");
-    assert!(!prose.contains("check"), "{text}");
-    assert!(!prose.contains("audit"), "{text}");
-    assert!(!text.contains("race reproduced"), "{text}");
+    let suggestion =
+        summary.split_once("To see the lock and check prevent this:\n").unwrap().1.lines().next().unwrap();
+    let prose = summary.replace(suggestion, "").replace("lock and check", "");
+    assert!(!prose.contains("check"), "{output}");
+    assert!(!prose.contains("audit"), "{output}");
+    assert!(!output.contains("race reproduced"), "{output}");
     for name in ["r.html", "r.md"] {
-        let file = std::fs::read_to_string(out.path().join(name)).unwrap();
-        assert!(file.find(happened).unwrap() < file.find("Result: DAMAGE").unwrap(), "{name}");
+        let file = std::fs::read_to_string(dir.path().join(name)).unwrap();
+        assert!(file.find(headline).unwrap() < file.find("Result: DAMAGE").unwrap(), "{name}");
     }
 
+    // Run the suggested command. The program's path may be quoted in it.
     assert!(
-        next.ends_with(&format!("loadtest sale {flags} --strategy raft")) || next.contains("loadtest' sale"),
-        "{next}"
+        suggestion.ends_with(&format!("loadtest sale {flags} --strategy raft"))
+            || suggestion.contains("loadtest' sale"),
+        "{suggestion}"
     );
-    let (status, text) = run(testkit::command("sh").args(["-c", next]).current_dir(out.path())).await;
-    assert_eq!(status, Some(1), "this shop's lock is broken");
-    assert!(says(&text, "2 too many. This was not expected"), "this shop's lock is broken");
+
+    let (status, output) = run(testkit::command("sh").args(["-c", suggestion]).current_dir(dir.path())).await;
+    assert_eq!(status, Some(exit::VIOLATION), "this shop's lock is broken");
+    assert!(has_phrase(&output, "2 too many. This was not expected"), "this shop's lock is broken");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn tickets_and_rejections_are_timed_separately_without_the_wait_for_a_rival() {
-    let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
+    let toy = ToyShop::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
     // The second buyer comes after 4 seconds, so the first one waits for a rival as long as it may: 1.5
     // seconds.
     let flags =
         "--users 2 --increase-rate 0.25 --iterations 1 --events 1 --capacity 1 --transaction-log t.json";
-    let (_, text) =
-        loadtest(&format!("sale {flags} --report-file report.json --host {}", toy.base()), out.path()).await;
-    let report = report(out.path());
+    let (_, output) =
+        loadtest(&format!("sale {flags} --report-file report.json --host {}", toy.base()), dir.path()).await;
+    let report = read_report(dir.path());
     let figures = &report["figures"];
-    let [ticket, sold_out] =
-        ["ticket_ms", "sold_out_ms"].map(|it| figures["tickets"][it]["max"].as_f64().unwrap());
-    assert_ne!(ticket, sold_out);
-    assert!(text.contains("\ntime to a ticket  "));
-    assert!(text.contains("\ntime to \"sold out\"  "));
+    let [ticket_ms, sold_out_ms] =
+        ["ticket_ms", "sold_out_ms"].map(|field| figures["tickets"][field]["max"].as_f64().unwrap());
 
-    let log = std::fs::read_to_string(out.path().join("t.json")).unwrap();
+    assert_ne!(ticket_ms, sold_out_ms);
+    assert!(output.contains("\ntime to a ticket  "));
+    assert!(output.contains("\ntime to \"sold out\"  "));
+
+    // goose's transaction times, in its log and its metrics, must exclude those 1.5 seconds.
+    let log = std::fs::read_to_string(dir.path().join("t.json")).unwrap();
     let logged =
         log.lines().map(|line| line.parse::<serde_json::Value>().unwrap()["run_time"].as_f64().unwrap());
     let counted = report["transaction_metrics"]
         .as_array()
         .unwrap()
         .iter()
-        .filter_map(|it| it["response_time_maximum"].as_f64());
+        .filter_map(|row| row["response_time_maximum"].as_f64());
     let times: Vec<_> = logged.chain(counted).collect();
+
     assert!(times.len() > 2, "{times:?}");
-    assert!(times.iter().all(|ms| *ms < ticket.max(sold_out) + 1400.0), "{times:?}");
+    assert!(times.iter().all(|ms| *ms < ticket_ms.max(sold_out_ms) + 1400.0), "{times:?}");
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_threshold_on_the_rate_is_judged_by_the_rate_that_is_shown() {
     // The second plan has no steady stage.
-    for_each_at_once(["4,0s;4,2s;0,0s", "4,1s;0,1s"], async |plan| {
-        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-        let mut command = command(&format!("sale --test-plan {plan} --report-file report.json"), out.path());
-        for rule in
-            ["rps > 0.001", "rps>=99999999 for POST /v1/purchases", "rps > 1 for GET /", "p95 < 1 for GET /"]
-        {
+    for_each_concurrent(["4,0s;4,2s;0,0s", "4,1s;0,1s"], async |plan| {
+        let toy = ToyShop::start(None).await;
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = command(&format!("sale --test-plan {plan} --report-file report.json"), dir.path());
+        let rules =
+            ["rps > 0.001", "rps>=99999999 for POST /v1/purchases", "rps > 1 for GET /", "p95 < 1 for GET /"];
+        for rule in rules {
             command.args(["--threshold", rule]);
         }
-        let (_, text) = run(command.args(["--host", &toy.base()])).await;
-        let report = report(out.path());
-        let (checks, per_s) = (&report["result"]["checks"], &report["figures"]["total"]["per_s"]);
-        let judged = [0, 1, 2, 3].map(|at| json!([checks[at]["verdict"], checks[at]["value"]]));
-        let unknown = json!(["unknown", null]);
-        assert_eq!(judged, [json!(["pass", per_s]), json!(["fail", per_s]), unknown.clone(), unknown]);
-        assert!(!text.contains("\"level\""), "goose has logged a line");
+        let (_, output) = run(command.args(["--host", &toy.base()])).await;
+        let report = read_report(dir.path());
+        let checks = &report["result"]["checks"];
+        let per_s = &report["figures"]["total"]["per_s"];
+        let verdict_and_value = |index: usize| json!([checks[index]["verdict"], checks[index]["value"]]);
+
+        assert_eq!(verdict_and_value(0), json!(["pass", per_s]));
+        assert_eq!(verdict_and_value(1), json!(["fail", per_s]));
+        // A sale sends no `GET /`.
+        assert_eq!(verdict_and_value(2), json!(["unknown", null]));
+        assert_eq!(verdict_and_value(3), json!(["unknown", null]));
+        assert!(!output.contains("\"level\""), "goose has logged a line");
     })
     .await;
 }
 
 #[tokio::test]
 async fn after_ctrl_c_a_threshold_is_incomplete_unless_the_rest_of_the_sale_could_not_change_it() {
+    // (threshold, its verdict, exit status)
     let cases = [
-        ("sold>=500", "incomplete", 3),
-        ("sold<500", "incomplete", 3),
-        ("p95<0.001", "incomplete", 3),
-        ("sold>0", "pass", 3),
-        ("sold==0", "fail", 4),
-        ("max<0.001", "fail", 4),
+        ("sold>=500", "incomplete", exit::ERROR),
+        ("sold<500", "incomplete", exit::ERROR),
+        ("p95<0.001", "incomplete", exit::ERROR),
+        ("sold>0", "pass", exit::ERROR),
+        ("sold==0", "fail", exit::THRESHOLD_MISSED),
+        ("max<0.001", "fail", exit::THRESHOLD_MISSED),
     ];
-    for_each_at_once(cases, async |(rule, verdict, status)| {
-        let (toy, out) = (ToyShop::start(None).await, tempfile::tempdir().unwrap());
-        let words =
+
+    for_each_concurrent(cases, async |(rule, verdict, status)| {
+        let toy = ToyShop::start(None).await;
+        let dir = tempfile::tempdir().unwrap();
+        let args =
             format!("sale --users 1 --run-time 10m --threshold {rule} --report-file report.json --host");
-        let mut command = command(&format!("{words} {}", toy.base()), out.path());
+        let mut command = command(&format!("{args} {}", toy.base()), dir.path());
         let sale = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         // The first sale is the probe purchase.
         eventually(DEADLINE, "a sale", async || (toy.sales() > 1).then_some(())).await;
+
         assert_eq!(end_of(sale, Some("INT")).await.status.code(), Some(status), "{rule}");
-        let result = &report(out.path())["result"];
+
+        let result = &read_report(dir.path())["result"];
         assert_eq!(result["checks"][0]["verdict"], verdict, "{rule}");
-        assert_eq!(result["verdict"], if status == 3 { "incomplete" } else { "fail" }, "{rule}");
+        assert_eq!(result["verdict"], if status == exit::ERROR { "incomplete" } else { "fail" }, "{rule}");
     })
     .await;
 }
