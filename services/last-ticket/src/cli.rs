@@ -1,10 +1,10 @@
-//! The command line of `last-ticket`.
+//! Parses the command line of `last-ticket`, and runs its default command: the whole shop in one process.
 
 use std::ffi::OsString;
 use std::path::Path;
 
 use clap::parser::ValueSource;
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use kit_output::announce;
 use last_ticket::lab::{LabArgs, WorkshopArgs};
 use last_ticket::{Resources, Shop, ShopConfig};
@@ -71,19 +71,15 @@ impl Args {
     pub(crate) fn read() -> Result<Self, clap::Error> {
         let arguments = arguments();
         let mut command = only_own_variables(Self::command(), &arguments);
+
         // React projects keep a path in this variable, which is not meant for the shop.
         if std::env::var("PUBLIC_URL").is_ok_and(|value| value.starts_with(['/', '.'])) {
             command = command.mut_arg("public_url", |arg| arg.env(None::<&str>));
         }
+
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let matches = command.try_get_matches_from_mut(arguments)?;
-        let explicit_flags = command.get_arguments().filter(|arg| {
-            matches
-                .value_source(arg.get_id().as_str())
-                .is_some_and(|source| source != ValueSource::DefaultValue)
-        });
-        let explicit_flags =
-            explicit_flags.filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();
+        let explicit_flags = explicit_flags(&command, &matches);
         let variables = Variables::used_by(&command, &matches);
         Ok(Self { explicit_flags, variables, ..Self::from_arg_matches(&matches)? })
     }
@@ -91,26 +87,43 @@ impl Args {
     /// Describes the environment variables in use and the data location. Returns `None` if none is in use.
     pub(crate) fn describe_variables(&self) -> Option<String> {
         let names = self.variables.list()?;
-        let place = match &self.command {
+        let location = match &self.command {
             None => Some(welcome::data_location(&self.shop, &self.variables)),
             Some(Command::Service(service)) => service
                 .database()
                 .map(|(url, _)| without_password(url) + &self.variables.source("DATABASE_URL")),
             Some(_) => None,
         };
-        let data = place.map(|place| format!(" Data is stored in {place}.")).unwrap_or_default();
-        Some(format!("Settings come from these environment variables: {names}.{data}"))
+        let data_note =
+            location.map(|location| format!(" Data is stored in {location}.")).unwrap_or_default();
+        Some(format!("Settings come from these environment variables: {names}.{data_note}"))
     }
+}
+
+/// Returns the long flags, such as `--port`, whose values come from the command line or the environment.
+fn explicit_flags(command: &clap::Command, matches: &ArgMatches) -> Vec<String> {
+    let mut flags = Vec::new();
+    for arg in command.get_arguments() {
+        let source = matches.value_source(arg.get_id().as_str());
+        let is_explicit = source.is_some_and(|source| source != ValueSource::DefaultValue);
+        if is_explicit && let Some(name) = arg.get_long() {
+            flags.push(format!("--{name}"));
+        }
+    }
+    flags
 }
 
 /// Returns this process's arguments. As with BusyBox, a link named after a service runs that service.
 pub(crate) fn arguments() -> Vec<OsString> {
     let mut args: Vec<_> = std::env::args_os().collect();
-    let service = match args.first().and_then(|program| Path::new(program).file_name()?.to_str()) {
+    let program_name = args.first().and_then(|program| Path::new(program).file_name()?.to_str());
+    let service = match program_name {
         Some(name @ ("inventory" | "billing" | "checkout" | "boxoffice")) => name.into(),
         Some("card-gateway") => "gateway".into(),
         _ => return args,
     };
+
+    // For example, `billing ARGS` becomes `last-ticket billing ARGS`.
     args.splice(..1, ["last-ticket".into(), service]);
     args
 }
@@ -148,13 +161,16 @@ pub(crate) async fn run_all(
     variables: &Variables,
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
-    let resources = Resources::take(config, |flag| !explicit_flags.iter().any(|explicit| explicit == flag));
-    let Some(mut resources) = shutdown.run_until_cancelled(resources).await.transpose()? else {
+    let may_move = |flag: &str| !explicit_flags.iter().any(|explicit| explicit == flag);
+    let reservation = Resources::take(config, may_move);
+    let Some(mut resources) = shutdown.run_until_cancelled(reservation).await.transpose()? else {
         return Ok(());
     };
+
     let access = PublicAccess::for_shop(&mut resources.config)?;
     let message = welcome::shop_message(&resources, access.as_ref(), variables);
     let public_url = resources.config.url_for_phones();
+
     // A failing component cancels only this child token, so a startup error is not mistaken for Ctrl-C.
     let stop = shutdown.child_token();
     let shop = tokio::select! {
@@ -162,10 +178,12 @@ pub(crate) async fn run_all(
         () = shutdown.cancelled() => return Ok(()),
         started = Shop::start_in(resources, stop.clone()) => started?,
     };
-    let purchase = welcome::first_purchase(&shop.front_door(), &shop.front_door()).await;
-    announce!("{message}\n\n{purchase}\n");
+
+    let purchase_instructions = welcome::first_purchase(&shop.front_door(), &shop.front_door()).await;
+    announce!("{message}\n\n{purchase_instructions}\n");
     let _network_watcher =
-        access.map(|it| AbortOnDropHandle::new(tokio::spawn(it.watch_network(public_url))));
+        access.map(|access| AbortOnDropHandle::new(tokio::spawn(access.watch_network(public_url))));
+
     stop.cancelled().await;
     announce!("stopping");
     shop.stop().await
@@ -187,16 +205,20 @@ mod tests {
                 Some(Command::Service(service)) => Some(service),
                 _ => None,
             };
+
         let Some(Service::Inventory(args)) = service(&["inventory"]) else { panic!("inventory") };
         assert_eq!(args.config.service.listen.to_string(), "127.0.0.1:8201");
         assert_eq!(args.config.service.instance, "inventory-1");
+
         let Some(Service::Billing(args)) = service(&["billing", "--instance", "b"]) else {
             panic!("billing")
         };
         assert_eq!(args.config.service.instance, "b");
         assert_eq!(args.config.gateway_urls.len(), 1);
+
         let Some(Service::Checkout(args)) = service(&["checkout"]) else { panic!("checkout") };
         assert_eq!(args.config.service.database_url, "sqlite://data/checkout.db");
+
         assert!(service(&[]).is_none());
     }
 }

@@ -116,11 +116,10 @@ impl Ports {
 
 /// Parses `N` comma-separated port numbers.
 fn ports<const N: usize>(text: &str) -> Result<[u16; N], String> {
-    let numbers: Result<Vec<u16>, _> = text.split(',').map(|port| port.trim().parse()).collect();
-    numbers
-        .ok()
-        .and_then(|numbers| numbers.try_into().ok())
-        .ok_or_else(|| format!("expected {N} comma-separated port numbers"))
+    let error = || format!("expected {N} comma-separated port numbers");
+    let parsed: Result<Vec<u16>, _> = text.split(',').map(|port| port.trim().parse()).collect();
+    let ports = parsed.map_err(|_| error())?;
+    ports.try_into().map_err(|_| error())
 }
 
 /// Settings of the whole shop.
@@ -156,11 +155,11 @@ pub struct ShopConfig {
     )]
     pub strategy: Strategy,
 
-    /// The servers of some strategies.
+    /// The third-party lock servers: Redis, etcd and Consul.
     #[command(flatten)]
     pub rivals: RivalArgs,
 
-    /// Whether a lock is passed on inside an instance.
+    /// Local handoff: whether an instance passes a lock on to its own waiting buyers.
     #[command(flatten)]
     pub passing: PassingArgs,
 
@@ -280,6 +279,7 @@ impl ShopConfig {
         if self.presenter.presenter_token.is_some() {
             return Ok(None);
         }
+
         let file = self.data_dir.join("presenter-token");
         self.presenter.presenter_token = Some(crate::secret::read_or_create(&file)?);
         Ok(Some(file))
@@ -293,11 +293,12 @@ impl ShopConfig {
             peer_addr: loopback(*peer).to_string(),
             client_addr: loopback(*client).to_string(),
         });
-        let at = id as usize - 1;
+
+        let index = id as usize - 1;
         NodeConfig {
             id,
-            client_addr: loopback(self.ports.lock_clients[at]),
-            peer_addr: loopback(self.ports.lock_peers[at]),
+            client_addr: loopback(self.ports.lock_clients[index]),
+            peer_addr: loopback(self.ports.lock_peers[index]),
             hosts: self.hosts.clone(),
             members: members.collect(),
             peer_secret: Some(peer_secret.clone()),
@@ -307,10 +308,12 @@ impl ShopConfig {
         }
     }
 
+    /// Returns the settings of the payment gateway.
     pub(crate) fn gateway(&self) -> card_gateway::Config {
         card_gateway::Config { service: self.service("gateway", 0, self.ports.gateway), ..defaults() }
     }
 
+    /// Returns the settings of inventory instance 0 or 1.
     pub(crate) fn inventory(&self, instance: usize) -> inventory::Config {
         inventory::Config {
             service: self.service("inventory", instance, self.ports.inventory[instance]),
@@ -326,6 +329,7 @@ impl ShopConfig {
         }
     }
 
+    /// Returns the settings of billing instance 0 or 1.
     pub(crate) fn billing(&self, instance: usize) -> billing::Config {
         billing::Config {
             service: self.service("billing", instance, self.ports.billing[instance]),
@@ -338,6 +342,7 @@ impl ShopConfig {
         }
     }
 
+    /// Returns the settings of checkout instance 0 or 1.
     pub(crate) fn checkout(&self, instance: usize) -> checkout::Config {
         checkout::Config {
             service: self.service("checkout", instance, self.ports.checkout[instance]),
@@ -350,6 +355,7 @@ impl ShopConfig {
         }
     }
 
+    /// Returns the settings of the front door, the only component that may listen beyond 127.0.0.1.
     pub(crate) fn boxoffice(&self) -> boxoffice::Config {
         let ip = if self.phones { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         boxoffice::Config {
@@ -371,11 +377,13 @@ impl ShopConfig {
     /// Returns the database URL, unless it is empty.
     pub fn server_url(&self) -> Option<&str> {
         let url = self.database_url.as_deref().filter(|url| !url.trim().is_empty())?.trim_start();
+
         // Keep whitespace after a database name: earlier versions created databases whose names include it.
         let may_have_name = url.starts_with("sqlite:") || url.replacen("://", "", 1).contains(['/', '?']);
         Some(if may_have_name { url } else { url.trim_end() })
     }
 
+    /// Returns the settings that all services with a database have. Instance 0 is named `{name}-1`.
     fn service(&self, name: &str, instance: usize, port: u16) -> ServiceArgs {
         let database_url = match self.server_url() {
             Some(server) => service_db::per_service_url(server, name),
@@ -390,6 +398,7 @@ impl ShopConfig {
         }
     }
 
+    /// Returns the settings with which a client reaches the lock cluster.
     fn cluster(&self) -> LockArgs {
         LockArgs { lock_urls: urls(&self.ports.lock_clients), lock_token: self.lock_token.clone() }
     }

@@ -8,11 +8,14 @@ use tokio::sync::oneshot;
 /// A running thread. Dropping it ends the thread and its tasks.
 #[derive(Debug)]
 pub(crate) struct DedicatedThread {
+    /// Spawns tasks onto the thread.
     pub(crate) runtime: Handle,
-    _alive: oneshot::Sender<()>,
+    /// Never sent on. The thread runs until this sender is dropped.
+    _stop_tx: oneshot::Sender<()>,
 }
 
 impl DedicatedThread {
+    /// Starts a thread with tokio's default scheduling.
     pub(crate) fn start(name: &str) -> io::Result<Self> {
         Self::start_with(name, &mut Builder::new_current_thread())
     }
@@ -24,11 +27,12 @@ impl DedicatedThread {
         Self::start_with(name, Builder::new_current_thread().global_queue_interval(2))
     }
 
-    fn start_with(name: &str, runtime: &mut Builder) -> io::Result<Self> {
-        let runtime = runtime.enable_all().build()?;
+    fn start_with(name: &str, builder: &mut Builder) -> io::Result<Self> {
+        let runtime = builder.enable_all().build()?;
         let handle = runtime.handle().clone();
-        let (alive, dropped) = oneshot::channel();
-        thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(dropped))?;
-        Ok(Self { runtime: handle, _alive: alive })
+
+        let (stop_tx, stop_rx) = oneshot::channel();
+        thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(stop_rx))?;
+        Ok(Self { runtime: handle, _stop_tx: stop_tx })
     }
 }

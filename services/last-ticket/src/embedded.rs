@@ -36,15 +36,20 @@ impl EmbeddedMember {
         shutdown: CancellationToken,
     ) -> anyhow::Result<Option<Self>> {
         let Some(mut setup) = args.into_setup(service.enable_faults)? else { return Ok(None) };
+
         // Check first: the member must not upgrade its data if the service will then reject its database.
         Db::check(&service.database_url, migrations).await?;
+
         setup.host = Some(service.instance.clone());
         let config = &mut setup.config;
         config.hosts = service.hosts.clone();
-        cluster.fill_in(config.members.iter().map(Member::client_url).collect(), config.client_token.clone());
+        let member_urls = config.members.iter().map(Member::client_url).collect();
+        cluster.fill_in(member_urls, config.client_token.clone());
+
         let thread = DedicatedThread::start("lock-node")?;
-        let node = thread.runtime.spawn(async move { HostedNode::start_from(setup, &shutdown).await });
-        Ok(Some(Self { node: node.await??, _thread: thread }))
+        let startup = thread.runtime.spawn(async move { HostedNode::start_from(setup, &shutdown).await });
+        let node = startup.await??;
+        Ok(Some(Self { node, _thread: thread }))
     }
 
     /// Stops the member. Call it after the service has stopped.

@@ -14,7 +14,7 @@ Examples:
   last-ticket lab 1             See the race condition in your terminal";
 
 /// The end of `workshop --help`.
-const AFTER_WORKSHOP: &str = "\
+const WORKSHOP_FOOTER: &str = "\
 Your files and progress are saved in the current folder, or in ./my-workshop if it contains unrelated files.
 
 The global flags --log-format, --otlp-endpoint, --worker-threads and --stop-delay-ms also apply, as do \
@@ -24,6 +24,7 @@ Examples:
   last-ticket workshop --plan short
   last-ticket workshop --lang es --language javascript";
 
+// Flags that appear in several summaries, each with its short description.
 const LANG: (&str, &str) = ("--lang LANG", "Display language: en or es");
 const LANGUAGE: (&str, &str) = ("--language NAME", "python, javascript or rust");
 const LISTEN: (&str, &str) = ("--listen ADDR", "Address to listen on");
@@ -35,6 +36,7 @@ const INVENTORY: (&str, &str) = ("--inventory-urls URLS", "Inventory URLs, comma
 const BILLING: (&str, &str) = ("--billing-urls URLS", "Billing URLs, comma-separated");
 const PUBLIC_URL: (&str, &str) = ("--public-url URL", "External URL of a tunnel or reverse proxy");
 
+/// Each command's short summary for `-h`, and the headings under which `--help` groups the flags.
 pub(crate) const HELP: Help = Help {
     summaries: &[
         Summary {
@@ -133,9 +135,11 @@ pub(crate) const HELP: Help = Help {
 pub(crate) fn command() -> Command {
     let mut program = Args::command().after_help(EXAMPLES);
     program.build(); // gives each subcommand its inherited flags
+
     if let Some(workshop) = program.find_subcommand_mut("workshop") {
-        let own = workshop.clone().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
-        *workshop = own.after_help(AFTER_WORKSHOP);
+        let without_globals =
+            workshop.clone().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
+        *workshop = without_globals.after_help(WORKSHOP_FOOTER);
     }
     program
 }

@@ -22,9 +22,11 @@ pub async fn workshop(args: WorkshopArgs) -> ExitCode {
     labs::workshop::run(args, start_shop).await
 }
 
+/// Starts a shop for one lab, on free ports. The `labs` crate cannot do so, because this crate depends on it.
 fn start_shop(data_dir: PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn OwnShop>>> {
     Box::pin(async move {
-        let shop = Shop::start(ShopConfig::on_free_ports(&data_dir)?, CancellationToken::new()).await?;
+        let config = ShopConfig::on_free_ports(&data_dir)?;
+        let shop = Shop::start(config, CancellationToken::new()).await?;
         Ok(Box::new(shop) as Box<dyn OwnShop>)
     })
 }
@@ -36,14 +38,14 @@ impl OwnShop for Shop {
 
     fn checkout_flags(&self) -> Vec<String> {
         let ShopConfig { data_dir, ports, .. } = &self.resources.config;
-        let urls = |ports: &[u16]| {
+        let url_list = |ports: &[u16]| {
             ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
         };
         vec![
             format!("--database-url={}", service_db::sqlite_url(&data_dir.join("checkout.db"))),
-            format!("--inventory-urls={}", urls(&ports.inventory)),
-            format!("--billing-urls={}", urls(&ports.billing)),
-            format!("--lock-urls={}", urls(&ports.lock_clients)),
+            format!("--inventory-urls={}", url_list(&ports.inventory)),
+            format!("--billing-urls={}", url_list(&ports.billing)),
+            format!("--lock-urls={}", url_list(&ports.lock_clients)),
         ]
     }
 

@@ -1,5 +1,5 @@
 //! The whole shop in one process: three services with two instances each, a lock cluster of three members, a
-//! payment gateway, and the front door.
+//! payment gateway, and the front door (the edge service, which serves the page and the public API).
 //!
 //! Each component listens on its own port of 127.0.0.1 and calls the others through their HTTP APIs, as it
 //! would in its own process. To kill one individually, use Compose, or run the same code with
@@ -52,13 +52,18 @@ use crate::dedicated_thread::DedicatedThread;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// If the front door is not ready by then, a warning names the service that it is waiting for.
 const SLOW_START_WARNING_AFTER: Duration = Duration::from_secs(3);
+/// How long to wait for each service when looking for the one that delays startup.
+const SERVICE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running shop.
 #[derive(Debug)]
 pub struct Shop {
     shutdown: CancellationToken,
+    /// The members of the lock cluster.
     nodes: Vec<HostedNode>,
+    /// The running instances, each with its name for error messages.
     services: Vec<(&'static str, Running)>,
+    /// The threads of inventory and the front door, which end when dropped.
     threads: Vec<DedicatedThread>,
     resources: Resources,
 }
@@ -74,7 +79,11 @@ impl Shop {
         config: ShopConfig,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
-        Box::pin(async move { Self::start_in(Resources::take(config, |_| false).await?, shutdown).await })
+        Box::pin(async move {
+            let may_move = |_flag: &str| false;
+            let resources = Resources::take(config, may_move).await?;
+            Self::start_in(resources, shutdown).await
+        })
     }
 
     /// Like [`Shop::start`], with a data folder and ports that are already reserved.
@@ -91,16 +100,18 @@ impl Shop {
             let nodes = [1, 2, 3].map(|id| config.lock_node(id, &secret));
             check_stores(&config, &nodes).await?;
             lost_database::warn(&config).await;
+
             let mut shop =
                 Self { shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new(), resources };
             let Err(error) = shop.start_components(&config, &nodes).await else { return Ok(shop) };
-            let (services, stopped_nodes) = shop.stop_components().await;
+
+            let (services_result, nodes_result) = shop.stop_components().await;
             // If a member has failed, report that as the root cause.
-            if let Err(cause) = stopped_nodes {
+            if let Err(cause) = nodes_result {
                 return Err(lock_folders::explain(cause, &nodes));
             }
-            if let Err(later) = services {
-                tracing::warn!(error = format!("{later:#}"), "cannot stop after a failed start");
+            if let Err(stop_error) = services_result {
+                tracing::warn!(error = format!("{stop_error:#}"), "cannot stop after a failed start");
             }
             Err(error)
         })
@@ -117,23 +128,32 @@ impl Shop {
     /// # Errors
     /// Names a component that failed.
     pub async fn stop(self) -> anyhow::Result<()> {
-        let (services, nodes) = self.stop_components().await;
-        nodes.and(services)
+        let (services_result, nodes_result) = self.stop_components().await;
+        nodes_result.and(services_result)
     }
 
     /// Stops everything. Returns the services' result, then the lock cluster members'.
     async fn stop_components(self) -> (anyhow::Result<()>, anyhow::Result<()>) {
         self.shutdown.cancel();
-        let services = self.services.into_iter();
-        let stopped = join_all(services.map(async |(name, service)| {
+
+        let stopping_services = self.services.into_iter().map(async |(name, service)| {
             service.join().await.with_context(|| format!("{name} did not stop cleanly"))
-        }))
-        .await;
-        let nodes = join_all(self.nodes.into_iter().map(HostedNode::stop)).await;
-        (stopped.into_iter().collect(), nodes.into_iter().collect())
+        });
+        let service_results = join_all(stopping_services).await;
+        let node_results = join_all(self.nodes.into_iter().map(HostedNode::stop)).await;
+        (service_results.into_iter().collect(), node_results.into_iter().collect())
     }
 
+    /// Starts everything and waits until it is ready. After an error, the caller must stop what has started.
     async fn start_components(&mut self, config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
+        self.start_lock_cluster(config, nodes).await?;
+        self.start_services(config).await?;
+
+        let ready = self.wait_until_ready(nodes);
+        self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
+    }
+
+    async fn start_lock_cluster(&mut self, config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
         // Start the members concurrently, or the first would warn that its peers are unreachable.
         let starting = nodes.iter().map(|node| {
             let mut setup = NodeSetup::new(node.clone());
@@ -142,66 +162,84 @@ impl Shop {
             setup.is_among_all = true;
             HostedNode::start_from(setup, &self.shutdown)
         });
-        let mut started = Ok(());
-        for (id, node) in (1..).zip(join_all(starting).await) {
-            match node.with_context(|| format!("cannot start member {id} of the lock cluster")) {
+        let results = join_all(starting).await;
+
+        // Keep every member that started, even after an error, so that it can be stopped cleanly.
+        let mut first_error = None;
+        for (id, result) in (1..).zip(results) {
+            match result.with_context(|| format!("cannot start member {id} of the lock cluster")) {
                 Ok(node) => self.nodes.push(node),
-                Err(error) => started = started.and(Err(error)),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        started.map_err(|cause| lock_folders::explain(cause, nodes))?;
+        match first_error {
+            Some(cause) => Err(lock_folders::explain(cause, nodes)),
+            None => Ok(()),
+        }
+    }
+
+    async fn start_services(&mut self, config: &ShopConfig) -> anyhow::Result<()> {
         // Other buyers wait while a request is in inventory's critical section. A dedicated thread keeps that
         // request from queuing behind other tasks, which raises throughput with `raft`. The front door's
         // thread raises throughput once an event is sold out.
         let inventory = self.keep_thread(DedicatedThread::start("inventory")?);
         let front_door = self.keep_thread(DedicatedThread::prioritizing_responses("front-door")?);
-        let main = Handle::current();
+        let main_runtime = Handle::current();
+
         let stop = || self.shutdown.clone();
         // The folder lock does not cover databases elsewhere, so a run id keeps a second shop out of those.
-        let run = config.server_url().map(|_| ShopRun::random());
+        let run_id = config.server_url().map(|_| ShopRun::random());
+
         // Start sequentially, because a service's first instance creates its database.
-        let starts: [(&str, &Handle, Starting); 8] = [
-            ("the gateway", &main, card_gateway::start(config.gateway(), stop())),
-            ("inventory-1", &inventory, inventory::start_in(run, config.inventory(0), stop())),
-            ("inventory-2", &inventory, inventory::start_in(run, config.inventory(1), stop())),
-            ("billing-1", &main, billing::start(config.billing(0), stop())),
-            ("billing-2", &main, billing::start(config.billing(1), stop())),
-            ("checkout-1", &main, checkout::start(config.checkout(0), stop())),
-            ("checkout-2", &main, checkout::start(config.checkout(1), stop())),
+        let startups: [(&str, &Handle, Starting); 8] = [
+            ("the gateway", &main_runtime, card_gateway::start(config.gateway(), stop())),
+            ("inventory-1", &inventory, inventory::start_in(run_id, config.inventory(0), stop())),
+            ("inventory-2", &inventory, inventory::start_in(run_id, config.inventory(1), stop())),
+            ("billing-1", &main_runtime, billing::start(config.billing(0), stop())),
+            ("billing-2", &main_runtime, billing::start(config.billing(1), stop())),
+            ("checkout-1", &main_runtime, checkout::start(config.checkout(0), stop())),
+            ("checkout-2", &main_runtime, checkout::start(config.checkout(1), stop())),
             ("the front door", &front_door, boxoffice::start(config.boxoffice(), stop())),
         ];
-        for (name, thread, start) in starts {
-            let started = thread.spawn(start).await?.with_context(|| format!("cannot start {name}"));
-            self.services.push((name, started?));
+        for (name, runtime, startup) in startups {
+            let result = runtime.spawn(startup).await?;
+            let service = result.with_context(|| format!("cannot start {name}"))?;
+            self.services.push((name, service));
         }
-        let ready = async {
-            // Wait for every member. Two are enough to sell, but the third may be about to exit because its
-            // peers reject its data.
-            for node in nodes {
-                ready::wait(&format!("http://{}", node.client_addr), READY_TIMEOUT).await?;
-            }
-            if ready::wait(&self.front_door(), SLOW_START_WARNING_AFTER).await.is_ok() {
-                return Ok(());
-            }
-            if let Err(why) = self.check_services_ready().await {
-                tracing::warn!(
-                    "the shop cannot sell yet; waiting up to {} s: {why:#}",
-                    READY_TIMEOUT.as_secs()
-                );
-            }
-            match ready::wait(&self.front_door(), READY_TIMEOUT).await {
-                Ok(()) => Ok(()),
-                Err(why) => self.check_services_ready().await.and(Err(why)),
-            }
-        };
-        self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
+        Ok(())
+    }
+
+    /// Waits until the members and the front door are ready. Logs the cause if the front door is slow.
+    async fn wait_until_ready(&self, nodes: &[NodeConfig]) -> anyhow::Result<()> {
+        // Wait for every member. Two are enough to sell, but the third may be about to exit because its peers
+        // reject its data.
+        for node in nodes {
+            ready::wait(&format!("http://{}", node.client_addr), READY_TIMEOUT).await?;
+        }
+
+        if ready::wait(&self.front_door(), SLOW_START_WARNING_AFTER).await.is_ok() {
+            return Ok(());
+        }
+        if let Err(error) = self.check_services_ready().await {
+            tracing::warn!(
+                "the shop cannot sell yet; waiting up to {} s: {error:#}",
+                READY_TIMEOUT.as_secs()
+            );
+        }
+
+        if let Err(error) = ready::wait(&self.front_door(), READY_TIMEOUT).await {
+            // Prefer a service's own error, which is more specific.
+            self.check_services_ready().await?;
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Fails with the reason why the first unready service is not ready. The front door knows only its name.
     async fn check_services_ready(&self) -> anyhow::Result<()> {
         for (name, service) in &self.services {
-            let why = ready::wait(&format!("http://{}", service.addr), Duration::from_secs(1)).await;
-            why.with_context(|| format!("{name} is not ready"))?;
+            let url = format!("http://{}", service.addr);
+            ready::wait(&url, SERVICE_CHECK_TIMEOUT).await.with_context(|| format!("{name} is not ready"))?;
         }
         Ok(())
     }
@@ -218,18 +256,23 @@ impl Shop {
 /// a partial upgrade that no version can open.
 async fn check_stores(config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
     lock_folders::check(nodes)?;
-    if config.server_url().is_some_and(|url| url.starts_with("sqlite:") && url.ends_with(char::is_whitespace))
+
+    if let Some(url) = config.server_url()
+        && url.starts_with("sqlite:")
+        && url.ends_with(char::is_whitespace)
     {
         bail!(
             "the database URL ends with a space: remove it. If the space is part of your file names, add a \
              ? after it"
         );
     }
+
     if config.server_url().is_some() && std::env::var_os("PGDATABASE").is_some_and(|name| !name.is_empty()) {
         tracing::warn!(
             "PGDATABASE has no effect; for separate databases, end the shop's database URL with a name"
         );
     }
+
     for (service, migrations) in [
         (config.gateway().service, card_gateway::MIGRATIONS),
         (config.inventory(0).service, inventory::MIGRATIONS),

@@ -12,11 +12,13 @@ use lock_node::{NodeConfig, Stored};
 
 /// Checks that the members can resume their cluster, or bootstrap a new one. Read-only.
 pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
-    let stored = nodes.iter().map(Stored::read).collect::<anyhow::Result<Vec<_>>>();
-    let stored = stored.map_err(|cause| explain(cause, nodes))?;
-    let first_member = stored.iter().find(|stored| matches!(stored, Stored::Member(_)));
+    let folders: anyhow::Result<Vec<_>> = nodes.iter().map(Stored::read).collect();
+    let folders = folders.map_err(|cause| explain(cause, nodes))?;
+
+    // The first folder that belongs to a cluster is the reference for the others.
+    let first_member = folders.iter().find(|stored| matches!(stored, Stored::Member(_)));
     let mut problems = Vec::new();
-    for (node, stored) in nodes.iter().zip(&stored) {
+    for (node, stored) in nodes.iter().zip(&folders) {
         let problem = match stored {
             Stored::Nothing if first_member.is_some() => "is missing or empty",
             Stored::Incomplete => "has lost some of its files",
@@ -27,6 +29,7 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
         };
         problems.push(format!("{} {problem}", node.data_dir.display()));
     }
+
     if !problems.is_empty() {
         return Err(explain(anyhow!(problems.join(", and ")), nodes));
     }
@@ -38,12 +41,12 @@ pub(crate) fn explain(cause: anyhow::Error, nodes: &[NodeConfig]) -> anyhow::Err
     match cause.downcast_ref().map(io::Error::kind) {
         // A newer version has written them, another process uses them, or the disk is full.
         Some(ErrorKind::Unsupported | ErrorKind::WouldBlock | ErrorKind::StorageFull) => cause,
-        _ => anyhow!("the lock cluster cannot start: {cause:#}.\n{}", advice(nodes)),
+        _ => anyhow!("the lock cluster cannot start: {cause:#}.\n{}", repair_instructions(nodes)),
     }
 }
 
 /// Says how to get a working cluster, with a command to copy.
-fn advice(nodes: &[NodeConfig]) -> String {
+fn repair_instructions(nodes: &[NodeConfig]) -> String {
     let folders: Vec<_> = nodes.iter().map(|node| shell_quote(&node.data_dir)).collect();
     format!(
         "If a lock folder was deleted, emptied or replaced, put it back. Or delete all three, and start \
@@ -59,10 +62,12 @@ fn advice(nodes: &[NodeConfig]) -> String {
 fn shell_quote(folder: &Path) -> String {
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
-    let mut word = String::new();
+
+    // A path need not be UTF-8. The shell's `printf` reproduces each invalid byte from its octal escape.
+    let mut quoted = String::new();
     for chunk in folder.as_os_str().as_encoded_bytes().utf8_chunks() {
-        word += &quote(chunk.valid());
-        word.extend(chunk.invalid().iter().map(|byte| format!(r#""$(printf '\{byte:o}')""#)));
+        quoted += &quote(chunk.valid());
+        quoted.extend(chunk.invalid().iter().map(|byte| format!(r#""$(printf '\{byte:o}')""#)));
     }
-    word
+    quoted
 }

@@ -9,29 +9,33 @@ use crate::ShopConfig;
 
 /// Logs a warning for each missing or empty file. Must run before the services create their schemas.
 pub(crate) async fn warn(config: &ShopConfig) {
-    let mut without_schema = Vec::new();
+    let mut lost_files = Vec::new();
     let mut has_sales = false;
-    for (service, sales_table) in [
+
+    // Each service, and a table that has rows after a sale.
+    let databases = [
         (config.gateway().service, "entry"),
         (config.inventory(0).service, "hold"),
         (config.billing(0).service, "payment"),
         (config.checkout(0).service, "purchase"),
-    ] {
+    ];
+    for (service, sales_table) in databases {
         let url = service.database_url.trim();
         if !url.starts_with("sqlite:") {
             return;
         }
         match SqliteContents::of(url, sales_table).await {
-            Ok(SqliteContents::NoSchema(file)) => without_schema.push(file),
+            Ok(SqliteContents::NoSchema(file)) => lost_files.push(file),
             Ok(SqliteContents::Rows) => has_sales = true,
             // The service itself reports a file that it cannot read.
             _ => {}
         }
     }
+
     if !has_sales {
         return;
     }
-    for file in without_schema {
+    for file in lost_files {
         tracing::warn!(
             "{} is missing or empty, but the shop's other databases have sales. It is recreated empty, so a \
              retry may be charged twice, or a seat sold twice. If you restored a backup, stop the shop and \

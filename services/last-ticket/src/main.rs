@@ -21,21 +21,30 @@ use service_kit::{limits, telemetry, traces};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// The exit status after an error, except in the labs and exercises, where 1 is a verdict.
+const EXIT_FAILURE: u8 = 1;
+/// The exit status for an invalid command line.
+const EXIT_USAGE: u8 = 2;
+
 fn main() -> ExitCode {
     let output = Output::start("last-ticket");
     let args = match cli::Args::read() {
         Ok(args) => args,
         Err(error) => {
-            return output.finish(help::HELP.usage(&error, help::command(), &cli::arguments(), 2), 1);
+            // Clap also reports `--help` and `--version` as errors.
+            let status = help::HELP.usage(&error, help::command(), &cli::arguments(), EXIT_USAGE);
+            return output.finish(status, EXIT_FAILURE);
         }
     };
-    let failed = match args.command {
+
+    let failure_status = match args.command {
         Some(Command::Lab(_) | Command::Workshop(_)) => lab::COULD_NOT_RUN,
         Some(Command::Exercise(_)) => exercises::COULD_NOT_RUN,
-        _ => 1,
+        _ => EXIT_FAILURE,
     };
     let variables = args.describe_variables();
-    let status = run_in_runtime(args).inspect_err(|error| {
+
+    let status = run_in_runtime(args).unwrap_or_else(|error| {
         errln!("Error: {error:?}");
         if let Some(variables) = variables {
             errln!(
@@ -43,18 +52,22 @@ fn main() -> ExitCode {
                  If a variable belongs to another project, remove it from this shell with `unset NAME`."
             );
         }
+        failure_status.into()
     });
-    output.finish(status.unwrap_or(failed.into()), failed)
+    output.finish(status, failure_status)
 }
 
+/// Runs the command on a new tokio runtime, then flushes the telemetry.
 fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
     // The all-in-one shop gives inventory and the front door dedicated threads, so it needs one worker fewer.
     let is_whole_shop = !matches!(args.command, Some(Command::Service(_)));
-    let by_cores = thread::available_parallelism()?.get().saturating_sub(is_whole_shop.into()).max(1);
-    let threads = args.worker_threads.map_or(by_cores, usize::from);
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    let runtime = runtime.worker_threads(threads).enable_all().build()?;
+    let cores = thread::available_parallelism()?.get();
+    let default_threads = if is_whole_shop { (cores - 1).max(1) } else { cores };
+    let threads = args.worker_threads.map_or(default_threads, usize::from);
+
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()?;
     let result = runtime.block_on(run(args));
+
     telemetry::report_omitted();
     traces::flush();
     // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many
@@ -63,7 +76,8 @@ fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
     result
 }
 
-async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
+/// Sets up logging and tracing, with the verbosity that suits the command.
+fn init_telemetry(args: &cli::Args) {
     match args.command {
         Some(Command::Service(_)) => {
             telemetry::init(&args.telemetry);
@@ -80,7 +94,12 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
         None => telemetry::init_shop(&args.telemetry),
         Some(_) => telemetry::init_quiet(&args.telemetry),
     }
+}
+
+async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
+    init_telemetry(&args);
     limits::raise_nofile();
+
     match args.command {
         Some(Command::Workshop(args)) => return Ok(lab::workshop(args).await),
         Some(Command::Lab(args)) => return Ok(lab::run(args).await),
@@ -90,7 +109,8 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
             kit_output::completions(shell, cli::Args::command(), "last-ticket");
         }
         None => {
-            cli::run_all(args.shop, &args.explicit_flags, &args.variables, args.stop.on_signal()?).await?
+            let shutdown = args.stop.on_signal()?;
+            cli::run_all(args.shop, &args.explicit_flags, &args.variables, shutdown).await?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -1,6 +1,7 @@
 //! Prepares a shop that other people can reach: a URL for the audience, and a token for the presenter.
 //!
-//! A token that outlives the process is never printed. The presenter gets a one-time sign-in link instead.
+//! The presenter is the person who controls the shop, and the token is their admin password. A token that
+//! outlives the process is never printed. The presenter gets a one-time sign-in link instead.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,14 +13,14 @@ use last_ticket::ShopConfig;
 use service_kit::Secret;
 
 /// How often the shop checks whether its machine has joined another network.
-const CHECK_NETWORK_EVERY: Duration = Duration::from_secs(2);
+const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The addresses of a front door that other machines or containers can reach.
 pub(crate) struct PublicAccess {
     /// The address for phones.
     pub(crate) url: String,
     /// The sign-in link's URL fragment, and any note printed after it.
-    presenter: String,
+    link_fragment: String,
     /// Where the token is stored, if the shop generated a persistent one.
     token_file: Option<PathBuf>,
 }
@@ -36,14 +37,15 @@ impl PublicAccess {
             );
             return Ok(None);
         };
-        if !config.phones && PublicUrl::InNetwork(config.ports.front_door).current().as_ref() == Some(&url) {
+
+        let network_url = PublicUrl::InNetwork(config.ports.front_door);
+        if !config.phones && network_url.current().as_ref() == Some(&url) {
             tracing::warn!("{url} is this machine, but the shop listens on 127.0.0.1 only: add --phones");
         }
+
         let token_file = config.keep_presenter_token()?;
-        Ok(Some(Self {
-            token_file,
-            ..Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code)
-        }))
+        let access = Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code);
+        Ok(Some(Self { token_file, ..access }))
     }
 
     /// Sets up public access to a standalone front door. Adds the URL and the link's secret to `config`.
@@ -52,20 +54,27 @@ impl PublicAccess {
         Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code)
     }
 
+    /// Generates the sign-in link's secret: a one-time `code` if there is a `token`, or else the token.
     fn new(url: String, token: &mut Option<Secret>, code: &mut Option<Secret>) -> Self {
-        let presenter = match token {
-            Some(_) => format!("code={}  (works once)", code.insert(random_secret()).expose()),
+        let link_fragment = match token {
+            Some(_) => {
+                let code = code.insert(random_secret());
+                format!("code={}  (works once)", code.expose())
+            }
             // Print the token itself: it expires with the process, and the presenter has no other way to get
             // it.
-            None => format!("token={}", token.insert(random_secret()).expose()),
+            None => {
+                let token = token.insert(random_secret());
+                format!("token={}", token.expose())
+            }
         };
-        Self { url, presenter, token_file: None }
+        Self { url, link_fragment, token_file: None }
     }
 
     /// Returns the presenter's lines for the startup message. `base_url` is where the presenter reaches the
     /// front door.
     pub(crate) fn lines(&self, base_url: &str) -> Vec<(&'static str, String)> {
-        let mut lines = vec![("for the presenter", format!("{base_url}/#{}", self.presenter))];
+        let mut lines = vec![("for the presenter", format!("{base_url}/#{}", self.link_fragment))];
         if let Some(file) = &self.token_file {
             lines.push(("presenter's token", format!("in the file {}", file.display())));
         }
@@ -75,7 +84,7 @@ impl PublicAccess {
     /// Prints the URL for phones whenever it changes. Never returns.
     pub(crate) async fn watch_network(mut self, public_url: PublicUrl) {
         loop {
-            tokio::time::sleep(CHECK_NETWORK_EVERY).await;
+            tokio::time::sleep(NETWORK_POLL_INTERVAL).await;
             if let Some(url) = public_url.current().filter(|url| *url != self.url) {
                 announce!("The network has changed. The new URL for phones is {url}/buy");
                 self.url = url;

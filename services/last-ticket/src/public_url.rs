@@ -21,9 +21,10 @@ impl TypedValueParser for Parser {
         if text.trim().is_empty() {
             return Ok(None);
         }
-        origin(text.trim()).map(Some).map_err(|why| {
+
+        origin(text.trim()).map(Some).map_err(|reason| {
             let message = format!(
-                "--public-url (or the variable PUBLIC_URL) {why}. Use the URL that your audience opens, \
+                "--public-url (or the variable PUBLIC_URL) {reason}. Use the URL that your audience opens, \
                  such as https://talk.example\n"
             );
             clap::Error::raw(ErrorKind::ValueValidation, message)
@@ -31,17 +32,20 @@ impl TypedValueParser for Parser {
     }
 }
 
+/// Returns the URL's origin (scheme, host and port). An error completes the sentence "--public-url …".
 fn origin(text: &str) -> Result<String, &'static str> {
     // The scheme is not guessed: with the wrong one, the QR code would look right and not work.
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let url = url.ok_or("must be a URL that starts with https:// or http://")?;
     let host = url.host_str().unwrap_or_default();
     let origin = url.origin().ascii_serialization();
+
     if !url.username().is_empty() || url.password().is_some() {
         Err("contains credentials, which the QR code would expose")
     } else if host.contains(['*', ',']) || matches!(host, "0.0.0.0" | "[::]") {
         Err("must name a single host")
     } else if shop_url(text).as_ref() != Ok(&origin) {
+        // `shop_url` strips the shop's own pages, such as `/buy`, so any remaining path is a prefix.
         Err("has a path, but the web page cannot run under a path prefix")
     } else {
         Ok(origin)

@@ -16,11 +16,12 @@ pub(crate) async fn check_strategy(config: &ShopConfig) -> anyhow::Result<()> {
     let inventory::Config { service, guard, .. } = config.inventory(0);
     guard.check(&service.database_url)?;
     let Some(probe) = guard.server_probe("start")? else { return Ok(()) };
+
     let mut attempts = Attempts::within(SERVER_TIMEOUT);
     loop {
-        let probed = probe.clone().run().await;
-        if probed.is_ok() || !attempts.again().await {
-            return probed;
+        let result = probe.clone().run().await;
+        if result.is_ok() || !attempts.again().await {
+            return result;
         }
     }
 }

@@ -5,7 +5,7 @@
 //! then the replacements saved by an earlier run, then any free ports.
 
 use std::fs::{self, File, TryLockError};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -20,12 +20,15 @@ const LOCK_FILE: &str = "shop.lock";
 const PORTS_FILE: &str = "ports";
 /// Attempts to pick free ports. Another program may take one before the shop binds it.
 const ATTEMPTS_MAX: usize = 10;
+/// The flag for the port of the front door, which serves the page and the public API.
+const FRONT_DOOR_FLAG: &str = "--port";
 
 /// The data folder and the ports that a shop owns, with its settings. Dropping it releases them.
 #[derive(Debug)]
 pub struct Resources {
     /// The settings, updated with the ports actually reserved.
     pub config: ShopConfig,
+    /// The reassigned ports, as lines of [`PORTS_FILE`].
     moved: Vec<String>,
     // Dropped before the folder lock, because the next shop in this folder needs the ports.
     _ports: Vec<ReservedPort>,
@@ -42,38 +45,41 @@ impl Resources {
         crate::ready::check_strategy(&config).await?;
         let folder = FolderLock::take(&config.data_dir)?;
         let ports_file = config.data_dir.join(PORTS_FILE);
-        let earlier = fs::read_to_string(&ports_file).unwrap_or_default();
+        let saved_text = fs::read_to_string(&ports_file).unwrap_or_default();
 
         let front_door_ip = config.boxoffice().listen.ip();
         let mut flags = config.ports.by_flag();
-        let may_move = |flag: &str| flag != "--port" && may_move(flag);
+        let may_move = |flag: &str| flag != FRONT_DOOR_FLAG && may_move(flag);
         // Reserve fixed ports first, because one of them may be another flag's default.
         flags.sort_by_key(|(flag, _)| may_move(flag));
+
         let mut reserved = Vec::new();
         let mut moved = Vec::new();
         for (flag, ports) in flags {
             if !may_move(flag) {
-                let ip = if flag == "--port" { front_door_ip } else { Ipv4Addr::LOCALHOST.into() };
+                let ip = if flag == FRONT_DOOR_FLAG { front_door_ip } else { Ipv4Addr::LOCALHOST.into() };
                 for port in ports {
                     let fixed = reserve_fixed(flag, (ip, *port).into(), &reserved)?;
+                    // If the flag says 0, the OS has chosen the port.
                     *port = fixed.port();
                     reserved.push(fixed);
                 }
             } else if let Some(defaults) = reserve_all(ports) {
                 reserved.extend(defaults);
             } else {
-                let others = reserve_replacements(ports_in(&earlier, flag), ports.len())
+                let saved_ports = parse_saved_ports(&saved_text, flag);
+                let replacements = reserve_replacements(saved_ports, ports.len())
                     .with_context(|| format!("cannot find free ports: set them with {flag}"))?;
-                for (port, other) in ports.iter_mut().zip(&others) {
-                    *port = other.port();
+                for (port, replacement) in ports.iter_mut().zip(&replacements) {
+                    *port = replacement.port();
                 }
-                moved.push(format!(
-                    "{flag} {}",
-                    ports.iter().map(u16::to_string).collect::<Vec<_>>().join(",")
-                ));
-                reserved.extend(others);
+                reserved.extend(replacements);
+
+                let numbers: Vec<_> = ports.iter().map(u16::to_string).collect();
+                moved.push(format!("{flag} {}", numbers.join(",")));
             }
         }
+
         if !moved.is_empty() {
             fs::write(&ports_file, moved.join("\n") + "\n")
                 .with_context(|| format!("cannot write {}", ports_file.display()))?;
@@ -87,25 +93,27 @@ impl Resources {
     }
 }
 
+/// An exclusive lock on the data folder's [`LOCK_FILE`].
 #[derive(Debug)]
 struct FolderLock(File);
 
 impl FolderLock {
     fn take(dir: &Path) -> anyhow::Result<Self> {
-        let shown = dir.display();
-        fs::create_dir_all(dir).with_context(|| format!("cannot create the data folder {shown}"))?;
+        let path = dir.display();
+        fs::create_dir_all(dir).with_context(|| format!("cannot create the data folder {path}"))?;
         let file = File::create(dir.join(LOCK_FILE))
-            .with_context(|| format!("cannot write to the data folder {shown}"))?;
+            .with_context(|| format!("cannot write to the data folder {path}"))?;
+
         match file.try_lock() {
             Ok(()) => Ok(Self(file)),
             Err(TryLockError::WouldBlock) => {
                 bail!(
-                    "another shop is using the data folder {shown}. Stop it, or choose another folder with \
+                    "another shop is using the data folder {path}. Stop it, or choose another folder with \
                      --data-dir"
                 )
             }
             Err(TryLockError::Error(error)) => {
-                Err(error).context(format!("cannot lock the data folder {shown}"))
+                Err(error).context(format!("cannot lock the data folder {path}"))
             }
         }
     }
@@ -118,21 +126,23 @@ impl Drop for FolderLock {
     }
 }
 
+/// Reserves a port that must not be reassigned. An error tells the user to change `flag`.
 fn reserve_fixed(
     flag: &str,
-    addr: std::net::SocketAddr,
-    own: &[ReservedPort],
+    addr: SocketAddr,
+    already_reserved: &[ReservedPort],
 ) -> anyhow::Result<ReservedPort> {
-    if own.iter().any(|own| own.port() == addr.port()) {
+    if already_reserved.iter().any(|reserved| reserved.port() == addr.port()) {
         bail!("port {} is assigned twice: choose another one with {flag}", addr.port());
     }
+
     ReservedPort::new(addr).map_err(|error| {
         let error = cannot_listen(addr, flag, error);
-        if flag != "--port" {
+        if flag != FRONT_DOOR_FLAG {
             return error;
         }
-        let other = if addr.port() == 8081 { 8082 } else { 8081 };
-        anyhow!("{error:#}\nFor example: `cargo run -- --port {other}`, or `last-ticket --port {other}`")
+        let example = if addr.port() == 8081 { 8082 } else { 8081 };
+        anyhow!("{error:#}\nFor example: `cargo run -- --port {example}`, or `last-ticket --port {example}`")
     })
 }
 
@@ -141,13 +151,26 @@ fn reserve_all(ports: &[u16]) -> Option<Vec<ReservedPort>> {
     ports.iter().map(|&port| ReservedPort::new((Ipv4Addr::LOCALHOST, port).into()).ok()).collect()
 }
 
-fn reserve_replacements(earlier: Option<Vec<u16>>, count: usize) -> Option<Vec<ReservedPort>> {
-    let free = (0..ATTEMPTS_MAX).map_while(|_| free_ports(count).ok());
-    earlier.filter(|ports| ports.len() == count).into_iter().chain(free).find_map(|ports| reserve_all(&ports))
+/// Reserves `count` ports: those saved by an earlier run if possible, or else any free ones.
+fn reserve_replacements(saved_ports: Option<Vec<u16>>, count: usize) -> Option<Vec<ReservedPort>> {
+    if let Some(ports) = saved_ports
+        && ports.len() == count
+        && let Some(reserved) = reserve_all(&ports)
+    {
+        return Some(reserved);
+    }
+
+    for _ in 0..ATTEMPTS_MAX {
+        let ports = free_ports(count).ok()?;
+        if let Some(reserved) = reserve_all(&ports) {
+            return Some(reserved);
+        }
+    }
+    None
 }
 
 /// Parses a flag's ports from the contents of [`PORTS_FILE`].
-fn ports_in(text: &str, flag: &str) -> Option<Vec<u16>> {
+fn parse_saved_ports(text: &str, flag: &str) -> Option<Vec<u16>> {
     let ports = text.lines().find_map(|line| line.strip_prefix(flag)?.strip_prefix(' '))?;
     ports.split(',').map(|port| port.parse().ok()).collect()
 }

@@ -16,19 +16,23 @@ pub(crate) fn peer_secret(data_dir: &Path) -> anyhow::Result<Secret> {
 /// Reads the secret in this file, or creates it.
 pub(crate) fn read_or_create(path: &Path) -> anyhow::Result<Secret> {
     let context = || format!("cannot read or create the secret in {}", path.display());
+
     // A crash during the first startup can leave the file empty. Replacing it is safe: no data depends on it.
     if path.metadata().is_ok_and(|file| file.len() == 0) {
         std::fs::remove_file(path).with_context(context)?;
     }
+
     match std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Ok(mut file) => {
             // Two random UUIDs have 244 random bits.
             let random = format!("{}{}", uuid::Uuid::new_v4().simple(), uuid::Uuid::new_v4().simple());
-            file.write_all(random.as_bytes()).and_then(|()| file.sync_all()).with_context(context)?;
+            file.write_all(random.as_bytes()).with_context(context)?;
+            file.sync_all().with_context(context)?;
         }
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
         Err(error) => return Err(error).with_context(context),
     }
+
     let text = std::fs::read_to_string(path).with_context(context)?;
     Secret::new(text).with_context(|| format!("{} is empty: delete it to get a new secret", path.display()))
 }
@@ -43,6 +47,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let first = peer_secret(dir.path()).unwrap();
         assert_eq!(peer_secret(dir.path()).unwrap(), first);
+
         let mode = std::fs::metadata(dir.path().join("peer-secret")).unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0);
     }

@@ -11,7 +11,7 @@ use last_ticket::EmbeddedMember;
 use lock_node::cli::EmbeddedNodeArgs;
 use service_db::{Db, Migrations};
 use service_kit::args::{OrDefault, ms};
-use service_kit::{LockArgs, ServiceArgs, input};
+use service_kit::{LockArgs, Running, ServiceArgs, input};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -131,6 +131,7 @@ impl Service {
         if let Self::Inventory(args) = &self {
             check_strategy(&args.config, &args.member.node)?;
         }
+
         match shutdown.run_until_cancelled(self.wait_for_database()).await {
             Some(Ok(())) => self.serve(shutdown).await,
             Some(Err(error)) => Err(error),
@@ -156,62 +157,60 @@ impl Service {
         Db::wait_for_server(url, wait).await
     }
 
+    /// Starts the embedded member, if any, and then the service. Returns once both have stopped.
     async fn serve(self, shutdown: CancellationToken) -> anyhow::Result<()> {
-        let stop = shutdown.clone();
+        let service_shutdown = shutdown.clone();
+        // Only a front door sets these.
         let mut access = None;
-        let (member, start) = match self {
+        let mut presenter_url = None;
+
+        let (member, startup) = match self {
             Self::Inventory(args) => {
                 let Hosting { mut config, member, .. } = *args;
                 let service = &config.service;
                 let cluster = &mut config.guard.cluster;
                 let member = member.start(service, inventory::MIGRATIONS, cluster, shutdown);
-                (member.await?, inventory::start(config, stop))
+                (member.await?, inventory::start(config, service_shutdown))
             }
             Self::Billing(args) => {
                 let Hosting { mut config, member, .. } = *args;
                 let service = &config.service;
                 let cluster = &mut config.locks.cluster;
                 let member = member.start(service, billing::MIGRATIONS, cluster, shutdown);
-                (member.await?, billing::start(config, stop))
+                (member.await?, billing::start(config, service_shutdown))
             }
             Self::Checkout(args) => {
                 let Hosting { mut config, member, .. } = *args;
                 let service = &config.service;
                 let cluster = &mut config.locks.cluster;
                 let member = member.start(service, checkout::MIGRATIONS, cluster, shutdown);
-                (member.await?, checkout::start(config, stop))
+                (member.await?, checkout::start(config, service_shutdown))
             }
-            Self::Gateway(args) => (None, card_gateway::start(args.config, stop)),
+            Self::Gateway(args) => (None, card_gateway::start(args.config, service_shutdown)),
             Self::Boxoffice(args) => {
                 let FrontDoor { mut config, public_url, local_url } = *args;
-                access = public_url.map(|url| (PublicAccess::for_front_door(url, &mut config), local_url));
+                access = public_url.map(|url| PublicAccess::for_front_door(url, &mut config));
+                presenter_url = local_url;
+
                 let token = &mut config.presenter.presenter_token;
                 // This address is reachable from the network, so without a token anyone could create events.
                 if token.is_none() && !config.listen.ip().is_loopback() {
-                    announce!("presenter's token {}", token.insert(random_secret()).expose());
+                    let token = token.insert(random_secret());
+                    announce!("presenter's token {}", token.expose());
                 }
-                (None, boxoffice::start(config, stop))
+                (None, boxoffice::start(config, service_shutdown))
             }
         };
-        let served = match (start.await, access) {
-            (Ok(running), Some((access, local_url))) => {
-                let _printing = AbortOnDropHandle::new(tokio::spawn(welcome::print_when_ready(
-                    running.addr,
-                    access,
-                    local_url,
-                )));
-                running.join().await
-            }
-            (Ok(running), None) => {
-                announce!("ready http://{}", running.addr);
-                running.join().await
-            }
-            (Err(error), _) => Err(error),
+
+        // Do not return early: the member must be stopped even if the service fails.
+        let result = match startup.await {
+            Ok(running) => announce_and_join(running, access, presenter_url).await,
+            Err(error) => Err(error),
         };
         if let Some(member) = member {
             member.stop().await?;
         }
-        served
+        result
     }
 }
 
@@ -224,9 +223,11 @@ impl HostArgs {
         cluster: &mut LockArgs,
         shutdown: CancellationToken,
     ) -> anyhow::Result<Option<EmbeddedMember>> {
-        let Some(host) = self.embed_lock_node_in.filter(|host| *host != service.instance) else {
+        let other_host = self.embed_lock_node_in.filter(|host| *host != service.instance);
+        let Some(host) = other_host else {
             return EmbeddedMember::start(self.node, service, migrations, cluster, shutdown).await;
         };
+
         tracing::info!(
             instance = service.instance,
             host,
@@ -235,6 +236,23 @@ impl HostArgs {
         cluster.fill_in(self.node.client_urls(), self.node.client_token()?);
         Ok(None)
     }
+}
+
+/// Prints the startup message, and waits for the service to stop. A front door with public `access` delays
+/// its message until the whole shop is ready.
+async fn announce_and_join(
+    running: Running,
+    access: Option<PublicAccess>,
+    local_url: Option<String>,
+) -> anyhow::Result<()> {
+    let Some(access) = access else {
+        announce!("ready http://{}", running.addr);
+        return running.join().await;
+    };
+
+    let print_welcome = welcome::print_when_ready(running.addr, access, local_url);
+    let _welcome_task = AbortOnDropHandle::new(tokio::spawn(print_welcome));
+    running.join().await
 }
 
 /// Rejects a strategy that this inventory instance cannot serve, before it or its member creates data.

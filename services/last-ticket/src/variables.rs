@@ -6,8 +6,8 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
-/// Lists the variables that `loadtest` derived from its own flags. They are not reported, because the user
-/// did not set them.
+/// In this variable, `loadtest` lists the variables that it derived from its own flags. They are not
+/// reported, because the user did not set them.
 const FROM_FLAGS: &str = "LAST_TICKET_FROM_FLAGS";
 
 /// The names of the environment variables in use.
@@ -22,13 +22,23 @@ impl Variables {
         {
             return Self::used_by(command, matches);
         }
-        let names = command.get_arguments().filter_map(|arg| {
-            let name = arg.get_env()?;
-            let is_used = matches.value_source(arg.get_id().as_str()) == Some(ValueSource::EnvVariable);
-            (is_used && !std::env::var_os(name)?.is_empty()).then(|| name.to_string_lossy().into_owned())
-        });
+
         let from_flags = std::env::var(FROM_FLAGS).unwrap_or_default();
-        Self(names.filter(|name| !from_flags.split(',').any(|listed| listed == name)).collect())
+        let mut names = Vec::new();
+        for arg in command.get_arguments() {
+            let Some(name) = arg.get_env() else { continue };
+            if matches.value_source(arg.get_id().as_str()) != Some(ValueSource::EnvVariable) {
+                continue;
+            }
+
+            let has_value = std::env::var_os(name).is_some_and(|value| !value.is_empty());
+            let name = name.to_string_lossy().into_owned();
+            let is_from_loadtest = from_flags.split(',').any(|listed| listed == name);
+            if has_value && !is_from_loadtest {
+                names.push(name);
+            }
+        }
+        Self(names)
     }
 
     /// Returns the comma-separated names, or `None` if there are none.

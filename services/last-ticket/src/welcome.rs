@@ -11,7 +11,7 @@ use crate::public_access::PublicAccess;
 use crate::variables::Variables;
 
 /// How often a standalone front door logs which services it is still waiting for.
-const REPORT_EVERY: Duration = Duration::from_secs(30);
+const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Returns the all-in-one shop's startup message, without the [`first_purchase`] instructions.
 pub(crate) fn shop_message(
@@ -23,9 +23,12 @@ pub(crate) fn shop_message(
     // Cargo sets this variable for a program that it runs.
     let loadtest =
         if std::env::var_os("CARGO").is_some() { "cargo run --bin loadtest --" } else { "loadtest" };
+
     let mut lines = match access {
         Some(access) => {
-            [access.lines(&base_url), vec![("for phones", format!("{}/buy", access.url))]].concat()
+            let mut lines = access.lines(&base_url);
+            lines.push(("for phones", format!("{}/buy", access.url)));
+            lines
         }
         None => vec![
             ("the talk", format!("{base_url}/")),
@@ -36,35 +39,42 @@ pub(crate) fn shop_message(
     lines.extend(moved_ports(resources));
     lines.push(("API", format!("{base_url}/docs")));
     lines.push(("data", data_location(&resources.config, variables)));
+
+    let mut names = Vec::from_iter(variables.list());
     // `RUST_LOG` has no flag, but is listed because another project's value can hide the shop's warnings.
-    let log = std::env::var_os("RUST_LOG").filter(|value| !value.is_empty()).map(|_| "RUST_LOG".to_owned());
-    let names: Vec<_> = variables.list().into_iter().chain(log).collect();
-    lines.extend((!names.is_empty()).then(|| ("variables in use", names.join(", "))));
+    if std::env::var_os("RUST_LOG").is_some_and(|value| !value.is_empty()) {
+        names.push("RUST_LOG".to_owned());
+    }
+    if !names.is_empty() {
+        lines.push(("variables in use", names.join(", ")));
+    }
+
     lines.push(("stop", "Ctrl-C".to_owned()));
-    format!("ready {base_url}\n\n{}", table(&lines))
+    format!("ready {base_url}\n\n{}", format_table(&lines))
 }
 
 /// Prints the startup message once the front door at `addr` is ready. The presenter's links use `local_url`,
 /// if given.
 pub(crate) async fn print_when_ready(addr: SocketAddr, access: PublicAccess, local_url: Option<String>) {
     let own_url = format!("http://{}", boxoffice::reachable(addr));
-    while let Err(error) = ready::wait(&own_url, REPORT_EVERY).await {
+    while let Err(error) = ready::wait(&own_url, WAIT_LOG_INTERVAL).await {
         tracing::warn!("still waiting for the services: {error:#}");
     }
+
     let url = &access.url;
     let base_url = local_url.as_ref().unwrap_or(url);
     let mut lines = vec![("API", format!("{base_url}/docs")), ("for buyers", format!("{url}/buy"))];
     lines.extend(access.lines(base_url));
     let purchase = first_purchase(&own_url, base_url).await;
-    announce!("ready {url}\n\n{purchase}\n\n{}", table(&lines));
+    announce!("ready {url}\n\n{purchase}\n\n{}", format_table(&lines));
 }
 
 /// Describes where the shop stores purchases, and which variable, if any, chose that location.
 pub(crate) fn data_location(config: &ShopConfig, variables: &Variables) -> String {
     match config.server_url() {
         Some(server) => {
-            let first = without_password(&service_db::per_service_url(server, "inventory"));
-            format!("{first} and three sibling databases{}", variables.source("DATABASE_URL"))
+            let inventory_url = without_password(&service_db::per_service_url(server, "inventory"));
+            format!("{inventory_url} and three sibling databases{}", variables.source("DATABASE_URL"))
         }
         None => format!("the folder {}{}", config.data_dir.display(), variables.source("DATA_DIR")),
     }
@@ -83,8 +93,11 @@ pub(crate) async fn first_purchase(own_url: &str, base_url: &str) -> String {
 fn moved_ports(resources: &Resources) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     for flag in resources.moved() {
-        lines.push((if lines.is_empty() { "ports (not default)" } else { "" }, flag.clone()));
+        let label = if lines.is_empty() { "ports (not default)" } else { "" };
+        lines.push((label, flag.clone()));
     }
+
+    // By default, `lockctl` looks for the lock cluster on the default ports.
     if resources.moved().iter().any(|flag| flag.starts_with("--lock-client-ports")) {
         let urls = resources.config.ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}"));
         lines.push(("for lockctl", format!("export LOCK_URLS={}", urls.join(","))));
@@ -92,6 +105,7 @@ fn moved_ports(resources: &Resources) -> Vec<(&'static str, String)> {
     lines
 }
 
-fn table(lines: &[(&str, String)]) -> String {
+/// Formats labels and their texts as two aligned columns.
+fn format_table(lines: &[(&str, String)]) -> String {
     lines.iter().map(|(label, text)| format!("  {label:<20}{text}")).collect::<Vec<_>>().join("\n")
 }
