@@ -9,6 +9,7 @@ use crate::support::client::assert_audit_passes;
 use crate::support::crowd::{CONTENDED, assert_allowed, assert_retries_are_excused, outcomes};
 use crate::support::{AllInOne, Crowd, RetryPolicy, order};
 
+const STRATEGIES: [Strategy; 3] = [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic];
 /// More seats than the buyers of two strategies want, so the third one must sell some, too.
 const SEATS: u32 = BUYERS * 7 / 10;
 const BUYERS: u32 = if thorough::enabled!() { 150 } else { 30 };
@@ -16,44 +17,55 @@ const ROUNDS: u32 = if thorough::enabled!() { 3 } else { 1 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mixed_strategies_sell_every_seat_once() {
-    sells_every_seat_once(AllInOne::on_sqlite().await).await;
+    assert_sells_every_seat_once(AllInOne::on_sqlite().await).await;
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mixed_strategies_sell_every_seat_once_on_postgres() {
     if let Some(shop) = AllInOne::on_postgres().await {
-        sells_every_seat_once(shop).await;
+        assert_sells_every_seat_once(shop).await;
     }
 }
 
-fn strategy(buyer: u32) -> Strategy {
-    [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic][buyer as usize % 3]
+/// Assigns the [`STRATEGIES`] to the buyers in turn.
+fn strategy_of(buyer: u32) -> Strategy {
+    STRATEGIES[buyer as usize % STRATEGIES.len()]
 }
 
-async fn sells_every_seat_once(shop: AllInOne) {
+async fn assert_sells_every_seat_once(shop: AllInOne) {
     let rounds = std::env::var("MIXED_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
     for round in 1..=rounds {
         let event = shop.api.event(&format!("mixed-{round}"), SEATS).await;
         let orders = (0..BUYERS).map(|index| {
-            let order = order(strategy(index), "mixed", index, &[(&event, 1)]);
+            let order = order(strategy_of(index), "mixed", index, &[(&event, 1)]);
             // Delay the lock-free strategies, or they would finish before the first lock is granted.
             let pause = format!("inventory.critical-section=delay={}ms", 5 * index);
             let fault = (order.strategy != Strategy::Raft).then(|| pause.parse().unwrap());
             buyers::Order { idempotency_key: format!("{event}-{index}"), fault, ..order }
         });
+
         let watch = testkit::StallWatch::start();
         let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::UntilFinal).records().await;
         assert_retries_are_excused(&records, &[CONTENDED], &watch);
         assert_allowed(&records);
-        let mut sold_under = BTreeMap::new();
+
+        // Each strategy must have sold something, or they were not really mixed.
+        let mut sales = BTreeMap::new();
         for record in records.iter().filter(|record| record.answer.is_completed()) {
-            *sold_under.entry(strategy(record.index)).or_insert(0) += 1;
+            *sales.entry(strategy_of(record.index)).or_insert(0) += 1;
         }
-        assert_eq!(sold_under.len(), 3, "round {round}: {:?}, sold under {sold_under:?}", outcomes(&records));
+        assert_eq!(
+            sales.len(),
+            STRATEGIES.len(),
+            "round {round}: {:?}, sold under {sales:?}",
+            outcomes(&records)
+        );
+
         let audit = shop.api.settled_audit(&event).await;
         assert_audit_passes(&audit);
-        assert_eq!((audit.sold, audit.charged), (i64::from(SEATS), i64::from(SEATS)), "round {round}");
+        assert_eq!(audit.sold, i64::from(SEATS), "round {round}");
+        assert_eq!(audit.charged, i64::from(SEATS), "round {round}");
     }
     shop.stop().await;
 }
@@ -77,6 +89,7 @@ impl LockServers {
             config.rivals.consul_url = Some(self.consul.url());
         })
         .await;
+
         let offered = shop.api.get("/v1/strategies").await.body["strategies"].take();
         let mut strategies: Vec<Strategy> = serde_json::from_value(offered).unwrap();
         strategies.retain(|strategy| strategy.never_oversells());
@@ -88,18 +101,19 @@ impl LockServers {
 testkit::for_each_engine! {
     #[thorough::only]
     async fn no_pair_of_correct_strategies_rejects_a_buyer_or_counts_a_stale_token(db: TestDb) {
-        let Some(rivals) = LockServers::start().await else { return };
-        let (shop, strategies) = rivals.shop(db).await;
-        for (at, &one) in strategies.iter().enumerate() {
-            for &other in &strategies[at + 1..] {
-                pair_sells_every_seat_at_once(&shop, [one, other]).await;
+        let Some(servers) = LockServers::start().await else { return };
+        let (shop, strategies) = servers.shop(db).await;
+        for (index, &first) in strategies.iter().enumerate() {
+            for &second in &strategies[index + 1..] {
+                assert_pair_sells_out(&shop, [first, second]).await;
             }
         }
         shop.stop().await;
     }
 }
 
-async fn pair_sells_every_seat_at_once(shop: &AllInOne, pair: [Strategy; 2]) {
+/// Sends 16 buyers for 12 seats, alternating between the two strategies. No buyer retries.
+async fn assert_pair_sells_out(shop: &AllInOne, pair: [Strategy; 2]) {
     let event = shop.api.event(&format!("{}-and-{}", pair[0], pair[1]), 12).await;
     let orders = (0..16).map(|index| buyers::Order {
         idempotency_key: format!("{event}-{index}"),
@@ -108,12 +122,11 @@ async fn pair_sells_every_seat_at_once(shop: &AllInOne, pair: [Strategy; 2]) {
         ..order(pair[index as usize % 2], "pair", index, &[(&event, 1)])
     });
     let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::Never).records().await;
-    assert_eq!(
-        outcomes(&records).into_values().collect::<Vec<_>>(),
-        [12, 4],
-        "{event}: {:?}",
-        outcomes(&records)
-    );
+
+    let outcomes = outcomes(&records);
+    let counts: Vec<_> = outcomes.values().copied().collect();
+    assert_eq!(counts, [12, 4], "{event}: {outcomes:?}");
+
     let audit = shop.api.settled_audit(&event).await;
     assert_audit_passes(&audit);
     assert_eq!(audit.sold, 12, "{event}");

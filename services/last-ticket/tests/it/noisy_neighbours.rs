@@ -20,9 +20,12 @@ async fn other_buyers_cannot_buy_a_scenes_event() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
     api.event("gala", 10).await;
+
+    // A scene is a demo that steps through two purchases. Advance its first buyer past the lock and the read.
     let started = scene::start_retrying(api, "sell-twice", "raft", "stable").await.is(200).body;
     scene::click(api, "aa").await;
     let event = started["scene"]["event_id"].as_str().unwrap();
+
     for events in [&["gala", event][..], &[event, "gala"], &[event]] {
         let stranger = api.purchase("cart", &cart("stranger", "card_ok", events)).timeout(DEADLINE);
         send_retrying(stranger).await.problem(503, "event-on-stage");
@@ -38,9 +41,9 @@ testkit::for_each_engine! {
         let shop = AllInOne::in_database(db).await;
         shop.api.event("gala", 20).await;
         shop.api.event("opera", 20).await;
-        for strategy in
-            ["raft", "row", "advisory"].into_iter().filter(|&name| has_row_locks || name == "raft")
-        {
+
+        let strategies: &[&str] = if has_row_locks { &["raft", "row", "advisory"] } else { &["raft"] };
+        for &strategy in strategies {
             let scenario = async || gala_sells_while_opera_is_at_a_breakpoint(&shop.api, strategy).await;
             repeat_until("a lock that lasts at its breakpoint", scenario).await;
         }
@@ -55,29 +58,37 @@ async fn gala_sells_while_opera_is_at_a_breakpoint(api: &ApiClient, strategy: &s
         api.purchase(&key, &cart(buyer, "card_ok", events)).header("lock-strategy", strategy)
     };
     let name = format!("inventory.{key}");
-    let order = async |orders: Value| {
-        send_retrying(api.request(Method::PUT, &format!("/v1/breakpoints/{name}")).json(&orders)).await.body
+    // Returns a JSON object if a purchase is waiting at the breakpoint.
+    let set_breakpoint = async |settings: &Value| {
+        let request = api.request(Method::PUT, &format!("/v1/breakpoints/{name}")).json(settings);
+        send_retrying(request).await.body
     };
-    let (wait, both) = (json!({ "wait_at": ["lock"] }), ["gala", "opera"]);
-    send_retrying(buy("earlier", &both)).await.is(201);
-    order(wait.clone()).await;
+    let wait_at_lock = json!({ "wait_at": ["lock"] });
+    let release = json!({});
+    let both_events = ["gala", "opera"];
+    send_retrying(buy("earlier", &both_events)).await.is(201);
+
+    // Ana stops at the breakpoint while she holds the lock on `opera`.
+    set_breakpoint(&wait_at_lock).await;
     let ana = tokio::spawn(send_retrying(buy("ana", &["opera"]).header("breakpoints", &name)));
-    eventually(DEADLINE, "the breakpoint", async || order(wait.clone()).await.is_object().then_some(()))
-        .await;
+    let has_arrived = async || set_breakpoint(&wait_at_lock).await.is_object().then_some(());
+    eventually(DEADLINE, "the breakpoint", has_arrived).await;
     // The purchase continues to wait without its client.
     ana.abort();
 
-    let stranger = send_retrying(buy("stranger", &both)).await;
+    // A cart with both events times out, but `gala` still sells and an earlier purchase is still replayed.
+    let stranger = send_retrying(buy("stranger", &both_events)).await;
     if stranger.status == 201 {
-        order(json!({})).await;
+        set_breakpoint(&release).await;
         return None;
     }
     stranger.problem(503, "lock-wait-timeout");
     send_retrying(buy("ann", &["gala"])).await.is(201);
-    send_retrying(buy("earlier", &both)).await.is(201);
-    assert!(order(wait).await.is_object(), "the purchase has left its breakpoint");
-    order(json!({})).await;
-    send_retrying(buy("stranger", &both)).await.is(201);
+    send_retrying(buy("earlier", &both_events)).await.is(201);
+    assert!(set_breakpoint(&wait_at_lock).await.is_object(), "the purchase has left its breakpoint");
+
+    set_breakpoint(&release).await;
+    send_retrying(buy("stranger", &both_events)).await.is(201);
     Some(())
 }
 
@@ -89,26 +100,29 @@ async fn flooding_a_vote_neither_closes_it_nor_evicts_other_clients_votes() {
     let shop = AllInOne::on_sqlite().await;
     scene::start_retrying(&shop.api, "sell-twice", "raft", "stable").await.is(200);
     let vote = async |api: &ApiClient, voter: String, guess: bool| {
-        let counted = api.post("/v1/scene/votes", &json!({ "voter": voter, "guess": guess })).await.is(200);
-        counted.body["scene"]["votes"].clone()
+        let reply = api.post("/v1/scene/votes", &json!({ "voter": voter, "guess": guess })).await.is(200);
+        reply.body["scene"]["votes"].clone()
     };
+
     // Each client has its own connection.
     let [early, flood, late] = [(); 3].map(|()| ApiClient::at(shop.api.ports()));
     vote(&early, "early".to_owned(), true).await;
     for number in 0..2010 {
         vote(&flood, format!("flood-{number}"), false).await;
     }
-    assert_eq!(
-        vote(&late, "late".to_owned(), true).await,
-        json!({ "yes": 2, "no": 1998, "is_closed": false })
-    );
+    let votes = vote(&late, "late".to_owned(), true).await;
+
+    // The shop keeps 2,000 votes, and has evicted only those of the flood.
+    assert_eq!(votes, json!({ "yes": 2, "no": 1998, "is_closed": false }));
     shop.stop().await;
 }
 
 /// Counts the waiters on all locks. Returns `None` while the lock cluster has no leader.
-async fn waiters(api: &ApiClient) -> Option<usize> {
+async fn count_waiters(api: &ApiClient) -> Option<usize> {
     let list = api.get("/v1/locks").await.body;
-    Some(list["locks"].as_array()?.iter().filter_map(|lock| lock["waiters"].as_array()).map(Vec::len).sum())
+    let locks = list["locks"].as_array()?;
+    let queues = locks.iter().filter_map(|lock| lock["waiters"].as_array());
+    Some(queues.map(Vec::len).sum())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -120,10 +134,13 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
     let order = cart("ann", "card_ok", &["gala"]);
     let payment =
         json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
+
     let mut config = lock_client::ClientConfig::new(ports.lock_clients.map(local_url));
     config.ttl = LONG_SESSION_TTL;
     let client = lock_client::LockClient::connect(config).await.unwrap();
     let key = idempotency::lock_name(&Buyer::parse("ann").unwrap(), "k");
+
+    // For each service, hold a lock and send a request that needs it.
     for (lock, request) in [
         ("payment/left", api.request_on(ports.billing[0], Method::PUT, "/v1/payments/left").json(&payment)),
         ("event/gala", api.request_on(ports.inventory[0], Method::PUT, "/v1/holds/left").json(&order)),
@@ -132,23 +149,26 @@ async fn in_each_service_a_waiter_that_disconnects_leaves_the_queue_and_does_not
         let grant = client.acquire(&[lock.to_owned()], LOCK_WAIT).await.unwrap();
         let request = tokio::spawn(send_retrying(request));
         eventually(DEADLINE, &format!("a waiter for {lock}"), async || {
-            (waiters(api).await? == 1).then_some(())
+            (count_waiters(api).await? == 1).then_some(())
         })
         .await;
+
         request.abort();
         // Stay below the 30-second lock wait timeout, which would remove the waiter anyway.
         eventually(Duration::from_secs(20), &format!("no waiter for {lock}"), async || {
-            (waiters(api).await? == 0).then_some(())
+            (count_waiters(api).await? == 0).then_some(())
         })
         .await;
         grant.release().await.unwrap();
     }
+
     api.assert_untouched(&gala).await;
     assert_eq!(api.ledger(vec![PaymentId::parse("left").unwrap()]).await, []);
     client.close().await;
     shop.stop().await;
 }
 
+/// Lists the names in the fence, the table with the highest fencing token per purchase key or payment id.
 async fn fence_rows(url: &str) -> Vec<String> {
     let rows = Connection::open(url).await.query_text("select name from fence").await;
     rows.into_iter().flatten().flatten().collect()
@@ -168,21 +188,26 @@ testkit::for_each_engine! {
             "amount": { "amount_minor": 100, "currency": "EUR" },
             "card": "card_ok"
         });
+
+        // Each request fails: the shop has no etcd, or a fault is injected.
         for strategy in ["raft", "none", "unique"] {
             let pay =
                 api.request_on(api.ports().billing[0], Method::PUT, &format!("/v1/payments/{strategy}"));
-            for refused in [
+            for request in [
                 buy(&format!("no-server-{strategy}")).header("lock-strategy", "etcd"),
                 buy(&format!("error-{strategy}")).header("fault", "checkout.critical-section=error=503"),
                 pay.json(&payment).header("fault", "billing.critical-section=error=503"),
             ] {
-                send(refused.header("charge-strategy", strategy)).await.is(503);
+                send(request.header("charge-strategy", strategy)).await.is(503);
             }
         }
+
         for url in &urls {
             eventually(DEADLINE, "an empty fence", async || fence_rows(url).await.is_empty().then_some(()))
                 .await;
         }
+
+        // The key of a failed request can be used again.
         send_retrying(buy("no-server-raft")).await.is(201);
         assert_audit_passes(&api.settled_audit(&gala).await);
         shop.stop().await;
@@ -194,6 +219,7 @@ testkit::for_each_engine! {
             let rows = "insert into fence values ('unused', 7, null), ('used', 8, 'owner') returning name";
             Connection::open(&db.url_for(service)).await.query_text(rows).await;
         }
+
         let urls = ["checkout", "billing"].map(|service| db.url_for(service));
         let shop = AllInOne::in_database(db).await;
         for url in &urls {

@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
+use testkit::LockServer;
 use ticketing_types::Strategy;
 
-use crate::support::client::assert_audit_passes;
+use crate::support::client::{assert_audit_passes, cart};
 use crate::support::crowd::{assert_allowed, outcomes};
 use crate::support::{AllInOne, Crowd, RetryPolicy, order};
-use testkit::LockServer;
 
 const SEATS: u32 = 60;
 const BUYERS: u32 = 120;
-/// The server fails after this many sales.
-const SALES: u64 = 10;
+const SALES_BEFORE_OUTAGE: u64 = 10;
 const DOWNTIME: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a round, and calls `fail` in the middle of it.
 async fn assert_sales_survive(shop: &AllInOne, strategy: Strategy, fail: impl AsyncFnOnce()) {
@@ -23,10 +23,12 @@ async fn assert_sales_survive(shop: &AllInOne, strategy: Strategy, fail: impl As
         let order = order(strategy, "outage", index, &[(&event, 1)]);
         buyers::Order { idempotency_key: format!("{event}-{index}"), ..order }
     });
+
     let mut crowd = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::UntilFinal);
-    crowd.wait_for_sales(SALES).await;
+    crowd.wait_for_sales(SALES_BEFORE_OUTAGE).await;
     fail().await;
     let records = crowd.records().await;
+
     eprintln!("{strategy}: {:?}", outcomes(&records));
     assert_allowed(&records);
     let audit = shop.api.settled_audit(&event).await;
@@ -47,22 +49,27 @@ async fn kill_and_restart(server: &mut LockServer) {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed() {
-    let servers = ["redis", "etcd", "consul"].map(LockServer::start);
-    let [Some(mut redis), Some(mut etcd), Some(mut consul)] = servers_of(servers).await else { return };
+    let servers =
+        tokio::join!(LockServer::start("redis"), LockServer::start("etcd"), LockServer::start("consul"));
+    let (Some(mut redis), Some(mut etcd), Some(mut consul)) = servers else { return };
     let shop = AllInOne::with_config(|config| {
         config.rivals.redis_url = Some(redis.url());
         config.rivals.etcd_urls = vec![etcd.url()];
         config.rivals.consul_url = Some(consul.url());
     })
     .await;
+
     assert_sales_survive(&shop, Strategy::Redis, async || redis.flush().await).await;
     assert_sales_survive(&shop, Strategy::Etcd, async || kill_and_restart(&mut etcd).await).await;
     assert_sales_survive(&shop, Strategy::Consul, async || kill_and_restart(&mut consul).await).await;
+
+    // While Redis stays down, its strategy is unavailable.
     let event = shop.api.event("redis-down", SEATS).await;
     redis.kill().await;
-    let refused = shop.api.shop.buy(&order(Strategy::Redis, "late", 0, &[(&event, 1)]), DOWNTIME * 60).await;
-    assert_eq!(refused.label(), "503 strategy-unavailable");
-    assert!(refused.is_allowed(), "{refused:?}");
+    let late_order = order(Strategy::Redis, "late", 0, &[(&event, 1)]);
+    let response = shop.api.shop.buy(&late_order, REQUEST_TIMEOUT).await;
+    assert_eq!(response.label(), "503 strategy-unavailable");
+    assert!(response.is_allowed(), "{response:?}");
     shop.stop().await;
 }
 
@@ -70,20 +77,14 @@ async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed(
 async fn an_unconfigured_lock_server_is_reported_as_a_permanent_error() {
     let shop = AllInOne::on_sqlite().await;
     let event = shop.api.event("gala", SEATS).await;
-    let purchase = shop.api.purchase("k", &crate::support::client::cart("ana", "card_ok", &["gala"]));
-    let refused = testkit::send_retrying(purchase.header("lock-strategy", "redis")).await;
-    let refused = refused.problem(503, "strategy-unavailable");
-    assert_eq!(refused.body["permanent"], true);
-    assert_eq!(refused.header("retry-after"), Some("60"));
+
+    let purchase = shop.api.purchase("k", &cart("ana", "card_ok", &["gala"]));
+    let response = testkit::send_retrying(purchase.header("lock-strategy", "redis")).await;
+    let response = response.problem(503, "strategy-unavailable");
+    assert_eq!(response.body["permanent"], true);
+    assert_eq!(response.header("retry-after"), Some("60"));
     shop.api.assert_untouched(&event).await;
     shop.stop().await;
-}
-
-async fn servers_of<const N: usize>(
-    starting: [impl Future<Output = Option<LockServer>>; N],
-) -> [Option<LockServer>; N] {
-    let servers = futures::future::join_all(starting).await;
-    servers.try_into().expect("as many as were started")
 }
 
 #[thorough::only]

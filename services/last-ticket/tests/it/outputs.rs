@@ -16,7 +16,7 @@ use crate::support::{ApiClient, free_ports};
 const PROGRAMS: [&str; 4] = ["last-ticket", "loadtest", "lockctl", "lock-node"];
 
 /// Spawns a space-separated command line.
-fn start(words: &str, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
+fn spawn_line(words: &str, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
     let mut words = words.split(' ');
     spawn(testkit::command(binary(words.next().unwrap())).args(words), stdout, stderr)
 }
@@ -41,15 +41,17 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
     shop.stdout.take().unwrap().read_exact(&mut [0; 5]).await.unwrap();
 
     let metrics = api.request(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
-    let dropped = metrics.lines().find(|line| line.starts_with("log_lines_dropped_total"));
-    let dropped: Option<u64> = dropped.and_then(|line| line.rsplit(' ').next()?.parse().ok());
+    let sample = metrics.lines().find(|line| line.starts_with("log_lines_dropped_total"));
+    let dropped: Option<u64> = sample.and_then(|line| line.rsplit(' ').next()?.parse().ok());
 
+    // Press Ctrl-C while a slow card keeps a purchase in flight.
     let event = api.event("gala", 10).await;
     let buyer = tokio::spawn(send_retrying(api.purchase("k", &cart("ana", "card_slow"))));
     api.wait_for_a_charge(&event).await;
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
-    let answer = buyer.await.expect("an answer");
-    assert!(matches!(answer.status, 201 | 202), "{answer:?}");
+
+    let reply = buyer.await.expect("an answer");
+    assert!(matches!(reply.status, 201 | 202), "{reply:?}");
     assert!(dropped > Some(0), "{metrics}");
 }
 
@@ -60,9 +62,13 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
     let ports = free_ports();
     let api = ApiClient::at(&ports);
     let mut command = program::command(dir.path(), &ports);
-    let ((_out, stdout), (_log, stderr)) = (full_pipe().await, full_pipe().await);
+
+    // The readers stay open but never read, so every write blocks.
+    let (_stdout_reader, stdout) = full_pipe().await;
+    let (_stderr_reader, stderr) = full_pipe().await;
     let shop = spawn(command.env("RUST_LOG", "info"), stdout, stderr);
     wait_ready(DEADLINE, &format!("http://127.0.0.1:{}", ports.front_door)).await;
+
     let event = api.event("gala", 10).await;
     for buyer in 0..10 {
         send_retrying(api.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
@@ -76,12 +82,16 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
 async fn a_standalone_server_runs_with_closed_or_stalled_outputs() {
     let (_reader, stalled) = full_pipe().await;
     for output in [stalled, closed_pipe().into()] {
-        let (dir, ports) = (tempfile::tempdir().unwrap(), testkit::free_ports(3));
-        let [client, peer, gateway] = [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports[at]));
+        let dir = tempfile::tempdir().unwrap();
+        let ports = testkit::free_ports(3);
+        let [client, peer, gateway] = [0, 1, 2].map(|index| format!("127.0.0.1:{}", ports[index]));
+
+        // Columns: program, arguments, and the address that becomes ready.
         let servers = [
             ("lock-node", format!("--id 1 --bootstrap --member 1={peer},{client}"), client),
             ("last-ticket", format!("gateway --listen {gateway}"), gateway),
         ];
+
         futures::future::join_all(servers.map(async |(program, words, addr)| {
             let mut command = testkit::command(binary(program));
             command.args(words.split(' ')).current_dir(&dir);
@@ -95,19 +105,19 @@ async fn a_standalone_server_runs_with_closed_or_stalled_outputs() {
 
 /// Commands whose result is their output.
 fn printing_commands() -> impl Iterator<Item = String> {
-    let of_each =
+    let common_commands =
         PROGRAMS.into_iter().flat_map(|name| [format!("{name} completions bash"), format!("{name} --help")]);
-    let others =
+    let other_commands =
         ["last-ticket lab", "last-ticket lab 1 --why", "last-ticket exercise 1", "loadtest sale --list"];
-    of_each.chain(others.map(str::to_owned))
+    common_commands.chain(other_commands.map(str::to_owned))
 }
 
 #[tokio::test]
 async fn printing_to_a_closed_pipe_exits_quietly() {
     for words in printing_commands() {
-        let ended = end_of(start(&words, closed_pipe(), Stdio::piped()), None).await;
-        assert_eq!(ended.status.code(), Some(0), "{words}: {ended:?}");
-        assert_eq!(String::from_utf8_lossy(&ended.stderr), "", "{words}");
+        let output = end_of(spawn_line(&words, closed_pipe(), Stdio::piped()), None).await;
+        assert_eq!(output.status.code(), Some(0), "{words}: {output:?}");
+        assert_eq!(String::from_utf8_lossy(&output.stderr), "", "{words}");
     }
 }
 
@@ -115,9 +125,9 @@ async fn printing_to_a_closed_pipe_exits_quietly() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 async fn printing_to_a_full_disk_fails_the_command() {
     for words in printing_commands() {
-        let ended = end_of(start(&words, full_disk(), Stdio::piped()), None).await;
-        assert!(matches!(ended.status.code(), Some(1 | 3)), "{words}: {ended:?}");
-        assert!(String::from_utf8_lossy(&ended.stderr).contains("No space left"), "{words}: {ended:?}");
+        let output = end_of(spawn_line(&words, full_disk(), Stdio::piped()), None).await;
+        assert!(matches!(output.status.code(), Some(1 | 3)), "{words}: {output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("No space left"), "{words}: {output:?}");
     }
 }
 
@@ -125,7 +135,9 @@ async fn printing_to_a_full_disk_fails_the_command() {
 #[tokio::test]
 async fn an_error_keeps_its_exit_status_when_stderr_is_closed_or_stalled() {
     let (_reader, stalled) = full_pipe().await;
-    let mut runs = Vec::new();
+    let mut children = Vec::new();
+
+    // Exit status 1 is a failure, 2 is a usage error, and 3 means "could not run".
     for (words, status) in [
         ("last-ticket --no-such-flag", 2),
         ("last-ticket lab 99", 3),
@@ -135,11 +147,12 @@ async fn an_error_keeps_its_exit_status_when_stderr_is_closed_or_stalled() {
         ("lock-node --id 1 --member 2=127.0.0.1:0,127.0.0.1:0", 1),
     ] {
         for stderr in [closed_pipe().into(), stalled.try_clone().unwrap()] {
-            runs.push((start(words, Stdio::null(), stderr), words, status));
+            children.push((spawn_line(words, Stdio::null(), stderr), words, status));
         }
     }
-    for (run, words, status) in runs {
-        assert_eq!(end_of(run, None).await.status.code(), Some(status), "{words}");
+
+    for (child, words, status) in children {
+        assert_eq!(end_of(child, None).await.status.code(), Some(status), "{words}");
     }
 }
 
@@ -147,15 +160,17 @@ async fn an_error_keeps_its_exit_status_when_stderr_is_closed_or_stalled() {
 #[tokio::test]
 async fn sigterm_stops_a_judge_whose_verdict_is_not_read() {
     let (_reader, stdout) = full_pipe().await;
-    let mut judge = start("last-ticket exercise 1 --lang en -- echo hello", stdout, Stdio::piped());
+    let mut judge = spawn_line("last-ticket exercise 1 --lang en -- echo hello", stdout, Stdio::piped());
+
     // The output of the learner's program follows the verdict.
     let mut log = judge.stderr.take().unwrap();
-    let has_judged = async {
+    let wait_for_verdict = async {
         let mut text = Vec::new();
         while !String::from_utf8_lossy(&text).contains("hello") {
             assert_ne!(log.read_buf(&mut text).await.unwrap(), 0);
         }
     };
-    tokio::time::timeout(DEADLINE, has_judged).await.expect("the judge continues");
+    tokio::time::timeout(DEADLINE, wait_for_verdict).await.expect("the judge continues");
+
     assert_eq!(end_of(judge, Some("TERM")).await.status.code(), Some(1));
 }

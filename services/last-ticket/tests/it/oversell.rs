@@ -16,7 +16,7 @@ const BUYERS: u32 = if thorough::enabled!() { 150 } else { 50 };
 async fn raft_atomic_and_optimistic_sell_every_seat_once() {
     let shop = AllInOne::on_sqlite().await;
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic] {
-        sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
+        assert_sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
     }
     shop.stop().await;
 }
@@ -26,27 +26,32 @@ async fn raft_atomic_and_optimistic_sell_every_seat_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_lock_concurrent_buyers_oversell_and_the_report_counts_it() {
     let shop = AllInOne::on_sqlite().await;
-    oversells(&shop.api, Strategy::None).await;
+    assert_oversells(&shop.api, Strategy::None).await;
 
     let report = run_retrying(&shop, Strategy::None, CAPACITY, BUYERS).await;
     assert_eq!(report.fault, None, "nothing was added to make it fail");
-    let too_many = report.outcomes["201"] as i64 - i64::from(CAPACITY);
-    assert_eq!(report.oversold, too_many, "{report:#?}");
-    let verdict =
-        if too_many > 0 { StrategyVerdict::RaceReproduced } else { StrategyVerdict::RaceNotReproduced };
-    assert_eq!(report.verdict, verdict, "{}", report.reason);
+    let oversold = report.outcomes["201"] as i64 - i64::from(CAPACITY);
+    assert_eq!(report.oversold, oversold, "{report:#?}");
+    let expected_verdict =
+        if oversold > 0 { StrategyVerdict::RaceReproduced } else { StrategyVerdict::RaceNotReproduced };
+    assert_eq!(report.verdict, expected_verdict, "{}", report.reason);
     shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mutex_per_instance_oversells_with_two_instances() {
     let shop = AllInOne::on_sqlite().await;
-    oversells(&shop.api, Strategy::Process).await;
+    assert_oversells(&shop.api, Strategy::Process).await;
     shop.stop().await;
 }
 
 /// Runs a round that must sell out without violating any invariant.
-pub(crate) async fn sells_every_seat_once(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers: u32) {
+pub(crate) async fn assert_sells_every_seat_once(
+    shop: &AllInOne,
+    strategy: Strategy,
+    capacity: u32,
+    buyers: u32,
+) {
     let report = run_retrying(shop, strategy, capacity, buyers).await;
     assert_eq!(report.verdict, StrategyVerdict::Pass, "{strategy}: {}\n{report:#?}", report.reason);
     assert_eq!(report.sold, i64::from(capacity), "{strategy}");
@@ -54,19 +59,24 @@ pub(crate) async fn sells_every_seat_once(shop: &AllInOne, strategy: Strategy, c
 }
 
 /// Pauses the buyers of the last seat until two have read that it is free, then lets them write.
-pub(crate) async fn oversells(api: &ApiClient, strategy: Strategy) {
+pub(crate) async fn assert_oversells(api: &ApiClient, strategy: Strategy) {
     let event = api.event(&format!("oversold-{strategy}"), 1).await;
-    let stop = api.breakpoint("inventory.critical-section").await;
+    let breakpoint = api.breakpoint("inventory.critical-section").await;
+
     // Enough buyers to reach both inventory instances.
     let buyers = ["ana", "ben", "cem", "dan", "eva", "fay"].map(|buyer| {
         let purchase = api.purchase(event.as_str(), &cart(buyer, "card_ok", &[event.as_str()]));
-        tokio::spawn(send_retrying(stop.holds(purchase).header("lock-strategy", strategy.name())))
+        tokio::spawn(send_retrying(breakpoint.holds(purchase).header("lock-strategy", strategy.name())))
     });
-    stop.reached_by(2).await;
-    stop.release().await;
+    breakpoint.reached_by(2).await;
+    breakpoint.release().await;
+
     let mut tickets = 0;
     for buyer in buyers {
-        tickets += i64::from(buyer.await.unwrap().status == 201);
+        let reply = buyer.await.unwrap();
+        if reply.status == 201 {
+            tickets += 1;
+        }
     }
     assert!(tickets >= 2, "{strategy} sold {tickets} tickets");
     assert_eq!(api.settled_audit(&event).await.oversold, tickets - 1, "{strategy}");
@@ -87,11 +97,13 @@ async fn run_retrying(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers
         let watch = StallWatch::start();
         let report = round::run(&shop.api.shop, &plan, &Progress::default()).await.expect("a round");
         assert_invariants_hold(&report);
-        let refused = unexpected_503s(&report);
-        if refused > 0 {
+
+        let rejected = unexpected_503s(&report);
+        if rejected > 0 {
             assert!(watch.has_seen_a_stall(), "{strategy}: refusals without a stall: {:?}", report.outcomes);
         }
-        if refused <= u64::from(buyers - capacity) {
+        let spare_buyers = u64::from(buyers - capacity);
+        if rejected <= spare_buyers {
             return Some(report);
         }
         if strategy.never_oversells() {
@@ -109,21 +121,26 @@ fn assert_invariants_hold(report: &RoundReport) {
     if !report.strategy.never_oversells() {
         return;
     }
-    let damage =
-        [report.oversold, report.double_charged, report.charged_without_ticket, report.ticket_without_charge];
-    assert_eq!(damage, [0; 4], "{report:#?}");
+
+    assert_eq!(report.oversold, 0, "{report:#?}");
+    assert_eq!(report.double_charged, 0, "{report:#?}");
+    assert_eq!(report.charged_without_ticket, 0, "{report:#?}");
+    assert_eq!(report.ticket_without_charge, 0, "{report:#?}");
+
+    // The invariants are the checks named I1, I2 and so on.
     for (name, check) in report.checks.iter().filter(|(name, _)| name.starts_with('I')) {
         assert_eq!(check.verdict, Verdict::Pass, "{name}: {report:#?}");
     }
+
     // I9 checks that each 503 has a Retry-After.
-    let expected = |label: &str| matches!(label, "201" | "409 sold-out") || label.starts_with("503 ");
-    assert!(report.outcomes.keys().all(|label| expected(label)), "{report:#?}");
+    let is_expected = |label: &str| matches!(label, "201" | "409 sold-out") || label.starts_with("503 ");
+    assert!(report.outcomes.keys().all(|label| is_expected(label)), "{report:#?}");
 }
 
 /// Counts the 503 responses, except those expected from write conflicts.
 fn unexpected_503s(report: &RoundReport) -> u64 {
     let may_contend = matches!(report.strategy, Strategy::Optimistic | Strategy::Serializable);
-    let needs_excuse = |label: &str| label.starts_with("503 ") && !(may_contend && label == CONTENDED);
-    let refusals = report.outcomes.iter().filter(|(label, _)| needs_excuse(label));
-    refusals.map(|(_, count)| count).sum()
+    let is_unexpected = |label: &str| label.starts_with("503 ") && !(may_contend && label == CONTENDED);
+    let rejections = report.outcomes.iter().filter(|(label, _)| is_unexpected(label));
+    rejections.map(|(_, count)| count).sum()
 }

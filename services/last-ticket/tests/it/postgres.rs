@@ -6,16 +6,18 @@ use testkit::{DEADLINE, Program};
 use ticketing_types::Strategy;
 
 use crate::last_ticket::sells_the_last_ticket_once;
-use crate::oversell::{oversells, sells_every_seat_once};
-use crate::retry_storm::{charges_each_click, charges_once};
+use crate::oversell::{assert_oversells, assert_sells_every_seat_once};
+use crate::retry_storm::{assert_charges_each_click, assert_charges_once};
 use crate::support::client::assert_audit_passes;
 use crate::support::crowd::outcomes;
 use crate::support::{AllInOne, ApiClient, Crowd, RetryPolicy, free_ports, order, program};
 
 const CAPACITY: u32 = 10;
 const BUYERS: u32 = if thorough::enabled!() { 80 } else { 30 };
+/// Ten buyers who click three times, and ten for whom the payment gateway's response is lost.
 const STORM: StormPlan = StormPlan { triples: 10, lost_replies: 10 };
-const LAST_TICKETS: u32 = if thorough::enabled!() { 30 } else { 2 };
+const LAST_TICKET_BUYERS: u32 = 30;
+const LAST_TICKET_ROUNDS: u32 = if thorough::enabled!() { 30 } else { 2 };
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,10 +26,10 @@ async fn only_correct_strategies_sell_every_seat_once_on_postgres() {
         return;
     };
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic, Strategy::Serializable] {
-        sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
+        assert_sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
     }
     for strategy in [Strategy::None, Strategy::Process, Strategy::Transaction] {
-        oversells(&shop.api, strategy).await;
+        assert_oversells(&shop.api, strategy).await;
     }
     shop.stop().await;
 }
@@ -38,8 +40,8 @@ async fn a_card_is_charged_twice_only_without_a_lock_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
-    charges_once(&shop, STORM).await;
-    charges_each_click(&shop.api, STORM.triples).await;
+    assert_charges_once(&shop, STORM).await;
+    assert_charges_each_click(&shop.api, STORM.triples).await;
     shop.stop().await;
 }
 
@@ -49,17 +51,18 @@ async fn the_last_ticket_is_sold_once_on_postgres() {
     let Some(shop) = AllInOne::on_postgres().await else {
         return;
     };
-    sells_the_last_ticket_once(&shop, 30, LAST_TICKETS).await;
+    sells_the_last_ticket_once(&shop, LAST_TICKET_BUYERS, LAST_TICKET_ROUNDS).await;
     shop.stop().await;
 }
 
-/// As many buyers as seats, each with one request: all get a ticket.
-async fn all_succeed(api: &ApiClient, strategy: Strategy, name: &str, seats: u32) {
+/// Sends as many buyers as there are seats, and checks that each gets a ticket without a retry.
+async fn assert_all_succeed(api: &ApiClient, strategy: Strategy, name: &str, seats: u32) {
     let event = api.event(&format!("{name}-{strategy}"), seats).await;
     let orders = (0..seats).map(|index| buyers::Order {
         idempotency_key: format!("{event}-{index}"),
         ..order(strategy, "buyer", index, &[(&event, 1)])
     });
+
     let records = Crowd::start(&api.shop, orders.collect(), RetryPolicy::Never).records().await;
     assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
     assert_audit_passes(&api.settled_audit(&event).await);
@@ -78,10 +81,11 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
         command.env("DATABASE_URL", db.url()).env("PGOPTIONS", options);
         let mut shop = Program::spawn("last-ticket", command).unwrap();
         shop.ready(DEADLINE).await;
+
         for strategy in
             [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic, Strategy::Optimistic]
         {
-            all_succeed(&ApiClient::at(&ports), strategy, "isolation", 30).await;
+            assert_all_succeed(&ApiClient::at(&ports), strategy, "isolation", 30).await;
         }
     }
 }
@@ -91,9 +95,9 @@ async fn each_buyer_gets_a_seat_whatever_the_default_isolation_is() {
 async fn no_purchase_fails_after_the_server_has_ended_all_sessions() {
     let Some(shop) = AllInOne::on_postgres().await else { return };
     for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {
-        all_succeed(&shop.api, strategy, "before", 4).await;
+        assert_all_succeed(&shop.api, strategy, "before", 4).await;
         shop.db().end_sessions().await;
-        all_succeed(&shop.api, strategy, "after", 4).await;
+        assert_all_succeed(&shop.api, strategy, "after", 4).await;
     }
     shop.stop().await;
 }

@@ -1,4 +1,5 @@
-//! The link that a front door prints for its presenter, as under Docker Compose.
+//! A standalone front door, as under Docker Compose, prints a sign-in link for the presenter (the shop's
+//! administrator). The link has a one-time code, which the page exchanges for the presenter's token.
 
 use std::process::Stdio;
 
@@ -16,7 +17,10 @@ const TOKEN: &str = "the-lasting-token";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_printed_link_can_be_exchanged_for_the_token_only_once() {
     let shop = AllInOne::on_sqlite().await;
-    let (ports, listen) = (shop.api.ports(), format!("127.0.0.1:{}", testkit::free_ports(1)[0]));
+    let ports = shop.api.ports();
+
+    // Start a second front door, as its own process.
+    let listen = format!("127.0.0.1:{}", testkit::free_ports(1)[0]);
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["boxoffice", "--listen", &listen, "--public-url", "shop.example/explore#log"]);
     for (flag, ports) in [
@@ -31,6 +35,8 @@ async fn the_printed_link_can_be_exchanged_for_the_token_only_once() {
     }
     command.env("PRESENTER_TOKEN", TOKEN).env("RUST_LOG", "error");
     let mut front_door = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+
+    // Read its output up to the link. The token itself must not appear.
     let mut lines = BufReader::new(front_door.stdout.take().unwrap()).lines();
     let code = loop {
         let line = timeout(DEADLINE, lines.next_line()).await.unwrap().unwrap().expect("a link");
@@ -42,15 +48,18 @@ async fn the_printed_link_can_be_exchanged_for_the_token_only_once() {
 
     let http = http_client();
     let post = |path: &str, secret: &str| {
-        send_retrying(
-            http.post(format!("http://{listen}{path}")).header("host", "shop.example").bearer_auth(secret),
-        )
+        let request = http.post(format!("http://{listen}{path}")).header("host", "shop.example");
+        send_retrying(request.bearer_auth(secret))
     };
+
+    // A wrong code is rejected, and the right code is no substitute for the token.
     post("/v1/sign-in", "mistyped").await.problem(401, "unauthorized");
     post("/v1/rounds", &code).await.problem(401, "unauthorized");
-    let mut answers = join_all((0..4).map(|_| post("/v1/sign-in", &code))).await;
-    answers.retain(|answer| answer.status != 401);
-    assert_eq!(answers.len(), 1, "{answers:#?}");
-    assert_eq!(answers[0].body["token"], TOKEN);
+
+    // Of four concurrent sign-ins, exactly one gets the token.
+    let mut replies = join_all((0..4).map(|_| post("/v1/sign-in", &code))).await;
+    replies.retain(|reply| reply.status != 401);
+    assert_eq!(replies.len(), 1, "{replies:#?}");
+    assert_eq!(replies[0].body["token"], TOKEN);
     shop.stop().await;
 }

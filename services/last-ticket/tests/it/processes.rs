@@ -3,7 +3,7 @@
 use reqwest::Method;
 use testkit::{DEADLINE, eventually};
 
-use crate::support::client::{Reply, cart};
+use crate::support::client::{ApiClient, Reply, cart, local_url};
 use crate::support::deployment::{Deployment, HOSTS, Topology};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -13,75 +13,80 @@ async fn three_services_host_the_lock_cluster_and_a_rejected_member_stops_its_ho
     deployment.wait_ready(HOSTS[0]).await;
     eventually(DEADLINE, "the front door to know each host", async || {
         let nodes = deployment.api.get("/v1/topology").await.body["cluster"]["nodes"].take();
-        (0..3).all(|at| nodes[at]["hosted_by"].is_string()).then_some(())
+        (0..3).all(|index| nodes[index]["hosted_by"].is_string()).then_some(())
     })
     .await;
 
+    // The front door remembers the host of a member that is down.
     deployment.kill(HOSTS[1]).await;
     let nodes = eventually(DEADLINE, "the front door to miss member 2", async || {
         let nodes = deployment.api.get("/v1/topology").await.body["cluster"]["nodes"].take();
         nodes[1]["status"].is_null().then_some(nodes)
     })
     .await;
-    assert_eq!([0, 1, 2].map(|at| &nodes[at]["hosted_by"]), ["inventory-1", "billing-1", "checkout-1"]);
-    assert_eq!(
-        deployment.run_without_lock_data(2).await.code(),
-        Some(1),
-        "a refused member stops its service"
-    );
+    assert_eq!([0, 1, 2].map(|index| &nodes[index]["hosted_by"]), ["inventory-1", "billing-1", "checkout-1"]);
+
+    let status = deployment.run_without_lock_data(2).await;
+    assert_eq!(status.code(), Some(1), "a refused member stops its service");
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_front_door_is_not_ready_while_an_instance_has_a_wrong_url() {
     let mut deployment = Deployment::start(Topology::Embedded).await;
-    let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let (unused, billing) = (url(testkit::free_ports(1)[0]), url(deployment.api.ports().billing[0]));
-    let right_and_billing = |right: u16| format!("{},{billing}", url(right));
-    let ports = deployment.api.ports();
-    let (half_inventory, half_checkout) =
-        (right_and_billing(ports.inventory[0]), right_and_billing(ports.checkout[1]));
-    let (is_billing, event) = (format!("{billing}: it is billing, so this URL is wrong"), "half-wrong");
+    let ports = deployment.api.ports().clone();
+    let unused = local_url(testkit::free_ports(1)[0]);
+    let billing = local_url(ports.billing[0]);
+    let inventory_and_billing = format!("{},{billing}", local_url(ports.inventory[0]));
+    let checkout_and_billing = format!("{},{billing}", local_url(ports.checkout[1]));
+    let wrong_service = format!("{billing}: it is billing, so this URL is wrong");
+    let event = "half-wrong";
     deployment.api.event(event, 100).await;
-    for (case, (name, flag, wrong, why)) in [
-        (("checkout", 2), "--inventory-urls", &half_inventory, is_billing.as_str()),
-        (("boxoffice", 1), "--checkout-urls", &half_checkout, is_billing.as_str()),
+
+    // Columns: process, flag, its wrong value, and the reason that the readiness check must give.
+    let cases = [
+        (("checkout", 2), "--inventory-urls", &inventory_and_billing, wrong_service.as_str()),
+        (("boxoffice", 1), "--checkout-urls", &checkout_and_billing, wrong_service.as_str()),
         (("checkout", 2), "--inventory-urls", &unused, "it cannot reach inventory"),
         (("checkout", 2), "--inventory-urls", &billing, "it is billing"),
         (("billing", 2), "--gateway-urls", &unused, "it cannot reach gateway"),
         (("boxoffice", 1), "--checkout-urls", &billing, "it is billing, so this URL is wrong"),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        deployment.restart_with(name, flag, wrong).await;
+    ];
+    for (case, (process, flag, urls, reason)) in cases.into_iter().enumerate() {
+        deployment.restart_with(process, flag, urls).await;
+
         // If one of the URLs is correct, every buyer gets a ticket, even before the first health check.
-        let port = if name.0 == "checkout" {
-            deployment.api.ports().checkout[1]
-        } else {
-            deployment.api.ports().front_door
-        };
-        for buyer in (0..8).filter(|_| wrong.contains(',')) {
-            let buy = || {
-                deployment.api.request_on(port, Method::POST, "/v1/purchases").header("idempotency-key", "k")
-            };
-            let order = cart(&format!("buyer-{case}-{buyer}"), "card_ok", &[event]);
-            // The test has just restarted an instance, which may still lack its lock session.
-            let is_provoked = |reply: &Reply| {
-                reply.status == 202 || matches!(reply.slug(), "lock-unavailable" | "purchase-in-progress")
-            };
-            testkit::retry_provoked(buy().json(&order), is_provoked).await.is(201);
+        let has_correct_url = urls.contains(',');
+        if has_correct_url {
+            let (service, _) = process;
+            let port = if service == "checkout" { ports.checkout[1] } else { ports.front_door };
+            for buyer in 0..8 {
+                buy_after_restart(&deployment.api, port, &format!("buyer-{case}-{buyer}"), event).await;
+            }
         }
-        eventually(DEADLINE, why, async || {
-            let answer = deployment.api.get("/readyz").await;
-            (answer.status == 503 && answer.body["checks"]["suite"]["detail"].as_str()?.contains(why))
-                .then_some(())
+
+        eventually(DEADLINE, reason, async || {
+            let readiness = deployment.api.get("/readyz").await;
+            let detail = readiness.body["checks"]["suite"]["detail"].as_str()?;
+            (readiness.status == 503 && detail.contains(reason)).then_some(())
         })
         .await;
-        deployment.kill(name).await;
-        deployment.restart(name).await;
+
+        // Restore the correct URLs.
+        deployment.kill(process).await;
+        deployment.restart(process).await;
         deployment.wait_ready(("boxoffice", 1)).await;
     }
+}
+
+/// Buys a ticket on `port`, with retries, because a restarted instance may still lack its lock session.
+async fn buy_after_restart(api: &ApiClient, port: u16, buyer: &str, event: &str) {
+    let order = cart(buyer, "card_ok", &[event]);
+    let request = api.request_on(port, Method::POST, "/v1/purchases").header("idempotency-key", "k");
+    let is_provoked = |reply: &Reply| {
+        reply.status == 202 || matches!(reply.slug(), "lock-unavailable" | "purchase-in-progress")
+    };
+    testkit::retry_provoked(request.json(&order), is_provoked).await.is(201);
 }
 
 #[cfg(target_os = "linux")]
@@ -94,8 +99,11 @@ async fn a_service_has_as_many_worker_threads_as_it_was_given() {
         command.args(["gateway", "--listen", "127.0.0.1:0"]).env("WORKER_THREADS", threads).current_dir(&dir);
         let mut gateway = testkit::Program::spawn("gateway", command).unwrap();
         gateway.ready(DEADLINE).await;
-        counts.push(std::fs::read_dir(format!("/proc/{}/task", gateway.pid().unwrap())).unwrap().count());
+
+        let threads_dir = format!("/proc/{}/task", gateway.pid().unwrap());
+        counts.push(std::fs::read_dir(threads_dir).unwrap().count());
     }
+
     // The log and the database have threads, too.
     assert!(counts[0] < 20, "{counts:?}");
     assert!(counts[1] > 40, "{counts:?}");

@@ -1,4 +1,5 @@
-//! The front door as other machines see it: it requires the presenter's token.
+//! The front door (the shop's edge service) as other machines see it. Administrative routes require the
+//! presenter's token, and the services' internal routes cannot be reached at all.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -165,31 +166,34 @@ impl PublicPort {
     }
 
     /// Sends a request, and returns the status and the `Served-By` header.
-    async fn ask(&self, method: &str, path: &str, token: &str) -> (u16, String) {
+    async fn probe(&self, method: &str, path: &str, token: &str) -> (u16, String) {
         let request = self.http.request(method.parse().unwrap(), format!("{}{path}", self.url()));
-        let answer = request.bearer_auth(token).send().await.unwrap();
-        let by = answer.headers().get("served-by").and_then(|by| by.to_str().ok()).unwrap_or_default();
-        (answer.status().as_u16(), by.to_owned())
+        let response = request.bearer_auth(token).send().await.unwrap();
+        let header = response.headers().get("served-by");
+        let served_by = header.and_then(|value| value.to_str().ok()).unwrap_or_default();
+        (response.status().as_u16(), served_by.to_owned())
     }
 
     /// Probes who may call a route. Retries inconclusive front door errors, such as "not ready".
     async fn caller(&self, service: &str, method: &str, path: &str) -> Caller {
-        let path: String = path
-            .split('/')
-            .map(|part| if part.starts_with('{') { "x" } else { part })
-            .collect::<Vec<_>>()
-            .join("/");
+        let path = fill_parameters(path, || "x".to_owned());
         eventually(DEADLINE, &format!("the callers of {method} {path} to be known"), async || {
-            match self.ask(method, &path, "a-guess").await {
+            match self.probe(method, &path, "a-guess").await {
                 (401, _) => Some(Presenter),
                 (200, _) => Some(Anyone),
-                (_, by) if by.starts_with(service) => Some(Anyone),
+                (_, served_by) if served_by.starts_with(service) => Some(Anyone),
                 (404 | 405, _) => Some(Nobody),
                 _ => None,
             }
         })
         .await
     }
+}
+
+/// Replaces each parameter in a path, such as `{id}`, with a result of `value`.
+fn fill_parameters(path: &str, value: impl Fn() -> String) -> String {
+    let fill = |segment: &str| if segment.starts_with('{') { value() } else { segment.to_owned() };
+    path.split('/').map(fill).collect::<Vec<_>>().join("/")
 }
 
 /// Returns the service, method and path of every route in the services' OpenAPI documents.
@@ -220,8 +224,9 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
     for (service, method, path) in all_routes(&shop.api).await {
         let route = format!("{method} {path}");
         // The front door's document also lists the routes that it proxies.
-        let row = ROUTES.iter().find(|&&(s, r, caller)| {
-            (s == service || (service == "boxoffice" && caller != Nobody)) && r == route
+        let row = ROUTES.iter().find(|&&(owner, listed_route, caller)| {
+            let is_proxied = service == "boxoffice" && caller != Nobody;
+            listed_route == route && (owner == service || is_proxied)
         });
         let &(service, _, caller) =
             row.unwrap_or_else(|| panic!("add {route} of {service} to the table: is it public?"));
@@ -235,16 +240,23 @@ async fn every_route_of_every_service_is_public_only_if_this_table_says_so() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs 127.0.0.2")]
 async fn phones_reach_the_front_door_only() {
     let presenter = PresenterArgs { presenter_token: Secret::new(TOKEN) };
-    let shop = AllInOne::with_config(|config| (config.phones, config.presenter) = (true, presenter)).await;
+    let shop = AllInOne::with_config(|config| {
+        config.phones = true;
+        config.presenter = presenter;
+    })
+    .await;
     let ports = shop.api.ports().clone();
+
     // 127.0.0.2 stands in for an external address: it does not reach listeners bound to 127.0.0.1.
     let can_connect = |port| std::net::TcpStream::connect(("127.0.0.2", port)).is_ok();
     assert!(can_connect(ports.front_door));
-    let inside = [ports.checkout, ports.inventory, ports.billing].concat();
-    let inside = [&inside[..], &[ports.gateway], &ports.lock_clients, &ports.lock_peers].concat();
-    for port in inside {
+    let internal_ports = [ports.checkout, ports.inventory, ports.billing].concat();
+    let internal_ports =
+        [&internal_ports[..], &[ports.gateway], &ports.lock_clients, &ports.lock_peers].concat();
+    for port in internal_ports {
         assert!(!can_connect(port), "port {port} can be reached");
     }
+
     shop.api.get("/buy").await.is(200);
     shop.api.post("/v1/rounds", &json!({})).await.problem(401, "unauthorized");
     shop.stop().await;
@@ -256,24 +268,23 @@ async fn a_room_without_a_lock_in_the_cart_does_not_oversell_another_event() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
     let public = PublicPort::open(shop.api.ports()).await;
-    let (room, gala) = (api.event("room-none-1", 100).await, api.event("gala", 1).await);
+    // A room is an event for the audience. This one's id selects the strategy `none`.
+    let room = api.event("room-none-1", 100).await;
+    let gala = api.event("gala", 1).await;
+
     // Without a lock, all buyers would read the stock before the first one writes it.
-    let slow = api.request(Method::PUT, "/v1/faults/inventory.critical-section");
-    send_retrying(slow.json(&json!({ "effect": "delay=100ms" }))).await.is(200);
+    let delay_fault = api.request(Method::PUT, "/v1/faults/inventory.critical-section");
+    send_retrying(delay_fault.json(&json!({ "effect": "delay=100ms" }))).await.is(200);
     let buy = |buyer: usize, events: &[&EventId]| {
         let items: Value = events.iter().map(|id| json!({ "event_id": id, "quantity": 1 })).collect();
         let body = json!({ "buyer": buyer.to_string(), "items": items, "card": "card_ok" });
-        send_retrying(
-            public
-                .http
-                .post(format!("{}/v1/purchases", public.url()))
-                .header("idempotency-key", "k")
-                .json(&body),
-        )
+        let request = public.http.post(format!("{}/v1/purchases", public.url()));
+        send_retrying(request.header("idempotency-key", "k").json(&body))
     };
+
     let carts = [[&room, &gala], [&gala, &room]];
-    let answers = futures::future::join_all((0..30).map(|buyer| buy(buyer, &carts[buyer % 2]))).await;
-    assert_eq!(answers.iter().filter(|answer| answer.status == 201).count(), 1, "{answers:#?}");
+    let responses = futures::future::join_all((0..30).map(|buyer| buy(buyer, &carts[buyer % 2]))).await;
+    assert_eq!(responses.iter().filter(|response| response.status == 201).count(), 1, "{responses:#?}");
     assert_audit_passes(&api.settled_audit(&gala).await);
     assert_eq!(buy(30, &[&room]).await.is(201).body["charge_strategy"], "unique");
     public.close().await;
@@ -286,20 +297,24 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
     let public = PublicPort::open(shop.api.ports()).await;
-    let (session, purchase) = (Uuid::new_v4().to_string(), "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968");
+
+    // Open a session, and lock an event and a payment.
+    let session = Uuid::new_v4().to_string();
+    let purchase = "0b6b1f3e-5c1d-4a9e-8f5b-2d1c3b4a5968";
     // An event id is public, even if it is a UUID.
     let event = format!("event/{}", EventId::random());
-    let (path, names) = (format!("/v1/sessions/{session}"), json!([event, format!("payment/{purchase}")]));
+    let names = json!([event, format!("payment/{purchase}")]);
+    let path = format!("/v1/sessions/{session}");
     for (method, path, body) in [
         (Method::PUT, path.clone(), json!({ "ttl_ms": 60_000, "label": "a-holder" })),
         (Method::POST, path + "/acquisitions", json!({ "acquire_id": 1, "names": names, "wait_ms": 0 })),
     ] {
-        let done = api.retry_at_lock_leader(method, &path, |request| request.json(&body)).await;
-        assert!(done.is_success(), "{done:?}");
+        let reply = api.retry_at_lock_leader(method, &path, |request| request.json(&body)).await;
+        assert!(reply.is_success(), "{reply:?}");
     }
 
     let get = |path: &str| send_retrying(public.http.get(format!("{}{path}", public.url())));
-    for (path, shown) in [
+    for (path, expected) in [
         ("/v1/cluster", "members"),
         ("/v1/locks", event.as_str()),
         ("/v1/locks?prefix=pay", "payment/…4a5968"),
@@ -307,18 +322,21 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
         (format!("/v1/locks/{event}").as_str(), "a-holder"),
     ] {
         // The front door says 503 during an election.
-        let read = async || Some(get(path).await).filter(|reply| reply.status != 503);
-        let text = testkit::repeat_until("the lock cluster answers", read).await.is(200).body.to_string();
-        assert!(text.contains(shown), "{path}: {text}");
+        let try_get = async || Some(get(path).await).filter(|reply| reply.status != 503);
+        let text = testkit::repeat_until("the lock cluster answers", try_get).await.is(200).body.to_string();
+        assert!(text.contains(expected), "{path}: {text}");
         assert!(!text.contains(purchase), "{path}: {text}");
         assert!(!text.contains(&session), "{path}: {text}");
     }
+
+    // A prefix with part of an id would reveal that id character by character.
     for query in
         ["prefix=payment/0", "prefix=payment/f", "prefix=payment%2F0", "prefix=&prefix=payment/0", "limit=0"]
     {
         get(&format!("/v1/locks?{query}")).await.problem(400, "invalid-request");
     }
-    let (status, _) = public.ask("POST", &format!("/v1/locks/{event}/break"), TOKEN).await;
+
+    let (status, _) = public.probe("POST", &format!("/v1/locks/{event}/break"), TOKEN).await;
     assert_eq!(status, 405, "not even the presenter changes locks here");
     public.close().await;
     shop.stop().await;
@@ -329,7 +347,8 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
 struct SeenIds(Arc<Mutex<HashSet<String>>>);
 
 impl SeenIds {
-    fn read(&self, text: &str) {
+    /// Collects the words in `text` that could be ids.
+    fn scan(&self, text: &str) {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
         let ids = words
             .filter(|word| (4..=64).contains(&word.len()) && word.contains(|c: char| c.is_ascii_digit()));
@@ -337,62 +356,67 @@ impl SeenIds {
     }
 
     /// Picks a collected id at random, or makes one up.
-    fn any(&self) -> String {
+    fn pick(&self) -> String {
         let seen = self.0.lock().unwrap();
-        let draw = Uuid::new_v4();
-        let at = draw.as_u128() as usize % (seen.len() + 1);
-        seen.iter().nth(at).cloned().unwrap_or_else(|| draw.to_string())
+        let random = Uuid::new_v4();
+        let index = random.as_u128() as usize % (seen.len() + 1);
+        seen.iter().nth(index).cloned().unwrap_or_else(|| random.to_string())
     }
 }
 
+/// Returns one request body with the fields of all services.
+fn universal_body(seen: &SeenIds) -> Value {
+    json!({
+        "buyer": "stranger",
+        "items": [{ "event_id": "gala", "quantity": 1 }],
+        "card": "card_ok",
+        "id": seen.pick(),
+        "name": "Mine",
+        "capacity": 1,
+        "price": { "amount_minor": 1, "currency": "EUR" },
+        "amount": { "amount_minor": 5000, "currency": "EUR" },
+        "reference": seen.pick(),
+        "ttl_ms": 5000,
+        "acquire_id": 1,
+        "names": ["event/gala"],
+        "wait_ms": 0,
+        "fencing_token": 1,
+    })
+}
+
 /// Calls every path with every method in a loop, until the deadline.
-async fn call_all_routes(url: String, paths: Vec<String>, seen: SeenIds, until: Instant) {
+async fn call_all_routes(url: String, paths: Vec<String>, seen: SeenIds, deadline: Instant) {
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
-    while Instant::now() < until {
+    while Instant::now() < deadline {
         for path in &paths {
             for method in [Method::GET, Method::POST, Method::PUT, Method::DELETE, Method::PATCH] {
-                let path: Vec<_> = path
-                    .split('/')
-                    .map(|part| if part.starts_with('{') { seen.any() } else { part.to_owned() })
-                    .collect();
-                // One body with the fields of all services.
-                let body = json!({
-                    "buyer": "stranger", "items": [{ "event_id": "gala", "quantity": 1 }], "card": "card_ok",
-                    "id": seen.any(), "name": "Mine", "capacity": 1, "price": {
-                        "amount_minor": 1,
-                        "currency": "EUR"
-                    },
-                    "amount": {
-                        "amount_minor": 5000,
-                        "currency": "EUR"
-                    }, "reference": seen.any(), "ttl_ms": 5000,
-                    "acquire_id": 1, "names": ["event/gala"], "wait_ms": 0, "fencing_token": 1,
-                });
-                let request = http.request(method, format!("{url}{}", path.join("/"))).json(&body);
-                let request = request.header("idempotency-key", seen.any()).timeout(Duration::from_secs(5));
-                let Ok(mut answer) = request.send().await else { continue };
-                seen.read(&format!("{:?}", answer.headers()));
+                let path = fill_parameters(path, || seen.pick());
+                let request = http.request(method, format!("{url}{path}")).json(&universal_body(&seen));
+                let request = request.header("idempotency-key", seen.pick()).timeout(Duration::from_secs(5));
+                let Ok(mut response) = request.send().await else { continue };
+
+                seen.scan(&format!("{:?}", response.headers()));
                 // Limit the read time, because an event stream never ends.
-                let read = async {
-                    while let Ok(Some(part)) = answer.chunk().await {
-                        seen.read(&String::from_utf8_lossy(&part))
+                let read_body = async {
+                    while let Ok(Some(part)) = response.chunk().await {
+                        seen.scan(&String::from_utf8_lossy(&part))
                     }
                 };
-                let _ = tokio::time::timeout(Duration::from_millis(300), read).await;
+                let _ = tokio::time::timeout(Duration::from_millis(300), read_body).await;
             }
         }
     }
 }
 
-/// Buys one ticket after the other until `until`.
-async fn buy_tickets(shop: Shop, event: EventId, fan: u32, until: Instant) -> Vec<Record> {
+/// Buys one ticket after the other until the deadline.
+async fn buy_tickets(shop: Shop, event: EventId, fan: u32, deadline: Instant) -> Vec<Record> {
     let mut records = Vec::new();
-    while Instant::now() < until || records.is_empty() {
+    while Instant::now() < deadline || records.is_empty() {
         let order = order(Strategy::Raft, "fan", fan, &[(&event, 1)]);
         let order = Order { idempotency_key: Uuid::new_v4().to_string(), ..order };
-        let sent = Instant::now();
-        let answer = shop.buy(&order, DEADLINE).await;
-        records.push(Record::new(&order, 0, Duration::ZERO, sent.elapsed(), answer));
+        let sent_at = Instant::now();
+        let response = shop.buy(&order, DEADLINE).await;
+        records.push(Record::new(&order, 0, Duration::ZERO, sent_at.elapsed(), response));
     }
     records
 }
@@ -412,20 +436,23 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
     paths.sort();
     paths.dedup();
 
-    let until = Instant::now() + Duration::from_secs(seconds);
+    // Four strangers call every route, each starting elsewhere in the list, while four fans buy tickets.
+    let deadline = Instant::now() + Duration::from_secs(seconds);
     let seen = SeenIds::default();
-    let (mut strangers, mut fans) = (JoinSet::new(), JoinSet::new());
-    for nth in 0..4 {
+    let mut strangers = JoinSet::new();
+    let mut fans = JoinSet::new();
+    for index in 0..4 {
         let quarter = paths.len() / 4;
         paths.rotate_left(quarter);
-        strangers.spawn(call_all_routes(public.url(), paths.clone(), seen.clone(), until));
-        fans.spawn(buy_tickets(Shop::new(&public.url()).unwrap(), event.clone(), nth, until));
+        strangers.spawn(call_all_routes(public.url(), paths.clone(), seen.clone(), deadline));
+        fans.spawn(buy_tickets(Shop::new(&public.url()).unwrap(), event.clone(), index, deadline));
     }
     strangers.join_all().await;
     let records: Vec<Record> = fans.join_all().await.into_iter().flatten().collect();
 
-    let refused: Vec<_> = records.iter().filter(|record| !record.answer.is_completed()).collect();
-    assert!(refused.is_empty(), "sales did not continue: {refused:#?}");
+    // The fans got and kept their tickets, and their purchase ids stayed secret.
+    let failures: Vec<_> = records.iter().filter(|record| !record.answer.is_completed()).collect();
+    assert!(failures.is_empty(), "sales did not continue: {failures:#?}");
     let kept = api.shop.check_kept(&records).await;
     assert!(kept.lost.is_empty(), "{kept:?}");
     assert_eq!(kept.unreadable, 0, "{kept:?}");
@@ -434,12 +461,15 @@ async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases()
         assert!(!seen.0.lock().unwrap().contains(id), "the stranger has seen {id}");
     }
     assert_audit_passes(&api.settled_audit(&event).await);
+
+    // The strangers created no event, armed no fault and started no round.
     let events = api.get("/v1/events").await.is(200).body;
     assert_eq!(events["events"].as_array().map(Vec::len), Some(1), "{events}");
     let faults = api.get("/v1/faults").await.is(200).body;
-    let armed = |point: &Value| point["armed"] != 0;
-    assert!(!faults["points"].as_array().expect("points").iter().any(armed), "{faults}");
+    let is_armed = |point: &Value| point["armed"] != 0;
+    assert!(!faults["points"].as_array().expect("points").iter().any(is_armed), "{faults}");
     assert_eq!(api.get("/v1/rounds").await.is(200).body, json!({ "rounds": [] }));
+
     eprintln!(
         "{seconds} s: {} tickets sold to others, {} ids seen",
         records.len(),

@@ -17,53 +17,61 @@ const BUYERS: u32 = if thorough::enabled!() { 20 } else { 5 };
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_raft_a_duplicate_gets_the_stored_response_and_no_second_charge() {
     let shop = AllInOne::on_sqlite().await;
-    charges_once(&shop, StormPlan { triples: BUYERS, lost_replies: BUYERS }).await;
+    assert_charges_once(&shop, StormPlan { triples: BUYERS, lost_replies: BUYERS }).await;
     shop.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_lock_each_click_is_charged() {
     let shop = AllInOne::on_sqlite().await;
-    charges_each_click(&shop.api, BUYERS).await;
+    assert_charges_each_click(&shop.api, BUYERS).await;
     shop.stop().await;
 }
 
-/// With `raft`: one purchase and one charge per key.
-pub(crate) async fn charges_once(shop: &AllInOne, size: StormPlan) {
-    let mut storms = 0;
+/// Sends a storm (a burst of duplicate requests) with `raft`, and expects one purchase and charge per key.
+pub(crate) async fn assert_charges_once(shop: &AllInOne, size: StormPlan) {
+    let mut attempt = 0;
     let (charges, records) = repeat_until("a storm without a long election", async || {
-        storms += 1;
+        attempt += 1;
         let plan =
-            Plan { storm: Some(size), ..Plan::new(RunId::named(&format!("raft{storms}")), Strategy::Raft) };
+            Plan { storm: Some(size), ..Plan::new(RunId::named(&format!("raft{attempt}")), Strategy::Raft) };
         shop.api.shop.prepare(&plan).await.expect("the events are created");
         let records = storm::release(&shop.api.shop, &plan, &Progress::default()).await;
         eprintln!("{:?}", outcomes(&records));
+
+        // Even during an election, nothing may happen twice.
         let event = plan.storm_event_id();
         assert_audit_passes(&shop.api.settled_audit(&event).await);
         assert_eq!(storm::wrong_duplicates(&records), 0);
         let charges = shop.api.charges_by_key(&event).await;
         assert!(charges.values().all(|&captures| captures <= 1), "{charges:?}");
         assert_eq!(shop.api.checkout_records(&event).await.purchases.len(), charges.len());
-        for (key, answers) in answers_by_key(&records) {
-            assert_one_sale_at_most(key, &answers);
+        for (key, responses) in responses_by_key(&records) {
+            assert_one_sale_at_most(key, &responses);
         }
+
         // A buyer who clicks three times does not retry, and may have bought nothing.
-        let was_refused = outcomes(&records).contains_key(LOCK_UNAVAILABLE);
-        (!was_refused).then_some((charges, records))
+        let was_rejected = outcomes(&records).contains_key(LOCK_UNAVAILABLE);
+        (!was_rejected).then_some((charges, records))
     })
     .await;
 
+    // With the lock cluster available, every buyer got a ticket and paid once.
     assert_eq!(charges.len() as u32, size.triples + size.lost_replies);
     assert!(charges.values().all(|&captures| captures == 1), "{charges:?}");
-    for (key, answers) in answers_by_key(&records) {
-        let has_ticket = answers.iter().any(|answer| answer.is_completed());
-        assert!(has_ticket, "{key} never learned of its ticket: {answers:#?}");
-        let waits = |answer: &Answer| answer.label() == "409 purchase-in-progress" || answer.is_silent();
-        assert!(answers.iter().all(|answer| answer.is_completed() || waits(answer)), "{key}: {answers:#?}");
+    for (key, responses) in responses_by_key(&records) {
+        let has_ticket = responses.iter().any(|response| response.is_completed());
+        assert!(has_ticket, "{key} never learned of its ticket: {responses:#?}");
+        let is_pending =
+            |response: &Answer| response.label() == "409 purchase-in-progress" || response.is_silent();
+        assert!(
+            responses.iter().all(|response| response.is_completed() || is_pending(response)),
+            "{key}: {responses:#?}"
+        );
     }
 }
 
-fn answers_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&Answer>> {
+fn responses_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&Answer>> {
     let mut by_key: BTreeMap<&str, Vec<&Answer>> = BTreeMap::new();
     for record in records {
         by_key.entry(&record.idempotency_key).or_default().push(&record.answer);
@@ -71,31 +79,36 @@ fn answers_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&Answer>> {
     by_key
 }
 
-fn assert_one_sale_at_most(key: &str, answers: &[&Answer]) {
-    let sold: Vec<_> = answers.iter().filter(|answer| answer.is_completed()).collect();
+fn assert_one_sale_at_most(key: &str, responses: &[&Answer]) {
+    let sold: Vec<_> = responses.iter().filter(|response| response.is_completed()).collect();
     // There may be only replays, if the buyer timed out before the original response.
-    assert!(sold.iter().filter(|answer| !answer.replayed).count() <= 1, "{key}: {answers:#?}");
-    assert!(sold.iter().all(|answer| answer.tickets == sold[0].tickets), "{key}: {answers:#?}");
+    assert!(sold.iter().filter(|response| !response.replayed).count() <= 1, "{key}: {responses:#?}");
+    assert!(sold.iter().all(|response| response.tickets == sold[0].tickets), "{key}: {responses:#?}");
 }
 
 /// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot
 /// be the cause.
-pub(crate) async fn charges_each_click(api: &ApiClient, buyers: u32) {
-    let (event, clicks) = (api.event("clicks", 3 * buyers).await, 3 * u64::from(buyers));
-    let stop = api.breakpoint("checkout.critical-section").await;
+pub(crate) async fn assert_charges_each_click(api: &ApiClient, buyers: u32) {
+    // Each buyer clicks three times, and there is a seat for every click.
+    let clicks = 3 * u64::from(buyers);
+    let event = api.event("clicks", 3 * buyers).await;
+    let breakpoint = api.breakpoint("checkout.critical-section").await;
     let click = |number: u64| {
         let checkout = api.ports().checkout[number as usize % 2];
         let order = cart(&format!("buyer-{}", number / 3), "card_ok", &["clicks"]);
         let purchase = api.request_on(checkout, Method::POST, "/v1/purchases").json(&order);
         let purchase = purchase.header("idempotency-key", "k").header("charge-strategy", "none");
-        tokio::spawn(send_retrying(stop.holds(purchase)))
+        tokio::spawn(send_retrying(breakpoint.holds(purchase)))
     };
+
+    // Let every click read that its key is unused before any of them writes.
     let requests: Vec<_> = (0..clicks).map(click).collect();
-    stop.reached_by(clicks).await;
-    stop.release().await;
+    breakpoint.reached_by(clicks).await;
+    breakpoint.release().await;
     for request in requests {
         request.await.unwrap().is(201);
     }
+
     let audit = api.settled_audit(&event).await;
     let charges = api.charges_by_key(&event).await;
     assert_eq!(charges.into_values().collect::<Vec<_>>(), vec![3; buyers as usize]);

@@ -9,16 +9,22 @@ use serde_json::Value;
 use testkit::{DEADLINE, Program, eventually};
 use ticketing_types::Strategy;
 
+use crate::support::client::{cart, send};
 use crate::support::program::command;
 use crate::support::{ApiClient, Crowd, RetryPolicy, free_ports, order};
 
+/// The status code of a failed span in OTLP, the OpenTelemetry protocol.
+const STATUS_CODE_ERROR: u64 = 2;
+
+/// The parts of an exported span that the tests check.
 #[derive(Debug, Clone)]
 struct Span {
     service: String,
-    trace: String,
-    parent: String,
+    trace_id: String,
+    /// Empty for a root span.
+    parent_id: String,
     name: String,
-    has_token: bool,
+    has_fencing_token: bool,
     /// The HTTP status, if the span is marked as an error.
     error: Option<String>,
 }
@@ -27,36 +33,67 @@ struct Span {
 type Spans = Arc<Mutex<HashMap<String, Span>>>;
 
 /// Starts a collector for OTLP as JSON over HTTP. Returns its URL.
-async fn collect(spans: Spans) -> String {
+async fn start_collector(spans: Spans) -> String {
     let listener = service_kit::bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let receive = async move |Json(body): Json<Value>| {
         let mut spans = spans.lock().unwrap();
-        for of_service in list(&body["resourceSpans"]) {
-            let service = field(&of_service["resource"], "service.name").expect("each span has a service");
-            for span in list(&of_service["scopeSpans"]).flat_map(|scope| list(&scope["spans"])) {
+        for resource_spans in elements(&body["resourceSpans"]) {
+            let service =
+                attribute(&resource_spans["resource"], "service.name").expect("each span has a service");
+            for span in elements(&resource_spans["scopeSpans"]).flat_map(|scope| elements(&scope["spans"])) {
                 let text = |name: &str| span[name].as_str().unwrap_or_default().to_owned();
-                let (trace, parent, name) = (text("traceId"), text("parentSpanId"), text("name"));
-                let has_token = field(span, "fencing_token").is_some();
-                let error = field(span, "http.response.status_code").filter(|_| span["status"]["code"] == 2);
-                let received = Span { service: service.clone(), trace, parent, name, has_token, error };
+                let is_error = span["status"]["code"] == STATUS_CODE_ERROR;
+                let received = Span {
+                    service: service.clone(),
+                    trace_id: text("traceId"),
+                    parent_id: text("parentSpanId"),
+                    name: text("name"),
+                    has_fencing_token: attribute(span, "fencing_token").is_some(),
+                    error: if is_error { attribute(span, "http.response.status_code") } else { None },
+                };
                 spans.insert(text("spanId"), received);
             }
         }
         Json(Value::Object(Default::default()))
     };
+
     let routes = Router::new().route("/v1/traces", post(receive));
     tokio::spawn(async { axum::serve(listener, routes).await });
     url
 }
 
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
+fn elements(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-fn field(of: &Value, name: &str) -> Option<String> {
-    let field = list(&of["attributes"]).find(|field| field["key"] == name)?;
-    Some(field["value"].as_object()?.values().next()?.to_string().trim_matches('"').to_owned())
+/// Returns an attribute of a span or resource as text.
+fn attribute(owner: &Value, name: &str) -> Option<String> {
+    let attribute = elements(&owner["attributes"]).find(|attribute| attribute["key"] == name)?;
+    // OTLP wraps a value in an object whose only key names its type, such as `stringValue`.
+    let value = attribute["value"].as_object()?.values().next()?;
+    Some(value.to_string().trim_matches('"').to_owned())
+}
+
+/// Returns the purchase's trace id, and the path from each lock grant up to its root span. Returns `None`
+/// until the grants for all three services, and all their ancestors, have arrived.
+fn grant_paths(spans: &HashMap<String, Span>) -> Option<(String, BTreeSet<String>)> {
+    let mut trace_id = String::new();
+    let mut paths = BTreeSet::new();
+    for grant in spans.values().filter(|span| span.name == "acquire" && span.has_fencing_token) {
+        let mut path = vec![grant];
+        while let Some(span) = path.last().filter(|span| !span.parent_id.is_empty()) {
+            path.push(spans.get(&span.parent_id)?);
+        }
+        let labels: Vec<_> = path.iter().map(|span| format!("{}: {}", span.service, span.name)).collect();
+        paths.insert(labels.join(" < "));
+
+        // A rejected attempt has its own trace, which does not reach billing.
+        if labels.iter().any(|label| label.starts_with("billing")) {
+            trace_id.clone_from(&grant.trace_id);
+        }
+    }
+    (paths.len() == 3).then_some((trace_id, paths))
 }
 
 #[thorough::only]
@@ -66,50 +103,34 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     let mut command = command(dir.path(), &ports);
-    command.env("OTEL_EXPORTER_OTLP_ENDPOINT", collect(spans.clone()).await);
+    command.env("OTEL_EXPORTER_OTLP_ENDPOINT", start_collector(spans.clone()).await);
     let mut program = Program::spawn("last-ticket", command).unwrap();
     program.ready(DEADLINE).await;
+
     let api = ApiClient::at(&ports);
     let event = api.event("traced", 1).await;
     let order = order(Strategy::Raft, "buyer", 0, &[(&event, 1)]);
     let records = Crowd::start(&api.shop, vec![order], RetryPolicy::AfterStall).records().await;
     assert!(records.last().unwrap().answer.is_completed(), "{records:?}");
 
-    let (trace, paths) =
-        eventually(DEADLINE, "three spans of the leader and all of their parents", async || {
-            let spans = spans.lock().unwrap();
-            let (mut trace, mut paths) = (String::new(), BTreeSet::new());
-            for leader in spans.values().filter(|span| span.name == "acquire" && span.has_token) {
-                let mut path = vec![leader];
-                while let Some(span) = path.last().filter(|span| !span.parent.is_empty()) {
-                    path.push(spans.get(&span.parent)?);
-                }
-                let path: Vec<_> =
-                    path.iter().map(|span| format!("{}: {}", span.service, span.name)).collect();
-                paths.insert(path.join(" < "));
-                // A rejected attempt has its own trace, which does not reach billing.
-                if path.iter().any(|span| span.starts_with("billing")) {
-                    trace.clone_from(&leader.trace);
-                }
-            }
-            (paths.len() == 3).then_some((trace, paths))
-        })
-        .await;
+    let find_paths = async || grant_paths(&spans.lock().unwrap());
+    let (trace_id, paths) =
+        eventually(DEADLINE, "three spans of the leader and all of their parents", find_paths).await;
     let expected = [
         "billing: lock < billing: PUT /v1/payments/{id} < checkout: Authorizing",
         "checkout: lock",
         "inventory: lock < inventory: PUT /v1/holds/{id} < checkout: PlacingHold",
     ];
-    let whole = |path| {
+    let full_path = |path| {
         format!("lock-node: acquire < {path} < checkout: POST /v1/purchases < boxoffice: POST /v1/purchases")
     };
-    assert_eq!(Vec::from_iter(paths), expected.map(whole));
+    assert_eq!(Vec::from_iter(paths), expected.map(full_path));
 
     // The last spans are exported before the program ends.
     assert!(program.terminate(DEADLINE).await.success());
     let spans = spans.lock().unwrap();
-    let of_purchase = spans.values().filter(|span| span.trace == trace);
-    let services: BTreeSet<_> = of_purchase.map(|span| span.service.as_str()).collect();
+    let purchase_spans = spans.values().filter(|span| span.trace_id == trace_id);
+    let services: BTreeSet<_> = purchase_spans.map(|span| span.service.as_str()).collect();
     let expected = ["billing", "boxoffice", "checkout", "gateway", "inventory", "lock-node"];
     assert_eq!(Vec::from_iter(services), expected);
 }
@@ -117,28 +138,27 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
-    for (sampler, errors) in [("always_on", &["503", "503"][..]), ("always_off", &[])] {
-        let (spans, dir, ports) = (Spans::default(), tempfile::tempdir().unwrap(), free_ports());
+    // Checkout and the front door each report the 503.
+    for (sampler, expected_errors) in [("always_on", &["503", "503"][..]), ("always_off", &[])] {
+        let spans = Spans::default();
+        let dir = tempfile::tempdir().unwrap();
+        let ports = free_ports();
         let mut command = command(dir.path(), &ports);
-        command.env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", collect(spans.clone()).await + "/v1/traces");
+        command
+            .env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", start_collector(spans.clone()).await + "/v1/traces");
         command.env("OTEL_TRACES_SAMPLER", sampler);
         let mut program = Program::spawn("last-ticket", command).unwrap();
         program.ready(DEADLINE).await;
-        let order = serde_json::json!({
-            "buyer": "ana",
-            "items": [{ "event_id": "e", "quantity": 1 }],
-            "card": "card_ok"
-        });
+
+        let order = cart("ana", "card_ok", &["e"]);
         let purchase = ApiClient::at(&ports)
             .purchase("k", &order)
             .header("fault", "checkout.critical-section=error=503");
-        crate::support::client::send(purchase).await.is(503);
+        send(purchase).await.is(503);
         assert!(program.terminate(DEADLINE).await.success());
+
         let spans = spans.lock().unwrap();
-        assert_eq!(
-            Vec::from_iter(spans.values().filter_map(|span| span.error.as_deref())),
-            errors,
-            "{sampler}"
-        );
+        let errors: Vec<_> = spans.values().filter_map(|span| span.error.as_deref()).collect();
+        assert_eq!(errors, expected_errors, "{sampler}");
     }
 }

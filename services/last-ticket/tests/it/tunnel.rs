@@ -9,7 +9,7 @@ use crate::support::client::{cart, send_retrying};
 use crate::support::console::ShopConsole;
 use crate::support::{ApiClient, free_ports, program};
 
-const URL: &str = "https://talk.example";
+const PUBLIC_URL: &str = "https://talk.example";
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -20,7 +20,9 @@ async fn with_a_public_url_guests_can_vote_and_buy_but_not_use_presenter_routes(
     let mut command = program::command(dir.path(), &ports);
     let shop =
         ShopConsole::start_quiet(command.args(["--public-url", "https://Talk.example/#opening"])).await;
-    assert_eq!(shop.text_after("for phones"), format!("{URL}/buy"));
+    assert_eq!(shop.text_after("for phones"), format!("{PUBLIC_URL}/buy"));
+
+    // The presenter signs in with the printed one-time code, and opens a poll.
     let code = shop.text_after("#code=").split(' ').next().unwrap();
     let signed_in =
         send_retrying(api.request(Method::POST, "/v1/sign-in").bearer_auth(code)).await.is(200).body;
@@ -33,31 +35,33 @@ async fn with_a_public_url_guests_can_vote_and_buy_but_not_use_presenter_routes(
     // Some tunnels preserve the `Host` header, and others rewrite it. An old phone sends `Origin`, but no
     // `Sec-Fetch-Site`.
     for host in ["talk.example", "localhost"] {
-        let guest = |method, path: &str| api.request(method, path).header("host", host).header("origin", URL);
+        let guest_request =
+            |method, path: &str| api.request(method, path).header("host", host).header("origin", PUBLIC_URL);
         let answer = json!({ "poll": "p", "phone": "guest", "option": 1 });
-        send_retrying(guest(Method::POST, "/v1/poll/answers").json(&answer)).await.is(200);
+        send_retrying(guest_request(Method::POST, "/v1/poll/answers").json(&answer)).await.is(200);
         let order = cart("guest", "card_ok", &["example-last-ticket"]);
-        send_retrying(guest(Method::POST, "/v1/purchases").header("idempotency-key", "k").json(&order))
-            .await
-            .is(201);
+        let purchase = guest_request(Method::POST, "/v1/purchases").header("idempotency-key", "k");
+        send_retrying(purchase.json(&order)).await.is(201);
         for (method, path) in presenter_routes() {
-            send_retrying(guest(method, &path)).await.problem(401, "unauthorized");
+            send_retrying(guest_request(method, &path)).await.problem(401, "unauthorized");
         }
     }
-    let wrong = send_retrying(api.request(Method::POST, "/v1/purchases").header("host", "talk.example"))
-        .await
-        .is(400);
-    assert!(wrong.body["example"].as_str().unwrap().contains(URL), "{}", wrong.body);
-    let foreign = api.request(Method::POST, "/v1/poll/answers").header("origin", "https://other.example");
-    send_retrying(foreign).await.problem(403, "cross-site-request");
 
-    assert_eq!(api.get("/v1/room").await.is(200).body["public_url"], URL);
-    let code_for = async |origin: &str| {
+    // The example in an error uses the public URL, and other origins are rejected.
+    let without_body = api.request(Method::POST, "/v1/purchases").header("host", "talk.example");
+    let error = send_retrying(without_body).await.is(400);
+    assert!(error.body["example"].as_str().unwrap().contains(PUBLIC_URL), "{}", error.body);
+    let cross_site = api.request(Method::POST, "/v1/poll/answers").header("origin", "https://other.example");
+    send_retrying(cross_site).await.problem(403, "cross-site-request");
+
+    // The QR code replaces a loopback origin with the public URL.
+    assert_eq!(api.get("/v1/room").await.is(200).body["public_url"], PUBLIC_URL);
+    let qr_code_for = async |origin: &str| {
         let request = api.request(Method::GET, &format!("/qr.svg?origin={origin}"));
         request.send().await.unwrap().text().await.unwrap()
     };
-    assert_eq!(code_for("http://127.0.0.1:8080").await, code_for(URL).await);
-    assert_ne!(code_for("https://other.example").await, code_for(URL).await);
+    assert_eq!(qr_code_for("http://127.0.0.1:8080").await, qr_code_for(PUBLIC_URL).await);
+    assert_ne!(qr_code_for("https://other.example").await, qr_code_for(PUBLIC_URL).await);
 
     // The presenter's token survives a restart.
     shop.kill().await;
@@ -75,20 +79,23 @@ async fn without_a_public_url_the_errors_and_warnings_advise_it() {
     command.args(["--allowed-hosts", "shop.example,*.tunnel.example"]).env("PUBLIC_URL", "");
     let mut shop = ShopConsole::start_quiet(&mut command).await;
 
-    let open = || api.request(Method::GET, "/buy").header("host", "talk.example");
-    let problem = send_retrying(open()).await.problem(421, "unknown-host").body;
-    let page = open().header("accept", "text/html,*/*").send().await.unwrap().text().await.unwrap();
+    // An unknown host gets the same advice as JSON and in a browser.
+    let open_page = || api.request(Method::GET, "/buy").header("host", "talk.example");
+    let problem = send_retrying(open_page()).await.problem(421, "unknown-host").body;
+    let page = open_page().header("accept", "text/html,*/*").send().await.unwrap().text().await.unwrap();
     assert_eq!(problem["detail"], page);
-    assert!(page.contains(&format!("--public-url {URL}")), "{page}");
+    assert!(page.contains(&format!("--public-url {PUBLIC_URL}")), "{page}");
     assert!(!page.contains("--allowed-hosts"), "{page}");
 
+    // An allowed host needs no token, which the log warns about.
     send_retrying(api.request(Method::GET, "/healthz").header("host", "abc.tunnel.example")).await.is(200);
     let proxied = api.request(Method::GET, "/v1/presenter").header("x-forwarded-for", "192.0.2.7");
     send_retrying(proxied.header("host", "shop.example")).await.is(204);
     let warnings = shop.read_log_until("a request came through a tunnel").await;
-    for words in ["as shop.example can act as its presenter", "as *.tunnel.example can act as its presenter"]
+    for expected in
+        ["as shop.example can act as its presenter", "as *.tunnel.example can act as its presenter"]
     {
-        assert!(warnings.contains(words), "{warnings}");
+        assert!(warnings.contains(expected), "{warnings}");
     }
 }
 
@@ -102,12 +109,13 @@ async fn a_public_url_that_cannot_work_is_rejected() {
         "https://*.example",
         "https://me:hunter2@talk.example",
     ] {
-        let run = program::command(dir.path(), &ports).env("PUBLIC_URL", url).kill_on_drop(true).output();
-        let run = tokio::time::timeout(DEADLINE, run).await.expect(url).unwrap();
-        assert_eq!(run.status.code(), Some(2), "{url}");
-        let why = String::from_utf8_lossy(&run.stderr);
-        assert!(why.contains("PUBLIC_URL"), "{why}");
-        assert!(!why.contains("hunter2"), "{why}");
+        let child = program::command(dir.path(), &ports).env("PUBLIC_URL", url).kill_on_drop(true).output();
+        let output = tokio::time::timeout(DEADLINE, child).await.expect(url).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{url}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains("PUBLIC_URL"), "{stderr}");
+        assert!(!stderr.contains("hunter2"), "{stderr}");
     }
+
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }

@@ -28,21 +28,25 @@ async fn a_healthy_shop_under_light_load_gives_no_503_and_holds_no_election() {
     let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
     let event = api.event("gala", 1000).await;
+
     let mut before = Counters::read(api).await;
     for _ in 0..ROUNDS {
         let mut retries = Retries::start();
         loop {
-            let unserved = sell(api, &event).await;
+            let unserved = run_round(api, &event).await;
             let after = Counters::read(api).await;
             if unserved.is_empty() && after == before {
                 break;
             }
+
+            // Repeat the round only if a stall (a pause of the overloaded test machine) explains the failure.
             let failure = format!("unserved buyers: {unserved:?}; before: {before:?}; after: {after:?}");
             assert!(retries.excuses(&failure).await, "{failure}");
             assert_audit_passes(&api.settled_audit(&event).await);
             before = Counters::read(api).await;
         }
     }
+
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
     assert!(audit.sold >= i64::from(ROUNDS * BUYERS), "{audit:?}");
@@ -50,7 +54,7 @@ async fn a_healthy_shop_under_light_load_gives_no_503_and_holds_no_election() {
 }
 
 /// Sends each of a round's purchases once, and returns the failures.
-async fn sell(api: &ApiClient, event: &EventId) -> Vec<String> {
+async fn run_round(api: &ApiClient, event: &EventId) -> Vec<String> {
     let buy = async |_| {
         let buyer = uuid::Uuid::new_v4().to_string();
         let purchase = api.purchase("k", &cart(&buyer, "card_ok", &[event.as_str()]));
@@ -68,6 +72,7 @@ async fn sell(api: &ApiClient, event: &EventId) -> Vec<String> {
             }
         }
     };
+
     let results: Vec<_> =
         futures::stream::iter(0..BUYERS).map(buy).buffer_unordered(BUYERS_AT_ONCE).collect().await;
     results.into_iter().flatten().collect()
@@ -90,6 +95,7 @@ impl Counters {
             let status = get(port, "/v1/cluster").await.body;
             term = term.max(status["term"].as_u64().unwrap());
         }
+
         let mut rejections = 0;
         for service in ["checkout", "inventory", "billing", "gateway"] {
             for &port in api.ports_of(service) {
@@ -100,9 +106,10 @@ impl Counters {
     }
 }
 
+/// Sums the 503 responses in one instance's `/metrics` text.
 fn count_503(metrics: &str) -> u64 {
-    let answers = metrics.lines().filter(|line| line.starts_with("http_requests_total{"));
-    let rejections = answers.filter(|line| line.contains(r#"status="503""#));
+    let request_counters = metrics.lines().filter(|line| line.starts_with("http_requests_total{"));
+    let rejections = request_counters.filter(|line| line.contains(r#"status="503""#));
     rejections.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
@@ -112,9 +119,11 @@ async fn the_counters_detect_a_503_from_an_internal_service() {
     let api = &shop.api;
     api.event("gala", 1).await;
     let before = Counters::read(api).await;
+
     let hold = api.request_on(api.ports().inventory[0], Method::PUT, "/v1/holds/ana");
     let hold = hold.header("fault", "inventory.critical-section=error=503");
     send(hold.json(&cart("ana", "card_ok", &["gala"]))).await.is(503);
+
     assert!(Counters::read(api).await.rejections > before.rejections);
     shop.stop().await;
 }

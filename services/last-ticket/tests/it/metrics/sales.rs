@@ -19,6 +19,7 @@ pub(super) const ANOMALIES: [&str; 7] = [
     "cards_charged_twice raft fresh",
 ];
 
+/// The purchases of one test case.
 pub(super) struct Sale {
     /// The events of each cart.
     pub(super) events: Vec<EventId>,
@@ -26,19 +27,20 @@ pub(super) struct Sale {
     pub(super) labels: String,
 }
 
-/// Sends all requests, and pauses them between `service`'s read and write until `inside` of them are there.
+/// Sends all requests, and pauses them between `service`'s read and write until `racer_count` have arrived.
 pub(super) async fn send_racing(
     api: &ApiClient,
     service: &str,
     requests: Vec<RequestBuilder>,
-    inside: u64,
+    racer_count: u64,
 ) -> Vec<Reply> {
-    let stop = api.breakpoint(&format!("{service}.critical-section")).await;
-    let sent: Vec<_> =
-        requests.into_iter().map(|request| tokio::spawn(send_retrying(stop.holds(request)))).collect();
-    stop.reached_by(inside).await;
-    stop.release().await;
-    join_all(sent).await.into_iter().map(Result::unwrap).collect()
+    let breakpoint = api.breakpoint(&format!("{service}.critical-section")).await;
+    let tasks: Vec<_> =
+        requests.into_iter().map(|request| tokio::spawn(send_retrying(breakpoint.holds(request)))).collect();
+
+    breakpoint.reached_by(racer_count).await;
+    breakpoint.release().await;
+    join_all(tasks).await.into_iter().map(Result::unwrap).collect()
 }
 
 /// What follows a race.
@@ -49,19 +51,21 @@ enum FollowUp {
     CancelAndBuy,
 }
 
+/// Races pairs of strategies for seats. The quick run tries one follow-up per pair, and the thorough run all.
 pub(super) async fn races(api: &ApiClient) -> Vec<Sale> {
+    // The two buyers' strategies, and the label of their oversold seats (`never` if there must be none).
     let pairs = [
         (["none", "none"], "none"),
         (["raft-early", "raft-early"], "raft-early"),
         (["none", "raft-early"], "mixed"),
         (["atomic", "optimistic"], "never"),
     ];
+    let follow_ups = [FollowUp::Cancel, FollowUp::CancelAndBuy, FollowUp::Nothing];
+
     let mut sales = Vec::new();
     for (row, (strategies, label)) in pairs.into_iter().enumerate() {
-        for (column, follow_up) in
-            [FollowUp::Cancel, FollowUp::CancelAndBuy, FollowUp::Nothing].into_iter().enumerate()
-        {
-            if thorough::enabled!() || row % 3 == column {
+        for (column, follow_up) in follow_ups.into_iter().enumerate() {
+            if thorough::enabled!() || row % follow_ups.len() == column {
                 let events = race(api, sales.len(), strategies, follow_up).await;
                 sales.push(Sale { events, labels: label.to_owned() });
             }
@@ -73,13 +77,15 @@ pub(super) async fn races(api: &ApiClient) -> Vec<Sale> {
 /// Two buyers race for two events with room for two carts. If one write is lost, a third buyer with `raft`
 /// gets seats, too. Only the second event sells cancelled seats again.
 async fn race(api: &ApiClient, number: usize, strategies: [&str; 2], follow_up: FollowUp) -> Vec<EventId> {
-    let (mut events, mut items) = (Vec::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut items = Vec::new();
     for (resells, quantity) in [(false, 1 + number % 4), (true, 5)] {
         let fields = json!({ "capacity": 2 * quantity, "resell_cancelled": resells });
         let event = api.event_with(&format!("race-{number}-{resells}"), fields).await;
         items.push(json!({ "event_id": event, "quantity": quantity }));
         events.push(event);
     }
+
     let buy = |buyer: &str, strategy: &str, items: &[Value]| {
         let order = json!({ "buyer": buyer, "items": items, "card": "card_ok" });
         api.purchase(events[0].as_str(), &order).header("lock-strategy", strategy)
@@ -87,9 +93,11 @@ async fn race(api: &ApiClient, number: usize, strategies: [&str; 2], follow_up: 
     let racers = vec![buy("ana", strategies[0], &items), buy("ben", strategies[1], &items)];
     send_racing(api, "inventory", racers, 2).await;
     send_retrying(buy("eva", "raft", &items)).await;
+
     if follow_up != FollowUp::Nothing {
         api.settled_audit(&events[0]).await;
-        api.cancel(&json!(api.checkout_records(&events[0]).await.purchases[0].id)).await;
+        let records = api.checkout_records(&events[0]).await;
+        api.cancel(&json!(records.purchases[0].id)).await;
     }
     if follow_up == FollowUp::CancelAndBuy {
         send_retrying(buy("max", "atomic", &items[1..])).await;
@@ -102,12 +110,17 @@ async fn race(api: &ApiClient, number: usize, strategies: [&str; 2], follow_up: 
 enum Duplicate {
     /// A triple click, whose third request uses this charge strategy.
     ThirdClick(&'static str),
+    /// Checkout's payment request reaches billing twice.
     PaymentSentTwice,
+    /// A single request. Only the card's behaviour, such as a lost gateway response, causes a retry.
     LostReply,
 }
 
+/// Makes purchases that risk a double charge, each for its own events.
 pub(super) async fn double_charges(api: &ApiClient) -> Vec<Sale> {
     use Duplicate::{LostReply, PaymentSentTwice, ThirdClick};
+
+    // Columns: cause, charge strategy, payment key mode, card, and the expected strategy label.
     let mut cases = vec![
         (ThirdClick("none"), "none", "stable", "card_ok", "none"),
         (ThirdClick("process"), "none", "stable", "card_ok", "mixed"),
@@ -126,8 +139,10 @@ pub(super) async fn double_charges(api: &ApiClient) -> Vec<Sale> {
             }
         }
     }
+
     let mut sales = Vec::new();
     for (number, (duplicate, strategy, key, card, label)) in cases.into_iter().enumerate() {
+        // Every second cart has two events.
         let mut events = Vec::new();
         for line in 0..=number % 2 {
             events.push(api.event(&format!("charge-{number}-{line}"), 10).await);
@@ -137,13 +152,14 @@ pub(super) async fn double_charges(api: &ApiClient) -> Vec<Sale> {
             let purchase = api.purchase(ids[0], &cart("ana", card, &ids)).header("lock-strategy", "atomic");
             purchase.header("charge-strategy", strategy).header("payment-key", key)
         };
+
         match duplicate {
             ThirdClick(third) => {
                 send_racing(api, "checkout", [strategy, strategy, third].map(buy).into(), 3).await
             }
             PaymentSentTwice => {
-                let twice = buy(strategy).header("fault", "checkout.payment-request=duplicate");
-                send_racing(api, "billing", vec![twice], 2).await
+                let request = buy(strategy).header("fault", "checkout.payment-request=duplicate");
+                send_racing(api, "billing", vec![request], 2).await
             }
             LostReply => vec![send_retrying(buy(strategy)).await],
         };

@@ -1,4 +1,5 @@
-//! The data stored by each release loads intact.
+//! The data stored by each release loads intact. `tests/releases/make` recorded it with that release's
+//! programs, and chose the buyers, events and locks that are named here.
 
 use std::fs;
 use std::path::Path;
@@ -22,17 +23,24 @@ use super::Release;
 use crate::support::ApiClient;
 use crate::support::client::{LOCK_WAIT, assert_audit_passes, send_retrying};
 
-/// A line of `purchases.jsonl`.
+/// The recorded status of a request during which the shop was killed.
+const NO_RESPONSE: u16 = 0;
+/// How far a restore advances the fencing tokens.
+const RESTORE_MARGIN: u64 = 1 << 32;
+
+/// A purchase that the release handled: a line of `purchases.jsonl`.
 #[derive(Deserialize)]
-struct Recorded {
+struct RecordedPurchase {
     request: Value,
-    /// 0 if the shop was killed before it responded.
+    /// The HTTP status, or [`NO_RESPONSE`].
     status: u16,
+    /// The response body.
     answer: String,
     /// The status that the purchase must reach.
     ends: String,
 }
 
+/// Starts the current shop on a release's data, and checks that old and new purchases work.
 pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     let identity = fs::read_to_string(dir.join("lock-node-1/identity")).unwrap();
     let api = ApiClient::at(&config.ports);
@@ -40,24 +48,24 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
 
     let cluster = api.retry_at_lock_leader(Method::GET, "/v1/cluster", |request| request).await.body;
     assert!(identity.contains(cluster["cluster_id"].as_str().unwrap()), "another cluster: {cluster}");
-    let purchases = recorded(dir);
-    assert!(purchases.iter().any(|purchase| purchase.status == 0), "no purchase was interrupted");
+
+    let purchases = read_purchases(dir);
+    assert!(purchases.iter().any(|purchase| purchase.status == NO_RESPONSE), "no purchase was interrupted");
     for purchase in &purchases {
-        ends_and_replays(&api, purchase).await;
+        assert_finishes_and_replays(&api, purchase).await;
     }
 
     // A stored cart may have more than 10 tickets, and a new one may not.
     let line = json!({"event_id": "gala", "quantity": 6});
-    let large = json!({"buyer": "large-cart", "items": [line, line], "card": "card_ok"});
-    send_retrying(api.purchase("new", &large)).await.problem(400, "invalid-request");
-    send_retrying(api.request_on(api.ports().inventory[0], Method::PUT, "/v1/holds/new").json(&large))
-        .await
-        .is(400);
+    let large_cart = json!({"buyer": "large-cart", "items": [line, line], "card": "card_ok"});
+    send_retrying(api.purchase("new", &large_cart)).await.problem(400, "invalid-request");
+    let hold = api.request_on(api.ports().inventory[0], Method::PUT, "/v1/holds/new");
+    send_retrying(hold.json(&large_cart)).await.is(400);
 
     // An old purchase can be cancelled, and an old cancellation does not count for the buyer's limit.
     let finished = purchase_of(&api, "finished").await;
-    let cancel = format!("/v1/purchases/{}/cancel", finished["id"].as_str().unwrap());
-    assert_eq!(api.post(&cancel, &json!({})).await.is(200).body["status"], "cancelled");
+    let cancel_path = format!("/v1/purchases/{}/cancel", finished["id"].as_str().unwrap());
+    assert_eq!(api.post(&cancel_path, &json!({})).await.is(200).body["status"], "cancelled");
     for (event, status) in [("gala", 201), ("one-each", 201), ("locked", 201), ("one-seat", 409)] {
         let items = json!([{"event_id": event, "quantity": 1}]);
         let order = json!({"buyer": "cancelled", "items": items, "card": "card_ok"});
@@ -65,34 +73,37 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
         // The audit also checks that the new fencing token is not below the stored ones.
         assert_audit_passes(&api.settled_audit(&EventId::parse(event).unwrap()).await);
     }
+
     api.assert_shop_passes().await;
     crate::metrics::assert_sums_fit_the_audits(&api).await;
     shop.stop().await.unwrap();
 }
 
-async fn ends_and_replays(api: &ApiClient, recorded: &Recorded) {
+/// Checks that a recorded purchase reaches its final status, and that a retry replays its response.
+async fn assert_finishes_and_replays(api: &ApiClient, recorded: &RecordedPurchase) {
     let buyer = recorded.request["buyer"].as_str().unwrap();
-    let ended =
+    let purchase =
         eventually(DEADLINE, &format!("the purchase of {buyer} to be {}", recorded.ends), async || {
             Some(purchase_of(api, buyer).await).filter(|purchase| purchase["status"] == recorded.ends)
         })
         .await;
-    assert_eq!(ended["items"], recorded.request["items"]);
+    assert_eq!(purchase["items"], recorded.request["items"]);
 
     // A purchase interrupted during capture becomes `completed` just before its response is stored.
-    let again = eventually(DEADLINE, &format!("an answer for {buyer}"), async || {
-        let again = send_retrying(api.purchase(buyer, &recorded.request)).await;
-        (again.slug() != "purchase-in-progress").then_some(again)
+    let replay = eventually(DEADLINE, &format!("an answer for {buyer}"), async || {
+        let replay = send_retrying(api.purchase(buyer, &recorded.request)).await;
+        (replay.slug() != "purchase-in-progress").then_some(replay)
     })
     .await;
-    assert_eq!(again.header("idempotent-replayed"), Some("true"), "{buyer}: {}", again.body);
-    if matches!(recorded.status, 0 | 202) {
-        assert_eq!(again.status == 201, recorded.ends == "completed", "{buyer}: {}", again.body);
+    assert_eq!(replay.header("idempotent-replayed"), Some("true"), "{buyer}: {}", replay.body);
+    if matches!(recorded.status, NO_RESPONSE | 202) {
+        assert_eq!(replay.status == 201, recorded.ends == "completed", "{buyer}: {}", replay.body);
     } else {
-        assert_eq!(again.is(recorded.status).body, recorded.answer.parse::<Value>().unwrap());
+        assert_eq!(replay.is(recorded.status).body, recorded.answer.parse::<Value>().unwrap());
     }
 }
 
+/// Starts the current lock cluster member on a release's data, and checks its locks and its backup.
 pub(super) async fn assert_node_continues(dir: &Path) {
     let config = NodeConfig { admin_token: Secret::new("admin"), ..NodeConfig::alone(dir.join("node")) };
     let node = Node::start(config).await.unwrap();
@@ -102,20 +113,24 @@ pub(super) async fn assert_node_continues(dir: &Path) {
     let next_token =
         async || client.acquire(&["released".to_owned()], LOCK_WAIT).await.unwrap().fencing_token();
 
+    // The recorded locks are still held, and the fencing tokens continue after theirs.
     let cluster = ClusterClient::new(config()).unwrap();
     for (name, token) in [("early", 2), ("late", 3)] {
         let holder = cluster.lock(name).await.unwrap().and_then(|lock| lock.holder).expect(name);
-        assert_eq!((holder.label.as_str(), holder.fencing_token), ("holder", token));
+        assert_eq!(holder.label.as_str(), "holder");
+        assert_eq!(holder.fencing_token, token);
     }
     assert_eq!(next_token().await, 4);
 
+    // The release's backup can be restored.
     let mut restore = testkit::command(testkit::binary("lockctl"));
     restore.args(["--url", node.client_url(), "restore"]).arg(dir.join("backup"));
     assert!(restore.env("LOCK_ADMIN_TOKEN", "admin").status().await.unwrap().success());
-    assert_eq!(next_token().await, 4 + (1 << 32));
+    assert_eq!(next_token().await, 4 + RESTORE_MARGIN);
     let grant = client.acquire(&["new".to_owned()], LOCK_WAIT).await.unwrap();
     assert_eq!(cluster.lock("new").await.unwrap().unwrap().holder.unwrap().acquire_id, grant.acquire_id());
 
+    // Without its last byte, it cannot.
     let backup = fs::read(dir.join("backup")).unwrap();
     fs::write(dir.join("backup"), &backup[..backup.len() - 1]).unwrap();
     assert_eq!(restore.status().await.unwrap().code(), Some(1), "a damaged backup is refused");
@@ -146,13 +161,14 @@ pub(super) async fn execute(config: &ShopConfig, service: &str, sql: &str) -> sq
         let mut connection = PgConnection::connect(&service_db::per_service_url(server, service)).await?;
         return sql.execute(&mut connection).await.map(drop);
     }
+
     let url = format!("sqlite://{}/{service}.db", config.data_dir.display());
     let mut connection = SqliteConnection::connect(&url).await?;
     sql.execute(&mut connection).await?;
     connection.close().await
 }
 
-fn recorded(dir: &Path) -> Vec<Recorded> {
+fn read_purchases(dir: &Path) -> Vec<RecordedPurchase> {
     let lines = fs::read_to_string(dir.join("purchases.jsonl")).unwrap();
     lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::Release;
 use super::data::{assert_node_continues, assert_shop_continues, execute, stored_shop};
 
-const FIRST: Release = Release("format-1-v0.1.0");
+const FIRST_RELEASE: Release = Release("format-1-v0.1.0");
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
@@ -19,34 +19,37 @@ testkit::for_each_engine! {
     async fn no_store_is_upgraded_if_one_is_from_a_newer_version(db: TestDb) {
         let (dir, config) = stored_shop(Release("format-2-v0.1.0"), &db).await;
         let identity = dir.path().join("lock-node-3/identity");
-        let before = fs::read_to_string(&identity).unwrap();
-        let log = files_in(&dir.path().join("lock-node-1/log"));
+        let original_identity = fs::read_to_string(&identity).unwrap();
+        let log_before = read_files(&dir.path().join("lock-node-1/log"));
 
-        fs::write(&identity, before.replace("lock-node 4", "lock-node 99")).unwrap();
+        // One member's folder has a future format.
+        fs::write(&identity, original_identity.replace("lock-node 4", "lock-node 99")).unwrap();
         assert_start_fails(&config, "lock-node 99").await;
-        fs::write(&identity, before).unwrap();
+        fs::write(&identity, original_identity).unwrap();
 
-        // Checkout is the last service that starts.
-        let newer = "insert into _sqlx_migrations
+        // The database of checkout, the last service to start, has a future migration.
+        let future_migration = "insert into _sqlx_migrations
             select 99, description, installed_on, success, checksum, execution_time from _sqlx_migrations";
-        execute(&config, "checkout", newer).await.unwrap();
+        execute(&config, "checkout", future_migration).await.unwrap();
         assert_start_fails(&config, "a newer version").await;
 
+        // Neither attempt upgraded anything: this release had no `fence` table.
         for service in ["billing", "checkout"] {
             execute(&config, service, "select * from fence").await.expect_err("it was migrated");
         }
-        assert!(files_in(&dir.path().join("lock-node-1/log")) == log, "a lock node has started");
+        assert!(read_files(&dir.path().join("lock-node-1/log")) == log_before, "a lock node has started");
     }
 }
 
 testkit::for_each_engine! {
     #[thorough::only]
     async fn an_upgrade_resumes_after_a_failed_migration(db: TestDb) {
-        let (dir, config) = stored_shop(FIRST, &db).await;
+        let (dir, config) = stored_shop(FIRST_RELEASE, &db).await;
         // Make the migration fail midway: it creates this table after dropping the old ones. The other stores
         // are already converted by then.
         execute(&config, "checkout", "create table purchase_of_event (obstacle text)").await.unwrap();
         assert_start_fails(&config, "migration failed").await;
+
         execute(&config, "checkout", "drop table purchase_of_event").await.unwrap();
         assert_shop_continues(dir.path(), config).await;
     }
@@ -54,32 +57,38 @@ testkit::for_each_engine! {
 
 #[tokio::test]
 async fn a_lock_node_that_was_killed_before_the_commit_of_its_upgrade_begins_again() {
-    let dir = FIRST.unpack("lock-node");
-    let half = dir.path().join("node/converted/log");
-    fs::create_dir_all(&half).unwrap();
+    let dir = FIRST_RELEASE.unpack("lock-node");
+    let partial_log = dir.path().join("node/converted/log");
+    fs::create_dir_all(&partial_log).unwrap();
     for file in fs::read_dir(dir.path().join("node/log")).unwrap() {
-        fs::write(half.join(file.unwrap().file_name()), "half of a record").unwrap();
+        fs::write(partial_log.join(file.unwrap().file_name()), "half of a record").unwrap();
     }
+
     assert_node_continues(dir.path()).await;
 }
 
 #[tokio::test]
 async fn a_lock_node_that_was_killed_after_the_commit_of_its_upgrade_finishes_it() {
-    let (dir, done) = (FIRST.unpack("lock-node"), FIRST.unpack("lock-node"));
-    let (node, done) = (dir.path().join("node"), done.path().join("node"));
-    Node::start(NodeConfig::alone(&done)).await.unwrap().shutdown().await;
+    let dir = FIRST_RELEASE.unpack("lock-node");
+    let node = dir.path().join("node");
+
+    // Upgrade a second copy, to get the converted files.
+    let upgraded_dir = FIRST_RELEASE.unpack("lock-node");
+    let upgraded = upgraded_dir.path().join("node");
+    Node::start(NodeConfig::alone(&upgraded)).await.unwrap().shutdown().await;
+
     // The old log is gone, and the new one is not in its place yet.
-    fs::rename(done.join("identity"), node.join("identity")).unwrap();
-    fs::rename(done, node.join("converted")).unwrap();
+    fs::rename(upgraded.join("identity"), node.join("identity")).unwrap();
+    fs::rename(upgraded, node.join("converted")).unwrap();
     fs::remove_dir_all(node.join("log")).unwrap();
     assert_node_continues(dir.path()).await;
 }
 
-async fn assert_start_fails(config: &ShopConfig, why: &str) {
+async fn assert_start_fails(config: &ShopConfig, expected: &str) {
     let error = Shop::start(config.clone(), CancellationToken::new()).await.unwrap_err();
-    assert!(format!("{error:#}").contains(why), "{error:#}");
+    assert!(format!("{error:#}").contains(expected), "{error:#}");
 }
 
-fn files_in(dir: &Path) -> Vec<Vec<u8>> {
+fn read_files(dir: &Path) -> Vec<Vec<u8>> {
     fs::read_dir(dir).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap()).collect()
 }

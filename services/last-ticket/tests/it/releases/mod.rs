@@ -23,14 +23,17 @@ impl Release {
 
     /// Unpacks an archive into a new folder.
     fn unpack(self, name: &str) -> TempDir {
-        let (archive, dir) = (self.file(&format!("{name}.tar.gz")), tempfile::tempdir().unwrap());
-        let tar =
+        let archive = self.file(&format!("{name}.tar.gz"));
+        let dir = tempfile::tempdir().unwrap();
+        let status =
             testkit::blocking_command("tar").arg("-xzf").arg(&archive).current_dir(&dir).status().unwrap();
-        assert!(tar.success(), "cannot unpack {}", archive.display());
+        assert!(status.success(), "cannot unpack {}", archive.display());
         dir
     }
 }
 
+/// Defines a module with the tests of one release. `interface:` adds an attribute to its route and flag
+/// tests.
 macro_rules! release {
     ($module:ident, $folder:literal $(, interface: #[$interface:meta])?) => {
         mod $module {

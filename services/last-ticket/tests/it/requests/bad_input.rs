@@ -7,7 +7,7 @@ use crate::support::SharedShop;
 use crate::support::client::{assert_audit_passes, send_retrying};
 
 const JSON: &str = "application/json";
-const BUY: &str = "/v1/purchases";
+const PURCHASES_PATH: &str = "/v1/purchases";
 
 /// Returns a one-item purchase body with this raw JSON as its quantity.
 fn with_quantity(quantity: &str) -> String {
@@ -22,6 +22,7 @@ fn with_events(events: &[&str]) -> String {
     json!({ "buyer": "bob", "items": lines, "card": "card_ok" }).to_string()
 }
 
+/// Returns a purchase body with this raw JSON as its card.
 fn with_card(card: &str) -> String {
     format!(r#"{{"buyer": "bob", "items": [{{"event_id": "show", "quantity": 1}}], "card": {card}}}"#)
 }
@@ -42,9 +43,9 @@ fn event_with(field: &str, value: &str) -> String {
 
 /// Returns JSON values that are not integers from 1 to 10.
 fn invalid_quantities() -> Vec<String> {
-    let powers = [(1_u64 << 31).to_string(), (1_u64 << 63).to_string(), format!("1{}", "0".repeat(30))];
+    let huge = [(1_u64 << 31).to_string(), (1_u64 << 63).to_string(), format!("1{}", "0".repeat(30))];
     let plain = ["0", "-1", "11", "1.5", "\"1\"", "null"];
-    plain.into_iter().map(str::to_owned).chain(powers).collect()
+    plain.into_iter().map(str::to_owned).chain(huge).collect()
 }
 
 /// A request, and the expected error.
@@ -54,7 +55,9 @@ struct Case {
     content_type: &'static str,
     body: String,
     status: u16,
+    /// The error's type, such as `invalid-request`.
     slug: &'static str,
+    /// The JSON Pointer to the invalid field, if the error must have one.
     pointer: Option<&'static str>,
 }
 
@@ -62,7 +65,7 @@ struct Case {
 fn rejected(body: impl Into<String>, status: u16, slug: &'static str) -> Case {
     Case {
         method: Method::POST,
-        path: BUY,
+        path: PURCHASES_PATH,
         content_type: JSON,
         body: body.into(),
         status,
@@ -77,13 +80,76 @@ fn invalid(body: impl Into<String>, pointer: &'static str) -> Case {
 }
 
 impl Case {
-    fn to(self, method: Method, path: &'static str) -> Self {
+    fn with_route(self, method: Method, path: &'static str) -> Self {
         Self { method, path, ..self }
     }
 
     fn with_content_type(self, content_type: &'static str) -> Self {
         Self { content_type, ..self }
     }
+}
+
+fn valid_body() -> String {
+    with_events(&["show"])
+}
+
+/// Returns invalid purchases, and requests with a wrong path or method.
+fn invalid_requests() -> Vec<Case> {
+    let mut cases = Vec::new();
+    for value in invalid_quantities() {
+        cases.push(invalid(with_quantity(&value), "/items/0/quantity"));
+    }
+
+    let oversized_body = with_card(&format!("\"{}\"", "c".repeat(1024 * 1024)));
+    cases.extend([
+        invalid(with_events(&[]), "/items"),
+        invalid(with_events(&["show"; 11]), "/items"),
+        invalid(with_events(&["No Such Id"]), "/items/0/event_id"),
+        invalid(with_events(&["dear", "dear"]), "/items"), // too much money for 63 bits
+        invalid(with_events(&["dear", "show"]), "/items"),
+        invalid(with_card("\"card_gold\""), "/card"),
+        invalid(with_card("null"), "/card"),
+        invalid(valid_body().replace("bob", ""), "/buyer"),
+        invalid(valid_body().replace('}', ""), ""),
+        invalid(format!("{} {{}}", valid_body()), ""),
+        invalid("", ""),
+        rejected("{}", 400, "invalid-request"),
+        rejected(with_events(&["nowhere"]), 422, "unknown-event"),
+        rejected(with_events(&["show", "nowhere"]), 422, "unknown-event"),
+        rejected(with_events(&["show", "usd"]), 422, "mixed-currencies"),
+        rejected(oversized_body, 413, "body-too-large"),
+        rejected(valid_body(), 415, "unsupported-media-type").with_content_type("text/plain"),
+        rejected("a=b", 415, "unsupported-media-type").with_content_type("application/x-www-form-urlencoded"),
+        rejected(valid_body(), 404, "not-found").with_route(Method::POST, "/v1/purchase"),
+        rejected(valid_body(), 404, "not-found").with_route(Method::POST, "/v1/purchases/"),
+        rejected(valid_body(), 405, "method-not-allowed").with_route(Method::PUT, PURCHASES_PATH),
+        rejected("", 405, "method-not-allowed").with_route(Method::DELETE, "/v1/events/show"),
+        rejected("", 404, "purchase-not-found").with_route(Method::GET, "/v1/purchases/nobody-s"),
+        rejected("", 404, "event-not-found").with_route(Method::GET, "/v1/events/nowhere"),
+        // 20 tickets in total.
+        invalid(with_events(&["show"; 10]).replace(r#""quantity":1"#, r#""quantity":2"#), "/items"),
+        rejected(valid_body(), 404, "not-found").with_route(Method::PUT, "/v1/holds/mine"),
+    ]);
+    cases
+}
+
+/// Returns requests to create an event, each with one invalid field.
+fn invalid_events() -> Vec<Case> {
+    let mut cases = Vec::new();
+    for (field, value, pointer) in [
+        ("capacity", "0", "/capacity"),
+        ("capacity", "-1", "/capacity"),
+        ("capacity", "1000000000", "/capacity"),
+        ("capacity", "1.5", "/capacity"),
+        ("max_per_buyer", "0", "/max_per_buyer"),
+        ("name", "\"\"", "/name"),
+        ("id", "\"Not An Id\"", "/id"),
+        ("price", r#"{"amount_minor": -1, "currency": "EUR"}"#, "/price"),
+        ("price", r#"{"amount_minor": 1, "currency": "EURO"}"#, "/price/currency"),
+    ] {
+        cases.push(invalid(event_with(field, value), pointer).with_route(Method::POST, "/v1/events"));
+    }
+    cases
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -96,74 +162,30 @@ async fn every_invalid_body_is_rejected_with_the_right_error_and_field() {
         api.event_with("dear", json!({ "price": { "amount_minor": i64::MAX, "currency": "EUR" } })).await,
     ];
 
-    let mut table: Vec<Case> = Vec::new();
-    for bad in invalid_quantities() {
-        table.push(invalid(with_quantity(&bad), "/items/0/quantity"));
-    }
-    let good = || with_events(&["show"]);
-    let megabyte = with_card(&format!("\"{}\"", "c".repeat(1024 * 1024)));
-    table.extend([
-        invalid(with_events(&[]), "/items"),
-        invalid(with_events(&["show"; 11]), "/items"),
-        invalid(with_events(&["No Such Id"]), "/items/0/event_id"),
-        invalid(with_events(&["dear", "dear"]), "/items"), // too much money for 63 bits
-        invalid(with_events(&["dear", "show"]), "/items"),
-        invalid(with_card("\"card_gold\""), "/card"),
-        invalid(with_card("null"), "/card"),
-        invalid(good().replace("bob", ""), "/buyer"),
-        invalid(good().replace('}', ""), ""),
-        invalid(format!("{} {{}}", good()), ""),
-        invalid("", ""),
-        rejected("{}", 400, "invalid-request"),
-        rejected(with_events(&["nowhere"]), 422, "unknown-event"),
-        rejected(with_events(&["show", "nowhere"]), 422, "unknown-event"),
-        rejected(with_events(&["show", "usd"]), 422, "mixed-currencies"),
-        rejected(megabyte, 413, "body-too-large"),
-        rejected(good(), 415, "unsupported-media-type").with_content_type("text/plain"),
-        rejected("a=b", 415, "unsupported-media-type").with_content_type("application/x-www-form-urlencoded"),
-        rejected(good(), 404, "not-found").to(Method::POST, "/v1/purchase"),
-        rejected(good(), 404, "not-found").to(Method::POST, "/v1/purchases/"),
-        rejected(good(), 405, "method-not-allowed").to(Method::PUT, BUY),
-        rejected("", 405, "method-not-allowed").to(Method::DELETE, "/v1/events/show"),
-        rejected("", 404, "purchase-not-found").to(Method::GET, "/v1/purchases/nobody-s"),
-        rejected("", 404, "event-not-found").to(Method::GET, "/v1/events/nowhere"),
-        // 20 tickets in total.
-        invalid(with_events(&["show"; 10]).replace(r#""quantity":1"#, r#""quantity":2"#), "/items"),
-        rejected(good(), 404, "not-found").to(Method::PUT, "/v1/holds/mine"),
-    ]);
-    for (field, bad, pointer) in [
-        ("capacity", "0", "/capacity"),
-        ("capacity", "-1", "/capacity"),
-        ("capacity", "1000000000", "/capacity"),
-        ("capacity", "1.5", "/capacity"),
-        ("max_per_buyer", "0", "/max_per_buyer"),
-        ("name", "\"\"", "/name"),
-        ("id", "\"Not An Id\"", "/id"),
-        ("price", r#"{"amount_minor": -1, "currency": "EUR"}"#, "/price"),
-        ("price", r#"{"amount_minor": 1, "currency": "EURO"}"#, "/price/currency"),
-    ] {
-        table.push(invalid(event_with(field, bad), pointer).to(Method::POST, "/v1/events"));
+    let cases = invalid_requests().into_iter().chain(invalid_events());
+    for (index, case) in cases.enumerate() {
+        let excerpt = &case.body[..case.body.len().min(120)];
+        let label = format!("{} {} {} {excerpt}", case.method, case.path, case.content_type);
+        let request = api.request(case.method, case.path).header("idempotency-key", format!("row-{index}"));
+        let request = request.header("content-type", case.content_type).body(case.body);
+
+        let reply = send_retrying(request).await;
+        assert_eq!(reply.status, case.status, "{label}: {}", reply.body);
+        assert_eq!(reply.slug(), case.slug, "{label}: {}", reply.body);
+        if let Some(pointer) = case.pointer {
+            assert_eq!(reply.body["errors"][0]["pointer"], pointer, "{label}: {}", reply.body);
+        }
+        reply.problem(case.status, case.slug);
     }
 
-    for (at, row) in table.into_iter().enumerate() {
-        let start = &row.body[..row.body.len().min(120)];
-        let case = format!("{} {} {} {start}", row.method, row.path, row.content_type);
-        let request = api.request(row.method, row.path).header("idempotency-key", format!("row-{at}"));
-        let request = request.header("content-type", row.content_type).body(row.body);
-        let reply = send_retrying(request).await;
-        assert_eq!((reply.status, reply.slug()), (row.status, row.slug), "{case}: {}", reply.body);
-        if let Some(pointer) = row.pointer {
-            assert_eq!(reply.body["errors"][0]["pointer"], pointer, "{case}: {}", reply.body);
-        }
-        reply.problem(row.status, row.slug);
-    }
     for event in &events {
         api.assert_untouched(event).await;
     }
     api.get("/v1/events/refused").await.problem(404, "event-not-found");
+
     // The key of an invalid request can be used again.
-    let request = api.request(Method::POST, BUY).header("idempotency-key", "row-0");
-    send_retrying(request.header("content-type", JSON).body(good())).await.is(201);
+    let request = api.request(Method::POST, PURCHASES_PATH).header("idempotency-key", "row-0");
+    send_retrying(request.header("content-type", JSON).body(valid_body())).await.is(201);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -176,25 +198,29 @@ async fn two_items_for_one_event_are_checked_as_their_sum() {
             { "event_id": "small", "quantity": a }, { "event_id": "small", "quantity": b }
         ] })
     };
-    let short = send_retrying(api.purchase("six", &lines(3, 3))).await.problem(409, "sold-out");
+
+    // Each item fits the five seats, but their sum does not.
+    let sold_out = send_retrying(api.purchase("six", &lines(3, 3))).await.problem(409, "sold-out");
     assert_eq!(
-        short.body["lines"],
+        sold_out.body["lines"],
         json!([
             { "event_id": "small", "requested": 6, "available": 5, "may_return": false }
         ])
     );
     api.assert_untouched(&event).await;
 
-    let sold = send_retrying(api.purchase("five", &lines(2, 3))).await.is(201);
-    assert_eq!(sold.body["tickets"].as_array().map(Vec::len), Some(5));
+    let purchase = send_retrying(api.purchase("five", &lines(2, 3))).await.is(201);
+    assert_eq!(purchase.body["tickets"].as_array().map(Vec::len), Some(5));
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
-    assert_eq!((audit.sold, audit.charged), (5, 1));
+    assert_eq!(audit.sold, 5);
+    assert_eq!(audit.charged, 1);
 
+    // The limit per buyer also applies to the sum.
     let limited = api.event_with("limited", json!({ "max_per_buyer": 4 })).await;
-    let five = json!({ "buyer": "bob", "card": "card_ok", "items": [
+    let over_limit = json!({ "buyer": "bob", "card": "card_ok", "items": [
         { "event_id": "limited", "quantity": 2 }, { "event_id": "limited", "quantity": 3 }
     ] });
-    send_retrying(api.purchase("limit", &five)).await.problem(422, "limit-reached");
+    send_retrying(api.purchase("limit", &over_limit)).await.problem(422, "limit-reached");
     api.assert_untouched(&limited).await;
 }

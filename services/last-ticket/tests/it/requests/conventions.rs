@@ -10,15 +10,17 @@ async fn the_location_header_points_to_a_new_event() {
     let without_id =
         json!({ "name": "Gala", "capacity": 5, "price": { "amount_minor": 1, "currency": "EUR" } });
     let created = shop.api.post("/v1/events", &without_id).await.is(201);
-    let shown = shop.api.get(created.header("location").expect("a location")).await.is(200);
-    assert_eq!(shown.body, created.body);
+
+    let location = created.header("location").expect("a location");
+    let fetched = shop.api.get(location).await.is(200);
+    assert_eq!(fetched.body, created.body);
 }
 
 #[tokio::test]
 async fn listing_purchases_is_rejected_with_an_explanation() {
     let shop = SharedShop::join().await;
-    let rejected = shop.api.get("/v1/purchases").await.problem(405, "method-not-allowed");
-    assert!(rejected.text.contains("no public list, because anyone who knows"), "{}", rejected.text);
-    assert_eq!(rejected.header("allow"), Some("POST"));
-    assert!(rejected.body["example"].is_string(), "{}", rejected.text);
+    let error = shop.api.get("/v1/purchases").await.problem(405, "method-not-allowed");
+    assert!(error.text.contains("no public list, because anyone who knows"), "{}", error.text);
+    assert_eq!(error.header("allow"), Some("POST"));
+    assert!(error.body["example"].is_string(), "{}", error.text);
 }

@@ -17,13 +17,14 @@ async fn every_bad_header_is_rejected() {
     let shop = SharedShop::join().await;
     let api = &shop.api;
     let event = api.event("headers", 10).await;
-    let bare = || api.request(Method::POST, "/v1/purchases").json(&valid_order());
+    let without_key = || api.request(Method::POST, "/v1/purchases").json(&valid_order());
     let with_key =
-        |key: &str| bare().header("idempotency-key", HeaderValue::from_bytes(key.as_bytes()).unwrap());
+        |key: &str| without_key().header("idempotency-key", HeaderValue::from_bytes(key.as_bytes()).unwrap());
     let invalid = "idempotency-key-invalid";
 
-    let table: Vec<(&str, RequestBuilder, &str)> = vec![
-        ("no key", bare(), "idempotency-key-missing"),
+    // Columns: description, request, and the expected error type (its slug).
+    let cases: Vec<(&str, RequestBuilder, &str)> = vec![
+        ("no key", without_key(), "idempotency-key-missing"),
         ("an empty key", with_key(""), invalid),
         ("a blank key", with_key("\"\""), invalid),
         ("a key of 256 characters", with_key(&"k".repeat(256)), invalid),
@@ -38,9 +39,10 @@ async fn every_bad_header_is_rejected() {
         ("an unknown payment key", with_key("a").header("payment-key", "new"), "invalid-request"),
         ("an unknown fault", with_key("a").header("fault", "nonsense"), "invalid-request"),
     ];
-    for (case, request, slug) in table {
+    for (case, request, slug) in cases {
         let reply = send_retrying(request).await;
-        assert_eq!((reply.status, reply.slug()), (400, slug), "{case}: {}", reply.body);
+        assert_eq!(reply.status, 400, "{case}: {}", reply.body);
+        assert_eq!(reply.slug(), slug, "{case}: {}", reply.body);
         if slug == "unknown-strategy" {
             let known = reply.body["known"].as_array().expect("a list");
             assert!(known.contains(&json!("raft")), "{}", reply.body);
@@ -53,9 +55,9 @@ async fn every_bad_header_is_rejected() {
     // The longest key is valid, and quotes are not part of it.
     let longest = "k".repeat(255);
     let first = send_retrying(with_key(&longest)).await.is(201);
-    let again = send_retrying(with_key(&format!("\"{longest}\""))).await.is(201);
-    assert_eq!(again.header("idempotent-replayed"), Some("true"));
-    assert_eq!(again.body, first.body);
+    let replay = send_retrying(with_key(&format!("\"{longest}\""))).await.is(201);
+    assert_eq!(replay.header("idempotent-replayed"), Some("true"));
+    assert_eq!(replay.body, first.body);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,23 +74,23 @@ async fn a_key_identifies_one_order_per_buyer() {
     };
     let buy = |key: &str, body: Value| send_retrying(api.purchase(key, &body));
 
-    // While the first purchase is in progress.
-    let stop = api.breakpoint("checkout.after-hold").await;
-    let first = tokio::spawn(send_retrying(stop.holds(api.purchase("k", &order("bob", 1, "card_ok")))));
-    stop.reached_by(1).await;
+    // While the first purchase is in progress, a different order is rejected and a retry must wait.
+    let breakpoint = api.breakpoint("checkout.after-hold").await;
+    let first = tokio::spawn(send_retrying(breakpoint.holds(api.purchase("k", &order("bob", 1, "card_ok")))));
+    breakpoint.reached_by(1).await;
     buy("k", order("bob", 2, "card_ok")).await.problem(422, "idempotency-key-reused");
-    let running = buy("k", order("bob", 1, "card_ok")).await.problem(409, "purchase-in-progress");
-    assert!(running.header("retry-after").is_some());
+    let in_progress = buy("k", order("bob", 1, "card_ok")).await.problem(409, "purchase-in-progress");
+    assert!(in_progress.header("retry-after").is_some());
 
-    // After it has ended.
-    stop.release().await;
+    // After it has ended, a different order is still rejected, and a retry gets the stored response.
+    breakpoint.release().await;
     let first = first.await.unwrap().is(201);
     assert_eq!(first.header("idempotent-replayed"), None);
     buy("k", order("bob", 2, "card_ok")).await.problem(422, "idempotency-key-reused");
     buy("k", order("bob", 1, "card_slow")).await.problem(422, "idempotency-key-reused");
-    let again = buy("k", order("bob", 1, "card_ok")).await.is(201);
-    assert_eq!(again.header("idempotent-replayed"), Some("true"));
-    assert_eq!(again.body, first.body);
+    let replay = buy("k", order("bob", 1, "card_ok")).await.is(201);
+    assert_eq!(replay.header("idempotent-replayed"), Some("true"));
+    assert_eq!(replay.body, first.body);
 
     // Another buyer may use the same key.
     let other = buy("k", order("eve", 1, "card_ok")).await.is(201);
@@ -97,11 +99,14 @@ async fn a_key_identifies_one_order_per_buyer() {
 
     // A declined purchase is final; a new key starts a new one.
     buy("d", order("bob", 1, "card_declined")).await.problem(402, "payment-declined");
-    let again = buy("d", order("bob", 1, "card_declined")).await.problem(402, "payment-declined");
-    assert_eq!(again.header("idempotent-replayed"), Some("true"));
+    let replay = buy("d", order("bob", 1, "card_declined")).await.problem(402, "payment-declined");
+    assert_eq!(replay.header("idempotent-replayed"), Some("true"));
     buy("d2", order("bob", 1, "card_ok")).await.is(201);
 
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
-    assert_eq!((audit.sold, audit.charged, audit.purchases.declined), (3, 3, 1));
+    // Bob bought with the keys `k` and `d2`, and Eve with `k`.
+    assert_eq!(audit.sold, 3);
+    assert_eq!(audit.charged, 3);
+    assert_eq!(audit.purchases.declined, 1);
 }

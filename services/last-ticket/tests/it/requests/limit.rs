@@ -21,13 +21,16 @@ async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
             buyer: Buyer::parse("greedy").unwrap(),
             ..order(strategy, "limit", index, &[(&event, 1)])
         });
+
         let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::AfterStall).records().await;
         let outcomes = outcomes(&records);
         // No seat is released here, so the two that fit are sold.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");
         assert_eq!(outcomes.get("422 limit-reached"), Some(&28), "{strategy}: {outcomes:?}");
+
         let audit = shop.api.settled_audit(&event).await;
         assert_audit_passes(&audit);
-        assert_eq!((audit.sold, audit.charged), (2, 2), "{strategy}");
+        assert_eq!(audit.sold, 2, "{strategy}");
+        assert_eq!(audit.charged, 2, "{strategy}");
     }
 }

@@ -14,15 +14,15 @@ use crate::support::client::{cart, send_retrying};
 #[test]
 fn every_example_matches_its_schema() {
     for service in ["boxoffice", "checkout", "inventory", "billing", "gateway", "lock-node"] {
-        let document = read(service);
-        let checked = check_examples(&document, &document, service);
-        assert!(checked > 0 || service == "lock-node", "no example was found in {service}");
+        let document = read_document(service);
+        let example_count = check_examples(&document, &document, service);
+        assert!(example_count > 0 || service == "lock-node", "no example was found in {service}");
     }
 }
 
 #[test]
 fn every_error_has_examples_of_its_own_status_and_types() {
-    let document = read("boxoffice");
+    let document = read_document("boxoffice");
     for (path, item) in entries(&document["paths"]) {
         let responses = entries(item).flat_map(|(_, operation)| entries(&operation["responses"]));
         for (status, response) in responses.filter(|(status, _)| status.starts_with(['4', '5'])) {
@@ -40,7 +40,7 @@ fn every_error_has_examples_of_its_own_status_and_types() {
 
 #[test]
 fn each_example_purchase_has_the_status_that_its_response_implies() {
-    for document in [read("boxoffice"), read("checkout")] {
+    for document in [read_document("boxoffice"), read_document("checkout")] {
         for (path, code, status) in [
             ("/v1/purchases", "201", "completed"),
             ("/v1/purchases", "202", "pending"),
@@ -58,20 +58,20 @@ async fn the_example_audit_is_that_of_a_real_sale() {
     let shop = SharedShop::join().await;
     let event = shop.api.event("as-documented", 100).await;
     send_retrying(shop.api.purchase("k", &cart("documented", "card_ok", &["as-documented"]))).await.is(201);
-    let mut real = json!(shop.api.settled_audit(&event).await);
+    let mut actual = json!(shop.api.settled_audit(&event).await);
 
-    let example = &read("boxoffice")["components"]["schemas"]["AuditReport"]["example"];
+    let example = &read_document("boxoffice")["components"]["schemas"]["AuditReport"]["example"];
     // The fencing tokens depend on the other tests, and on stalls.
-    for varying in ["/event_id", "/invariants/I8/detail", "/stale_tokens_rejected"] {
-        *real.pointer_mut(varying).unwrap() = example.pointer(varying).expect("an example").clone();
+    for pointer in ["/event_id", "/invariants/I8/detail", "/stale_tokens_rejected"] {
+        *actual.pointer_mut(pointer).unwrap() = example.pointer(pointer).expect("an example").clone();
     }
-    assert_eq!(&real, example);
+    assert_eq!(&actual, example);
 }
 
 #[test]
 fn the_schema_check_rejects_wrong_examples() {
-    let document = read("boxoffice");
-    for (name, wrong) in [
+    let document = read_document("boxoffice");
+    for (name, invalid_example) in [
         ("Money", json!({"amount_minor": 1})),
         ("Money", json!({"amount_minor": "1", "currency": "EUR"})),
         ("Money", json!({"amount_minor": -1, "currency": "EUR"})),
@@ -80,27 +80,35 @@ fn the_schema_check_rejects_wrong_examples() {
         ("PurchaseStatus", json!("bought")),
         ("Cart", json!([{"event_id": "gala", "quantity": 11}])),
     ] {
-        assert!(!is_valid(&document, &document["components"]["schemas"][name], &wrong), "{wrong}");
+        assert!(
+            !is_valid(&document, &document["components"]["schemas"][name], &invalid_example),
+            "{invalid_example}"
+        );
     }
 }
 
-fn read(service: &str) -> Value {
+fn read_document(service: &str) -> Value {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/openapi/{service}.json"));
     fs::read_to_string(file).unwrap().parse().unwrap()
 }
 
 /// Checks the examples in this part of a document, and returns their number.
-fn check_examples(document: &Value, node: &Value, place: &str) -> usize {
-    // `Problem` has a property named `example`.
-    let examples = if place.ends_with(" properties") { Vec::new() } else { examples(node) };
+fn check_examples(document: &Value, node: &Value, location: &str) -> usize {
+    // Under `properties`, the key `example` is a field name (`Problem` has one), not an example.
+    let examples = if location.ends_with(" properties") { Vec::new() } else { examples(node) };
     let schema = node.get("schema").unwrap_or(node);
     for example in &examples {
-        assert!(is_valid(document, schema, example), "{place}: {example} does not match its schema");
+        assert!(is_valid(document, schema, example), "{location}: {example} does not match its schema");
     }
-    let in_fields =
-        entries(node).map(|(key, child)| check_examples(document, child, &format!("{place} {key}")));
-    let in_items = items(node).map(|child| check_examples(document, child, place));
-    examples.len() + in_fields.chain(in_items).sum::<usize>()
+
+    let mut count = examples.len();
+    for (key, child) in entries(node) {
+        count += check_examples(document, child, &format!("{location} {key}"));
+    }
+    for child in items(node) {
+        count += check_examples(document, child, location);
+    }
+    count
 }
 
 /// Returns the examples of a schema, a parameter or a body.
@@ -111,13 +119,18 @@ fn examples(node: &Value) -> Vec<&Value> {
 
 /// Validates the JSON Schema keywords that our examples need, and also rejects undocumented fields.
 fn is_valid(document: &Value, schema: &Value, value: &Value) -> bool {
+    // What the minimum and maximum keywords limit: a length, or the number itself.
     let size = match value {
         Value::String(text) => Some(text.chars().count() as f64),
         Value::Array(items) => Some(items.len() as f64),
         other => other.as_f64(),
     };
+
     entries(schema).all(|(keyword, rule)| match keyword.as_str() {
-        "$ref" => is_valid(document, document.pointer(&rule.as_str().unwrap()[1..]).unwrap(), value),
+        "$ref" => {
+            let pointer = rule.as_str().unwrap().strip_prefix('#').unwrap();
+            is_valid(document, document.pointer(pointer).unwrap(), value)
+        }
         "oneOf" => items(rule).filter(|schema| is_valid(document, schema, value)).count() == 1,
         "type" => items(rule).chain([rule]).any(|name| has_type(value, name)),
         "enum" => items(rule).any(|allowed| allowed == value),
@@ -148,10 +161,12 @@ fn has_type(value: &Value, name: &Value) -> bool {
     }
 }
 
+/// Iterates over an object. Yields nothing for any other value.
 fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
+/// Iterates over an array. Yields nothing for any other value.
 fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::support::SharedShop;
 use crate::support::client::send_retrying;
 
+/// The command that rewrites the files.
 const UPDATE: &str = "UPDATE_OPENAPI=1 cargo test --workspace --test it openapi_files::";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -17,6 +18,7 @@ async fn each_service_serves_the_document_in_its_file() {
     let shop = SharedShop::join().await;
     let ports = shop.api.ports();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi");
+
     for (service, port) in [
         ("boxoffice", ports.front_door),
         ("checkout", ports.checkout[0]),
@@ -25,8 +27,8 @@ async fn each_service_serves_the_document_in_its_file() {
         ("gateway", ports.gateway),
         ("lock-node", ports.lock_clients[0]),
     ] {
-        let mut served =
-            send_retrying(shop.api.request_on(port, Method::GET, "/openapi.json")).await.is(200).body;
+        let request = shop.api.request_on(port, Method::GET, "/openapi.json");
+        let mut served = send_retrying(request).await.is(200).body;
         // `servers` holds the shop's address, which differs between runs.
         served.as_object_mut().unwrap().remove("servers");
         served.sort_all_objects();

@@ -1,4 +1,4 @@
-//! The buyers' card statements.
+//! The audit's card statements, which list each buyer's charges and refunds for an event.
 
 use serde_json::json;
 
@@ -10,6 +10,8 @@ async fn a_statement_shows_the_sum_of_its_buyers_refunds() {
     let shop = SharedShop::join().await;
     let event = shop.api.event("refunds", 4).await;
     let buy = |buyer, key| send_retrying(shop.api.purchase(key, &cart(buyer, "card_ok", &["refunds"])));
+
+    // Both buyers keep one ticket. The second also buys and cancels two more.
     buy("paying", "kept").await.is(201);
     buy("refunded", "kept").await.is(201);
     for key in ["first", "second"] {
@@ -22,5 +24,5 @@ async fn a_statement_shows_the_sum_of_its_buyers_refunds() {
     let price = json!({"amount_minor": 4900, "currency": "EUR"});
     assert_eq!(statements[0], json!({"buyer": "paying", "charges": [price]}));
     assert_eq!(statements[1]["charges"], json!([price, price, price]));
-    assert_eq!(statements[1]["refunded"], json!({"amount_minor": 9800, "currency": "EUR"}));
+    assert_eq!(statements[1]["refunded"], json!({"amount_minor": 2 * 4900, "currency": "EUR"}));
 }

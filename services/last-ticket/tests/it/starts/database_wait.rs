@@ -17,7 +17,8 @@ fn command(service: &str, url: &str) -> Command {
     command
 }
 
-async fn line_with(text: &str, output: impl AsyncRead + Unpin) -> String {
+/// Returns the first line of `output` that contains `text`.
+async fn wait_for_line(text: &str, output: impl AsyncRead + Unpin) -> String {
     let mut lines = BufReader::new(output).lines();
     loop {
         let line = timeout(DEADLINE, lines.next_line()).await.expect(text).unwrap().expect(text);
@@ -28,58 +29,74 @@ async fn line_with(text: &str, output: impl AsyncRead + Unpin) -> String {
 }
 
 /// Starts a service, and returns it with its "waiting for PostgreSQL" log line.
-async fn waiting(service: &str, url: &str) -> (Child, String) {
+async fn start_waiting(service: &str, url: &str) -> (Child, String) {
     let mut child = command(service, url).spawn().unwrap();
-    let line = line_with("waiting for PostgreSQL", child.stderr.as_mut().unwrap()).await;
+    let line = wait_for_line("waiting for PostgreSQL", child.stderr.as_mut().unwrap()).await;
     (child, line)
 }
 
 /// Rejects one login as PostgreSQL does while starting up. The real phase is too short to hit reliably.
-async fn answer_starting_up(mut client: TcpStream) -> std::io::Result<()> {
+async fn reject_login(mut client: TcpStream) -> std::io::Result<()> {
+    // The error's severity (S), SQLSTATE code (C) and message (M).
     const FIELDS: &[u8] = b"SFATAL\0C57P03\0Mthe database system is starting up\0\0";
-    let mut login = vec![0; client.read_u32().await? as usize - 4];
+    // A message's length includes the length field itself.
+    const LENGTH_BYTES: u32 = 4;
+
+    let login_length = client.read_u32().await? - LENGTH_BYTES;
+    let mut login = vec![0; login_length as usize];
     client.read_exact(&mut login).await?;
-    client.write_all(&[&b"E"[..], &(FIELDS.len() as u32 + 4).to_be_bytes(), FIELDS].concat()).await
+
+    let error_length = FIELDS.len() as u32 + LENGTH_BYTES;
+    let error_response = [&b"E"[..], &error_length.to_be_bytes(), FIELDS].concat();
+    client.write_all(&error_response).await
 }
 
 #[thorough::only]
 #[tokio::test]
 async fn a_service_waits_until_its_database_server_has_started() {
     let Some(db) = testkit::postgres().await else { return };
-    let (address, server) = (format!("127.0.0.1:{}", free_ports(1)[0]), db.host().to_owned());
-    let (mut gateway, _) =
-        waiting("gateway", &(db.url().replace(&server, &address) + "?sslmode=disable")).await;
+    let server = db.host().to_owned();
+    let proxy_addr = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let url = db.url().replace(&server, &proxy_addr) + "?sslmode=disable";
+    let (mut gateway, _) = start_waiting("gateway", &url).await;
 
-    let listener = TcpListener::bind(address).await.unwrap();
+    // Only now open the port. The proxy rejects two logins, and then forwards to the real server.
+    let listener = TcpListener::bind(proxy_addr).await.unwrap();
     tokio::spawn(async move {
         for _ in 0..2 {
-            _ = answer_starting_up(listener.accept().await.unwrap().0).await;
+            let (client, _) = listener.accept().await.unwrap();
+            _ = reject_login(client).await;
         }
         while let Ok((mut client, _)) = listener.accept().await {
             let mut server = TcpStream::connect(&server).await.unwrap();
             tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
         }
     });
-    line_with("ready http://", gateway.stdout.as_mut().unwrap()).await;
+
+    wait_for_line("ready http://", gateway.stdout.as_mut().unwrap()).await;
 }
 
 #[tokio::test]
 async fn the_wait_names_the_server_and_ends_at_sigterm_or_at_its_limit() {
-    let closed = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let closed_port = format!("127.0.0.1:{}", free_ports(1)[0]);
     // This name is too long for DNS, so no name server is asked.
-    let unknown = "x".repeat(64);
-    for (service, host) in [("inventory", &closed), ("billing", &unknown), ("checkout", &closed)] {
+    let unknown_host = "x".repeat(64);
+    for (service, host) in
+        [("inventory", &closed_port), ("billing", &unknown_host), ("checkout", &closed_port)]
+    {
+        // The password, QZX, must never be printed.
         let url = format!("postgres://me:QZX@{host}/shop");
-        let (mut child, line) = waiting(service, &url).await;
+        let (mut child, line) = start_waiting(service, &url).await;
         assert!(line.contains(host), "{line}");
         assert!(line.contains("120s"), "{line}");
         assert!(!line.contains("QZX"), "{line}");
+
         testkit::signal(child.id().unwrap(), "TERM");
         assert!(timeout(DEADLINE, child.wait()).await.unwrap().unwrap().success());
 
-        let why = startup_error(command(service, &url).env("DATABASE_WAIT_MS", "1")).await;
-        assert!(why.contains("not available within 1ms"), "{why}");
-        assert!(!why.contains("QZX"), "{why}");
+        let error = startup_error(command(service, &url).env("DATABASE_WAIT_MS", "1")).await;
+        assert!(error.contains("not available within 1ms"), "{error}");
+        assert!(!error.contains("QZX"), "{error}");
     }
 }
 
@@ -90,7 +107,7 @@ async fn a_rejected_login_or_a_malformed_url_fails_without_a_wait() {
     let stranger = format!("postgres://stranger:wrong@{}/shop", db.host());
     for (url, cause) in [(stranger, "\"stranger\""), (format!("{}?sslmode=on", db.url()), "sslmode must be")]
     {
-        let why = startup_error(&mut command("gateway", &url)).await;
-        assert!(why.contains(cause), "{why}");
+        let error = startup_error(&mut command("gateway", &url)).await;
+        assert!(error.contains(cause), "{error}");
     }
 }

@@ -9,8 +9,10 @@ use crate::support::{ApiClient, free_ports, program};
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_shop_is_rejected_until_the_first_one_has_ended() {
-    const LOCKS: &str = "select from pg_locks join pg_database on oid = database
+    // Returns a row once both inventory instances hold their two shared advisory locks.
+    const ALL_LOCKS_HELD: &str = "select from pg_locks join pg_database on oid = database
         where datname = current_database() and locktype = 'advisory' and mode = 'ShareLock' having count(*) = 4";
+
     let Some(db) = testkit::postgres().await else { return };
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -24,30 +26,23 @@ async fn a_second_shop_is_rejected_until_the_first_one_has_ended() {
 
     // A copied data folder has the same lock cluster id, but must also be rejected.
     first.kill().await;
-    assert!(
-        testkit::command("cp")
-            .args(["-a", "first", "copy"])
-            .current_dir(&dir)
-            .status()
-            .await
-            .unwrap()
-            .success()
-    );
+    let status = testkit::command("cp").args(["-a", "first", "copy"]).current_dir(&dir).status().await;
+    assert!(status.unwrap().success());
     let mut first = program::spawn(command("first", &ports), &ports).await;
 
     // Drop all connections, as a server restart or switchover would.
     db.end_sessions().await;
     let inventory = PgPool::connect(&db.url_for("inventory")).await.unwrap();
     eventually(DEADLINE, "two locks of each instance", async || {
-        sqlx::query(LOCKS).fetch_one(&inventory).await.ok()
+        sqlx::query(ALL_LOCKS_HELD).fetch_one(&inventory).await.ok()
     })
     .await;
 
-    let refuses = async |folder: &str| {
-        let why = startup_error(&mut command(folder, &free_ports())).await;
-        assert!(why.contains("another shop is running on this database"), "{why}");
+    let assert_rejected = async |folder: &str| {
+        let error = startup_error(&mut command(folder, &free_ports())).await;
+        assert!(error.contains("another shop is running on this database"), "{error}");
     };
-    tokio::join!(refuses("second"), refuses("copy"));
+    tokio::join!(assert_rejected("second"), assert_rejected("copy"));
 
     // To the database, this is a shop that has lost its lock data.
     first.kill().await;

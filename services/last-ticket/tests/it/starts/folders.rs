@@ -1,4 +1,5 @@
-//! Data folders that are damaged, unfinished or in use.
+//! Starting the shop on a data folder that is damaged, half-created or in use. Some tests also run the
+//! repair that the error suggests.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -14,6 +15,10 @@ use crate::support::console::ShopConsole;
 use crate::support::program;
 use crate::support::{ApiClient, free_ports};
 
+/// The user and group id of `nobody`.
+const NOBODY: u32 = 65534;
+
+/// Runs a script in `dir`, which must succeed.
 async fn shell(script: &str, dir: &Path) {
     let status = testkit::command("sh").args(["-ec", script]).current_dir(dir).status().await.unwrap();
     assert!(status.success(), "{script}");
@@ -46,7 +51,8 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     buy(&api, "ben").await;
     let audit = api.settled_audit(&EventId::parse("gala").unwrap()).await;
     assert_audit_passes(&audit);
-    assert_eq!((audit.sold, audit.charged), (2, 2));
+    assert_eq!(audit.sold, 2);
+    assert_eq!(audit.charged, 2);
     shop.kill().await;
 }
 
@@ -57,14 +63,16 @@ async fn lost_databases(dir: &Path, ports: &Ports) -> Vec<String> {
     let mut shop = ShopConsole::start(command.env("RUST_LOG", "warn,lock_node::node=info")).await;
     let log = shop.read_log_until("member of the lock cluster started").await;
     shop.kill().await;
-    let named = log.lines().filter_map(|line| line.split_once(" is missing or empty"));
-    named
-        .map(|(before, advice)| {
-            assert!(advice.contains("*.db* files"), "the -wal files hold sales too: {advice}");
-            assert!(advice.contains("GET /v1/audit"), "{advice}");
-            before.rsplit('/').next().unwrap().to_owned()
-        })
-        .collect()
+
+    let mut files = Vec::new();
+    for line in log.lines() {
+        let Some((up_to_path, advice)) = line.split_once(" is missing or empty") else { continue };
+        assert!(advice.contains("*.db* files"), "the -wal files hold sales too: {advice}");
+        assert!(advice.contains("GET /v1/audit"), "{advice}");
+        let file_name = up_to_path.rsplit('/').next().unwrap();
+        files.push(file_name.to_owned());
+    }
+    files
 }
 
 #[thorough::only]
@@ -74,10 +82,13 @@ async fn a_lost_database_is_named_only_if_another_one_has_sales() {
     let ports = free_ports();
     let dir = temp.path();
     assert_eq!(lost_databases(dir, &ports).await, [""; 0], "a new folder");
+
     shell("rm checkout.db*", dir).await;
     assert_eq!(lost_databases(dir, &ports).await, [""; 0], "nothing was sold");
+
     sell_one(dir, &ports).await;
     assert_eq!(lost_databases(dir, &ports).await, [""; 0], "nothing is lost");
+
     shell("rm checkout.db* billing.db*; touch checkout.db", dir).await;
     assert_eq!(lost_databases(dir, &ports).await, ["billing.db", "checkout.db"]);
 }
@@ -87,10 +98,14 @@ async fn a_lost_database_is_named_only_if_another_one_has_sales() {
 async fn a_lost_lock_folder_is_named_and_the_advice_works() {
     let temp = tempfile::tempdir().unwrap();
     let ports = free_ports();
+
+    // The suggested command must quote this name correctly.
     let dir = temp.path().join("ana's shop");
     sell_one(&dir, &ports).await;
     shell("mkdir ../copy; cp -R lock-node-* ../copy", &dir).await;
     let mut error = String::new();
+
+    // Each case is a command that damages a fresh copy, and a part of the expected error.
     for (damage, problem) in [
         ("rm -r lock-node-2 lock-node-3", "lock-node-3 is missing"),
         ("rm -r lock-node-1 lock-node-2", "lock-node-2 is missing"),
@@ -113,6 +128,7 @@ async fn a_lost_lock_folder_is_named_and_the_advice_works() {
         assert!(error.contains("rm -rf"), "{damage}: {error}");
         assert!(!error.contains("lockctl members"), "{damage}: {error}");
     }
+
     assert!(!dir.join("lock-node-1").exists(), "the folder can be put back");
     follow_advice(&error, &dir, &ports).await;
 }
@@ -125,18 +141,21 @@ async fn a_backup_that_was_copied_over_a_longer_log_is_rejected_and_the_advice_w
     let dir = temp.path().join("shop");
     sell_one(&dir, &ports).await;
     shell("cp -R shop backup", temp.path()).await;
+
+    // Grow the Raft log until it has a file that the backup lacks.
     let mut shop = program::start(&dir, &ports).await;
     let urls = ports.lock_clients.map(|port| format!("http://127.0.0.1:{port}"));
     let client = lock_client::LockClient::connect(lock_client::ClientConfig::new(urls)).await.unwrap();
     testkit::eventually(testkit::DEADLINE, "a second file of the log", async || {
-        let long_names = |at| Vec::from_iter((0..16).map(|name| format!("{at}/{name:0250}")));
-        let write = async |at| client.acquire(&long_names(at), std::time::Duration::ZERO).await;
+        let long_names = |batch| Vec::from_iter((0..16).map(|name| format!("{batch}/{name:0250}")));
+        let write = async |batch| client.acquire(&long_names(batch), std::time::Duration::ZERO).await;
         futures::future::join_all((0..50).map(write)).await;
         // One of the files is `LOCK`.
         (fs::read_dir(dir.join("lock-node-1/log")).unwrap().count() > 2).then_some(())
     })
     .await;
     shop.kill().await;
+
     shell("cp -R backup/. shop", temp.path()).await;
     let error = startup_error(&mut program::command(&dir, &ports)).await;
     assert!(error.contains("a backup was copied over newer ones"), "{error}");
@@ -152,15 +171,19 @@ async fn the_manuals_commands_back_up_and_restore_a_shop() {
     let [back_up, restore] = Vec::from_iter(blocks)[..] else { panic!("the manual has two blocks") };
     let temp = tempfile::tempdir().unwrap();
     let ports = free_ports();
-    let (dir, api) = (temp.path().join(".last-ticket"), ApiClient::at(&ports));
+    let dir = temp.path().join(".last-ticket");
+    let api = ApiClient::at(&ports);
     sell_one(&dir, &ports).await;
+
+    // The restore discards the sale made after the backup, so both passes end with two sales.
     for (commands, buyer) in [(back_up, "is-forgotten"), (restore, "ben")] {
         shell(commands, temp.path()).await;
         let mut shop = program::start(&dir, &ports).await;
         buy(&api, buyer).await;
         let audit = api.settled_audit(&EventId::parse("gala").unwrap()).await;
         assert_audit_passes(&audit);
-        assert_eq!((audit.sold, audit.charged), (2, 2));
+        assert_eq!(audit.sold, 2);
+        assert_eq!(audit.charged, 2);
         shop.kill().await;
     }
 }
@@ -206,11 +229,13 @@ async fn a_second_shop_in_the_same_folder_is_rejected_and_the_first_continues() 
     let ports = free_ports();
     let api = ApiClient::at(&ports);
     let mut first = program::start(dir.path(), &ports).await;
+
     for ports in [free_ports(), ports] {
         let error = startup_error(&mut program::command(dir.path(), &ports)).await;
         assert!(error.contains("another shop is using the data folder"), "{error}");
         assert!(error.contains("--data-dir"), "{error}");
     }
+
     api.event("gala", 1).await;
     buy(&api, "ana").await;
     first.kill().await;
@@ -223,6 +248,7 @@ async fn a_database_file_that_cannot_be_written_is_named() {
     let ports = free_ports();
     let dir = temp.path().join("shop");
     sell_one(&dir, &ports).await;
+
     let mut start = program::command(&dir, &ports);
     if fs::metadata(&dir).unwrap().uid() == 0 {
         // Root can write to any file, so run as `nobody`. Copy the program, because that user may lack access
@@ -231,8 +257,9 @@ async fn a_database_file_that_cannot_be_written_is_named() {
         shell(&format!("cp '{}' . && chmod -R a+rwX .", env!("CARGO_BIN_EXE_last-ticket")), temp.path())
             .await;
         let as_root = std::mem::replace(&mut start, testkit::command(copy));
-        start.args(as_root.as_std().get_args()).uid(65534).gid(65534);
+        start.args(as_root.as_std().get_args()).uid(NOBODY).gid(NOBODY);
     }
+
     shell("chmod 444 inventory.db", &dir).await;
     let error = startup_error(&mut start).await;
     assert!(error.contains("cannot write to"), "{error}");

@@ -9,7 +9,11 @@ use testkit::{DEADLINE, Program, TestDb, binary, wait_ready};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-const SECRETS: [&str; 3] = ["LOCK_NODE_PEER_SECRET", "LOCK_NODE_ADMIN_TOKEN", "LOCK_NODE_CLIENT_TOKEN"];
+const ADMIN_TOKEN: &str = "LOCK_NODE_ADMIN_TOKEN";
+/// The mounted secrets. Each one's value is its own name.
+const SECRETS: [&str; 3] = ["LOCK_NODE_PEER_SECRET", ADMIN_TOKEN, "LOCK_NODE_CLIENT_TOKEN"];
+/// The pod that has pod 1's settings, but hosts no lock cluster member.
+const REPLICA: usize = 4;
 
 /// Instances of inventory on one database. The pods 1 to 3 host the members, and pod 4 is a replica of pod 1.
 struct Pods {
@@ -21,6 +25,8 @@ struct Pods {
 impl Pods {
     fn new(db: TestDb) -> Self {
         let dir = tempfile::tempdir().unwrap();
+
+        // Kubernetes mounts each secret as a symlink through `..data` into a versioned folder.
         fs::create_dir(dir.path().join("..version-1")).unwrap();
         symlink("..version-1", dir.path().join("..data")).unwrap();
         for name in SECRETS {
@@ -37,16 +43,21 @@ impl Pods {
     }
 
     fn command(&self, pod: usize) -> Command {
+        // Even a new volume may contain this folder.
         fs::create_dir_all(self.volume(pod).join("lost+found")).unwrap();
-        let id = if pod == 4 { 1 } else { pod };
-        let members = self.members.iter().map(|m| format!("{}={},{}", m.id, m.peer_addr, m.client_addr));
+        let member_id = if pod == REPLICA { 1 } else { pod };
+        let members = self
+            .members
+            .iter()
+            .map(|member| format!("{}={},{}", member.id, member.peer_addr, member.client_addr));
+
         let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
         command
             .args(["inventory", "--listen", "127.0.0.1:0", "--bootstrap"])
             .env("DATABASE_URL", self.db.url())
             .env("INSTANCE", format!("pod-{pod}"))
-            .env("EMBED_LOCK_NODE", id.to_string())
-            .env("EMBED_LOCK_NODE_IN", format!("pod-{id}"))
+            .env("EMBED_LOCK_NODE", member_id.to_string())
+            .env("EMBED_LOCK_NODE_IN", format!("pod-{member_id}"))
             .env("LOCK_NODE_MEMBERS", members.collect::<Vec<_>>().join(" "))
             .env("LOCK_NODE_DATA_DIR", self.volume(pod))
             .envs(SECRETS.map(|name| (format!("{name}_FILE"), self.dir.path().join(name))))
@@ -62,19 +73,21 @@ impl Pods {
         program
     }
 
+    /// Runs `lockctl` with these space-separated arguments until it succeeds, and returns its stdout.
     async fn lockctl(&self, line: &str) -> String {
         let urls: Vec<_> = self.members.iter().map(|member| member.client_url()).collect();
         let mut command = testkit::command(binary("lockctl"));
-        command.args(line.split(' ')).env("LOCK_URLS", urls.join(",")).env("LOCK_ADMIN_TOKEN", SECRETS[1]);
+        command.args(line.split(' ')).env("LOCK_URLS", urls.join(",")).env("LOCK_ADMIN_TOKEN", ADMIN_TOKEN);
         // These commands are safe to retry, which an election on a busy machine can make necessary.
         testkit::eventually(DEADLINE, line, async || {
-            let run = command.output().await.unwrap();
-            eprintln!("lockctl {line}: {run:?}");
-            run.status.success().then(|| String::from_utf8(run.stdout).unwrap())
+            let output = command.output().await.unwrap();
+            eprintln!("lockctl {line}: {output:?}");
+            output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
         })
         .await
     }
 
+    /// Acquires a lock, and returns its fencing token.
     async fn next_token(&self) -> u64 {
         self.lockctl("lock gate -- printenv LOCK_FENCING_TOKEN").await.trim().parse().unwrap()
     }
@@ -86,18 +99,19 @@ async fn a_member_that_lost_its_volume_rejoins_by_the_steps_in_its_error() {
     let Some(db) = testkit::postgres().await else { return };
     let pods = Pods::new(db);
     let mut running = join_all((1..=4).map(|pod| pods.start(pod))).await;
-    assert_eq!(pods.volume(4).read_dir().unwrap().count(), 1, "the replica hosts no member");
+    assert_eq!(pods.volume(REPLICA).read_dir().unwrap().count(), 1, "the replica hosts no member");
     let token_before = pods.next_token().await;
 
     // Wipe member 1, because it is the one that may bootstrap a cluster.
     assert!(running[0].terminate(DEADLINE).await.success());
     fs::remove_dir_all(pods.volume(1)).unwrap();
-    let refused = timeout(DEADLINE, pods.command(1).output()).await.unwrap().unwrap();
-    let log = String::from_utf8(refused.stderr).unwrap();
-    assert!(!refused.status.success(), "{log}");
+    let output = timeout(DEADLINE, pods.command(1).output()).await.unwrap().unwrap();
+    let log = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success(), "{log}");
     assert!(log.contains("operations.md#a-member-has-lost-its-data"), "{log}");
-    let step = |start: &str| log.lines().find_map(|line| line.trim().strip_prefix(start)).expect(&log);
 
+    // Follow the numbered steps in the error.
+    let step = |prefix: &str| log.lines().find_map(|line| line.trim().strip_prefix(prefix)).expect(&log);
     pods.lockctl(step("1. lockctl ")).await;
     running[0] = pods.start(1).await;
     pods.lockctl(step("3. lockctl ")).await;
@@ -113,6 +127,6 @@ async fn a_member_that_lost_its_volume_rejoins_by_the_steps_in_its_error() {
 #[tokio::test]
 async fn a_replica_without_a_name_is_rejected() {
     let pods = Pods::new(testkit::sqlite());
-    let run = timeout(DEADLINE, pods.command(1).env_remove("INSTANCE").output()).await.unwrap().unwrap();
-    assert!(String::from_utf8_lossy(&run.stderr).contains("--instance"), "{run:?}");
+    let output = timeout(DEADLINE, pods.command(1).env_remove("INSTANCE").output()).await.unwrap().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--instance"), "{output:?}");
 }

@@ -26,10 +26,19 @@ struct Shop {
     api: ApiClient,
 }
 
+/// The internal ports and the lock cluster that one run of a shop used.
+#[derive(Debug, PartialEq)]
+struct Run {
+    ports: Vec<u16>,
+    cluster_id: String,
+}
+
 impl Shop {
     async fn start(dir: &Path) -> Self {
         let mut ports = Ports { front_door: testkit::free_ports(1)[0], ..defaults() };
         let mut process = command(dir, ports.front_door).stdout(Stdio::piped()).spawn().unwrap();
+
+        // Read the reassigned ports from the startup message, up to its `stop` line.
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         loop {
             let line = lines.next_line().await.unwrap().expect("the shop starts");
@@ -47,12 +56,13 @@ impl Shop {
                 "--lock-peer-ports" => &mut ports.lock_peers,
                 _ => continue,
             };
-            moved.copy_from_slice(&list.split(',').map(|port| port.parse().unwrap()).collect::<Vec<_>>());
+            let numbers: Vec<u16> = list.split(',').map(|port| port.parse().unwrap()).collect();
+            moved.copy_from_slice(&numbers);
         }
     }
 
-    /// Sells the shop's `ticket`-th ticket, and stops it. Returns its internal ports and lock cluster id.
-    async fn sell(self, ticket: u64) -> (Vec<u16>, String) {
+    /// Sells the shop's `ticket`-th ticket, and stops it.
+    async fn sell_and_stop(self, ticket: u64) -> Run {
         let api = &self.api;
         if ticket == 1 {
             api.event("gala", 10).await;
@@ -61,9 +71,10 @@ impl Shop {
         let audit = api.settled_audit(&EventId::parse("gala").unwrap()).await;
         assert_audit_passes(&audit);
         assert_eq!(u64::try_from(audit.sold).ok(), Some(ticket));
-        let cluster = check_advertised_urls(api).await;
+
+        let cluster_id = check_advertised_urls(api).await;
         assert!(testkit::end_of(self.process, Some("TERM")).await.status.success());
-        (internal_ports(api.ports()), cluster)
+        Run { ports: internal_ports(api.ports()), cluster_id }
     }
 }
 
@@ -83,8 +94,8 @@ async fn check_advertised_urls(api: &ApiClient) -> String {
             cluster["cluster_id"].is_string().then_some(cluster)
         })
         .await;
-        for (at, port) in ports.iter().enumerate() {
-            assert_eq!(cluster["members"][at]["client_url"], format!("http://127.0.0.1:{port}"));
+        for (index, port) in ports.iter().enumerate() {
+            assert_eq!(cluster["members"][index]["client_url"], format!("http://127.0.0.1:{port}"));
         }
         id = cluster["cluster_id"].to_string();
     }
@@ -101,6 +112,7 @@ fn occupy(ports: &[u16]) -> Vec<TcpListener> {
     ports.iter().filter_map(|&port| TcpListener::bind(("127.0.0.1", port)).ok()).collect()
 }
 
+/// Checks that nothing has connected to these listeners, and frees their ports.
 fn assert_not_called(listeners: Vec<TcpListener>) {
     for listener in listeners {
         listener.set_nonblocking(true).unwrap();
@@ -112,27 +124,31 @@ fn assert_not_called(listeners: Vec<TcpListener>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let (dir, default_ports) = (dirs[0].path(), internal_ports(&defaults()));
+    let dir = dirs[0].path();
+    let default_ports = internal_ports(&defaults());
 
+    // Three shops start at once, and each forms its own lock cluster.
     let shops = join_all(dirs.iter().map(|dir| Shop::start(dir.path()))).await;
-    let sold = join_all(shops.into_iter().map(|shop| shop.sell(1))).await;
-    let cluster = &sold[0].1;
-    assert_ne!(*cluster, sold[1].1);
-    assert_ne!(*cluster, sold[2].1);
-    assert_ne!(sold[1].1, sold[2].1);
+    let runs = join_all(shops.into_iter().map(|shop| shop.sell_and_stop(1))).await;
+    let cluster_id = &runs[0].cluster_id;
+    assert_ne!(runs[0].cluster_id, runs[1].cluster_id);
+    assert_ne!(runs[0].cluster_id, runs[2].cluster_id);
+    assert_ne!(runs[1].cluster_id, runs[2].cluster_id);
 
-    let defaults = occupy(&default_ports);
-    let are_all_ours = defaults.len() == default_ports.len();
-    let moved = Shop::start(dir).await.sell(2).await;
-    assert_eq!(moved.1, *cluster, "{moved:?}");
-    assert!(moved.0.iter().all(|port| !default_ports.contains(port)), "{moved:?}");
-    assert_eq!(Shop::start(dir).await.sell(3).await, moved, "a restart has the same ports");
+    // With the defaults taken, the first shop moves to other ports, and remembers them.
+    let default_listeners = occupy(&default_ports);
+    let were_defaults_free = default_listeners.len() == default_ports.len();
+    let moved = Shop::start(dir).await.sell_and_stop(2).await;
+    assert_eq!(moved.cluster_id, *cluster_id, "{moved:?}");
+    assert!(moved.ports.iter().all(|port| !default_ports.contains(port)), "{moved:?}");
+    assert_eq!(Shop::start(dir).await.sell_and_stop(3).await, moved, "a restart has the same ports");
 
-    let earlier = occupy(&moved.0);
-    let again = Shop::start(dir).await.sell(4).await;
-    assert_eq!(again.1, *cluster, "{again:?}");
-    assert!(again.0.iter().all(|port| !moved.0.contains(port)), "{again:?}");
-    assert_not_called(earlier);
+    // With those ports taken too, it moves again.
+    let moved_listeners = occupy(&moved.ports);
+    let moved_again = Shop::start(dir).await.sell_and_stop(4).await;
+    assert_eq!(moved_again.cluster_id, *cluster_id, "{moved_again:?}");
+    assert!(moved_again.ports.iter().all(|port| !moved.ports.contains(port)), "{moved_again:?}");
+    assert_not_called(moved_listeners);
 
     // An explicit port is never reassigned, even if it equals the default.
     let port = testkit::free_ports(1)[0];
@@ -142,25 +158,29 @@ async fn shops_replace_default_ports_that_are_taken_and_keep_their_clusters() {
         assert!(error.contains("127.0.0.1:8401"), "{error}");
         assert!(error.contains("--gateway-port"), "{error}");
     }
-    assert_not_called(defaults);
+    assert_not_called(default_listeners);
 
-    let back = Shop::start(dir).await.sell(5).await;
-    assert_eq!(back.1, *cluster);
+    // Once the defaults are free, it returns to them.
+    let moved_back = Shop::start(dir).await.sell_and_stop(5).await;
+    assert_eq!(moved_back.cluster_id, *cluster_id);
     // A developer's own shop may run on the defaults.
-    assert_eq!(back.0 == default_ports, are_all_ours, "{back:?}");
+    assert_eq!(moved_back.ports == default_ports, were_defaults_free, "{moved_back:?}");
 }
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shop_never_calls_the_ports_that_its_lock_cluster_had_before() {
-    let (dir, before, now) = (tempfile::tempdir().unwrap(), free_ports(), free_ports());
-    program::start(dir.path(), &before).await.kill().await;
-    let others = occupy(&internal_ports(&before));
-    let api = ApiClient::at(&now);
-    let mut shop = program::start(dir.path(), &now).await;
+    let dir = tempfile::tempdir().unwrap();
+    let old_ports = free_ports();
+    let new_ports = free_ports();
+    program::start(dir.path(), &old_ports).await.kill().await;
+    let old_listeners = occupy(&internal_ports(&old_ports));
+    let api = ApiClient::at(&new_ports);
+    let mut shop = program::start(dir.path(), &new_ports).await;
     api.event("gala", 1).await;
     buy(&api, "ana").await;
-    assert_not_called(others);
+
+    assert_not_called(old_listeners);
     check_advertised_urls(&api).await;
     shop.kill().await;
 }

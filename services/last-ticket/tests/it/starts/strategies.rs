@@ -1,4 +1,4 @@
-//! A default strategy that the shop cannot serve.
+//! Startup and readiness when the default locking strategy needs a server, such as Redis or PostgreSQL.
 
 use std::path::Path;
 
@@ -12,6 +12,7 @@ use super::{buy, startup_error};
 use crate::support::program;
 use crate::support::{AllInOne, ApiClient, free_ports};
 
+/// Builds the command line of a standalone inventory instance without a lock cluster.
 fn inventory(dir: &Path) -> Command {
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["inventory", "--listen", "127.0.0.1:0"]).env("LOCK_URLS", "").current_dir(dir);
@@ -22,8 +23,10 @@ fn inventory(dir: &Path) -> Command {
 async fn a_strategy_without_its_server_is_rejected_before_any_data_exists() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
-    let member = format!("--embed-lock-node 1 --member 1=127.0.0.1:{},127.0.0.1:0", ports.lock_peers[0]);
-    for (words, flag) in [
+    let member_args = format!("--embed-lock-node 1 --member 1=127.0.0.1:{},127.0.0.1:0", ports.lock_peers[0]);
+
+    // Each case has the arguments, and the flag that the error must name.
+    for (args, flag) in [
         ("--strategy row", "--database-url"),
         ("--strategy advisory", "--database-url"),
         ("--strategy redis", "--redis-url"),
@@ -33,20 +36,22 @@ async fn a_strategy_without_its_server_is_rejected_before_any_data_exists() {
         ("--strategy consul", "--consul-url"),
         ("--strategy atomic --redis-url http://[", "--redis-url"),
     ] {
-        let mut hosting = inventory(dir.path());
-        hosting.args(member.split(' '));
+        let mut with_member = inventory(dir.path());
+        with_member.args(member_args.split(' '));
         for mut command in
-            [program::command(&dir.path().join("shop"), &ports), inventory(dir.path()), hosting]
+            [program::command(&dir.path().join("shop"), &ports), inventory(dir.path()), with_member]
         {
-            let error = startup_error(command.args(words.split(' '))).await;
-            assert!(error.contains(flag), "{words}: {error}");
+            let error = startup_error(command.args(args.split(' '))).await;
+            assert!(error.contains(flag), "{args}: {error}");
         }
     }
-    for strategy in Strategy::ALL.iter().filter(|it| it.server() == Some(Server::LockCluster)) {
+
+    for strategy in Strategy::ALL.iter().filter(|strategy| strategy.server() == Some(Server::LockCluster)) {
         let error = startup_error(inventory(dir.path()).env("STRATEGY", strategy.name())).await;
         assert!(error.contains(&format!("--strategy {strategy} ")), "{error}");
         assert!(error.contains("--lock-urls"), "{error}");
     }
+
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }
 
@@ -68,6 +73,8 @@ async fn a_strategy_with_its_server_sells() {
         buy(&shop.api, "ana").await;
         shop.stop().await;
     }
+
+    // The `row` strategy needs PostgreSQL.
     let Some(db) = testkit::postgres().await else { return };
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
@@ -84,20 +91,26 @@ async fn a_strategy_with_its_server_sells() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_strategy_whose_server_is_down_is_rejected_by_the_shop_and_makes_inventory_not_ready() {
     let Some(mut redis) = LockServer::start("redis").await else { return };
-    let (dir, flags) = (tempfile::tempdir().unwrap(), ["--strategy", "redis", "--redis-url", &redis.url()]);
+    let dir = tempfile::tempdir().unwrap();
+    let redis_url = redis.url();
+    let flags = ["--strategy", "redis", "--redis-url", &redis_url];
     let mut command = inventory(dir.path());
     command.args(flags);
     let mut inventory = Program::spawn("inventory", command).unwrap();
     let url = inventory.ready(DEADLINE).await;
     wait_ready(DEADLINE, &url).await;
 
+    // Without Redis, a new shop does not start.
     redis.kill().await;
     let error = startup_error(program::command(&dir.path().join("shop"), &free_ports()).args(flags)).await;
     assert!(error.contains("--redis-url"), "{error}");
     assert!(!dir.path().join("shop").exists(), "{error}");
-    let ask = testkit::http_client().request(Method::GET, format!("{url}/readyz"));
+
+    // The running instance stays up, but is not ready until Redis returns.
+    let readiness_request = testkit::http_client().request(Method::GET, format!("{url}/readyz"));
     eventually(DEADLINE, "inventory not to be ready", async || {
-        (ask.try_clone()?.send().await.ok()?.status() == 503).then_some(())
+        let response = readiness_request.try_clone()?.send().await.ok()?;
+        (response.status() == 503).then_some(())
     })
     .await;
 
@@ -111,6 +124,8 @@ async fn checkout_is_not_ready_with_a_strategy_that_inventory_cannot_serve() {
     let mut command = inventory(dir.path());
     command.args(["--strategy", "atomic"]);
     let mut inventory = Program::spawn("inventory", command).unwrap();
+
+    // Checkout asks for `row`, which needs PostgreSQL, but inventory runs on SQLite.
     let mut command = testkit::command(env!("CARGO_BIN_EXE_last-ticket"));
     command.args(["checkout", "--listen", "127.0.0.1:0", "--strategy", "row"]).current_dir(&dir);
     let url = inventory.ready(DEADLINE).await;
@@ -118,10 +133,12 @@ async fn checkout_is_not_ready_with_a_strategy_that_inventory_cannot_serve() {
     // Use no lock cluster: the default URLs could reach a shop that is running on this machine.
     command.env("LOCK_URLS", "");
     let mut checkout = Program::spawn("checkout", command).unwrap();
-    let ask = testkit::http_client().get(checkout.ready(DEADLINE).await + "/readyz");
+
+    let readiness_request = testkit::http_client().get(checkout.ready(DEADLINE).await + "/readyz");
     eventually(DEADLINE, "checkout to name the flag", async || {
-        let answer = ask.try_clone()?.send().await.ok().filter(|answer| answer.status() == 503)?;
-        answer.text().await.ok()?.contains("--strategy row").then_some(())
+        let response =
+            readiness_request.try_clone()?.send().await.ok().filter(|response| response.status() == 503)?;
+        response.text().await.ok()?.contains("--strategy row").then_some(())
     })
     .await;
 }
