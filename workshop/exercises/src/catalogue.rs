@@ -5,7 +5,9 @@ use crate::lang::Text;
 use crate::model::{Faults, Goal};
 use crate::usage::{self, Code, Usage};
 
+/// One exercise: a buggy program, and the rules by which the judge checks the learner's fix.
 pub(crate) struct Exercise {
+    /// The position in [`EXERCISES`], counted from 1.
     pub(crate) number: usize,
     /// The name of the starter, without its extension.
     pub(crate) file: &'static str,
@@ -15,10 +17,12 @@ pub(crate) struct Exercise {
     pub(crate) task: Text,
     /// The helper calls that the fix needs.
     pub(crate) calls: &'static [Usage],
+    /// The buggy program that the learner starts from.
     pub(crate) starter: Code,
     pub(crate) solution: Code,
 }
 
+/// Embeds a file in each programming language, as a [`Code`].
 macro_rules! code {
     ($file:literal) => {
         [
@@ -36,7 +40,9 @@ macro_rules! task {
     };
 }
 
+/// The client library that all starters import: `shop.py`, `shop.rs` or `shop.mjs`.
 pub(crate) const HELPER: Code = code!("shop");
+/// The HTTP API reference that `last-ticket exercise calls` prints.
 pub(crate) const CALLS: Text = [include_str!("../calls/en.md"), include_str!("../calls/es.md")];
 
 pub(crate) static EXERCISES: [Exercise; 7] = [

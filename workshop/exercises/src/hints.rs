@@ -1,7 +1,7 @@
 //! The hints of the exercises.
 //!
-//! The first hint asks a question about the order in which the starter fails. The second explains the cause.
-//! Only the third says what to change.
+//! The first hint asks a question about the interleaving (for learners, the *order*) in which the starter
+//! program fails. The second explains the cause. Only the third says what to change.
 
 use crate::catalogue::EXERCISES;
 use crate::lang::Text;
@@ -9,6 +9,7 @@ use crate::lang::Text;
 /// The number of hints for each exercise.
 pub const HINTS: usize = 3;
 
+/// The hints, indexed by exercise, then by step, then by language.
 pub(crate) static BY_EXERCISE: [[Text; HINTS]; EXERCISES.len()] = [
     // 1. The race
     [

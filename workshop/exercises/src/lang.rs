@@ -1,6 +1,6 @@
-//! English and Spanish. Each message has both texts side by side, so none can be missing.
+//! Localization in English and Spanish. Each message has both texts side by side, so none can be missing.
 
-/// English and Spanish.
+/// A text in English and Spanish, indexed by `Lang as usize`.
 pub(crate) type Text = [&'static str; 2];
 
 /// The language of the exercises and of the labs. Its number is the place of its text in a pair of texts.
@@ -51,9 +51,10 @@ pub(crate) fn plural(count: i32) -> &'static str {
 
 /// Keeps the comments of one language. In the sources, each line of a comment starts with `en:` or `es:`.
 pub fn translate(code: &str, lang: Lang) -> String {
-    let (own, foreign) = if lang == Lang::En { (" en: ", " es: ") } else { (" es: ", " en: ") };
+    let (kept_marker, dropped_marker) =
+        if lang == Lang::En { (" en: ", " es: ") } else { (" es: ", " en: ") };
     code.split_inclusive('\n')
-        .filter(|line| !line.contains(foreign))
-        .map(|line| line.replacen(own, " ", 1))
+        .filter(|line| !line.contains(dropped_marker))
+        .map(|line| line.replacen(kept_marker, " ", 1))
         .collect()
 }

@@ -63,20 +63,21 @@ impl Part {
     /// Returns the lines that name the next part, and the short plan's next part if that differs.
     pub fn what_follows(self, program: &str, lang: Lang) -> String {
         let next_in = |plan: &[Self]| plan.iter().copied().skip_while(|part| *part != self).nth(1);
-        let whole = next_in(WHOLE);
-        let short = next_in(SHORT);
+        let next_in_whole = next_in(WHOLE);
+        let next_in_short = next_in(SHORT);
+
         let mut lines = Vec::new();
-        if let Some(part) = whole {
+        if let Some(part) = next_in_whole {
             let next = part.command(program, lang);
             lines.push(tr!(lang, "Next:    {next}", "Sigue:  {next}"));
         }
-        if short != whole
-            && let Some(part) = short
+        if next_in_short != next_in_whole
+            && let Some(part) = next_in_short
         {
             let next = part.command(program, lang);
             lines.push(tr!(lang, "In the plan for 90 minutes: {next}", "En el plan de 90 minutos: {next}"));
         }
-        if [whole, short].contains(&Some(Worksheet)) {
+        if [next_in_whole, next_in_short].contains(&Some(Worksheet)) {
             lines.push(tr!(
                 lang,
                 "In the worksheet, you repair a shop with SQL. Then follow docs/your-service.md.",
@@ -130,11 +131,21 @@ fn find_program() -> String {
     if is_in_compose() {
         return "docker compose run --rm workshop".to_owned();
     }
-    let started = std::env::args_os().next().unwrap_or_default();
-    let path = Some(Path::new(&started)).filter(|path| started != NAME && path.ends_with(NAME));
-    match path.and_then(|path| std::path::absolute(path).ok()?.into_os_string().into_string().ok()) {
-        Some(path) if path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) => path,
-        Some(path) => format!("'{}'", path.replace('\'', r"'\''")),
-        None => NAME.to_owned(),
+
+    let argv0 = std::env::args_os().next().unwrap_or_default();
+    let path = Path::new(&argv0);
+    let was_started_by_path = argv0 != NAME && path.ends_with(NAME);
+    if was_started_by_path
+        && let Ok(absolute) = std::path::absolute(path)
+        && let Some(absolute) = absolute.to_str()
+    {
+        return shell_quote(absolute);
     }
+    NAME.to_owned()
+}
+
+/// Quotes a path for a POSIX shell, unless all its characters are safe.
+fn shell_quote(path: &str) -> String {
+    let is_safe = path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    if is_safe { path.to_owned() } else { format!("'{}'", path.replace('\'', r"'\''")) }
 }

@@ -6,12 +6,13 @@ use crate::Language;
 use crate::lang::{Lang, Text, tr};
 use crate::model::{Faults, Goal};
 
-/// Python, Rust and JavaScript.
+/// A piece of code in Python, Rust and JavaScript, indexed by `Language as usize`.
 pub(crate) type Code = [&'static str; 3];
 
-/// A call or a value of the helper file.
+/// How to use one function or value of the helper, the client library that the learner's program imports.
 pub(crate) struct Usage {
     code: Code,
+    /// Completes a sentence whose subject is the code.
     effect: Text,
 }
 
@@ -75,6 +76,7 @@ pub(crate) const EVENTS: Usage = Usage {
 pub(crate) fn list(calls: &[Usage], language: Language, lang: Lang, width: usize) -> String {
     let rows = calls.iter().map(|call| (call.code[language as usize], call.effect[lang as usize]));
     let widest = rows.clone().map(|(code, _)| code.len()).max().unwrap_or_default();
+
     let mut list: String =
         rows.clone().map(|(code, effect)| format!("\n  {code:widest$}  {effect}")).collect();
     if list.lines().any(|line| line.chars().count() > width) {

@@ -1,5 +1,7 @@
-//! Explains a failure's cause where its table of steps does not show it. For example, the table shows keys
-//! only as numbers.
+//! Explains to the learner why a program failed, where the failure's table of steps does not show it. For
+//! example, the table shows idempotency keys only as numbers.
+//!
+//! Each `explain_*` function covers one kind of mistake. A *copy* is one of the program's two processes.
 
 use super::table::copy_name;
 use crate::judge::{Failure, FoundBy};
@@ -10,9 +12,10 @@ use crate::model::shop::Violation;
 use crate::model::world::Copies;
 use crate::model::{BOTH, CopyId};
 
+/// Returns the first explanation that applies to the failure, if any.
 pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
     if failure.found_by == FoundBy::Clock {
-        return Some(clock(failure, lang));
+        return Some(explain_clock(failure, lang));
     }
     if failure.outputs.iter().any(|(_, output)| reports_missing_await(output)) {
         return Some(tr!(
@@ -21,12 +24,13 @@ pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
             "Falta un `await`. La salida de abajo indica la línea."
         ));
     }
-    kept_lock(failure, lang)
-        .or_else(|| outage(failure, lang))
-        .or_else(|| several_tickets(failure, lang))
-        .or_else(|| random_lock(failure, lang))
-        .or_else(|| carts(failure, lang))
-        .or_else(|| keys(failure, lang))
+
+    explain_kept_lock(failure, lang)
+        .or_else(|| explain_outage(failure, lang))
+        .or_else(|| explain_several_tickets(failure, lang))
+        .or_else(|| explain_random_lock(failure, lang))
+        .or_else(|| explain_carts(failure, lang))
+        .or_else(|| explain_keys(failure, lang))
 }
 
 /// Whether the output has `shop.mjs`'s message about a missing `await`, in either language, or Python's
@@ -34,11 +38,12 @@ pub(super) fn cause(failure: &Failure, lang: Lang) -> Option<String> {
 pub(super) fn reports_missing_await(output: &str) -> bool {
     ["this call needs \"await\"", "le falta \"await\"", "' was never awaited"]
         .iter()
-        .any(|it| output.contains(it))
+        .any(|message| output.contains(message))
 }
 
-fn clock(failure: &Failure, lang: Lang) -> String {
-    match failure.wrong {
+/// Explains a key or lock name that is derived from the clock.
+fn explain_clock(failure: &Failure, lang: Lang) -> String {
+    match failure.violation {
         Violation::NotCharged { .. } => tr!(
             lang,
             "Two purchases get the same key if they read the clock at the same moment.",
@@ -62,8 +67,8 @@ fn clock(failure: &Failure, lang: Lang) -> String {
     }
 }
 
-fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
-    if !matches!(failure.wrong, Violation::KeptLock { .. }) {
+fn explain_kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
+    if !matches!(failure.violation, Violation::KeptLock { .. }) {
         return None;
     }
     Some(tr!(
@@ -75,10 +80,16 @@ fn kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
     ))
 }
 
-fn outage(failure: &Failure, lang: Lang) -> Option<String> {
-    Some(match failure.wrong {
-        _ if failure.found_by != FoundBy::Outage => return None,
-        Violation::ChargedTwice { .. } if steps_of(failure, 1).next().is_some() => tr!(
+/// Explains a wrong guess about a charge without a reply, or a key that changed on the second click.
+fn explain_outage(failure: &Failure, lang: Lang) -> Option<String> {
+    if failure.found_by != FoundBy::Outage {
+        return None;
+    }
+
+    // The second copy runs only if the first one gave up.
+    let clicked_again = steps_of(failure, 1).next().is_some();
+    Some(match failure.violation {
+        Violation::ChargedTwice { .. } if clicked_again => tr!(
             lang,
             "The program gave up, so Ana clicked again. The new run needs the same key: make it from the \
              purchase.",
@@ -99,23 +110,28 @@ fn outage(failure: &Failure, lang: Lang) -> Option<String> {
     })
 }
 
-fn carts(failure: &Failure, lang: Lang) -> Option<String> {
+/// Explains a failure with overlapping carts: the program ignores the cart, or the copies share no lock.
+fn explain_carts(failure: &Failure, lang: Lang) -> Option<String> {
     if failure.world.copies != Copies::OverlappingCarts {
         return None;
     }
-    let calls = |who| steps_of(failure, who).filter_map(|step| Some(step.exchange()?.0));
-    if calls(1)
-        .any(|call| matches!(call, Call::Write { event, .. } if !failure.world.cart(1).contains(event)))
-    {
+
+    const BEN: CopyId = 1;
+    let calls = |who| steps_of(failure, who).filter_map(Step::call);
+    let bens_cart = failure.world.cart(BEN);
+    let ignores_cart =
+        calls(BEN).any(|call| matches!(call, Call::Write { event, .. } if !bens_cart.contains(event)));
+    if ignores_cart {
         return Some(tr!(
             lang,
             "Ben got a ticket that is not in his cart. Take the events from `EVENTS`.",
             "Ben recibió un boleto que no está en su carrito. Toma los eventos de `EVENTS`."
         ));
     }
-    let [of_ana, of_ben] = BOTH.map(|who| calls(who).flat_map(Call::lock_names).collect::<Vec<_>>());
-    let share_a_lock = of_ana.iter().any(|name| of_ben.contains(name));
-    if of_ana.is_empty() || share_a_lock {
+
+    let [anas_locks, bens_locks] = BOTH.map(|who| calls(who).flat_map(Call::lock_names).collect::<Vec<_>>());
+    let share_a_lock = anas_locks.iter().any(|name| bens_locks.contains(name));
+    if anas_locks.is_empty() || share_a_lock {
         return None;
     }
     Some(tr!(
@@ -127,16 +143,17 @@ fn carts(failure: &Failure, lang: Lang) -> Option<String> {
     ))
 }
 
-fn several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
-    let has_several = |who: CopyId, of: &str| {
+fn explain_several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
+    let has_several = |who: CopyId, event_name: &str| {
         let sold = steps_of(failure, who).map(|step| match step {
-            Step::Call(Call::Write { event, tickets, .. }, Reply::Done) if *event == of => *tickets,
+            Step::Call(Call::Write { event, tickets, .. }, Reply::Done) if *event == event_name => *tickets,
             _ => 0,
         });
         sold.sum::<i32>() > 1
     };
     let events = failure.world.goal.events();
     let who = BOTH.into_iter().find(|&who| events.iter().any(|event| has_several(who, event)))?;
+
     let buyer = copy_name(failure.world, lang, who);
     Some(tr!(
         lang,
@@ -147,12 +164,12 @@ fn several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
     ))
 }
 
-fn random_lock(failure: &Failure, lang: Lang) -> Option<String> {
+fn explain_random_lock(failure: &Failure, lang: Lang) -> Option<String> {
     // A lock matters for a payment only if both copies pay for the same purchase.
     if failure.world.goal.is_payment() && failure.world.copies != Copies::DoubleClick {
         return None;
     }
-    let calls = failure.steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
+    let calls = failure.steps.iter().filter_map(|(_, step)| step.call());
     let has_random_name = calls.flat_map(Call::lock_names).any(|name| failure.random_names.contains(name));
     if !has_random_name {
         return None;
@@ -166,8 +183,9 @@ fn random_lock(failure: &Failure, lang: Lang) -> Option<String> {
     ))
 }
 
-fn keys(failure: &Failure, lang: Lang) -> Option<String> {
-    Some(match failure.wrong {
+/// Explains a wrong number of charges by the idempotency keys that reached the shop.
+fn explain_keys(failure: &Failure, lang: Lang) -> Option<String> {
+    Some(match failure.violation {
         Violation::ChargedTwice { purchase } if arrived_keys(failure, purchase).contains(&None) => tr!(
             lang,
             "A charge arrived without a key. If you meant to send one, check that it has a value, and that \
@@ -211,5 +229,5 @@ fn arrived_keys(failure: &Failure, purchase: usize) -> Vec<Option<&Name>> {
 }
 
 fn steps_of(failure: &Failure, who: CopyId) -> impl Iterator<Item = &Step> {
-    failure.steps.iter().filter(move |(by, _)| *by == who).map(|(_, step)| step)
+    failure.steps.iter().filter(move |(actor, _)| *actor == who).map(|(_, step)| step)
 }

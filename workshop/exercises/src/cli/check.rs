@@ -1,4 +1,5 @@
-//! Judges a program once or after each change, shows the progress, and stops at a signal.
+//! Judges a learner's program once, or after each change with `--watch`. Shows the progress, and stops at a
+//! signal.
 
 use std::convert::Infallible;
 use std::io;
@@ -11,28 +12,32 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::report::Report;
 use super::runtime::OldRuntime;
 use super::watch::Sources;
-use super::{UNKNOWN, could_not_run, note, say};
+use super::{NOT_SOLVED, SUCCESS, UNKNOWN, could_not_run, print_stderr, print_stdout};
 use crate::catalogue::Exercise;
 use crate::judge::{Error, Judge, Verdict};
 use crate::lang::{Lang, tr};
 use crate::program::Program;
 use crate::program::orphans::Orphans;
 
-/// Returns the exit status of the latest verdict.
+const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
+const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Judges the program, repeatedly if `watch` is set. Returns the exit status of the latest verdict.
 pub(super) async fn run(
     exercise: &Exercise,
     program: &Program,
     lang: Lang,
     watch: bool,
 ) -> Result<u8, String> {
-    // The copies have their own process groups, so the terminal's signals reach only the judge.
+    // The program runs in its own process groups, so the terminal's signals reach only the judge.
     let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
     let signals: io::Result<Vec<_>> = kinds.into_iter().map(signal).collect();
     let mut signals = signals.map_err(|error| error.to_string())?;
     kit_output::watch_signals().map_err(|error| error.to_string())?;
-    let mut stopped = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));
+    let mut stop_signal = select_all(signals.iter_mut().map(|signal| Box::pin(signal.recv())));
+
     loop {
-        let sources = watch.then(|| Sources::of(program));
+        let sources = watch.then(|| Sources::snapshot(program));
         let changed = async || match &sources {
             Some(sources) => sources.changed().await,
             None => std::future::pending().await,
@@ -40,44 +45,46 @@ pub(super) async fn run(
         let status = tokio::select! {
             status = judge(exercise, program, lang) => status,
             () = changed() => continue,
-            _ = &mut stopped => return Err(
+            _ = &mut stop_signal => return Err(
                 tr!(lang, "stopped before the verdict", "detenido antes del veredicto")
             ),
         };
         if !watch {
             return Ok(status);
         }
-        say(&tr!(
+
+        print_stdout(&tr!(
             lang,
             "\nWaiting for a change. Ctrl-C stops.\n",
             "\nEsperando un cambio. Ctrl-C termina.\n"
         ));
         tokio::select! {
             () = changed() => {}
-            _ = &mut stopped => return Ok(status),
+            _ = &mut stop_signal => return Ok(status),
         }
     }
 }
 
+/// Judges the program once, prints the result, and returns the exit status.
 async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
     let report = Report { exercise, program, lang };
     match verdict(exercise, program, lang).await {
         Ok(verdict) => {
-            say(&report.verdict(&verdict));
+            print_stdout(&report.verdict(&verdict));
             for output in verdict.failure.iter().flat_map(|failure| report.outputs(failure)) {
-                note(&format!("\n{output}"));
+                print_stderr(&format!("\n{output}"));
             }
-            verdict.failure.is_some().into()
+            if verdict.failure.is_some() { NOT_SOLVED } else { SUCCESS }
         }
         Err(error) if error.is_a_limit() => {
-            note(&report.unknown(&error));
+            print_stderr(&report.unknown(&error));
             UNKNOWN
         }
         Err(error) => {
             let reason = match (OldRuntime::causing(&error, program).await, &error) {
                 // The command may start a program that does not use the helper, so its output still matters.
-                (Some(old), Error::Run { world, who, output, .. }) => {
-                    format!("{}\n\n{}", old.in_command(lang), report.output(*world, *who, output))
+                (Some(old_runtime), Error::Run { world, who, output, .. }) => {
+                    format!("{}\n\n{}", old_runtime.in_command(lang), report.output(*world, *who, output))
                 }
                 _ => report.error(&error),
             };
@@ -88,8 +95,9 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
 
 /// Runs the judge, and shows its progress meanwhile.
 pub(super) async fn verdict(exercise: &Exercise, program: &Program, lang: Lang) -> Result<Verdict, Error> {
-    let program = &Program { sources_stamp: Sources::of(program).stamp(), ..program.clone() };
+    let program = &Program { sources_stamp: Sources::snapshot(program).stamp(), ..program.clone() };
     let _orphans = Orphans::adopt();
+
     let progress = kit_output::progress_bar(None)
         .with_style(ProgressStyle::with_template("{spinner} {msg} {pos}").expect("the template is valid"))
         .with_message(tr!(
@@ -100,19 +108,19 @@ pub(super) async fn verdict(exercise: &Exercise, program: &Program, lang: Lang) 
         .with_finish(ProgressFinish::AndClear);
     tokio::select! {
         verdict = Judge::new(exercise, program, &progress).verdict() => verdict,
-        never = show(&progress) => match never {},
+        never = show_progress(&progress) => match never {},
     }
 }
 
-/// Animates the spinner. Without a terminal, prints a progress line every 3 seconds.
-async fn show(progress: &ProgressBar) -> Infallible {
+/// Animates the spinner. Without a terminal, prints progress lines instead.
+async fn show_progress(progress: &ProgressBar) -> Infallible {
     loop {
         if progress.is_hidden() {
-            tokio::time::sleep(Duration::from_secs(3)).await;
-            note(&format!("{} {}", progress.message(), progress.position()));
+            tokio::time::sleep(PROGRESS_LINE_INTERVAL).await;
+            print_stderr(&format!("{} {}", progress.message(), progress.position()));
         } else {
             progress.tick();
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            tokio::time::sleep(SPINNER_INTERVAL).await;
         }
     }
 }

@@ -1,4 +1,8 @@
-//! Formats the errors that prevent a verdict.
+//! Formats the errors that prevent a verdict, such as a program that does not start, crashes or is
+//! nondeterministic.
+//!
+//! A *copy* is one of the two processes of the learner's program. The messages call an interleaving an
+//! "order".
 
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
@@ -9,8 +13,9 @@ use super::table::{StepFormatter, copy_name};
 use super::{causes, limits, line_ends, old_helper};
 use crate::judge::Error;
 use crate::lang::tr;
+use crate::model::CopyId;
 use crate::model::call::{Call, Next};
-use crate::model::interleaving::{CALLS_MAX, REPEATS_MAX};
+use crate::model::interleaving::{CALLS_MAX, REPEATS_MAX, Step};
 use crate::model::world::World;
 use crate::plan::exercise_command;
 use crate::program::RunError;
@@ -26,6 +31,7 @@ impl Report<'_> {
         tr!(self.lang, "unknown: {reason}", "desconocido: {reason}")
     }
 
+    /// Formats an error. If the program is a script with CRLF line endings, that likely cause comes first.
     pub(super) fn error(&self, error: &Error) -> String {
         match (line_ends::advice(self.program, self.lang), error) {
             // The script exists. What is missing is its shebang's interpreter, whose name now ends in a CR.
@@ -42,75 +48,102 @@ impl Report<'_> {
         }
     }
 
+    /// Describes what the judge observed.
     fn symptom(&self, error: &Error) -> String {
-        let lang = self.lang;
-        let name = &self.program.name;
         match error {
-            Error::Start(error) => {
-                let reason = match error.kind() {
-                    io::ErrorKind::NotFound => tr!(lang, "it was not found", "no se encontró"),
-                    io::ErrorKind::PermissionDenied => tr!(lang, "it is not executable", "no es ejecutable"),
-                    _ => error.to_string(),
-                };
-                if let Some(runtime) = Runtime::started_by(self.program)
-                    && error.kind() == io::ErrorKind::NotFound
-                    && !name.as_encoded_bytes().contains(&b'/')
-                {
-                    let needed = runtime.download();
-                    let word = name.display();
-                    return tr!(
-                        lang,
-                        "cannot start {name:?}: {reason}.\n\
-                         Install {needed}, and check that `{word} --version` works in this terminal.",
-                        "no se puede iniciar {name:?}: {reason}.\n\
-                         Instala {needed} y comprueba que `{word} --version` funciona en esta terminal."
-                    );
-                }
-                let file = self.exercise.file;
-                tr!(
-                    lang,
-                    "cannot start {name:?}: {reason}.\n\
-                     Begin with the interpreter or a path, without quotes: `-- python3 {file}.py`, `-- node \
-                     {file}.mjs` or `-- ./program`.",
-                    "no se puede iniciar {name:?}: {reason}.\n\
-                     Empieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py`, `-- node \
-                     {file}.mjs` o `-- ./programa`."
-                )
-            }
-            Error::TooLarge => limits::too_many_orders(lang),
-            Error::UnclearName(name) => limits::unclear_name(name, lang),
-            Error::Run { world, who, problem, steps, output } => {
-                let own = steps.iter().filter(|(by, _)| by == who);
-                let earlier: Vec<_> = own.filter_map(|(_, step)| Some(step.exchange()?.0)).collect();
-                let copy = copy_name(*world, lang, *who);
-                let problem = self.problem(*world, problem, &earlier, output);
-                let mut parts =
-                    vec![tr!(lang, "the program of {copy} {problem}", "el programa de {copy} {problem}")];
-                if !steps.is_empty() {
-                    let shown = &steps[..steps.len().min(SHOWN_STEPS_MAX)];
-                    let table = StepFormatter::new(*world, lang, &[]).table(shown, &[]);
-                    let more = if shown.len() < steps.len() { "\n…" } else { "" };
-                    parts.push(tr!(
-                        lang,
-                        "The order until then:\n{table}{more}",
-                        "El orden hasta entonces:\n{table}{more}"
-                    ));
-                }
-                parts.push(self.output(*world, *who, output));
-                parts.join("\n\n")
+            Error::Start(error) => self.failed_start(error),
+            Error::TooLarge => limits::too_many_interleavings(self.lang),
+            Error::UnclearName(name) => limits::unclear_name(name, self.lang),
+            Error::Run { world, who, cause, steps, output } => {
+                self.failed_run(*world, *who, cause, steps, output)
             }
         }
     }
 
-    fn problem(&self, world: World, problem: &RunError, earlier: &[&Call], output: &str) -> String {
+    /// Says why the program did not start, and what to install or how to write the command.
+    fn failed_start(&self, error: &io::Error) -> String {
         let lang = self.lang;
-        match problem {
+        let name = &self.program.name;
+        let reason = match error.kind() {
+            io::ErrorKind::NotFound => tr!(lang, "it was not found", "no se encontró"),
+            io::ErrorKind::PermissionDenied => tr!(lang, "it is not executable", "no es ejecutable"),
+            _ => error.to_string(),
+        };
+
+        let is_path = name.as_encoded_bytes().contains(&b'/');
+        if let Some(runtime) = Runtime::started_by(self.program)
+            && error.kind() == io::ErrorKind::NotFound
+            && !is_path
+        {
+            let download = runtime.download();
+            let executable = name.display();
+            return tr!(
+                lang,
+                "cannot start {name:?}: {reason}.\n\
+                 Install {download}, and check that `{executable} --version` works in this terminal.",
+                "no se puede iniciar {name:?}: {reason}.\n\
+                 Instala {download} y comprueba que `{executable} --version` funciona en esta terminal."
+            );
+        }
+
+        let file = self.exercise.file;
+        tr!(
+            lang,
+            "cannot start {name:?}: {reason}.\n\
+             Begin with the interpreter or a path, without quotes: `-- python3 {file}.py`, `-- node \
+             {file}.mjs` or `-- ./program`.",
+            "no se puede iniciar {name:?}: {reason}.\n\
+             Empieza con el intérprete o una ruta, sin comillas: `-- python3 {file}.py`, `-- node \
+             {file}.mjs` o `-- ./programa`."
+        )
+    }
+
+    /// Formats what a copy did wrong, the steps up to then, and the copy's output.
+    fn failed_run(
+        &self,
+        world: World,
+        who: CopyId,
+        cause: &RunError,
+        steps: &[(CopyId, Step)],
+        output: &str,
+    ) -> String {
+        let lang = self.lang;
+        let own_steps = steps.iter().filter(|(actor, _)| *actor == who);
+        let earlier_calls: Vec<_> = own_steps.filter_map(|(_, step)| step.call()).collect();
+        let copy = copy_name(world, lang, who);
+        let cause = self.describe_cause(world, cause, &earlier_calls, output);
+
+        let mut parts = vec![tr!(lang, "the program of {copy} {cause}", "el programa de {copy} {cause}")];
+        if !steps.is_empty() {
+            let shown = &steps[..steps.len().min(SHOWN_STEPS_MAX)];
+            let table = StepFormatter::new(world, lang, &[]).table(shown, &[]);
+            let ellipsis = if shown.len() < steps.len() { "\n…" } else { "" };
+            parts.push(tr!(
+                lang,
+                "The order until then:\n{table}{ellipsis}",
+                "El orden hasta entonces:\n{table}{ellipsis}"
+            ));
+        }
+        parts.push(self.output(world, who, output));
+        parts.join("\n\n")
+    }
+
+    /// Completes a sentence such as "the program of Ana …". `earlier_calls` are the calls of that copy.
+    fn describe_cause(
+        &self,
+        world: World,
+        cause: &RunError,
+        earlier_calls: &[&Call],
+        output: &str,
+    ) -> String {
+        let lang = self.lang;
+        match cause {
             RunError::Crashed(_) | RunError::Disconnected if causes::reports_missing_await(output) => tr!(
                 lang,
                 "did not wait for a call: an `await` is missing.\nIts output below names the line.",
                 "no esperó una llamada: falta un `await`.\nSu salida, más abajo, indica la línea."
             ),
-            RunError::Crashed(_) if old_helper::is_blamed_by(output) => {
+            RunError::Crashed(_) if old_helper::caused_crash(output) => {
                 let init = exercise_command(lang, "init --language python");
                 tr!(
                     lang,
@@ -120,26 +153,27 @@ impl Report<'_> {
                      Cambia el nombre de tu shop.py y ejecuta en su carpeta: {init}"
                 )
             }
-            RunError::Crashed(status) => match (status.code(), status.signal().unwrap_or_default()) {
-                (Some(code), _) => tr!(
+            RunError::Crashed(status) => match status.code() {
+                Some(code) => tr!(
                     lang,
                     "ended with status {code}.\nIt must always end with 0, with or without a ticket.",
                     "terminó con el código {code}.\nSiempre debe terminar con 0, con o sin boleto."
                 ),
-                (None, signal) => {
+                None => {
+                    let signal = status.signal().unwrap_or_default();
                     tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")
                 }
             },
-            RunError::Silent => limits::silent(self.program, lang),
-            RunError::Slow => limits::slow(self.program, lang),
-            RunError::Pauses => limits::pauses(lang),
+            RunError::Hung => limits::hung(self.program, lang),
+            RunError::LoopTimeout => limits::loop_timeout(self.program, lang),
+            RunError::RealTimeSleeps => limits::real_time_sleeps(lang),
             RunError::LongLoop => limits::long_loop(lang),
-            RunError::Flood => {
-                let size = OUTPUT_BYTES_MAX >> 20;
+            RunError::TooMuchOutput => {
+                let size_mib = OUTPUT_BYTES_MAX / (1024 * 1024);
                 tr!(
                     lang,
-                    "printed more than {size} MiB. Print less.",
-                    "imprimió más de {size} MiB. Imprime menos."
+                    "printed more than {size_mib} MiB. Print less.",
+                    "imprimió más de {size_mib} MiB. Imprime menos."
                 )
             }
             RunError::Endless => tr!(
@@ -157,7 +191,7 @@ impl Report<'_> {
                 "cerró una conexión antes de la respuesta.\n\
                  Espera cada respuesta, sin límite de tiempo, y mira si falta un `await`."
             ),
-            RunError::TwoCalls => tr!(
+            RunError::ConcurrentCalls => tr!(
                 lang,
                 "made two calls at once.\n\
                  Wait for each reply before the next call: look for a missing `await`, and use no threads or \
@@ -169,20 +203,31 @@ impl Report<'_> {
             RunError::BadCall { request, reason, caller } => {
                 self.wrong_call(request, reason, caller.as_deref())
             }
-            RunError::Differs { before, now } => self.difference(world, earlier, before, now),
+            RunError::Nondeterministic { before, now } => {
+                self.describe_nondeterminism(world, earlier_calls, before, now)
+            }
             RunError::Io(error) => tr!(lang, "cannot be observed: {error}", "no se puede observar: {error}"),
         }
     }
 
     /// Explains nondeterminism, guessing its cause from the part of the call that differs between runs.
-    fn difference(&self, world: World, earlier: &[&Call], before: &Next, now: &Next) -> String {
+    fn describe_nondeterminism(
+        &self,
+        world: World,
+        earlier_calls: &[&Call],
+        before: &Next,
+        now: &Next,
+    ) -> String {
         let lang = self.lang;
         let calls = match (before, now) {
             (Next::Call(before), Next::Call(now)) => Some((before, now)),
             _ => None,
         };
-        let is_retry =
-            |next: &Next| matches!(next, Next::Call(call) if earlier.iter().any(|it| it.is_like(call)));
+        let is_retry = |next: &Next| match next {
+            Next::Call(call) => earlier_calls.iter().any(|earlier| earlier.is_like(call)),
+            Next::End => false,
+        };
+
         let cause = match calls {
             Some((Call::Charge { key: Some(_) }, Call::Charge { key: Some(_) })) => {
                 return tr!(
@@ -232,6 +277,7 @@ impl Report<'_> {
                  ni el orden de un conjunto."
             ),
         };
+
         let mut formatter = StepFormatter::new(world, lang, &[]);
         let [before, now] = [before, now].map(|next| match next {
             Next::Call(call) => formatter.call(call),

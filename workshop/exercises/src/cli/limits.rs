@@ -1,4 +1,6 @@
 //! Says which limit the judge has reached, and what the learner can do to get a verdict.
+//!
+//! A message that starts with a verb completes a sentence such as "the program of Ana …".
 
 use humantime::format_duration;
 
@@ -10,35 +12,38 @@ use crate::model::interleaving::REPEATS_MAX;
 use crate::model::search::STATES_MAX;
 use crate::program::Program;
 
-pub(super) fn silent(program: &Program, lang: Lang) -> String {
-    let time = format_duration(program.timeout);
+/// Explains that the program neither made a call nor exited in time.
+pub(super) fn hung(program: &Program, lang: Lang) -> String {
+    let timeout = format_duration(program.timeout);
     let advice = clock_advice(lang);
     tr!(
         lang,
-        "hangs: no call and no end for {time}.\n\
+        "hangs: no call and no end for {timeout}.\n\
          If it sleeps or is just slow, shorten its sleeps or raise --timeout.\n\
          {advice}",
-        "está colgado: no llamó ni terminó en {time}.\n\
+        "está colgado: no llamó ni terminó en {timeout}.\n\
          Si duerme o es lento, acorta sus esperas o aumenta --timeout.\n\
          {advice}"
     )
 }
 
-pub(super) fn slow(program: &Program, lang: Lang) -> String {
-    let time = format_duration(program.loop_timeout());
+/// Explains that a loop took more real time than the judge allows.
+pub(super) fn loop_timeout(program: &Program, lang: Lang) -> String {
+    let timeout = format_duration(program.loop_timeout());
     let advice = clock_advice(lang);
     tr!(
         lang,
-        "was still retrying after {time}, so the judge has not seen how it ends.\n\
+        "was still retrying after {timeout}, so the judge has not seen how it ends.\n\
          Give up after a few tries, such as 10, or shorten its sleeps, or raise --timeout.\n\
          {advice}",
-        "seguía reintentando tras {time}, así que el juez no vio cómo termina.\n\
+        "seguía reintentando tras {timeout}, así que el juez no vio cómo termina.\n\
          Termina tras pocos intentos, por ejemplo 10, o acorta sus esperas, o aumenta --timeout.\n\
          {advice}"
     )
 }
 
-pub(super) fn pauses(lang: Lang) -> String {
+/// Explains that a loop with real sleeps outlasted the judge's attempts.
+pub(super) fn real_time_sleeps(lang: Lang) -> String {
     let advice = clock_advice(lang);
     tr!(
         lang,
@@ -53,6 +58,7 @@ pub(super) fn pauses(lang: Lang) -> String {
     )
 }
 
+/// Explains that a loop ends, but could not be shortened for the search.
 pub(super) fn long_loop(lang: Lang) -> String {
     tr!(
         lang,
@@ -63,7 +69,8 @@ pub(super) fn long_loop(lang: Lang) -> String {
     )
 }
 
-pub(super) fn too_many_orders(lang: Lang) -> String {
+/// Explains that the search ran out of runs or states. Learners know interleavings as "orders".
+pub(super) fn too_many_interleavings(lang: Lang) -> String {
     tr!(
         lang,
         "the program has too many orders.\n\
@@ -75,6 +82,7 @@ pub(super) fn too_many_orders(lang: Lang) -> String {
     )
 }
 
+/// Explains that the judge cannot tell whether a key or lock name contains a timestamp.
 pub(super) fn unclear_name(name: &Name, lang: Lang) -> String {
     let name = name.as_str().escape_debug().to_string();
     tr!(
@@ -91,9 +99,11 @@ pub(super) fn unclear_name(name: &Name, lang: Lang) -> String {
     )
 }
 
-/// Says which sleeps take no time, for the helper in the current folder.
+/// Says which sleeps take no real time. That depends on the helper (our client library) in this folder.
 pub(super) fn clock_advice(lang: Lang) -> String {
-    match Some(Language::of_this_folder()).filter(|&language| old_helper::is_current(language)) {
+    let language = Language::of_this_folder();
+    let current_helper = old_helper::is_current(language).then_some(language);
+    match current_helper {
         Some(Language::Python) => tr!(
             lang,
             "With `import shop`, `time.sleep` takes no time. Other waits, such as those of asyncio and \

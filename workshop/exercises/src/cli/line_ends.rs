@@ -11,7 +11,7 @@ use crate::program::Program;
 
 const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
 
-/// Says what to do if the command names such a script.
+/// Tells the learner what to do if the command runs a script with CRLF line endings.
 pub(super) fn advice(program: &Program, lang: Lang) -> Option<String> {
     let file = script_with_crlf(program)?;
     Some(tr!(
@@ -25,16 +25,23 @@ pub(super) fn advice(program: &Program, lang: Lang) -> Option<String> {
 
 fn script_with_crlf(program: &Program) -> Option<&Path> {
     let words: Vec<_> = [&program.name].into_iter().chain(&program.args).map(Path::new).collect();
+
     // Python and Node accept CRLF. So check only a directly executed file, or the first file after a shell.
-    let started = read_head(words[0]).filter(|text| !text.contains('\0'));
-    if started.is_some_and(|text| text.contains("\r\n")) {
-        return Some(words[0]);
+    let executable = words[0];
+    if let Some(text) = read_head(executable) {
+        let is_binary = text.contains('\0');
+        if !is_binary && text.contains("\r\n") {
+            return Some(executable);
+        }
     }
-    let shell = words.iter().position(|word| SHELLS.iter().any(|shell| word.ends_with(shell)))?;
-    let (script, text) = words[shell + 1..].iter().find_map(|&word| Some((word, read_head(word)?)))?;
+
+    let shell_index = words.iter().position(|word| SHELLS.iter().any(|shell| word.ends_with(shell)))?;
+    let shell_args = &words[shell_index + 1..];
+    let (script, text) = shell_args.iter().find_map(|&word| Some((word, read_head(word)?)))?;
     text.contains("\r\n").then_some(script)
 }
 
+/// Returns the start of a file as text.
 fn read_head(path: &Path) -> Option<String> {
     Some(String::from_utf8_lossy(&watch::read_head(path)?).into_owned())
 }

@@ -1,4 +1,5 @@
-//! `last-ticket exercise`: lists the exercises, writes the starters, shows a task, or judges a program.
+//! `last-ticket exercise`: lists the exercises, writes the *starters* (the buggy programs that a learner
+//! fixes), shows a task, or judges a program.
 
 mod causes;
 mod check;
@@ -32,6 +33,10 @@ pub use starters::{Language, create_file};
 pub use task::{Judgement, Task};
 pub use watch::Sources;
 
+/// The exit status if the program passes, or if a command that judges nothing succeeds.
+const SUCCESS: u8 = 0;
+/// The exit status if the judge has found a wrong outcome.
+const NOT_SOLVED: u8 = 1;
 /// The exit status if the program or the command has an error.
 pub const COULD_NOT_RUN: u8 = 3;
 /// The exit status if the judge has reached one of its limits.
@@ -96,22 +101,27 @@ pub struct ExerciseArgs {
 /// Call it from `main` only: it installs signal handlers, and kills all child processes started while it
 /// judges.
 pub async fn run(args: ExerciseArgs) -> ExitCode {
-    ExitCode::from(dispatch(&args).await.unwrap_or_else(|reason| could_not_run(args.lang, &reason)))
+    let status = match dispatch(&args).await {
+        Ok(status) => status,
+        Err(reason) => could_not_run(args.lang, &reason),
+    };
+    ExitCode::from(status)
 }
 
+/// Does what the arguments ask for. Returns the exit status, or the reason why the command could not run.
 async fn dispatch(args: &ExerciseArgs) -> Result<u8, String> {
     let lang = args.lang;
     let language = args.language.unwrap_or_else(Language::of_this_folder);
     let needs_number = args.hint || args.hint_step.is_some() || args.solution || args.watch;
     match (args.what.as_deref(), args.command.as_slice()) {
-        (None, _) if !needs_number => say(&list(lang)),
+        (None, _) if !needs_number => print_stdout(&overview(lang)),
         (Some("init"), []) => {
             starters::init(language, lang)?;
-            if let Some(old) = OldRuntime::find(language, args.timeout).await {
-                note(&format!("\n{}", old.in_command(lang)));
+            if let Some(old_runtime) = OldRuntime::find(language, args.timeout).await {
+                print_stderr(&format!("\n{}", old_runtime.in_command(lang)));
             }
         }
-        (Some("calls"), []) => say(crate::catalogue::CALLS[lang as usize].trim_end()),
+        (Some("calls"), []) => print_stdout(crate::catalogue::CALLS[lang as usize].trim_end()),
         (Some(what @ ("init" | "calls")), [extra, ..]) => {
             let example = exercise_command(lang, if what == "init" { "init --language rust" } else { what });
             return Err(tr!(
@@ -120,33 +130,40 @@ async fn dispatch(args: &ExerciseArgs) -> Result<u8, String> {
                 "argumento inesperado: {extra:?}. Ejemplo: {example}"
             ));
         }
-        (number, _) => return open(find(number, language, lang)?, language, args).await,
+        (number, _) => {
+            let exercise = find_exercise(number, language, lang)?;
+            return run_exercise(exercise, language, args).await;
+        }
     }
-    Ok(0)
+    Ok(SUCCESS)
 }
 
-async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> Result<u8, String> {
+/// Prints the requested hint or solution, and judges the program if one is given. Without any of these,
+/// prints the task.
+async fn run_exercise(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> Result<u8, String> {
     let lang = args.lang;
     let hint_step = args.hint_step.map(usize::from).or(args.hint.then_some(1));
     if let Some(step) = hint_step {
-        say(&hint(exercise, step, lang));
+        print_stdout(&hint(exercise, step, lang));
         let flag = if step < HINTS { format!("--hint-step {}", step + 1) } else { "--solution".to_owned() };
-        let more = exercise_command(lang, format!("{} {flag}", exercise.number));
-        say(&tr!(lang, "More help: {more}", "Más ayuda: {more}"));
+        let next_command = exercise_command(lang, format!("{} {flag}", exercise.number));
+        print_stdout(&tr!(lang, "More help: {next_command}", "Más ayuda: {next_command}"));
     }
     if args.solution {
-        say(translate(exercise.solution[language as usize], lang).trim_end());
+        print_stdout(translate(exercise.solution[language as usize], lang).trim_end());
     }
+
     if let Some((name, rest)) = args.command.split_first() {
         let program =
             Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout, sources_stamp: 0 };
         for language in Language::ALL {
             if let Some(line) = old_helper::update(language, lang) {
-                note(&line);
+                print_stderr(&line);
             }
         }
         return check::run(exercise, &program, lang, args.watch).await;
     }
+
     if args.watch {
         let example = language.check_command(exercise, lang).replace(" -- ", " --watch -- ");
         return Err(tr!(
@@ -156,19 +173,24 @@ async fn open(exercise: &Exercise, language: Language, args: &ExerciseArgs) -> R
         ));
     }
     if hint_step.is_none() && !args.solution {
-        say(&starters::task(exercise, language, lang, layout::width()));
+        print_stdout(&starters::task(exercise, language, lang, layout::width()));
         starters::offer_init(exercise, language, lang);
     }
-    Ok(0)
+    Ok(SUCCESS)
 }
 
+/// Formats a hint. `step` counts from 1.
 fn hint(exercise: &Exercise, step: usize, lang: Lang) -> String {
     let text = hints::BY_EXERCISE[exercise.number - 1][step - 1][lang as usize];
-    let gap = if layout::is_low() { ' ' } else { '\n' };
-    paragraph(&tr!(lang, "Hint {step} of {HINTS}:{gap}{text}", "Pista {step} de {HINTS}:{gap}{text}"))
+    let separator = if layout::is_low() { ' ' } else { '\n' };
+    paragraph(&tr!(
+        lang,
+        "Hint {step} of {HINTS}:{separator}{text}",
+        "Pista {step} de {HINTS}:{separator}{text}"
+    ))
 }
 
-fn find(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static Exercise, String> {
+fn find_exercise(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static Exercise, String> {
     let number = number.and_then(|text| text.trim().parse().ok());
     EXERCISES.iter().find(|exercise| Some(exercise.number) == number).ok_or_else(|| {
         let last = EXERCISES.len();
@@ -181,8 +203,13 @@ fn find(number: Option<&str>, language: Language, lang: Lang) -> Result<&'static
     })
 }
 
-fn list(lang: Lang) -> String {
-    let titles = EXERCISES.iter().map(|it| [format!("{:>3}", it.number), it.title[lang as usize].into()]);
+/// Formats the list of exercises, followed by example commands.
+fn overview(lang: Lang) -> String {
+    let titles = EXERCISES
+        .iter()
+        .map(|exercise| [format!("{:>3}", exercise.number), exercise.title[lang as usize].into()]);
+
+    // Each row has the arguments, the program to judge (if any), and a description.
     let usage = [
         (
             "init --language python",
@@ -199,6 +226,7 @@ fn list(lang: Lang) -> String {
     let usage = usage.map(|(flags, program, effect)| {
         [exercise_command(lang, flags) + program, effect[lang as usize].into()]
     });
+
     let workshop = plan::invitation(&lang.keep_in(plan::program()), lang);
     format!("{}\n\n{}\n\n{workshop}", table::columns(titles), table::columns(usage))
 }
@@ -210,8 +238,9 @@ pub fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
     time.ok().filter(|time| allowed.contains(time)).ok_or("expected a duration from 1ms to 1h, such as 30s")
 }
 
+/// Prints why the command could not run, and returns the exit status for that.
 fn could_not_run(lang: Lang, reason: &str) -> u8 {
-    note(&no_verdict(lang, reason));
+    print_stderr(&no_verdict(lang, reason));
     COULD_NOT_RUN
 }
 
@@ -220,11 +249,11 @@ fn no_verdict(lang: Lang, reason: &str) -> String {
 }
 
 /// Prints a part of the result.
-fn say(text: &str) {
+fn print_stdout(text: &str) {
     outln!("{text}");
 }
 
 /// Prints to standard error. Anything that can vary between runs goes here.
-fn note(text: &str) {
+fn print_stderr(text: &str) {
     errln!("{text}");
 }

@@ -1,16 +1,18 @@
-//! Replaces the `shop.py`, `shop.mjs` or `shop.rs` of an earlier release.
+//! Updates the *helper* of an earlier release. That is the client library in the learner's folder: `shop.py`,
+//! `shop.mjs` or `shop.rs`.
 //!
 //! A file with an unknown checksum has the learner's changes, and stays. It still works, with the real clock.
 
 use std::fs;
 
 use super::Language;
+use super::starters::HELPER_NAME;
 use super::watch::read_head;
 use crate::catalogue::HELPER;
 use crate::lang::{Lang, tr, translate};
 
 /// The [`checksum`] of each earlier helper, as `init` wrote it in English and in Spanish.
-const EARLIER: &[[u64; 2]] = &[
+const OLD_CHECKSUMS: &[[u64; 2]] = &[
     [0xeb3e_9843_2b85_f160, 0xff93_5449_2bf3_4acd], // shop.py
     [0x8338_361f_0a66_3c1a, 0x4319_228b_800f_cbef], // shop.py
     [0x64b4_8638_6862_003f, 0x463a_8249_7606_366d], // shop.py
@@ -29,14 +31,24 @@ const EARLIER: &[[u64; 2]] = &[
 
 /// Updates an old helper in the current folder. Returns a message for the learner if it did.
 pub(super) fn update(language: Language, lang: Lang) -> Option<String> {
-    let file = language.file("shop");
-    let found = checksum(&String::from_utf8(read_head(file.as_ref())?).ok()?);
-    let is_old = |lang: &Lang| EARLIER.iter().any(|sums| sums[*lang as usize] == found);
-    let new = translate(HELPER[language as usize], [Lang::En, Lang::Es].into_iter().find(is_old)?);
+    let file = language.file(HELPER_NAME);
+    let content = String::from_utf8(read_head(file.as_ref())?).ok()?;
+    let file_checksum = checksum(&content);
+
+    // The new helper's comments keep the language of the old one's.
+    let is_old_in =
+        |lang: &Lang| OLD_CHECKSUMS.iter().any(|checksums| checksums[*lang as usize] == file_checksum);
+    let helper_lang = [Lang::En, Lang::Es].into_iter().find(is_old_in)?;
+    let new_helper = translate(HELPER[language as usize], helper_lang);
+
     // If the folder is read-only or the disk is full, the old file stays whole and still works.
     let temporary = format!(".{file}.{}", std::process::id());
-    let replaced = fs::write(&temporary, new).and_then(|()| fs::rename(&temporary, &file));
-    replaced.inspect_err(|_| drop(fs::remove_file(&temporary))).ok()?;
+    let replaced = fs::write(&temporary, new_helper).and_then(|()| fs::rename(&temporary, &file));
+    if replaced.is_err() {
+        _ = fs::remove_file(&temporary);
+        return None;
+    }
+
     Some(tr!(
         lang,
         "updated {file} (it was from an earlier release)",
@@ -46,15 +58,16 @@ pub(super) fn update(language: Language, lang: Lang) -> Option<String> {
 
 /// Returns whether the current folder has the helper of this release, as `init` writes it.
 pub(super) fn is_current(language: Language) -> bool {
-    let Some(found) = read_head(language.file("shop").as_ref()) else { return false };
-    let found = checksum(&String::from_utf8_lossy(&found));
+    let Some(content) = read_head(language.file(HELPER_NAME).as_ref()) else { return false };
+    let file_checksum = checksum(&String::from_utf8_lossy(&content));
     [Lang::En, Lang::Es]
         .into_iter()
-        .any(|lang| checksum(&translate(HELPER[language as usize], lang)) == found)
+        .any(|lang| checksum(&translate(HELPER[language as usize], lang)) == file_checksum)
 }
 
-/// Looks for the error that Python prints for `with` on a plain number, before and since Python 3.11.
-pub(super) fn is_blamed_by(output: &str) -> bool {
+/// Returns whether the output shows that `with shop.lock(…)` failed because an old helper returned a plain
+/// number. Python words that error differently before and since 3.11.
+pub(super) fn caused_crash(output: &str) -> bool {
     let errors = ["AttributeError: __enter__", "'int' object does not support the context manager"];
     output.contains("with shop.lock(") && errors.iter().any(|error| output.contains(error))
 }
@@ -62,6 +75,9 @@ pub(super) fn is_blamed_by(output: &str) -> bool {
 /// Hashes the text with FNV-1a, ignoring the style of line endings. The standard library's hasher may change
 /// between releases.
 fn checksum(text: &str) -> u64 {
+    const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const FNV_PRIME: u64 = 0x100_0000_01b3;
+
     let bytes = text.lines().flat_map(|line| line.bytes().chain([b'\n']));
-    bytes.fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
+    bytes.fold(FNV_OFFSET_BASIS, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME))
 }

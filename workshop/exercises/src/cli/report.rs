@@ -1,9 +1,12 @@
-//! Formats a verdict: what went wrong, and what was tried.
+//! Formats a verdict for the learner: what went wrong, and what was tried.
+//!
+//! A *copy* is one of the program's two processes, and a *world* is an initial state of the shop. The
+//! messages call an interleaving an "order", a world a "case", and a loop iteration a "turn".
 
 use super::table::{BUYERS, StepFormatter, copy_name};
 use super::{causes, line_ends};
 use crate::catalogue::Exercise;
-use crate::judge::{Coverage, Failure, FoundBy, Verdict};
+use crate::judge::{Coverage, Failure, FoundBy, Verdict, WorldSummary};
 use crate::lang::{Lang, plural, tr};
 use crate::layout::{self, paragraph};
 use crate::model::interleaving::LOSSES_MAX;
@@ -14,6 +17,7 @@ use crate::model::{CopyId, Faults, Goal};
 use crate::plan::{self, Part, exercise_command};
 use crate::program::Program;
 
+/// Formats the results for one program. `errors.rs` and `wrong_call.rs` add further methods.
 pub(super) struct Report<'a> {
     pub(super) exercise: &'a Exercise,
     pub(super) program: &'a Program,
@@ -29,6 +33,7 @@ impl Report<'_> {
             let next = Part::Exercise(number).what_follows(&lang.keep_in(plan::program()), lang);
             return format!("{}\n{next}", self.solved(verdict));
         };
+
         let failure = self.not_yet(failure);
         let bounds = self.bounds(verdict);
         let judge = exercise_command(lang, number);
@@ -39,6 +44,7 @@ impl Report<'_> {
         )
     }
 
+    /// Formats a failing verdict, with its cause if that is known.
     pub(super) fn not_yet(&self, failure: &Failure) -> String {
         let lang = self.lang;
         let cause =
@@ -48,10 +54,11 @@ impl Report<'_> {
         tr!(lang, "not yet: {failure}{cause}", "todavía no: {failure}{cause}")
     }
 
+    /// Formats a passing verdict, with its caveats.
     pub(super) fn solved(&self, verdict: &Verdict) -> String {
         let lang = self.lang;
-        let tried = &verdict.tried;
-        let solved = if tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
+        let summaries = &verdict.summaries;
+        let solved = if is_exhaustive(summaries) {
             tr!(
                 lang,
                 "solved: each order has the right outcome.",
@@ -64,8 +71,9 @@ impl Report<'_> {
                 "resuelto: no se encontró ningún error, pero no se probaron todos los órdenes."
             )
         };
+
         let mut lines = vec![solved, self.bounds(verdict)];
-        if tried.iter().any(|tried| tried.gives_up) {
+        if summaries.iter().any(|summary| summary.gives_up) {
             let note = tr!(
                 lang,
                 "Note: in a conflict, one buyer can give up although a seat is free. The task allows this; a \
@@ -84,6 +92,7 @@ impl Report<'_> {
         printed.map(|(who, output)| self.output(failure.world, *who, output)).collect()
     }
 
+    /// Quotes the end of one copy's output.
     pub(super) fn output(&self, world: World, who: CopyId, output: &str) -> String {
         if output.is_empty() {
             return tr!(self.lang, "It printed nothing.", "No imprimió nada.");
@@ -97,28 +106,50 @@ impl Report<'_> {
         )
     }
 
+    /// Formats a violation, and the table of the steps that lead to it.
     fn failure(&self, failure: &Failure) -> String {
         let Failure { world, steps, waiting, random_names, .. } = failure;
         let lang = self.lang;
-        let wrong = self.wrong(*world, failure.wrong);
+        let violation = self.violation(*world, failure.violation);
         if steps.is_empty() {
             return tr!(
                 lang,
-                "{wrong}. The program ended without a call to the shop.",
-                "{wrong}. El programa terminó sin llamar a la tienda."
+                "{violation}. The program ended without a call to the shop.",
+                "{violation}. El programa terminó sin llamar a la tienda."
             );
         }
-        let introduction = match failure.found_by {
+
+        let introduction = self.introduction(failure);
+        let table = StepFormatter::new(*world, lang, random_names).table(steps, waiting);
+        let skipped = if failure.has_skipped_iterations {
+            tr!(
+                lang,
+                "\n(The loop has more turns than shown.)",
+                "\n(El bucle tiene más vueltas que las mostradas.)"
+            )
+        } else {
+            String::new()
+        };
+        format!("{violation}. {introduction}:\n{table}{skipped}")
+    }
+
+    /// Returns the words that introduce a failure's table: how or where the failure was found.
+    fn introduction(&self, failure: &Failure) -> String {
+        let lang = self.lang;
+        let world = failure.world;
+        // The task describes only the first world.
+        let is_task_world = world == World::all(world.goal)[0];
+        let is_kept_lock = matches!(failure.violation, Violation::KeptLock { .. });
+
+        match failure.found_by {
             FoundBy::Clock => tr!(
                 lang,
                 "A key or the name of a lock is made from the clock",
                 "Una clave o el nombre de un bloqueo se crea con el reloj"
             ),
             FoundBy::Outage => tr!(lang, "In a long outage", "En una caída larga"),
-            _ if *world != World::all(world.goal)[0]
-                && !matches!(failure.wrong, Violation::KeptLock { .. }) =>
-            {
-                let world = self.world(*world);
+            _ if !is_task_world && !is_kept_lock => {
+                let world = self.world(world);
                 tr!(
                     lang,
                     "The program must also work for {world}",
@@ -134,40 +165,31 @@ impl Report<'_> {
             FoundBy::Search(Loops::Interrupted(_)) => {
                 tr!(lang, "An order that shows it", "Un orden que lo muestra")
             }
-            FoundBy::InStep => {
+            FoundBy::Lockstep => {
                 tr!(
                     lang,
                     "It happens when both copies run in step",
                     "Ocurre cuando las dos copias avanzan a la par"
                 )
             }
-        };
-        let table = StepFormatter::new(*world, lang, random_names).table(steps, waiting);
-        let skipped = match failure.has_skipped_turns {
-            true => tr!(
-                lang,
-                "\n(The loop has more turns than shown.)",
-                "\n(El bucle tiene más vueltas que las mostradas.)"
-            ),
-            false => String::new(),
-        };
-        format!("{wrong}. {introduction}:\n{table}{skipped}")
+        }
     }
 
-    fn wrong(&self, world: World, wrong: Violation) -> String {
+    /// Describes a violation in a phrase, such as "2 tickets for 1 seat".
+    fn violation(&self, world: World, violation: Violation) -> String {
         let lang = self.lang;
-        let about = |who: CopyId, text: String| match world.copies {
+        let with_buyer = |who: CopyId, text: String| match world.copies {
             Copies::DoubleClick => format!("{} {text}", BUYERS[0]),
             _ => format!("{} {text}", copy_name(world, lang, who)),
         };
-        match wrong {
+        match violation {
             Violation::Oversold { tickets, seats } => {
-                let t = plural(tickets);
-                let s = plural(seats);
+                let ticket_s = plural(tickets);
+                let seat_s = plural(seats);
                 tr!(
                     lang,
-                    "{tickets} ticket{t} for {seats} seat{s}",
-                    "{tickets} boleto{t} para {seats} asiento{s}"
+                    "{tickets} ticket{ticket_s} for {seats} seat{seat_s}",
+                    "{tickets} boleto{ticket_s} para {seats} asiento{seat_s}"
                 )
             }
             Violation::Unsold { tickets: 0, .. } => {
@@ -183,11 +205,11 @@ impl Report<'_> {
                 "the stock ends at {stored}, and should be {free}",
                 "el inventario termina en {stored} y debería ser {free}"
             ),
-            Violation::SeveralTickets { buyer, tickets } => about(
+            Violation::SeveralTickets { buyer, tickets } => with_buyer(
                 buyer,
                 tr!(lang, "got {tickets} tickets for one event", "recibió {tickets} boletos para un evento"),
             ),
-            Violation::Cart { buyer } => about(
+            Violation::Cart { buyer } => with_buyer(
                 buyer,
                 tr!(
                     lang,
@@ -196,22 +218,23 @@ impl Report<'_> {
                 ),
             ),
             Violation::ChargedTwice { purchase } => {
-                about(purchase, tr!(lang, "was charged twice", "pagó dos veces"))
+                with_buyer(purchase, tr!(lang, "was charged twice", "pagó dos veces"))
             }
             Violation::NotCharged { purchase } => {
-                about(purchase, tr!(lang, "was never charged", "no tiene ningún cobro"))
+                with_buyer(purchase, tr!(lang, "was never charged", "no tiene ningún cobro"))
             }
-            Violation::NotRecorded { purchase } => about(
+            Violation::NotRecorded { purchase } => with_buyer(
                 purchase,
                 tr!(lang, "was charged, but no payment is recorded", "pagó, pero el pago no está registrado"),
             ),
             Violation::KeptLock { who } => {
-                about(who, tr!(lang, "ended and still holds a lock", "terminó y aún tiene un bloqueo"))
+                with_buyer(who, tr!(lang, "ended and still holds a lock", "terminó y aún tiene un bloqueo"))
             }
             Violation::Deadlock => tr!(lang, "a deadlock", "un interbloqueo (deadlock)"),
         }
     }
 
+    /// Describes a world in a phrase, such as "2 seats" or "a double click".
     fn world(&self, world: World) -> String {
         let lang = self.lang;
         let seats = world.seats[0];
@@ -240,10 +263,12 @@ impl Report<'_> {
         }
     }
 
-    fn bounds(&self, Verdict { tried, tries_max, .. }: &Verdict) -> String {
+    /// Says how many interleavings were tried, in which worlds, and with which faults.
+    fn bounds(&self, Verdict { summaries, tries_max, .. }: &Verdict) -> String {
         let lang = self.lang;
-        let orders = tried.iter().map(|tried| tried.orders).fold(0, u64::saturating_add);
-        let worlds = tried.iter().map(|tried| self.world(tried.world)).collect::<Vec<_>>().join("; ");
+        let interleaving_count =
+            summaries.iter().map(|summary| summary.interleaving_count).fold(0, u64::saturating_add);
+        let worlds = summaries.iter().map(|summary| self.world(summary.world)).collect::<Vec<_>>().join("; ");
         let faults = match self.exercise.faults {
             Faults::None => tr!(lang, "no pauses or lost replies", "sin pausas ni respuestas perdidas"),
             Faults::LongPause => tr!(
@@ -258,12 +283,13 @@ impl Report<'_> {
                 "{LOSSES_MAX} peticiones o respuestas perdidas, y hasta {tries_max} en una caída"
             ),
         };
+
         let text = tr!(
             lang,
-            "Orders tried: {orders}. Cases: {worlds}. Bounds: 2 copies; {faults}.",
-            "Órdenes probados: {orders}. Casos: {worlds}. Límites: 2 copias; {faults}."
+            "Orders tried: {interleaving_count}. Cases: {worlds}. Bounds: 2 copies; {faults}.",
+            "Órdenes probados: {interleaving_count}. Casos: {worlds}. Límites: 2 copias; {faults}."
         );
-        if tried.iter().all(|tried| tried.coverage == Coverage::AllOrders) {
+        if is_exhaustive(summaries) {
             return paragraph(&text);
         }
         paragraph(&tr!(
@@ -274,4 +300,9 @@ impl Report<'_> {
              sigue esperando tras {tries_max} vueltas, se considera que nunca se rinde."
         ))
     }
+}
+
+/// Returns whether the search tried every interleaving in every world.
+fn is_exhaustive(summaries: &[WorldSummary]) -> bool {
+    summaries.iter().all(|summary| summary.coverage == Coverage::Exhaustive)
 }

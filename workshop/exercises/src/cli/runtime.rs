@@ -1,4 +1,5 @@
-//! Finds out whether the learner's Python, Node.js or Rust is too old for the starters.
+//! Finds out whether the learner's Python, Node.js or Rust is too old for the starter programs and their
+//! *helper*, our client library.
 //!
 //! An old runtime reports a syntax error, which looks like the learner's mistake. This module only explains
 //! it, and never keeps a program from running: one without our helper may well work. A version that cannot be
@@ -8,6 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Language;
+use super::starters::HELPER_NAME;
 use crate::judge::Error;
 use crate::lang::{Lang, tr};
 use crate::plan::exercise_command;
@@ -20,6 +22,7 @@ pub struct OldRuntime {
     version: String,
 }
 
+/// How to recognize a language's runtime, and which version the exercises need.
 #[derive(Debug)]
 pub(super) struct Runtime {
     language: Language,
@@ -68,39 +71,45 @@ static RUNTIMES: [Runtime; 3] = [
 impl OldRuntime {
     /// Returns the runtime of this language in the `PATH`, if it reports too old a version within `timeout`.
     pub async fn find(language: Language, timeout: Duration) -> Option<Self> {
-        Self::of(&Program { name: language.runner().into(), args: Vec::new(), timeout, sources_stamp: 0 })
-            .await
+        let program = Program { name: language.runner().into(), args: Vec::new(), timeout, sources_stamp: 0 };
+        Self::probe(&program).await
     }
 
     /// Returns the runtime if its age explains `error`: the program crashed before its first call, and the
     /// runtime is too old for this folder's helper.
     pub(super) async fn causing(error: &Error, program: &Program) -> Option<Self> {
-        let Error::Run { problem: RunError::Crashed(_), steps, .. } = error else { return None };
-        let helper = Runtime::started_by(program)?.language.file("shop");
-        if steps.is_empty() && Path::new(&helper).exists() { Self::of(program).await } else { None }
+        let Error::Run { cause: RunError::Crashed(_), steps, .. } = error else { return None };
+        let helper = Runtime::started_by(program)?.language.file(HELPER_NAME);
+        if steps.is_empty() && Path::new(&helper).exists() { Self::probe(program).await } else { None }
     }
 
-    async fn of(program: &Program) -> Option<Self> {
+    /// Runs the program's runtime with `--version`, and returns the runtime if it is too old.
+    async fn probe(program: &Program) -> Option<Self> {
         let runtime = Runtime::started_by(program)?;
         // `cargo +stable run` does not use the default version.
         let toolchain = program.args.first().filter(|first| first.as_encoded_bytes().starts_with(b"+"));
         let args = toolchain.cloned().into_iter().chain(["--version".into()]).collect();
         let output = Program { args, ..program.clone() }.output().await?;
-        Some(Self { runtime, version: runtime.old_version_in(&output)?.to_owned() })
+
+        let version = runtime.old_version_in(&output)?.to_owned();
+        Some(Self { runtime, version })
     }
 
     /// Tells a learner in the workshop which version she has, which one she needs, and how to continue.
     pub fn in_workshop(&self, lang: Lang) -> String {
         let other = self.other_language();
-        let how = tr!(lang, "start with --language {other}", "inicia con --language {other}");
-        self.explain(&how, lang)
+        let how_to_change = tr!(lang, "start with --language {other}", "inicia con --language {other}");
+        self.explain(&how_to_change, lang)
     }
 
     /// Like [`Self::in_workshop`], but for `last-ticket exercise`.
     pub(super) fn in_command(&self, lang: Lang) -> String {
-        self.explain(&exercise_command(lang, format!("init --language {}", self.other_language())), lang)
+        let other = self.other_language();
+        let how_to_change = exercise_command(lang, format!("init --language {other}"));
+        self.explain(&how_to_change, lang)
     }
 
+    /// Returns the `--language` value to suggest instead.
     fn other_language(&self) -> &'static str {
         if self.runtime.language == Language::Python { "javascript" } else { "python" }
     }
@@ -140,7 +149,8 @@ impl Runtime {
 
     /// Returns the version in the output of `--version`, if it is too old.
     fn old_version_in<'a>(&self, output: &'a str) -> Option<&'a str> {
-        let version = output.lines().find_map(|line| line.strip_prefix(self.prefix))?.split(' ').next()?;
+        let after_prefix = output.lines().find_map(|line| line.strip_prefix(self.prefix))?;
+        let version = after_prefix.split(' ').next()?;
         let mut numbers = version.split('.');
         let major: u32 = numbers.next()?.parse().ok()?;
         let minor: u32 = numbers.next()?.parse().ok()?;

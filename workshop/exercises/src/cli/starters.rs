@@ -1,4 +1,5 @@
-//! Writes the starters into the current folder, each with its task as the first comment.
+//! Writes the *starters* (the buggy programs that a learner fixes) into the current folder, each with its
+//! task as the first comment.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -6,15 +7,15 @@ use std::path::Path;
 
 use clap::ValueEnum as _;
 
-use super::{old_helper, say};
+use super::{old_helper, print_stdout};
 use crate::catalogue::{EXERCISES, Exercise, HELPER};
 use crate::lang::{Lang, tr, translate};
 use crate::layout::TEXT_WIDTH;
 use crate::plan::{self, exercise_command};
 use crate::usage;
 
-/// The file that all starters import, without its extension.
-const HELPER_NAME: &str = "shop";
+/// The file name of the helper, the client library that all starters import, without its extension.
+pub(super) const HELPER_NAME: &str = "shop";
 
 /// A programming language that has starters. Its number is the place of its code in the catalogue.
 ///
@@ -35,6 +36,7 @@ pub enum Language {
 impl Language {
     pub(super) const ALL: [Self; 3] = [Self::Python, Self::Rust, Self::JavaScript];
 
+    /// Returns the first language whose helper is in the current folder, or Python if there is none.
     pub(super) fn of_this_folder() -> Self {
         let has_helper = |language: &Self| Path::new(&language.file(HELPER_NAME)).exists();
         Self::ALL.into_iter().find(has_helper).unwrap_or(Self::Python)
@@ -71,6 +73,7 @@ impl Language {
         }
     }
 
+    /// Appends this language's extension to `name`.
     pub(super) fn file(self, name: &str) -> String {
         match self {
             Self::Python => format!("{name}.py"),
@@ -80,6 +83,7 @@ impl Language {
         }
     }
 
+    /// Returns the command that judges the learner's program for this exercise.
     pub(super) fn check_command(self, exercise: &Exercise, lang: Lang) -> String {
         format!(
             "{} -- {} {}",
@@ -90,13 +94,14 @@ impl Language {
     }
 }
 
+/// Runs `exercise init`: writes the starters, and says how to judge the first one.
 pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
-    write(language, lang, say)?;
-    let first = language.check_command(&EXERCISES[0], lang);
-    say(&tr!(
+    write(language, lang, print_stdout)?;
+    let first_check = language.check_command(&EXERCISES[0], lang);
+    print_stdout(&tr!(
         lang,
-        "\nEach program begins with its task. See the first one fail:\n  {first}",
-        "\nCada programa empieza con su tarea. Mira cómo falla el primero:\n  {first}"
+        "\nEach program begins with its task. See the first one fail:\n  {first_check}",
+        "\nCada programa empieza con su tarea. Mira cómo falla el primero:\n  {first_check}"
     ));
     Ok(())
 }
@@ -110,6 +115,7 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
             "esta carpeta tiene el Cargo.toml de otro proyecto. Usa una carpeta vacía."
         ));
     }
+
     for (name, text) in files(language, lang) {
         if name == language.file(HELPER_NAME)
             && let Some(line) = old_helper::update(language, lang)
@@ -117,6 +123,7 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
             report(&line);
             continue;
         }
+
         let line = match create_file(&name, &text) {
             Ok(()) => tr!(lang, "wrote {name}", "escrito: {name}"),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -140,6 +147,7 @@ fn has_foreign_manifest() -> bool {
     fs::read_to_string("Cargo.toml").is_ok_and(|manifest| !manifest.contains(EXERCISES[0].file))
 }
 
+/// Formats an exercise's task, the calls that it needs, and the commands for a check and a hint.
 pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang, width: usize) -> String {
     let number = exercise.number;
     let title = exercise.title[lang as usize];
@@ -156,14 +164,15 @@ pub(super) fn task(exercise: &Exercise, language: Language, lang: Lang, width: u
             "El juez también prueba otras cantidades de asientos: el inventario debe seguir siendo correcto."
         )
     };
+
     let task = textwrap::fill(&format!("{} {further_cases}", exercise.task[lang as usize]), width);
     let calls = usage::list(exercise.calls, language, lang, width);
     let check = language.check_command(exercise, lang);
-    let judge = exercise_command(lang, number);
+    let command = exercise_command(lang, number);
     tr!(
         lang,
-        "Exercise: {title}\n\n{task}\n\n{calls}\n\nCheck: {check}\nHint:  {judge} --hint",
-        "Ejercicio: {title}\n\n{task}\n\n{calls}\n\nPrueba: {check}\nPista:  {judge} --hint"
+        "Exercise: {title}\n\n{task}\n\n{calls}\n\nCheck: {check}\nHint:  {command} --hint",
+        "Ejercicio: {title}\n\n{task}\n\n{calls}\n\nPrueba: {check}\nPista:  {command} --hint"
     )
 }
 
@@ -173,16 +182,17 @@ pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
     if Path::new(&file).exists() {
         return;
     }
+
     let name = language.to_possible_value().expect("no language is hidden");
     let init = exercise_command(lang, format!("init --language {}", name.get_name()));
     if plan::is_in_compose() {
-        return say(&tr!(
+        return print_stdout(&tr!(
             lang,
             "\nTo create {file}, run:\n  {init}",
             "\nPara crear {file}, ejecuta:\n  {init}"
         ));
     }
-    say(&tr!(
+    print_stdout(&tr!(
         lang,
         "\n{file} is not in this folder. Go to the folder of your exercises,\n\
          or create it. The languages are python, javascript and rust.\n  mkdir my-exercises && cd \
@@ -193,33 +203,40 @@ pub(super) fn offer_init(exercise: &Exercise, language: Language, lang: Lang) {
     ));
 }
 
+/// Returns the name and the content of each file that `init` writes.
 fn files(language: Language, lang: Lang) -> Vec<(String, String)> {
-    let comment = if language == Language::Python { "# " } else { "// " };
+    let comment_prefix = if language == Language::Python { "# " } else { "// " };
     let mut files = vec![(language.file(HELPER_NAME), translate(HELPER[language as usize], lang))];
     for exercise in &EXERCISES {
-        let task = textwrap::indent(&task(exercise, language, lang, TEXT_WIDTH), comment);
+        let task = textwrap::indent(&task(exercise, language, lang, TEXT_WIDTH), comment_prefix);
         let starter = exercise.starter[language as usize];
         let code = translate(starter, lang);
         files.push((language.file(exercise.file), format!("{task}\n\n{code}")));
     }
     if language == Language::Rust {
-        // With its own `[workspace]`, the folder can be inside another project.
-        let package =
-            "[package]\nname = \"exercises\"\nversion = \"0.1.0\"\nedition = \"2021\"\n\n[workspace]\n";
-        let programs =
-            EXERCISES.each_ref().map(|it| format!("\n[[bin]]\nname = \"{0}\"\npath = \"{0}.rs\"\n", it.file));
-        files.push(("Cargo.toml".into(), format!("{package}{}", programs.concat())));
+        files.push(("Cargo.toml".into(), cargo_manifest()));
     }
     files
+}
+
+/// Returns a `Cargo.toml` with one binary for each exercise.
+fn cargo_manifest() -> String {
+    // With its own `[workspace]`, the folder can be inside another project.
+    let package = "[package]\nname = \"exercises\"\nversion = \"0.1.0\"\nedition = \"2021\"\n\n[workspace]\n";
+    let mut manifest = package.to_owned();
+    for Exercise { file, .. } in &EXERCISES {
+        manifest += &format!("\n[[bin]]\nname = \"{file}\"\npath = \"{file}.rs\"\n");
+    }
+    manifest
 }
 
 /// Writes a file that does not exist yet. After an error, such as a full disk, no part of it remains.
 pub fn create_file(name: &str, text: &str) -> io::Result<()> {
     let mut file = File::create_new(name)?;
-    let written = file.write_all(text.as_bytes());
-    if written.is_err() {
+    let result = file.write_all(text.as_bytes());
+    if result.is_err() {
         // The next start would keep a file that is only half written.
         _ = fs::remove_file(name);
     }
-    written
+    result
 }

@@ -1,6 +1,6 @@
-//! Renders an interleaving as a table, with a column for each copy.
+//! Renders an interleaving as a table, with a column for each *copy* (process) of the learner's program.
 //!
-//! Keys and random lock names are shown as numbers, so that the same order looks the same in each run.
+//! Keys and random lock names are shown as numbers, so that an interleaving looks the same in each run.
 
 use comfy_table::{Table, presets};
 
@@ -17,31 +17,35 @@ pub(super) const BUYERS: [&str; 2] = ["Ana", "Ben"];
 pub(super) struct StepFormatter<'a> {
     world: World,
     lang: Lang,
+    /// The names that differ from run to run.
     random_names: &'a [Name],
+    /// Whether locks are named. A table with only one lock omits the name.
     shows_lock_names: bool,
+    /// Whether versions are shown. A table omits them unless a write sends one.
     shows_versions: bool,
-    numbered: Vec<Name>,
+    /// The keys and random lock names shown so far, in order of appearance.
+    numbered_names: Vec<Name>,
+    /// The idempotency keys of the charges that have reached the shop so far.
     charged_keys: Vec<Name>,
 }
 
 impl<'a> StepFormatter<'a> {
     pub(super) fn new(world: World, lang: Lang, random_names: &'a [Name]) -> Self {
-        let numbered = Vec::new();
-        let charged_keys = Vec::new();
         Self {
             world,
             lang,
             random_names,
             shows_lock_names: true,
             shows_versions: true,
-            numbered,
-            charged_keys,
+            numbered_names: Vec::new(),
+            charged_keys: Vec::new(),
         }
     }
 
+    /// Formats the steps, followed by the calls that are `waiting` in a deadlock.
     pub(super) fn table(mut self, steps: &[(CopyId, Step)], waiting: &[(CopyId, Call)]) -> String {
-        let done = steps.iter().filter_map(|(_, step)| Some(step.exchange()?.0));
-        let calls: Vec<_> = done.chain(waiting.iter().map(|(_, call)| call)).collect();
+        let completed_calls = steps.iter().filter_map(|(_, step)| step.call());
+        let calls: Vec<_> = completed_calls.chain(waiting.iter().map(|(_, call)| call)).collect();
         let locks: Vec<_> = calls.iter().flat_map(|call| call.lock_names()).collect();
         self.shows_lock_names = locks.iter().any(|name| *name != locks[0]);
         self.shows_versions = calls.iter().any(|call| matches!(call, Call::Write { version: Some(_), .. }));
@@ -52,26 +56,31 @@ impl<'a> StepFormatter<'a> {
             let call = self.call(call);
             cells.push((*who, tr!(self.lang, "{call}: waits for ever", "{call}: espera para siempre")));
         }
+
         let header =
-            [String::new(), copy_name(self.world, self.lang, 0), copy_name(self.world, self.lang, 1)];
-        let rows = cells.into_iter().zip(1..).map(|((who, text), number)| {
-            let mut row = [format!("{number}"), String::new(), String::new()];
+            vec![String::new(), copy_name(self.world, self.lang, 0), copy_name(self.world, self.lang, 1)];
+        let mut rows = vec![header];
+        for (index, (who, text)) in cells.into_iter().enumerate() {
+            let step_number = index + 1;
+            let mut row = vec![step_number.to_string(), String::new(), String::new()];
             row[1 + who] = text;
-            row
-        });
-        layout::steps(&[header].into_iter().chain(rows).map(Vec::from).collect::<Vec<_>>())
+            rows.push(row);
+        }
+        layout::steps(&rows)
     }
 
+    /// Describes a call without its reply.
     pub(super) fn call(&mut self, call: &Call) -> String {
         let lang = self.lang;
-        let of = self.object(call);
+        let target = self.call_target(call);
         let with_token =
             |token: Option<u64>| token.map(|token| format!(", token {token}")).unwrap_or_default();
         match *call {
-            Call::Read { token, .. } => tr!(lang, "read{of}", "lee{of}") + &with_token(token),
+            Call::Read { token, .. } => tr!(lang, "read{target}", "lee{target}") + &with_token(token),
             Call::Write { seats, tickets, token, version, .. } => {
                 let s = plural(seats);
-                let write = tr!(lang, "write{of}: {seats} seat{s}", "escribe{of}: {seats} asiento{s}");
+                let write =
+                    tr!(lang, "write{target}: {seats} seat{s}", "escribe{target}: {seats} asiento{s}");
                 let sale = match tickets {
                     1 => String::new(),
                     0 => tr!(lang, ", no ticket", ", sin boleto"),
@@ -79,10 +88,10 @@ impl<'a> StepFormatter<'a> {
                 };
                 write + &sale + &with_token(token) + &self.version(version)
             }
-            Call::Lock { wait: true, .. } => tr!(lang, "lock{of}", "bloquea{of}"),
-            Call::Lock { wait: false, .. } => tr!(lang, "try to lock{of}", "intenta bloquear{of}"),
-            Call::Holds { .. } => tr!(lang, "check lock{of}", "comprueba el bloqueo{of}"),
-            Call::Unlock { .. } => tr!(lang, "unlock{of}", "libera{of}"),
+            Call::Lock { wait: true, .. } => tr!(lang, "lock{target}", "bloquea{target}"),
+            Call::Lock { wait: false, .. } => tr!(lang, "try to lock{target}", "intenta bloquear{target}"),
+            Call::Holds { .. } => tr!(lang, "check lock{target}", "comprueba el bloqueo{target}"),
+            Call::Unlock { .. } => tr!(lang, "unlock{target}", "libera{target}"),
             Call::LookUp => tr!(lang, "look up", "consulta"),
             Call::Record => tr!(lang, "record the payment", "registra el pago"),
             Call::Charge { key: None } => tr!(lang, "charge", "cobra"),
@@ -99,6 +108,8 @@ impl<'a> StepFormatter<'a> {
         let Some((first, (who, charge))) = lost.next() else { return };
         let retries: Vec<_> =
             lost.take_while(|(_, (_, step))| step.exchange() == charge.exchange()).collect();
+
+        // Folding saves a row only if there are at least two retries.
         if let [_, .., (last, _)] = retries[..] {
             let count = retries.len();
             let text =
@@ -120,13 +131,14 @@ impl<'a> StepFormatter<'a> {
                 self.call(call) + &tr!(lang, " (the request is lost)", " (la petición se pierde)")
             }
             Step::Pause => {
-                let whose = ["her", "his"][who];
-                tr!(lang, "(paused; {whose} lock expires)", "(en pausa; su bloqueo caduca)")
+                let pronoun = ["her", "his"][who];
+                tr!(lang, "(paused; {pronoun} lock expires)", "(en pausa; su bloqueo caduca)")
             }
             Step::End => tr!(lang, "(ends without unlock)", "(termina sin liberar)"),
         }
     }
 
+    /// Describes a reply, as a suffix for its call.
     fn reply(&self, reply: Reply) -> String {
         let lang = self.lang;
         match reply {
@@ -157,8 +169,8 @@ impl<'a> StepFormatter<'a> {
         tr!(self.lang, ": charged", ": cobrado")
     }
 
-    /// Names the event or the locks of a call, if the order has more than one.
-    fn object(&mut self, call: &Call) -> String {
+    /// Names the event or the locks of a call, if the interleaving has more than one.
+    fn call_target(&mut self, call: &Call) -> String {
         match call {
             Call::Read { event, .. } | Call::Write { event, .. } if self.world.goal == Goal::TwoEvents => {
                 format!(" {event}")
@@ -185,14 +197,17 @@ impl<'a> StepFormatter<'a> {
         }
     }
 
+    /// Returns the number that stands for a name, counted from 1. A new name gets the next one.
     fn number(&mut self, name: &Name) -> usize {
-        if !self.numbered.contains(name) {
-            self.numbered.push(name.clone());
+        if let Some(index) = self.numbered_names.iter().position(|known| known == name) {
+            return index + 1;
         }
-        1 + self.numbered.iter().take_while(|known| *known != name).count()
+        self.numbered_names.push(name.clone());
+        self.numbered_names.len()
     }
 }
 
+/// Returns the name by which the learner knows a copy, such as "Ben" or "Ana (click 2)".
 pub(super) fn copy_name(world: World, lang: Lang, who: CopyId) -> String {
     let number = who + 1;
     match world.copies {

@@ -16,7 +16,9 @@ use crate::{layout, usage};
 /// An exercise, and the learner's program for it in the current folder.
 pub struct Task {
     exercise: &'static Exercise,
+    /// The programming language.
     language: Language,
+    /// The human language of the texts.
     lang: Lang,
     program: Program,
 }
@@ -81,31 +83,34 @@ impl Task {
 
     /// Returns a snapshot of the learner's files, for detecting the next save.
     pub fn sources(&self) -> Sources<'_> {
-        Sources::of(&self.program)
+        Sources::snapshot(&self.program)
     }
 
     /// Judges the program. When the future completes or is dropped, it kills all child processes started
     /// meanwhile.
     pub async fn judge(&self) -> Judgement {
-        self.judge_with_cause().await.0
+        let (judgement, _old_runtime) = self.judge_with_cause().await;
+        judgement
     }
 
     /// Like [`Task::judge`]. Also returns the runtime, if the program could not run because that is too old.
     pub async fn judge_with_cause(&self) -> (Judgement, Option<OldRuntime>) {
         let verdict = check::verdict(self.exercise, &self.program, self.lang).await;
         if let Err(error) = &verdict
-            && let Some(old) = OldRuntime::causing(error, &self.program).await
+            && let Some(old_runtime) = OldRuntime::causing(error, &self.program).await
         {
-            let text = super::no_verdict(self.lang, &old.in_workshop(self.lang));
-            return (Judgement::Unknown(text), Some(old));
+            let text = super::no_verdict(self.lang, &old_runtime.in_workshop(self.lang));
+            return (Judgement::Unknown(text), Some(old_runtime));
         }
+
         let report = Report { exercise: self.exercise, program: &self.program, lang: self.lang };
         let judgement = match verdict {
             Ok(verdict) => match &verdict.failure {
                 None => Judgement::Solved(report.solved(&verdict)),
                 Some(failure) => {
-                    let parts = [vec![report.not_yet(failure)], report.outputs(failure)];
-                    Judgement::NotYet(parts.concat().join("\n\n"))
+                    let mut parts = vec![report.not_yet(failure)];
+                    parts.extend(report.outputs(failure));
+                    Judgement::NotYet(parts.join("\n\n"))
                 }
             },
             Err(error) if error.is_a_limit() => Judgement::Undecided(report.unknown(&error)),

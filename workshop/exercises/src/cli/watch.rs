@@ -14,63 +14,83 @@ use walkdir::{DirEntry, WalkDir};
 
 use crate::program::Program;
 
-const INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time that an editor gets to complete a save. If it needs more, the judge runs twice.
-const SAVE_TIME: Duration = Duration::from_millis(100);
+const SAVE_GRACE_PERIOD: Duration = Duration::from_millis(100);
+/// How many folder levels are scanned.
 const DEPTH_MAX: usize = 4;
-const FILES_MAX: usize = 5_000;
+/// How many directory entries are scanned.
+const ENTRIES_MAX: usize = 5_000;
 /// Two saves can have the same mtime and size, because some shared folders have one-second timestamps. So the
 /// first files' contents are compared too. These limits keep that cheap in a large project.
 const READ_FILES_MAX: usize = 50;
 const READ_BYTES_MAX: u64 = 1 << 16;
+/// The extensions of source files, separated by spaces.
 const EXTENSIONS: &str =
     "c cc cjs clj cpp cs dart erl ex exs go h hs java js kt lua mjs ml php pl py rb rs scala sh swift ts zig";
+/// The folders that usually hold build output or dependencies.
+const IGNORED_FOLDERS: [&str; 6] = ["build", "dist", "node_modules", "obj", "target", "venv"];
 
 /// A snapshot of the files named in the command, and of the source files in this folder.
 pub struct Sources<'a> {
     program: &'a Program,
-    modified: BTreeMap<PathBuf, (SystemTime, u64, Option<Vec<u8>>)>,
+    files: BTreeMap<PathBuf, FileState>,
+}
+
+/// The properties of a file that a save can change.
+#[derive(PartialEq, Eq, Hash)]
+struct FileState {
+    mtime: SystemTime,
+    size: u64,
+    /// The first bytes, if the file is among the first [`READ_FILES_MAX`].
+    head: Option<Vec<u8>>,
 }
 
 impl<'a> Sources<'a> {
-    pub(super) fn of(program: &'a Program) -> Self {
-        let named = program.args.iter().chain([&program.name]).map(PathBuf::from);
-        let folder = WalkDir::new(".")
+    pub(super) fn snapshot(program: &'a Program) -> Self {
+        let command_paths = program.args.iter().chain([&program.name]).map(PathBuf::from);
+        let entries = WalkDir::new(".")
             .min_depth(1)
             .max_depth(DEPTH_MAX)
             .sort_by_file_name()
             .into_iter()
-            .filter_entry(is_learners);
+            .filter_entry(is_watched);
         let is_source =
             |path: &PathBuf| EXTENSIONS.split(' ').any(|known| path.extension() == Some(known.as_ref()));
-        let sources = folder.flatten().take(FILES_MAX).map(DirEntry::into_path).filter(is_source);
-        let modified = named.chain(sources).enumerate().filter_map(|(number, path)| {
-            let file = path.metadata().ok().filter(|file| file.is_file())?;
-            let content = if number < READ_FILES_MAX { read_head(&path) } else { None };
-            Some((path, (file.modified().ok()?, file.len(), content)))
-        });
-        Self { program, modified: modified.collect() }
+        let sources = entries.flatten().take(ENTRIES_MAX).map(DirEntry::into_path).filter(is_source);
+
+        let mut files = BTreeMap::new();
+        for (index, path) in command_paths.chain(sources).enumerate() {
+            if let Ok(metadata) = path.metadata()
+                && metadata.is_file()
+                && let Ok(mtime) = metadata.modified()
+            {
+                let head = if index < READ_FILES_MAX { read_head(&path) } else { None };
+                files.insert(path, FileState { mtime, size: metadata.len(), head });
+            }
+        }
+        Self { program, files }
     }
 
     /// Returns a number that changes with each save.
     pub(super) fn stamp(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        self.modified.hash(&mut hasher);
+        self.files.hash(&mut hasher);
         hasher.finish()
     }
 
     /// Returns whether a file was saved, created or removed since this snapshot.
     pub fn have_changed(&self) -> bool {
-        Self::of(self.program).modified != self.modified
+        Self::snapshot(self.program).files != self.files
     }
 
     /// Waits for the next save.
     pub async fn changed(&self) {
         while !self.have_changed() {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         // Many editors first empty the old file or move it away, and then write the new one.
-        tokio::time::sleep(SAVE_TIME).await;
+        tokio::time::sleep(SAVE_GRACE_PERIOD).await;
     }
 }
 
@@ -86,7 +106,8 @@ pub(super) fn read_head(path: &Path) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-fn is_learners(entry: &DirEntry) -> bool {
+/// Returns whether an entry may be the learner's own work: it is neither hidden nor an ignored folder.
+fn is_watched(entry: &DirEntry) -> bool {
     let name = entry.file_name().to_string_lossy();
-    !name.starts_with('.') && !["build", "dist", "node_modules", "obj", "target", "venv"].contains(&&*name)
+    !name.starts_with('.') && !IGNORED_FOLDERS.contains(&&*name)
 }

@@ -1,7 +1,8 @@
 //! Explains a call that the shop does not understand.
 //!
-//! A learner who uses our helper has never seen the HTTP request. She gets her own line, and an example in
-//! her programming language. Any other program gets the request that it has sent.
+//! A learner who uses our helper library has never seen the HTTP request. So the message quotes the line that
+//! made the call, with an example in the same programming language. For any other program, it quotes the
+//! request.
 
 use super::Language;
 use super::report::Report;
@@ -16,20 +17,28 @@ impl Report<'_> {
     pub(super) fn wrong_call(&self, request: &str, reason: &BadCall, caller: Option<&Caller>) -> String {
         let lang = self.lang;
         let reason = explain(reason, lang);
-        caller.and_then(|caller| self.with_line(request, &reason, caller)).unwrap_or_else(|| {
-            let calls = exercise_command(lang, "calls");
-            tr!(
-                lang,
-                "sent `{request:.80}`: {reason}.\nSee: {calls}",
-                "envió `{request:.80}`: {reason}.\nConsulta: {calls}"
-            )
-        })
+        if let Some(caller) = caller
+            && let Some(message) = self.wrong_call_in_source(request, &reason, caller)
+        {
+            return message;
+        }
+
+        let help_command = exercise_command(lang, "calls");
+        tr!(
+            lang,
+            "sent `{request:.80}`: {reason}.\nSee: {help_command}",
+            "envió `{request:.80}`: {reason}.\nConsulta: {help_command}"
+        )
     }
 
-    fn with_line(&self, request: &str, reason: &str, caller: &Caller) -> Option<String> {
+    /// Describes the call by its source line. Returns `None` if there is no example for this request or
+    /// language.
+    fn wrong_call_in_source(&self, request: &str, reason: &str, caller: &Caller) -> Option<String> {
         let file = caller.file.file_name()?.to_str()?;
         let language = Language::of_file(file)?;
-        let example = usage::example(request, self.exercise.goal, self.exercise.faults)?[language as usize];
+        let examples = usage::example(request, self.exercise.goal, self.exercise.faults)?;
+        let example = examples[language as usize];
+
         let line = caller.line;
         let code = code_at(caller).map(|code| format!("\n  {code:.200}")).unwrap_or_default();
         Some(tr!(
@@ -42,6 +51,7 @@ impl Report<'_> {
     }
 }
 
+/// Reads the source line that made the call.
 fn code_at(caller: &Caller) -> Option<String> {
     let source = read_head(&caller.file)?;
     let index = caller.line.checked_sub(1)?;

@@ -1,4 +1,5 @@
-//! Finds out whether a loop that waits for the other copy gives up later.
+//! Finds out whether a polling loop gives up later. In such a loop, one *copy* (process) of the learner's
+//! program waits for the other.
 //!
 //! The search treats a loop as endless after [`REPEATS_MAX`](crate::model::interleaving::REPEATS_MAX)
 //! iterations. Here it runs for many more. If it ends, the judge searches again, skipping enough iterations
@@ -17,7 +18,7 @@ use crate::program::RunError;
 /// The maximum number of searches. Each additional one handles a longer loop than the last.
 const SEARCHES_MAX: usize = 4;
 /// Extra iterations to skip, so that the loop ends well before the search stops following it.
-const SPARE_TURNS: usize = 5;
+const SPARE_ITERATIONS: usize = 5;
 
 impl Judge<'_> {
     /// Searches all worlds, and follows each loop that gives up to its end.
@@ -28,35 +29,49 @@ impl Judge<'_> {
             let verdict = self.search_all_worlds().await?;
             searches += 1;
             // Two loops that wait for each other are no deadlock if one of them gives up.
-            if matches!(verdict.failure, Some(Failure { wrong, .. }) if wrong != Violation::Deadlock) {
+            if matches!(verdict.failure, Some(Failure { violation, .. }) if violation != Violation::Deadlock)
+            {
                 return Ok(verdict);
             }
-            let is_last = searches == SEARCHES_MAX;
-            let ends = self.waits.iter().map(|(order, who)| self.turns_until_end(order, *who, is_last));
-            let ends: Result<Vec<_>, _> = future::join_all(ends).await.into_iter().collect();
-            let Some(turns) = ends?.into_iter().flatten().max() else { return Ok(verdict) };
-            self.skipped_turns += turns + SPARE_TURNS;
+
+            let is_last_search = searches == SEARCHES_MAX;
+            let runs = self
+                .waits
+                .iter()
+                .map(|(interleaving, who)| self.iterations_until_end(interleaving, *who, is_last_search));
+            let mut remaining_per_loop = Vec::new();
+            for result in future::join_all(runs).await {
+                if let Some(remaining) = result? {
+                    remaining_per_loop.push(remaining);
+                }
+            }
+            // If no loop gives up, the search was right to treat them all as endless.
+            let Some(remaining_max) = remaining_per_loop.into_iter().max() else { return Ok(verdict) };
+
+            // Skipping changes the calls that the search sees, so it must learn them again.
+            self.skipped_iterations += remaining_max + SPARE_ITERATIONS;
             self.behaviour = Behaviour::default();
         }
     }
 
-    /// Keeps a copy polling after `order`. Returns how many more iterations it runs, or `None` if it does not
-    /// give up.
-    async fn turns_until_end(
+    /// Keeps a copy polling after `interleaving`. Returns how many more iterations it runs, or `None` if it
+    /// does not give up. After the last search, giving up is an error, because no search can follow the loop
+    /// to its end.
+    async fn iterations_until_end(
         &self,
-        order: &Interleaving,
+        interleaving: &Interleaving,
         who: CopyId,
-        is_last: bool,
+        is_last_search: bool,
     ) -> Result<Option<usize>, Error> {
-        let mut copy = self.replay(order, who, None).await?;
-        let waited =
-            tokio::time::timeout(self.program.loop_timeout(), copy.keep_waiting(self.tries_max())).await;
-        let problem = match waited {
-            Ok(Ok(Some(_))) if is_last => RunError::LongLoop,
-            Ok(Ok(turns)) => return Ok(turns),
-            Ok(Err(problem)) => problem,
-            Err(_elapsed) => RunError::Slow,
+        let mut copy = self.replay(interleaving, who, None).await?;
+        let result =
+            tokio::time::timeout(self.program.loop_timeout(), copy.keep_polling(self.tries_max())).await;
+        let cause = match result {
+            Ok(Ok(Some(_))) if is_last_search => RunError::LongLoop,
+            Ok(Ok(iterations)) => return Ok(iterations),
+            Ok(Err(cause)) => cause,
+            Err(_elapsed) => RunError::LoopTimeout,
         };
-        Err(run_error(&mut copy, order, order.steps.len(), problem))
+        Err(run_error(&mut copy, interleaving, cause))
     }
 }

@@ -1,4 +1,4 @@
-//! The calls of a program, and the shop's replies.
+//! The calls that a *copy* (one process of the learner's program) can make, and the model shop's replies.
 //!
 //! No reply contains a text that a program has chosen. So a random key of one copy cannot change what the
 //! other copy sends, and the judge can combine calls from different runs.
@@ -8,15 +8,24 @@ use lock_core::LockName;
 /// The name of a lock, or an idempotency key. It may be random.
 pub(crate) type Name = LockName;
 
+/// A request to the model shop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
+    /// Reads an event's stock. With a fencing token, it also fences off writes with lower tokens.
     Read { event: &'static str, token: Option<u64> },
+    /// Stores `seats` and gives the buyer `tickets` tickets, unless the token or the version is stale.
     Write { event: &'static str, seats: i32, tickets: i32, token: Option<u64>, version: Option<u64> },
+    /// Acquires all of these locks, or none. Without `wait`, a taken lock results in [`Reply::Busy`].
     Lock { names: Vec<Name>, wait: bool },
+    /// Asks whether the copy holds this lock.
     Holds { name: Name },
+    /// Releases these locks, and those that were granted with them.
     Unlock { names: Vec<Name> },
+    /// Asks whether the purchase's payment is recorded.
     LookUp,
+    /// Records the purchase's payment.
     Record,
+    /// Charges the card, unless this idempotency key was used before.
     Charge { key: Option<Name> },
 }
 
@@ -46,12 +55,13 @@ impl Call {
         }
     }
 
-    /// Compares two calls, ignoring tokens and versions, which can grow in each loop iteration.
+    /// Compares two calls, ignoring tokens and versions, which can grow in each loop iteration. A write's
+    /// ticket count is ignored too.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Read { event: a, .. }, Self::Read { event: b, .. }) => a == b,
-            (Self::Write { event: a, seats: x, .. }, Self::Write { event: b, seats: y, .. }) => {
-                (a, x) == (b, y)
+            (Self::Write { event: a, seats: seats_a, .. }, Self::Write { event: b, seats: seats_b, .. }) => {
+                a == b && seats_a == seats_b
             }
             _ => self == other,
         }
@@ -62,14 +72,21 @@ impl Call {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Reply {
     Done,
-    Stock { seats: i32, version: u64 },
+    Stock {
+        seats: i32,
+        version: u64,
+    },
     StaleToken,
     StaleVersion,
-    Granted { token: u64 },
+    Granted {
+        token: u64,
+    },
     Busy,
     Held(bool),
     Paid(bool),
+    /// The reply to [`Call::Record`]: whether the record is new.
     Created(bool),
+    /// The request or its reply was lost.
     Timeout,
 }
 
@@ -88,6 +105,6 @@ impl Reply {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     Call(Call),
-    /// It ends with status 0.
+    /// The copy exits with status 0.
     End,
 }

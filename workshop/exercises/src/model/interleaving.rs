@@ -1,4 +1,7 @@
-//! An interleaving of the two copies' calls (an *order*): the steps so far, and the resulting state.
+//! An interleaving of the calls of two *copies* (processes) of the learner's program.
+//!
+//! The search and the judge extend it step by step. Each call is executed against the model shop as it is
+//! added.
 
 use super::call::{Call, Name, Reply};
 use super::locks::Locks;
@@ -13,28 +16,36 @@ pub(crate) const REPEATS_MAX: usize = 25;
 /// The maximum number of calls per copy in one interleaving.
 pub(crate) const CALLS_MAX: usize = 200;
 
+/// The steps so far, and the resulting state.
 #[derive(Clone)]
 pub(crate) struct Interleaving {
     pub(crate) steps: Vec<(CopyId, Step)>,
     pub(crate) shop: Shop,
     locks: Locks,
+    /// The kind of fault that may be injected.
     faults: Faults,
+    /// The number of pauses or losses so far.
     faults_used: u8,
+    /// The copy that is in a [`Faults::LongPause`].
     paused: Option<CopyId>,
     /// Whether the copies have run at the same time, or one has lost its locks.
     had_conflict: bool,
     copies: [Progress; 2],
 }
 
+/// One thing that a copy does, or that happens to it.
 #[derive(Clone)]
 pub(crate) enum Step {
     Call(Call, Reply),
+    /// A call that times out, because its request or its reply is lost.
     Lost(Call, Loss),
+    /// The copy is paused for so long that its locks expire.
     Pause,
     /// The copy ends while it holds locks.
     End,
 }
 
+/// Which half of a call is lost. The call takes effect only if it is the reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
     Reply,
@@ -45,21 +56,28 @@ pub(crate) enum Loss {
 #[derive(PartialEq, Eq, Hash)]
 pub(super) struct StateKey {
     shop: Shop,
-    held: [Vec<Name>; 2],
+    held_locks: [Vec<Name>; 2],
     faults_used: u8,
     paused: Option<CopyId>,
     had_conflict: bool,
 }
 
+/// How far one copy has got.
 #[derive(Clone, Copy, Default)]
 struct Progress {
     /// How often the copy's latest call and reply have occurred as a pair.
     repeats: usize,
+    /// Whether the copy is in a loop that repeats a call and gets the same reply.
     is_polling: bool,
     has_ended: bool,
 }
 
 impl Step {
+    /// Returns the step's call, even if it was lost.
+    pub(crate) fn call(&self) -> Option<&Call> {
+        self.exchange().map(|(call, _)| call)
+    }
+
     /// Returns the step as the program sees it.
     pub(crate) fn exchange(&self) -> Option<(&Call, Reply)> {
         match self {
@@ -87,15 +105,20 @@ impl Interleaving {
     /// Adds a call. Returns `None`, and adds nothing, if it must wait for a lock.
     pub(crate) fn call(&mut self, who: CopyId, call: &Call) -> Option<Reply> {
         let reply = self.shop.execute(&mut self.locks, who, call)?;
-        if self.is_paused(who) || matches!((call, reply), (Call::Write { .. }, Reply::Done)) {
+
+        // A long pause ends when the paused copy continues, or when the other one has written.
+        let is_accepted_write = matches!(call, Call::Write { .. }) && reply == Reply::Done;
+        if self.is_paused(who) || is_accepted_write {
             self.paused = None;
         }
+
         self.had_conflict |= !self.is_alone(who);
         self.count_repeats(who, call, reply);
         self.steps.push((who, Step::Call(call.clone(), reply)));
         Some(reply)
     }
 
+    /// Returns whether the request or the reply of this call may be dropped.
     pub(crate) fn can_lose(&self, call: &Call) -> bool {
         self.faults == Faults::Losses && self.faults_used < LOSSES_MAX && matches!(call, Call::Charge { .. })
     }
@@ -110,12 +133,14 @@ impl Interleaving {
         self.steps.push((who, Step::Lost(call.clone(), loss)));
     }
 
+    /// Returns whether this copy may be paused. Only a lock holder is, and only once per interleaving.
     pub(super) fn can_pause(&self, who: CopyId) -> bool {
         matches!(self.faults, Faults::LongPause | Faults::AnyPause)
             && self.faults_used == 0
             && self.holds_locks(who)
     }
 
+    /// Adds a pause, during which the copy's locks expire.
     pub(super) fn pause(&mut self, who: CopyId) {
         self.locks.end_session(who);
         self.faults_used += 1;
@@ -144,9 +169,9 @@ impl Interleaving {
         if !self.holds_locks(who) {
             return None;
         }
-        let mut order = self.clone();
-        order.end_as_step(who);
-        Some((order, Violation::KeptLock { who }))
+        let mut interleaving = self.clone();
+        interleaving.end_as_step(who);
+        Some((interleaving, Violation::KeptLock { who }))
     }
 
     /// Checks what must be true when both copies have ended.
@@ -164,7 +189,7 @@ impl Interleaving {
 
     /// Returns the calls of one copy with their replies.
     pub(crate) fn seen_by(&self, who: CopyId) -> impl Iterator<Item = (&Call, Reply)> {
-        self.steps.iter().filter(move |(by, _)| *by == who).filter_map(|(_, step)| step.exchange())
+        self.steps.iter().filter(move |(actor, _)| *actor == who).filter_map(|(_, step)| step.exchange())
     }
 
     pub(crate) fn has_ended(&self, who: CopyId) -> bool {
@@ -176,6 +201,7 @@ impl Interleaving {
         self.has_ended(other(who)) || self.seen_by(other(who)).next().is_none()
     }
 
+    /// Returns how often the copy's latest call and reply have occurred as a pair.
     pub(crate) fn repeats(&self, who: CopyId) -> usize {
         self.copies[who].repeats
     }
@@ -189,14 +215,18 @@ impl Interleaving {
     }
 
     pub(super) fn state_key(&self) -> StateKey {
-        let held = BOTH.map(|who| self.locks.held_by(who));
+        let held_locks = BOTH.map(|who| self.locks.held_by(who));
         let Self { faults_used, paused, had_conflict, .. } = *self;
-        StateKey { shop: self.shop.clone(), held, faults_used, paused, had_conflict }
+        StateKey { shop: self.shop.clone(), held_locks, faults_used, paused, had_conflict }
     }
 
+    /// Updates a copy's loop detection. Call it before adding the step.
     fn count_repeats(&mut self, who: CopyId, call: &Call, reply: Reply) {
-        let repeats =
-            1 + self.seen_by(who).filter(|seen| seen.0.is_like(call) && seen.1.is_like(reply)).count();
+        let earlier = self
+            .seen_by(who)
+            .filter(|(seen_call, seen_reply)| seen_call.is_like(call) && seen_reply.is_like(reply));
+        let repeats = 1 + earlier.count();
+
         let copy = &mut self.copies[who];
         copy.repeats = repeats;
         copy.is_polling = match repeats {

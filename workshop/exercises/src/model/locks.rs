@@ -1,4 +1,5 @@
-//! The locks of the two copies, decided by the state machine of the real lock cluster.
+//! The locks of the two *copies* (processes) of the learner's program, decided by the state machine of the
+//! real lock cluster.
 //!
 //! The clock never advances: a session ends only when its copy exits or is paused. No request is queued. The
 //! search delays a call until its lock is free, which the program cannot distinguish from queueing.
@@ -18,14 +19,16 @@ use super::call::Name;
 /// The lock state. Clones are copy-on-write.
 #[derive(Clone, Default)]
 pub(super) struct Locks {
-    state: Arc<State>,
-    requests: u64,
+    state: Arc<CloneableState>,
+    /// The number of acquires so far, which gives each one a new id.
+    acquire_count: u64,
 }
 
+/// Makes [`LockState`] cloneable, by way of a snapshot.
 #[derive(Default)]
-struct State(LockState);
+struct CloneableState(LockState);
 
-impl Clone for State {
+impl Clone for CloneableState {
     fn clone(&self) -> Self {
         Self(LockState::restore(self.0.snapshot()).expect("a state accepts its own snapshot"))
     }
@@ -37,10 +40,11 @@ impl Locks {
         let session_id = session(who);
         let ttl = TtlMs::new(TTL_MS_MAX).expect("the limit is in range");
         self.apply(Command::OpenSession { session_id, ttl, label: Label::default() });
-        self.requests += 1;
+
+        self.acquire_count += 1;
         let acquire = Command::Acquire {
             session_id,
-            acquire_id: AcquireId::new(self.requests),
+            acquire_id: AcquireId::new(self.acquire_count),
             names: LockNames::new(names.iter().cloned()).expect("the names were checked with the request"),
             wait: WaitMs::ZERO,
             delivery: Delivery::new(0),
@@ -58,6 +62,7 @@ impl Locks {
         }
     }
 
+    /// Releases all locks of a copy, as the expiry of its session would.
     pub(super) fn end_session(&mut self, who: CopyId) {
         self.apply(Command::CloseSession { session_id: session(who) });
     }
@@ -67,10 +72,11 @@ impl Locks {
     }
 
     pub(super) fn held_by(&self, who: CopyId) -> Vec<Name> {
-        let locks = self.state.0.locks("", usize::MAX);
-        locks.into_iter().map(|lock| lock.name).filter(|name| self.holds(who, name)).collect()
+        let all_locks = self.state.0.locks("", usize::MAX);
+        all_locks.into_iter().map(|lock| lock.name).filter(|name| self.holds(who, name)).collect()
     }
 
+    /// Returns the id of the acquire through which the copy holds this lock, if it does.
     fn acquisition(&self, who: CopyId, name: &Name) -> Option<AcquireId> {
         let holder = self.state.0.lock(name.as_str())?.holder?;
         (holder.session_id == session(who)).then_some(holder.acquire_id)
@@ -81,6 +87,7 @@ impl Locks {
     }
 }
 
+/// Returns the fixed session id of a copy.
 fn session(who: CopyId) -> SessionId {
     SessionId::new(Uuid::from_u128(who as u128))
 }

@@ -1,4 +1,6 @@
 //! The model shop, and the search for an interleaving that breaks it. It has no clock, randomness or I/O.
+//!
+//! Two processes of the learner's program, called *copies*, use the shop concurrently.
 
 pub(crate) mod behaviour;
 pub(crate) mod call;
@@ -11,8 +13,10 @@ pub(crate) mod world;
 /// One of the two copies of the learner's program, as an index.
 pub(crate) type CopyId = usize;
 
+/// The ids of both copies.
 pub(crate) const BOTH: [CopyId; 2] = [0, 1];
 
+/// Returns the id of the copy that is not `who`.
 pub(crate) const fn other(who: CopyId) -> CopyId {
     1 - who
 }

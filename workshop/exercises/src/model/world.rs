@@ -1,15 +1,22 @@
-//! Worlds: the initial states in which the two copies start. The judge searches each world of an exercise.
+//! Worlds: the initial states in which the two *copies* (processes) of the learner's program start. The judge
+//! searches each world of an exercise.
 //!
 //! The first world is the one that the task describes. There, many wrong programs pass by accident: with one
 //! seat, writing 0 is as good as subtracting 1. Each further world rules out one such accident.
 
 use super::{CopyId, Goal};
 
+/// The initial stock version of each event in a world with earlier sales.
+const VERSIONS_WITH_HISTORY: [u64; 3] = [7, 19, 1];
+/// The number of fencing tokens already granted in a world with earlier sales.
+const TOKENS_WITH_HISTORY: u64 = 30;
+
+/// The shop's initial stock, and what the two copies want to buy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct World {
     pub(crate) goal: Goal,
     pub(crate) copies: Copies,
-    /// The free seats of each event.
+    /// The free seats of each event, in the order of [`Goal::events`].
     pub(crate) seats: &'static [i32],
     /// Whether earlier sales advanced the versions and tokens, which catches a program that confuses the two.
     pub(super) has_history: bool,
@@ -36,16 +43,16 @@ impl World {
     /// Returns the worlds of a goal. Small ones come first, because their failures are the easiest to read.
     pub(crate) fn all(goal: Goal) -> Vec<Self> {
         let sale = |seats| Self { goal, copies: Copies::TwoBuyers, seats, has_history: false };
-        let late_sale = |seats| Self { has_history: true, ..sale(seats) };
+        let sale_with_history = |seats| Self { has_history: true, ..sale(seats) };
         match goal {
-            Goal::Seat => vec![sale(&[1]), sale(&[2]), sale(&[0]), late_sale(&[100])],
+            Goal::Seat => vec![sale(&[1]), sale(&[2]), sale(&[0]), sale_with_history(&[100])],
             Goal::TwoEvents => vec![
                 sale(&[1, 1, 1]),
                 sale(&[1, 2, 1]),
                 sale(&[2, 1, 1]),
                 sale(&[0, 2, 1]),
                 sale(&[2, 0, 1]),
-                late_sale(&[100, 50, 1]),
+                sale_with_history(&[100, 50, 1]),
                 Self { copies: Copies::OverlappingCarts, ..sale(&[1, 1, 1]) },
             ],
             Goal::SamePurchase => {
@@ -55,6 +62,7 @@ impl World {
         }
     }
 
+    /// Returns the world in which Ana makes two different purchases.
     pub(crate) fn two_purchases(goal: Goal) -> Self {
         Self { goal, copies: Copies::TwoPurchases, seats: &[2], has_history: false }
     }
@@ -83,11 +91,11 @@ impl World {
 
     /// Returns the initial stock version of the event with this index.
     pub(super) fn first_version(self, event: usize) -> u64 {
-        if self.has_history { [7, 19, 1][event] } else { 1 }
+        if self.has_history { VERSIONS_WITH_HISTORY[event] } else { 1 }
     }
 
     /// Returns the number of tokens that were granted before the copies started.
     pub(super) fn earlier_tokens(self) -> u64 {
-        if self.has_history { 30 } else { 0 }
+        if self.has_history { TOKENS_WITH_HISTORY } else { 0 }
     }
 }

@@ -1,4 +1,4 @@
-//! The virtual clock that the judge gives to a copy.
+//! The virtual clock that the judge gives to each *copy* (process) of the learner's program.
 //!
 //! `shop.py`, `shop.mjs` and `shop.rs` replace the clock of their language. It starts at `SHOP_CLOCK_MS`, and
 //! each reply moves it forward by its header `Elapsed-Ms`. A sleep is the request `POST /sleep/MILLISECONDS`,
@@ -16,30 +16,32 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use crate::model::call::Name;
 
+/// The Unix time of [`StartTime::First`].
 const START_MS: u64 = 2_000_000_000_000;
-/// 400 days, 1 hour, 1 minute and 11.111 seconds, which changes every date and time field in any time zone.
-const LATER_MS: u64 = 400 * 86_400_000 + 3_671_111;
+/// The offset of [`StartTime::Later`]: 400 days, 1 hour, 1 minute and 11.111 seconds. It changes every date
+/// and time field in any time zone.
+const LATER_OFFSET_MS: u64 = 400 * 86_400_000 + 3_671_111;
 /// How often a repeated call's virtual duration can double. It then takes 12 days.
 pub(super) const DOUBLINGS_MAX: usize = 30;
 
 /// When a copy starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Moment {
+pub(crate) enum StartTime {
     First,
     Later,
 }
 
-impl Moment {
+impl StartTime {
     pub(super) fn unix_ms(self) -> u64 {
-        if self == Self::First { START_MS } else { START_MS + LATER_MS }
+        if self == Self::First { START_MS } else { START_MS + LATER_OFFSET_MS }
     }
 }
 
-/// Returns the virtual duration of a call that already occurred `earlier` times with the same reply.
+/// Returns the virtual duration of a call that already occurred `earlier_count` times with the same reply.
 ///
-/// The time doubles, so a loop reaches a deadline of a second in 10 turns, and one of an hour in 22.
-pub(super) fn elapsed_ms(earlier: usize) -> u64 {
-    1 << earlier.min(DOUBLINGS_MAX)
+/// The time doubles, so a loop reaches a deadline of a second in 10 iterations, and one of an hour in 22.
+pub(super) fn elapsed_ms(earlier_count: usize) -> u64 {
+    1 << earlier_count.min(DOUBLINGS_MAX)
 }
 
 /// Returns whether a name has two digits in a row, as a time or its hash does. `purchase-1-v2` does not.
@@ -48,7 +50,7 @@ pub(crate) fn may_contain_time(name: &Name) -> bool {
 }
 
 /// Returns a substitute for the name that the program might choose at a later time.
-pub(crate) fn later(name: &Name) -> Name {
+pub(crate) fn later_name(name: &Name) -> Name {
     let mut hasher = DefaultHasher::new();
     name.hash(&mut hasher);
     Name::parse(&format!("later-{}", hasher.finish())).expect("the name is short")

@@ -1,4 +1,5 @@
-//! The HTTP server of one copy: reads its requests as calls, and writes the replies.
+//! The HTTP server for one *copy* (process) of the learner's program. It parses each request into a call,
+//! passes that to the judge, and responds with the judge's reply.
 //!
 //! Parameters come from the query, a form or a JSON object, so that the simplest call of each client works.
 //! An unknown parameter is an error: a misspelled `token` would otherwise look like a fence that does not
@@ -28,17 +29,21 @@ use crate::model::Goal;
 use crate::model::call::{Call, Name, Reply};
 
 pub(crate) const BODY_BYTES_MAX: usize = 16_384;
+/// The valid routes, for error messages.
 pub(crate) const ROUTES: &str =
     "GET /stock, POST /stock, POST /lock, GET /lock, POST /unlock, GET /payment, POST /payment, POST /charge";
 
 /// Why a request is invalid.
 pub(crate) enum BadCall {
     Route,
+    /// The body is too large, unreadable or invalid JSON.
     Body,
     Missing(&'static str),
+    /// A parameter's name and its invalid value.
     Invalid(&'static str, String),
     /// A parameter has more than one value, for example the whole result of a read.
     Several(&'static str),
+    /// The call has no parameter with this name.
     Unexpected(String),
 }
 
@@ -49,7 +54,7 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    fn of(request: &Request) -> Option<Self> {
+    fn from_request(request: &Request) -> Option<Self> {
         let header = request.headers().get("called-at")?;
         let (file, line) = str::from_utf8(header.as_bytes()).ok()?.rsplit_once(':')?;
         Some(Self { file: file.into(), line: parse(line)? })
@@ -63,19 +68,27 @@ pub(super) struct PendingCall {
     pub(super) slept_ms: Option<u64>,
     /// The real time since the previous reply, if a helper has sent the call.
     pub(super) paused_ms: Option<u64>,
-    /// Takes the reply, and the milliseconds that pass on the judge's clock.
-    pub(super) reply_to: oneshot::Sender<(Reply, u64)>,
+    pub(super) reply_to: oneshot::Sender<TimedReply>,
 }
 
+/// The judge's reply to a call.
+pub(super) struct TimedReply {
+    pub(super) reply: Reply,
+    /// How long the call takes on the judge's virtual clock.
+    pub(super) elapsed_ms: u64,
+}
+
+/// A server on a free loopback port. Dropping it aborts its accept loop.
 pub(super) struct Server {
     pub(super) url: String,
     pub(super) calls: mpsc::Receiver<PendingCall>,
     _task: AbortOnDropHandle<io::Result<()>>,
 }
 
+/// The state of the request handlers.
 struct Shared {
     goal: Goal,
-    judge: mpsc::Sender<PendingCall>,
+    calls_tx: mpsc::Sender<PendingCall>,
     sleeps: Mutex<Sleeps>,
 }
 
@@ -85,9 +98,10 @@ impl Server {
         // A random path keeps other programs' stray requests from affecting the verdict.
         let path = format!("/{}", Uuid::new_v4().simple());
         let url = format!("http://{}{path}", listener.local_addr()?);
-        let (judge, calls) = mpsc::channel(1);
-        let shared = Arc::new(Shared { goal, judge, sleeps: Mutex::new(sleeps) });
-        let routes = Router::new().route("/sleep/{ms}", post(sleep)).fallback(hold);
+
+        let (calls_tx, calls) = mpsc::channel(1);
+        let shared = Arc::new(Shared { goal, calls_tx, sleeps: Mutex::new(sleeps) });
+        let routes = Router::new().route("/sleep/{ms}", post(handle_sleep)).fallback(handle_call);
         let router = Router::new().nest_service(&path, routes.with_state(shared));
         let task = tokio::spawn(axum::serve(listener, router).into_future());
         Ok(Self { url, calls, _task: AbortOnDropHandle::new(task) })
@@ -95,28 +109,39 @@ impl Server {
 }
 
 /// Answers at once. A sleep is not a call, so the search does not see it.
-async fn sleep(State(shared): State<Arc<Shared>>, Path(ms): Path<u64>) -> impl IntoResponse {
+async fn handle_sleep(State(shared): State<Arc<Shared>>, Path(ms): Path<u64>) -> impl IntoResponse {
     let elapsed_ms = shared.sleeps.lock().expect("no holder panics").elapsed_ms(ms);
     ([("elapsed-ms", elapsed_ms.to_string())], Json(json!({"ok": true})))
 }
 
-async fn hold(State(shared): State<Arc<Shared>>, request: Request) -> Result<impl IntoResponse, StatusCode> {
-    let line = format!("{} {}", request.method(), request.uri().path());
+/// Passes a request to the judge, even an invalid one, and holds it until the judge replies.
+async fn handle_call(
+    State(shared): State<Arc<Shared>>,
+    request: Request,
+) -> Result<impl IntoResponse, StatusCode> {
+    let request_line = format!("{} {}", request.method(), request.uri().path());
     let slept_ms = request.headers().get("slept-ms").and_then(|value| parse(value.to_str().ok()?));
     let paused_ms = request.headers().get("paused-ms").and_then(|value| parse(value.to_str().ok()?));
-    let caller = Caller::of(&request).map(Box::new);
-    let call = read(shared.goal, request).await;
-    let call = call.map_err(|reason| RunError::BadCall { request: line, reason, caller });
-    let (reply_to, reply) = oneshot::channel();
-    shared
-        .judge
-        .send(PendingCall { call, slept_ms, paused_ms, reply_to })
-        .await
-        .map_err(|_| StatusCode::GONE)?;
-    let (reply, elapsed_ms) = reply.await.map_err(|_| StatusCode::GONE)?;
-    let missed_ms = if paused_ms.is_some() { 0 } else { elapsed_ms };
+    let caller = Caller::from_request(&request).map(Box::new);
+    let call = parse_call(shared.goal, request).await;
+    let call = call.map_err(|reason| RunError::BadCall { request: request_line, reason, caller });
+
+    let (reply_to, reply_rx) = oneshot::channel();
+    let pending = PendingCall { call, slept_ms, paused_ms, reply_to };
+    shared.calls_tx.send(pending).await.map_err(|_| StatusCode::GONE)?;
+    let TimedReply { reply, elapsed_ms } = reply_rx.await.map_err(|_| StatusCode::GONE)?;
+
+    // Only our helper library advances the program's clock. Otherwise the next sleep makes up for it.
+    let is_from_helper = paused_ms.is_some();
+    let missed_ms = if is_from_helper { 0 } else { elapsed_ms };
     shared.sleeps.lock().expect("no holder panics").add_reply(reply, missed_ms);
-    let (status, body) = match reply {
+
+    let (status, body) = encode_reply(reply);
+    Ok((status, [("elapsed-ms", elapsed_ms.to_string())], Json(body)))
+}
+
+fn encode_reply(reply: Reply) -> (StatusCode, Value) {
+    match reply {
         Reply::Done => (StatusCode::OK, json!({"ok": true})),
         Reply::Stock { seats, version } => (StatusCode::OK, json!({"seats": seats, "version": version})),
         Reply::Granted { token } => (StatusCode::OK, json!({"token": token})),
@@ -127,62 +152,76 @@ async fn hold(State(shared): State<Arc<Shared>>, request: Request) -> Result<imp
         Reply::StaleVersion => (StatusCode::CONFLICT, json!({"error": "stale-version"})),
         Reply::Busy => (StatusCode::CONFLICT, json!({"error": "busy"})),
         Reply::Timeout => (StatusCode::GATEWAY_TIMEOUT, json!({"error": "timeout"})),
-    };
-    Ok((status, [("elapsed-ms", elapsed_ms.to_string())], Json(body)))
+    }
 }
 
-async fn read(goal: Goal, request: Request) -> Result<Call, BadCall> {
+async fn parse_call(goal: Goal, request: Request) -> Result<Call, BadCall> {
     let (head, body) = request.into_parts();
     let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| BadCall::Body)?;
-    let mut given = Parameters::read(head.uri.query().unwrap_or(""), body.trim_ascii())?;
+    let mut parameters = Parameters::parse(head.uri.query().unwrap_or(""), body.trim_ascii())?;
+
     let call = match (head.method.as_str(), head.uri.path().trim_matches('/')) {
-        ("GET", "stock") => Call::Read { event: given.event(goal)?, token: given.take("token", parse)? },
-        ("POST" | "PUT", "stock") => Call::Write {
-            event: given.event(goal)?,
-            seats: given.take("seats", parse)?.ok_or(BadCall::Missing("seats"))?,
-            tickets: given.take("tickets", |text| parse(text).filter(|n| (-1..=1).contains(n)))?.unwrap_or(1),
-            token: given.take("token", parse)?,
-            version: given.take("version", parse)?,
-        },
-        ("POST", "lock") => {
-            Call::Lock { names: given.names()?, wait: given.take("wait", boolean)?.unwrap_or(true) }
+        ("GET", "stock") => {
+            Call::Read { event: parameters.take_event(goal)?, token: parameters.take("token", parse)? }
         }
-        ("GET", "lock") => Call::Holds { name: given.take("name", name)?.ok_or(BadCall::Missing("name"))? },
-        ("POST", "unlock") => Call::Unlock { names: given.names()? },
+        ("POST" | "PUT", "stock") => Call::Write {
+            event: parameters.take_event(goal)?,
+            seats: parameters.take("seats", parse)?.ok_or(BadCall::Missing("seats"))?,
+            tickets: parameters.take("tickets", parse_tickets)?.unwrap_or(1),
+            token: parameters.take("token", parse)?,
+            version: parameters.take("version", parse)?,
+        },
+        ("POST", "lock") => Call::Lock {
+            names: parameters.take_lock_names()?,
+            wait: parameters.take("wait", parse_bool)?.unwrap_or(true),
+        },
+        ("GET", "lock") => {
+            Call::Holds { name: parameters.take("name", parse_name)?.ok_or(BadCall::Missing("name"))? }
+        }
+        ("POST", "unlock") => Call::Unlock { names: parameters.take_lock_names()? },
         ("GET", "payment") => Call::LookUp,
         ("POST" | "PUT", "payment") => Call::Record,
         ("POST", "charge") => {
-            let header = head.headers.get("idempotency-key");
-            given.0.extend(header.map(|key| ("key".into(), String::from_utf8_lossy(key.as_bytes()).into())));
-            given.0.dedup();
-            Call::Charge { key: given.take("key", name)? }
+            if let Some(header) = head.headers.get("idempotency-key") {
+                let key = String::from_utf8_lossy(header.as_bytes()).into_owned();
+                parameters.pairs.push(("key".into(), key));
+            }
+            // A program may send the same key both as a parameter and as a header.
+            parameters.pairs.dedup();
+            Call::Charge { key: parameters.take("key", parse_name)? }
         }
         _ => return Err(BadCall::Route),
     };
-    match given.0.pop() {
+
+    // Any parameter that is left over is unknown to this call.
+    match parameters.pairs.pop() {
         Some((name, _)) => Err(BadCall::Unexpected(name)),
         None => Ok(call),
     }
 }
 
 /// The parameters that have not been taken yet.
-struct Parameters(Vec<(String, String)>);
+struct Parameters {
+    /// Names with their values. A name can occur more than once.
+    pairs: Vec<(String, String)>,
+}
 
 impl Parameters {
-    fn read(query: &str, body: &[u8]) -> Result<Self, BadCall> {
-        let mut given = Self(form_urlencoded::parse(query.as_bytes()).into_owned().collect());
+    fn parse(query: &str, body: &[u8]) -> Result<Self, BadCall> {
+        let mut parameters = Self { pairs: form_urlencoded::parse(query.as_bytes()).into_owned().collect() };
         // `curl -d` sends JSON with the content type of a form, so the body decides.
         if body.starts_with(b"{") {
             let object: Map<_, _> = serde_json::from_slice(body).map_err(|_| BadCall::Body)?;
             for (name, value) in object {
-                given.add_json(&name, value);
+                parameters.add_json(&name, value);
             }
         } else if body != b"null" {
-            given.0.extend(form_urlencoded::parse(body).into_owned());
+            parameters.pairs.extend(form_urlencoded::parse(body).into_owned());
         }
-        Ok(given)
+        Ok(parameters)
     }
 
+    /// Adds a JSON field. An array counts as a repeated parameter, and `null` as none.
     fn add_json(&mut self, name: &str, value: Value) {
         match value {
             Value::Null => {}
@@ -191,8 +230,8 @@ impl Parameters {
                     self.add_json(name, value);
                 }
             }
-            Value::String(text) => self.0.push((name.into(), text)),
-            value => self.0.push((name.into(), value.to_string())),
+            Value::String(text) => self.pairs.push((name.into(), text)),
+            value => self.pairs.push((name.into(), value.to_string())),
         }
     }
 
@@ -200,25 +239,27 @@ impl Parameters {
     fn take<T>(
         &mut self,
         name: &'static str,
-        read: impl Fn(&str) -> Option<T>,
+        parse_value: impl Fn(&str) -> Option<T>,
     ) -> Result<Option<T>, BadCall> {
-        if self.0.iter().filter(|(given, _)| given == name).count() > 1 {
+        if self.pairs.iter().filter(|(key, _)| key == name).count() > 1 {
             return Err(BadCall::Several(name));
         }
-        self.take_next(name, read)
+        self.take_next(name, parse_value)
     }
 
+    /// Removes and parses the first remaining value of a parameter.
     fn take_next<T>(
         &mut self,
         name: &'static str,
-        read: impl Fn(&str) -> Option<T>,
+        parse_value: impl Fn(&str) -> Option<T>,
     ) -> Result<Option<T>, BadCall> {
-        let Some(index) = self.0.iter().position(|(given, _)| given == name) else { return Ok(None) };
-        let (_, text) = self.0.remove(index);
-        read(&text).map(Some).ok_or(BadCall::Invalid(name, text))
+        let Some(index) = self.pairs.iter().position(|(key, _)| key == name) else { return Ok(None) };
+        let (_, text) = self.pairs.remove(index);
+        parse_value(&text).map(Some).ok_or(BadCall::Invalid(name, text))
     }
 
-    fn event(&mut self, goal: Goal) -> Result<&'static str, BadCall> {
+    /// Takes the `event` parameter, which is optional if the shop has only one event.
+    fn take_event(&mut self, goal: Goal) -> Result<&'static str, BadCall> {
         let named = self.take("event", |text| goal.events().iter().find(|&&event| event == text))?;
         match (named, goal.events()) {
             (Some(event), _) | (None, [event]) => Ok(event),
@@ -226,13 +267,17 @@ impl Parameters {
         }
     }
 
-    fn names(&mut self) -> Result<Vec<Name>, BadCall> {
-        let mut names: Vec<_> =
-            std::iter::from_fn(|| self.take_next("name", name).transpose()).collect::<Result<_, _>>()?;
+    fn take_lock_names(&mut self) -> Result<Vec<Name>, BadCall> {
+        let mut names = Vec::new();
+        while let Some(name) = self.take_next("name", parse_name)? {
+            names.push(name);
+        }
         // The locks are granted together, so sort them. Their order is random if they come from a hash set.
         names.sort();
+
         let last = names.last().ok_or(BadCall::Missing("name"))?.to_string();
-        Ok(LockNames::new(names).map_err(|_| BadCall::Invalid("name", last))?.as_slice().to_vec())
+        let validated = LockNames::new(names).map_err(|_| BadCall::Invalid("name", last))?;
+        Ok(validated.as_slice().to_vec())
     }
 }
 
@@ -240,7 +285,12 @@ fn parse<T: FromStr>(text: &str) -> Option<T> {
     text.trim().parse().ok()
 }
 
-fn boolean(text: &str) -> Option<bool> {
+/// Parses the ticket count of a write, which sells a ticket (1), sells none (0) or returns one (-1).
+fn parse_tickets(text: &str) -> Option<i32> {
+    parse(text).filter(|tickets| (-1..=1).contains(tickets))
+}
+
+fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "0" => Some(false),
         "1" => Some(true),
@@ -248,6 +298,6 @@ fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-fn name(text: &str) -> Option<Name> {
+fn parse_name(text: &str) -> Option<Name> {
     Name::parse(text).ok()
 }

@@ -1,8 +1,9 @@
-//! Records one run's calls, and fast-forwards through the iterations (*turns*) of a long loop.
+//! Records the calls of one *copy* (process) of the learner's program, and fast-forwards through its long
+//! loops.
 //!
-//! The search follows a loop for [`REPEATS_MAX`] turns. If a loop gives up after 100, this module answers 80
-//! of its middle turns by repeating the previous replies. The search then sees a loop of 20 turns, and
-//! explores what follows it.
+//! The search follows a loop for [`REPEATS_MAX`] iterations. If a loop gives up after 100, this module
+//! answers 80 of its middle iterations by repeating the previous replies. The search then sees a loop of 20
+//! iterations, and explores what follows it.
 
 use std::time::Duration;
 
@@ -10,88 +11,107 @@ use super::RunError;
 use super::clock::{DOUBLINGS_MAX, elapsed_ms};
 use crate::model::call::{Call, Next, Reply};
 use crate::model::interleaving::REPEATS_MAX;
-use crate::model::search::INTERRUPTED_TURNS_MAX;
+use crate::model::search::INTERRUPTED_ITERATIONS_MAX;
 
-/// The turn after which turns are skipped. The search does not interrupt a loop in its middle.
-const SKIP_AFTER: usize = INTERRUPTED_TURNS_MAX + 2;
+/// The iteration after which skipping starts. The search does not interrupt a loop in its middle.
+const SKIP_AFTER: usize = INTERRUPTED_ITERATIONS_MAX + 2;
 const _: () = assert!(SKIP_AFTER < REPEATS_MAX && SKIP_AFTER < DOUBLINGS_MAX);
 
+/// The call history of one run, and the progress of the latest skip.
 #[derive(Default)]
-pub(super) struct Turns {
+pub(super) struct LoopSkipper {
     history: Vec<(Call, Reply)>,
     /// The real time that the copy took before each call of `history`.
     pauses: Vec<Duration>,
-    /// How many turns of each long loop are skipped.
-    per_loop: usize,
-    /// The turn that is being repeated.
-    turn: Vec<(Call, Reply)>,
-    calls_done: usize,
-    calls_max: usize,
+    /// How many iterations of each long loop are skipped.
+    skips_per_loop: usize,
+    /// The calls and replies of the iteration that is being repeated.
+    iteration: Vec<(Call, Reply)>,
+    /// The number of calls answered so far in the latest skip.
+    skipped_calls: usize,
+    /// The number of calls at which that skip ends.
+    skipped_calls_max: usize,
 }
 
-impl Turns {
-    pub(super) fn skipping(per_loop: usize) -> Self {
-        Self { per_loop, ..Self::default() }
+impl LoopSkipper {
+    pub(super) fn new(skips_per_loop: usize) -> Self {
+        Self { skips_per_loop, ..Self::default() }
     }
 
     /// Adds a call with its reply, and returns the milliseconds that it takes on the judge's clock.
     pub(super) fn add(&mut self, call: Call, reply: Reply, pause: Duration) -> u64 {
-        let earlier = self.history.iter().filter(|seen| is_like(seen, &call, reply));
-        let earlier = earlier.take(DOUBLINGS_MAX).count();
+        let similar = self.history.iter().filter(|seen| is_like(seen, &call, reply));
+        let earlier_count = similar.take(DOUBLINGS_MAX).count();
         self.history.push((call, reply));
         self.pauses.push(pause);
-        if earlier + 1 == SKIP_AFTER && self.calls_done == self.calls_max {
-            self.skip(self.per_loop);
+
+        if earlier_count + 1 == SKIP_AFTER && !self.is_skipping() {
+            self.skip(self.skips_per_loop);
         }
-        elapsed_ms(earlier)
+        elapsed_ms(earlier_count)
     }
 
-    /// Starts repeating the latest turn `turns` times. Returns `false` if there is no such turn, or if it has
-    /// side effects on the shop.
-    pub(super) fn skip(&mut self, turns: usize) -> bool {
+    /// Starts repeating the latest iteration `iterations` times. Returns `false` if there is no such
+    /// iteration, or if it has side effects on the shop.
+    pub(super) fn skip(&mut self, iterations: usize) -> bool {
+        // The latest iteration is everything after the previous occurrence of the latest call and reply.
         let Some(((call, reply), before)) = self.history.split_last() else { return false };
-        let Some(start) = before.iter().rposition(|seen| is_like(seen, call, *reply)) else { return false };
-        self.turn = self.history[start + 1..].to_vec();
+        let Some(previous) = before.iter().rposition(|seen| is_like(seen, call, *reply)) else {
+            return false;
+        };
+        self.iteration = self.history[previous + 1..].to_vec();
+
         let has_effect =
             |step: &_| matches!(step, (Call::Write { .. } | Call::Charge { key: None }, Reply::Done));
-        let is_idle = !self.turn.iter().any(has_effect);
-        self.calls_done = 0;
-        self.calls_max = if is_idle { turns * self.turn.len() } else { 0 };
-        is_idle
+        let is_skippable = !self.iteration.iter().any(has_effect);
+        self.skipped_calls = 0;
+        self.skipped_calls_max = if is_skippable { iterations * self.iteration.len() } else { 0 };
+        is_skippable
     }
 
     /// Returns the reply to a call that is skipped, or `None` if the search must see what the copy does next.
     pub(super) fn reply_to(&mut self, next: &Next) -> Result<Option<Reply>, RunError> {
-        if self.calls_done == self.calls_max {
+        if !self.is_skipping() {
             return Ok(None);
         }
-        let place = self.calls_done % self.turn.len();
-        let (expected, reply) = &self.turn[place];
+
+        let position = self.skipped_calls % self.iteration.len();
+        let (expected, reply) = &self.iteration[position];
         if matches!(next, Next::Call(call) if call.is_like(expected)) {
-            self.calls_done += 1;
+            self.skipped_calls += 1;
             return Ok(Some(*reply));
         }
-        self.calls_max = self.calls_done;
-        // If the copy diverges mid-turn, it may believe that it holds a lock that the shop never granted.
-        if place == 0 { Ok(None) } else { Err(RunError::LongLoop) }
+
+        // The copy has left the loop, so the skip ends early.
+        self.skipped_calls_max = self.skipped_calls;
+        // If the copy diverges mid-iteration, it may believe that it holds a lock that was never granted.
+        if position == 0 { Ok(None) } else { Err(RunError::LongLoop) }
     }
 
-    /// Returns the shortest pause of the latest loop. The pause of a turn is the longest time before one of
-    /// its calls.
+    /// Returns the shortest pause of the latest loop. The pause of an iteration is the longest time before
+    /// one of its calls.
     pub(super) fn shortest_pause(&self) -> Duration {
         let Some((call, reply)) = self.history.last() else { return Duration::ZERO };
         // Ignore the first third, because many loops begin with immediate retries.
         let steps: Vec<_> = self.history.iter().zip(&self.pauses).skip(self.history.len() / 3).collect();
-        let turns = steps.split_inclusive(|(seen, _)| is_like(seen, call, *reply)).skip(1);
-        turns.filter_map(|turn| turn.iter().map(|&(_, &pause)| pause).max()).min().unwrap_or_default()
+
+        // The first chunk may be only part of an iteration.
+        let iterations = steps.split_inclusive(|(seen, _)| is_like(seen, call, *reply)).skip(1);
+        let pauses = iterations.filter_map(|iteration| iteration.iter().map(|&(_, &pause)| pause).max());
+        pauses.min().unwrap_or_default()
     }
 
-    /// Returns the whole turns that were skipped since the latest [`Self::skip`].
+    /// Returns the number of whole iterations skipped since the latest [`Self::skip`].
     pub(super) fn skipped(&self) -> usize {
-        self.calls_done / self.turn.len().max(1)
+        self.skipped_calls / self.iteration.len().max(1)
+    }
+
+    fn is_skipping(&self) -> bool {
+        self.skipped_calls != self.skipped_calls_max
     }
 }
 
-fn is_like(seen: &(Call, Reply), call: &Call, reply: Reply) -> bool {
-    seen.0.is_like(call) && seen.1.is_like(reply)
+/// Returns whether a history entry has this call and reply, apart from tokens and versions.
+fn is_like((seen_call, seen_reply): &(Call, Reply), call: &Call, reply: Reply) -> bool {
+    seen_call.is_like(call) && seen_reply.is_like(reply)
 }
