@@ -7,48 +7,62 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::support::{Folder, Run, for_each_in_parallel, python};
+use crate::support::{
+    COULD_NOT_RUN, Folder, NOT_SOLVED, Run, SUCCESS, UNKNOWN, for_each_in_parallel, python,
+};
 
 const SEED: &str = "1";
 /// Cases per exercise and kind of verdict; see `generate.py`. `MUTANTS` overrides it, and 1000 tries all.
 const CASES_MAX: &str = if thorough::enabled!() { "5" } else { "1" };
 
-fn agrees(number: usize) {
+/// Generates variants (*mutants*) of an exercise's solution, and asserts that the judge and the model agree
+/// on each.
+fn assert_judge_agrees_with_model(exercise: usize) {
     let Some(folder) = Folder::with_python() else { return };
-    let solution = folder.run(&format!("{number} --solution")).out;
+    let solution = folder.run(&format!("{exercise} --solution")).stdout;
     let count = std::env::var("MUTANTS").unwrap_or(CASES_MAX.into());
+
     let mut generate = python();
     generate.arg("-B").arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mutants/generate.py"));
-    let list =
-        Run::of(generate.args([&number.to_string(), SEED, &count, &solution]).current_dir(folder.path(".")));
-    let cases: Vec<_> = list.shows(0, "").out.lines().map(|line| line.split_once(' ').unwrap()).collect();
+    generate.args([&exercise.to_string(), SEED, &count, &solution]).current_dir(folder.path("."));
+    let generated = Run::capture(&mut generate);
+    generated.shows(SUCCESS, "");
+    // Each line has a program's file name, and the kind of verdict that the model gives it.
+    let cases: Vec<_> = generated.stdout.lines().map(|line| line.split_once(' ').unwrap()).collect();
 
     let judged = cases.iter().filter(|(_, kind)| *kind != "exempt: it has a loop without a call");
     let disagreements = Mutex::new(Vec::new());
     for_each_in_parallel(judged, |(file, kind)| {
-        let run = folder.run(&format!("{number} -- python3 {file}"));
+        let run = folder.run(&format!("{exercise} -- python3 {file}"));
         if !is_expected(kind, &run) {
             let source = folder.read(file);
-            disagreements.lock().unwrap().push(format!("{kind}:\n{source}\n{}{}", run.out, run.err));
+            disagreements.lock().unwrap().push(format!("{kind}:\n{source}\n{}{}", run.stdout, run.stderr));
         }
     });
 
     let mut counts = BTreeMap::new();
-    cases.iter().for_each(|(_, kind)| *counts.entry(*kind).or_insert(0) += 1);
-    println!("exercise {number}: {counts:?}");
+    for (_, kind) in &cases {
+        *counts.entry(*kind).or_insert(0) += 1;
+    }
+    println!("exercise {exercise}: {counts:?}");
+
     let disagreements = disagreements.into_inner().unwrap();
     assert!(disagreements.is_empty(), "{} disagreements:\n{}", disagreements.len(), disagreements.join("\n"));
-    assert!(["right", "wrong", "subtle"].iter().all(|kind| counts.contains_key(kind)), "{counts:?}");
+    for kind in ["right", "wrong", "subtle"] {
+        assert!(counts.contains_key(kind), "{counts:?}");
+    }
 }
 
-/// A program can have a wrong order and also one in which it crashes or does not end. Either may be found
-/// first.
+/// Returns whether the judge's result matches the model's `kind` of verdict. A program can have a wrong
+/// interleaving and also one in which it crashes or does not end. Either may be found first.
 fn is_expected(kind: &str, run: &Run) -> bool {
-    let is_broken =
-        ["ended with status", "retries for ever", "cannot be \""].iter().any(|it| run.err.contains(it));
+    let is_broken = ["ended with status", "retries for ever", "cannot be \""]
+        .iter()
+        .any(|message| run.stderr.contains(message));
+    let has_no_verdict = [COULD_NOT_RUN, UNKNOWN].contains(&run.status);
     match kind {
-        "right" => run.status == 0,
-        "wrong" | "subtle" | "broken" => run.status == 1 || ([3, 4].contains(&run.status) && is_broken),
+        "right" => run.status == SUCCESS,
+        "wrong" | "subtle" | "broken" => run.status == NOT_SOLVED || (has_no_verdict && is_broken),
         _ => false,
     }
 }
@@ -56,41 +70,41 @@ fn is_expected(kind: &str, run: &Run) -> bool {
 #[thorough::only]
 #[test]
 fn mutants_of_the_race() {
-    agrees(1);
+    assert_judge_agrees_with_model(1);
 }
 
 #[thorough::only]
 #[test]
 fn mutants_of_the_early_release() {
-    agrees(2);
+    assert_judge_agrees_with_model(2);
 }
 
 #[thorough::only]
 #[test]
 fn mutants_of_the_paused_holder() {
-    agrees(3);
+    assert_judge_agrees_with_model(3);
 }
 
 #[thorough::only]
 #[test]
 fn mutants_of_the_holder_who_writes_first() {
-    agrees(4);
+    assert_judge_agrees_with_model(4);
 }
 
 #[thorough::only]
 #[test]
 fn mutants_of_the_double_click() {
-    agrees(5);
+    assert_judge_agrees_with_model(5);
 }
 
 #[thorough::only]
 #[test]
 fn mutants_of_the_lost_reply() {
-    agrees(6);
+    assert_judge_agrees_with_model(6);
 }
 
 #[thorough::only]
 #[test]
 fn mutants_of_the_two_locks() {
-    agrees(7);
+    assert_judge_agrees_with_model(7);
 }

@@ -1,4 +1,5 @@
-//! The terminal and the pages of the workshop give the same order, and the times of the plans add up.
+//! Checks the workshop's two plans (90 minutes and half a day) against its Markdown pages: both give the same
+//! order of labs and exercises, and the timetables add up.
 
 use exercises::plan::Part::{self, Exercise, Lab, Worksheet};
 use exercises::plan::{SHORT, WHOLE};
@@ -14,8 +15,15 @@ const WORKSHEET_MINUTES: usize = 15;
 const START_MINUTES: usize = 10;
 const QUESTIONS_MINUTES: usize = 15;
 
+// The columns of a timetable. The step is empty in a row that is no part of the plan, such as questions.
+const TIME: usize = 0;
+const STEP: usize = 1;
+const TITLE: usize = 2;
+
+/// The cells of a Markdown table, row by row.
 type Table = Vec<Vec<String>>;
 
+/// Reads a page by its path inside `workshop/`.
 fn read(page: &str) -> String {
     std::fs::read_to_string(format!("{}/../{page}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
@@ -29,7 +37,8 @@ fn tables(page: &str) -> Vec<Table> {
     tables.map(|table| table[2..].iter().map(cells).collect()).collect()
 }
 
-/// Returns each plan with its table and its minutes. A row has the time, the step and the title.
+/// Returns each plan with its timetable and its length in minutes. The timetables are the page's last two
+/// tables.
 fn plans(page: &str) -> [(&'static [Part], Table, usize); 2] {
     let [short, whole] = tables(page).last_chunk().unwrap().clone();
     [(SHORT, short, 90), (WHOLE, whole, 240)]
@@ -38,7 +47,8 @@ fn plans(page: &str) -> [(&'static [Part], Table, usize); 2] {
 /// Returns the title that the workshop's list has for a part.
 fn title(part: Part, lang: Lang) -> String {
     let (_, folder, _) = LANGS[lang as usize];
-    let heading = |file: &str| read(&format!("labs/{folder}/{file}")).lines().next().unwrap()[2..].to_owned();
+    let heading =
+        |file: &str| read(&format!("labs/{folder}/{file}")).lines().next().unwrap()["# ".len()..].to_owned();
     match part {
         Lab(number) => heading(&format!("lab-{number:02}.md")),
         Exercise(number) => Task::title(number, lang).to_owned(),
@@ -46,6 +56,13 @@ fn title(part: Part, lang: Lang) -> String {
     }
 }
 
+/// Returns the time of a timetable row, such as `1:30`, in minutes.
+fn start_minute(row: &[String]) -> usize {
+    let time = numbers(&row[TIME]);
+    time[0] * 60 + time[1]
+}
+
+/// Returns all integers in a text.
 fn numbers(text: &str) -> Vec<usize> {
     text.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
 }
@@ -59,23 +76,36 @@ fn each_kind_of_part_has_its_command() {
 #[test]
 fn each_part_ends_with_the_command_of_the_next_one_in_both_plans() {
     for (lang, ..) in LANGS {
-        let [short, whole] = [SHORT, WHOLE].map(<[Part]>::to_vec);
-        assert_eq!([short.last(), whole.last()], [Some(&Worksheet); 2]);
-        assert!(short.iter().all(|part| whole.contains(part)));
-        for part in &whole {
-            let after = |plan: &&Vec<Part>| plan.iter().skip_while(|it| *it != part).nth(1).copied();
-            let mut planned: Vec<_> = [&whole, &short].iter().filter_map(after).collect();
-            planned.dedup();
-            let said = part.what_follows("PROGRAM", lang);
+        assert_eq!(SHORT.last(), Some(&Worksheet));
+        assert_eq!(WHOLE.last(), Some(&Worksheet));
+        assert!(SHORT.iter().all(|part| WHOLE.contains(part)));
+
+        for part in WHOLE {
+            let next_in = |plan: &[Part]| plan.iter().skip_while(|other| *other != part).nth(1).copied();
+            let mut next_parts: Vec<_> = [WHOLE, SHORT].into_iter().filter_map(next_in).collect();
+            next_parts.dedup();
+
+            let output = part.what_follows("PROGRAM", lang);
             let commands: Vec<_> =
-                said.lines().filter_map(|line| Some(&line[line.find("PROGRAM")?..])).collect();
-            let expected: Vec<_> = planned.iter().map(|next| next.command("PROGRAM", lang)).collect();
+                output.lines().filter_map(|line| Some(&line[line.find("PROGRAM")?..])).collect();
+            let expected: Vec<_> = next_parts.iter().map(|next| next.command("PROGRAM", lang)).collect();
             assert_eq!(commands, expected, "after {part:?}");
-            let labels = [["Next:", "In the plan for 90 minutes:"], ["Sigue:", "En el plan de 90 minutos:"]];
-            let mut lines = said.lines().zip(&labels[lang as usize][..planned.len()]);
-            assert!(lines.all(|(line, label)| line.starts_with(label)), "{said}");
-            assert!(commands.iter().all(|command| command.ends_with(" --lang es") == (lang == Lang::Es)));
-            assert_eq!(said.ends_with("docs/your-service.md."), planned.contains(&Worksheet), "{said}");
+
+            let labels = match lang {
+                Lang::En => ["Next:", "In the plan for 90 minutes:"],
+                Lang::Es => ["Sigue:", "En el plan de 90 minutos:"],
+            };
+            for (line, label) in output.lines().zip(&labels[..next_parts.len()]) {
+                assert!(line.starts_with(label), "{output}");
+            }
+            for command in commands {
+                assert_eq!(command.ends_with(" --lang es"), lang == Lang::Es);
+            }
+            assert_eq!(
+                output.ends_with("docs/your-service.md."),
+                next_parts.contains(&Worksheet),
+                "{output}"
+            );
         }
     }
 }
@@ -84,12 +114,12 @@ fn each_part_ends_with_the_command_of_the_next_one_in_both_plans() {
 fn the_plans_have_the_steps_and_titles_of_the_list() {
     for (lang, _, page) in LANGS {
         for (plan, mut table, _) in plans(page) {
-            table.retain(|row| !row[1].is_empty());
+            table.retain(|row| !row[STEP].is_empty());
             assert_eq!(table.len(), plan.len());
             for (index, (row, part)) in table.iter().zip(plan).enumerate() {
-                assert_eq!(numbers(&row[1]), [index + 1]);
-                assert!(row[2].contains(&title(*part, lang)), "{part:?}: {row:?}");
-                assert_eq!(row[2].contains("/lab-"), matches!(part, Lab(_)), "{row:?}");
+                assert_eq!(numbers(&row[STEP]), [index + 1]);
+                assert!(row[TITLE].contains(&title(*part, lang)), "{part:?}: {row:?}");
+                assert_eq!(row[TITLE].contains("/lab-"), matches!(part, Lab(_)), "{row:?}");
             }
         }
     }
@@ -103,12 +133,16 @@ fn the_teachers_notes_have_the_title_the_steps_and_the_command_of_each_part() {
         assert_eq!(sections.len(), WHOLE.len());
         for (section, part) in sections.iter().zip(WHOLE) {
             let lines: Vec<_> = section.lines().collect();
-            assert!(lines[0].starts_with(&title(*part, lang)), "{section}");
-            let steps = [SHORT, WHOLE].map(|plan| Some(plan.iter().position(|it| it == part)? + 1));
+            let heading = lines[0];
+            let subtitle = lines[1];
+            assert!(heading.starts_with(&title(*part, lang)), "{section}");
+
+            // The subtitle has the part's step number in each plan, and for a lab also its command.
+            let steps = [SHORT, WHOLE].map(|plan| Some(plan.iter().position(|other| other == part)? + 1));
             let steps: Vec<_> = steps.into_iter().flatten().collect();
-            assert_eq!(numbers(lines[1].split('`').next().unwrap()), steps, "{section}");
+            assert_eq!(numbers(subtitle.split('`').next().unwrap()), steps, "{section}");
             let command = format!("`{}`", part.command("last-ticket", lang));
-            assert_eq!(lines[1].contains(&command), matches!(part, Lab(_)), "{section}");
+            assert_eq!(subtitle.contains(&command), matches!(part, Lab(_)), "{section}");
         }
     }
 }
@@ -119,33 +153,38 @@ fn the_list_of_the_exercises_agrees_with_the_whole_plan() {
         let exercises = tables(&format!("exercises/{page}")).remove(0);
         assert_eq!(exercises.len(), WHOLE.iter().filter(|part| matches!(part, Exercise(_))).count());
         for row in exercises {
-            let before = WHOLE.iter().take_while(|part| **part != Exercise(numbers(&row[0])[0]));
-            assert_eq!(before.filter(|part| matches!(part, Lab(_))).last(), Some(&Lab(numbers(&row[3])[0])));
+            // The fourth column names the lab that precedes the exercise.
+            let exercise = Exercise(numbers(&row[0])[0]);
+            let listed_lab = Lab(numbers(&row[3])[0]);
+
+            let earlier_parts = WHOLE.iter().take_while(|part| **part != exercise);
+            let preceding_lab = earlier_parts.filter(|part| matches!(part, Lab(_))).last();
+            assert_eq!(preceding_lab, Some(&listed_lab));
         }
     }
 }
 
 #[test]
 fn each_plan_has_time_for_its_start_for_each_step_and_for_questions() {
-    let start = |row: &[String]| numbers(&row[0])[0] * 60 + numbers(&row[0])[1];
     for (plan, table, minutes) in LANGS.into_iter().flat_map(|(.., page)| plans(page)) {
-        assert_eq!(start(table.last().unwrap()), minutes);
-        let mut for_questions = 0;
+        assert_eq!(start_minute(table.last().unwrap()), minutes);
+
+        let mut question_minutes = 0;
         for rows in table.windows(2) {
             let row = &rows[0];
-            let given = start(&rows[1]) - start(row);
-            let needed = match numbers(&row[1]).first().map(|step| plan[step - 1]) {
+            let allotted_minutes = start_minute(&rows[1]) - start_minute(row);
+            let needed_minutes = match numbers(&row[STEP]).first().map(|step| plan[step - 1]) {
                 Some(Lab(number)) => LAB_MINUTES[number - 1],
                 Some(Exercise(_)) => EXERCISE_MINUTES,
                 Some(Worksheet) => WORKSHEET_MINUTES,
-                None if start(row) == 0 => START_MINUTES,
+                None if start_minute(row) == 0 => START_MINUTES,
                 None => 1,
             };
-            assert!(given >= needed, "{row:?}");
-            if ["Questions", "Preguntas"].contains(&row[2].as_str()) {
-                for_questions += given;
+            assert!(allotted_minutes >= needed_minutes, "{row:?}");
+            if ["Questions", "Preguntas"].contains(&row[TITLE].as_str()) {
+                question_minutes += allotted_minutes;
             }
         }
-        assert!(for_questions >= QUESTIONS_MINUTES, "{table:?}");
+        assert!(question_minutes >= QUESTIONS_MINUTES, "{table:?}");
     }
 }

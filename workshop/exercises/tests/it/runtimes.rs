@@ -1,47 +1,55 @@
 //! Detection of an outdated Python, Node.js or Rust. Stub scripts print real runtimes' version strings.
 
-use crate::support::{Folder, Run};
+use crate::support::{COULD_NOT_RUN, Folder, NOT_SOLVED, Run, SUCCESS};
 
-/// Returns a folder with a runtime that prints this version, and runs `otherwise` in place of any program.
-fn with_runtime(name: &str, version: &str, otherwise: &str) -> Folder {
+/// Returns a folder with a runtime that prints this version, and runs `stub_command` in place of any program.
+fn with_runtime(executable: &str, version: &str, stub_command: &str) -> Folder {
     let folder = Folder::new();
-    let script = format!("#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; else {otherwise}; fi");
+    let script =
+        format!("#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; else {stub_command}; fi");
     // Write it from a shell. Otherwise another test's child could inherit the open file, and executing it
     // would fail.
     let mut install = testkit::blocking_command("sh");
-    install.args(["-c", r#"echo "$0" >"$1" && chmod +x "$1""#, &script]).arg(folder.path(name));
+    install.args(["-c", r#"echo "$0" >"$1" && chmod +x "$1""#, &script]).arg(folder.path(executable));
     assert!(install.status().unwrap().success());
     folder
 }
 
+/// Runs the judge with only the folder in its `PATH`, so that it finds the stub runtime.
 fn run(folder: &Folder, arguments: &str) -> Run {
-    Run::of(folder.command("").args(arguments.split(' ')).env("PATH", folder.path(".")))
+    Run::capture(folder.command("").args(arguments.split(' ')).env("PATH", folder.path(".")))
 }
 
 #[test]
 fn init_and_the_judge_name_an_old_version_the_needed_one_and_the_ways_to_continue() {
-    for (language, name, version, has, needs) in [
+    // Columns: language, executable, its `--version` output, the installed and the required version as the
+    // message names them.
+    let cases = [
         ("python", "python3", "Python 3.6.15", "Python 3.6.15", "Python 3.8"),
         ("javascript", "node", "v12.22.6", "Node.js 12.22.6", "Node.js 18"),
         ("rust", "cargo", "cargo 1.62.1 (a748cf5a3 2022-06-08)", "Rust 1.62.1", "Rust 1.63"),
-    ] {
-        let folder = with_runtime(name, version, "echo SyntaxError; exit 1");
+    ];
+
+    for (language, executable, version, installed, required) in cases {
+        let folder = with_runtime(executable, version, "echo SyntaxError; exit 1");
         for lang in ["en", "es"] {
             let init = run(&folder, &format!("init --lang {lang} --language {language}"));
-            init.shows(0, "01-race");
-            let judge = run(&folder, &format!("1 --lang {lang} -- ./{name} 01-race"));
-            for text in [has, needs, "init --language", "docker compose run"] {
-                assert!(init.err.contains(text), "{text}: {init:?}");
-                judge.shows(3, text);
+            init.shows(SUCCESS, "01-race");
+            let judge = run(&folder, &format!("1 --lang {lang} -- ./{executable} 01-race"));
+
+            for text in [installed, required, "init --language", "docker compose run"] {
+                assert!(init.stderr.contains(text), "{text}: {init:?}");
+                judge.shows(COULD_NOT_RUN, text);
             }
-            assert!(!judge.err.contains("the program of"), "{judge:?}");
+            assert!(!judge.stderr.contains("the program of"), "{judge:?}");
         }
     }
 }
 
 #[test]
 fn a_version_that_works_or_cannot_be_read_is_not_blamed() {
-    for (language, name, version) in [
+    // Columns: language, executable, its `--version` output.
+    let cases = [
         ("python", "python3", "Python 3.7.12"),
         ("python", "python3", "Python 3.10.0rc1"),
         ("python", "python3", "pyenv 2.3.1"),
@@ -49,17 +57,24 @@ fn a_version_that_works_or_cannot_be_read_is_not_blamed() {
         ("javascript", "node", "v16.14.2"),
         ("rust", "cargo", "cargo 1.63.0"),
         ("rust", "cargo", "cargo 1.100.0-nightly"),
-    ] {
-        let folder = with_runtime(name, version, "exit 1");
-        assert_eq!(run(&folder, &format!("init --language {language}")).err, "");
-        run(&folder, &format!("1 -- {name} 01-race")).shows(3, "ended with status 1");
+    ];
+
+    for (language, executable, version) in cases {
+        let folder = with_runtime(executable, version, "exit 1");
+        assert_eq!(run(&folder, &format!("init --language {language}")).stderr, "");
+        run(&folder, &format!("1 -- {executable} 01-race")).shows(COULD_NOT_RUN, "ended with status 1");
     }
 }
 
 #[test]
 fn an_old_runtime_still_runs_a_program_that_needs_no_helper() {
+    // The stub exits with its argument as the status.
     let folder = with_runtime("python3", "Python 3.6.15", "exit $1");
-    run(&folder, "1 -- python3 7").shows(3, "ended with status 7");
-    run(&folder, "init").shows(0, "wrote shop.py");
-    run(&folder, "1 -- python3 0").shows(1, "not yet:");
+
+    // Without our helper library in the folder, a crash is not attributed to the version.
+    run(&folder, "1 -- python3 7").shows(COULD_NOT_RUN, "ended with status 7");
+
+    // With the helper, a program that does not crash still gets a verdict.
+    run(&folder, "init").shows(SUCCESS, "wrote shop.py");
+    run(&folder, "1 -- python3 0").shows(NOT_SOLVED, "not yet:");
 }

@@ -8,16 +8,26 @@ use std::sync::Mutex;
 use tempfile::TempDir;
 use testkit::Tool;
 
-/// How many of the two message languages a slow test covers.
-pub(crate) const LANGS: usize = if thorough::enabled!() { 2 } else { 1 };
+// The exit statuses of `last-ticket exercise`.
+pub(crate) const SUCCESS: i32 = 0;
+pub(crate) const NOT_SOLVED: i32 = 1;
+pub(crate) const USAGE_ERROR: i32 = 2;
+pub(crate) const COULD_NOT_RUN: i32 = 3;
+/// The judge reached one of its limits.
+pub(crate) const UNKNOWN: i32 = 4;
 
+/// How many of the two message languages a slow test covers.
+pub(crate) const LANG_COUNT: usize = if thorough::enabled!() { 2 } else { 1 };
+
+/// A learner's working directory, which is deleted on drop.
 pub(crate) struct Folder(TempDir);
 
+/// The exit status and output of a finished command.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) status: i32,
-    pub(crate) out: String,
-    pub(crate) err: String,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
 }
 
 impl Folder {
@@ -40,7 +50,7 @@ impl Folder {
     pub(crate) fn with_python_starters() -> Option<Self> {
         testkit::python()?;
         let folder = Self::new();
-        folder.run("init").shows(0, "wrote shop.py");
+        folder.run("init").shows(SUCCESS, "wrote shop.py");
         Some(folder)
     }
 
@@ -48,10 +58,13 @@ impl Folder {
     pub(crate) fn with_node(lang: &str) -> Option<Self> {
         Tool::NODE.find()?;
         let folder = Self::new();
-        folder.run(&format!("init --language javascript --lang {lang}")).shows(0, "-- node 01-race.mjs");
+        folder
+            .run(&format!("init --language javascript --lang {lang}"))
+            .shows(SUCCESS, "-- node 01-race.mjs");
         Some(folder)
     }
 
+    /// Creates an empty folder. Skips the test if curl is missing.
     pub(crate) fn with_curl() -> Option<Self> {
         Tool::CURL.find().map(|_| Self::new())
     }
@@ -64,10 +77,13 @@ impl Folder {
         fs::write(self.path(name), text).unwrap();
     }
 
+    /// Returns a file's content, or an empty string if it cannot be read.
     pub(crate) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap_or_default()
     }
 
+    /// Builds the judge's command from whitespace-separated arguments. `python3` stands for the tests'
+    /// interpreter, with `-S` to skip importing `site`.
     pub(crate) fn command(&self, arguments: &str) -> Command {
         let mut command = testkit::blocking_command(env!("CARGO_BIN_EXE_exercises"));
         command.current_dir(&self.0).env("EXERCISE_TIMEOUT", "2m");
@@ -80,36 +96,43 @@ impl Folder {
         command
     }
 
+    /// Runs [`Self::command`] to completion.
     pub(crate) fn run(&self, arguments: &str) -> Run {
-        Run::of(&mut self.command(arguments))
+        Run::capture(&mut self.command(arguments))
     }
 
+    /// Judges a shell script.
     pub(crate) fn sh(&self, arguments: &str, script: &str) -> Run {
-        Run::of(self.command(arguments).args(["--", "sh", "-c", script]))
+        Run::capture(self.command(arguments).args(["--", "sh", "-c", script]))
     }
 }
 
 impl Run {
-    pub(crate) fn of(command: &mut Command) -> Self {
+    pub(crate) fn capture(command: &mut Command) -> Self {
         eprintln!("{command:?}");
         let output = command.output().unwrap();
-        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        Self { status: output.status.code().unwrap(), out, err }
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        Self { status: output.status.code().unwrap(), stdout, stderr }
     }
 
+    /// Asserts the exit status, and that the output contains `text`. Results are expected on standard output,
+    /// and errors on standard error.
     #[track_caller]
     pub(crate) fn shows(&self, status: i32, text: &str) -> &Self {
-        let said = if status < 2 { &self.out } else { &self.err };
+        let output = if matches!(status, SUCCESS | NOT_SOLVED) { &self.stdout } else { &self.stderr };
         assert_eq!(self.status, status, "expected {status} and {text:?}: {self:?}");
-        assert!(said.contains(text), "expected {status} and {text:?}: {self:?}");
+        assert!(output.contains(text), "expected {status} and {text:?}: {self:?}");
         self
     }
 
     /// Checks the failure's reason and its number of steps.
     #[track_caller]
     pub(crate) fn fails(&self, reason: &str, steps: usize) {
-        self.shows(1, &format!("not yet: {reason}"));
-        assert_eq!(self.out.lines().skip(2).take_while(|line| !line.is_empty()).count(), steps, "{self:?}");
+        self.shows(NOT_SOLVED, &format!("not yet: {reason}"));
+
+        // The steps follow the verdict's line and the table's header.
+        let step_rows = self.stdout.lines().skip(2).take_while(|line| !line.is_empty());
+        assert_eq!(step_rows.count(), steps, "{self:?}");
     }
 }
 
@@ -117,15 +140,19 @@ impl Run {
 pub(crate) fn for_each_in_parallel<T>(cases: impl Iterator<Item = T> + Send, check: impl Fn(T) + Sync) {
     const THREADS: usize = 4;
     let pending = Mutex::new(cases);
-    let next = || pending.lock().unwrap().next();
+    let next_case = || pending.lock().unwrap().next();
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
-            scope.spawn(|| std::iter::from_fn(next).for_each(&check));
+            scope.spawn(|| {
+                while let Some(case) = next_case() {
+                    check(case);
+                }
+            });
         }
     });
 }
 
-/// Call it only after [`Folder::with_python`].
+/// Returns a command for the tests' interpreter. Call it only after [`Folder::with_python`] has found one.
 pub(crate) fn python() -> Command {
     testkit::blocking_command(testkit::python().unwrap())
 }

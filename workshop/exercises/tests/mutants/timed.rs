@@ -1,15 +1,21 @@
-//! The programs of timed.py, in Rust.
+//! The programs of timed.py, in Rust: learners' programs that sleep, have deadlines or derive keys from the
+//! clock. `tests/it/clocks.rs` selects one by its arguments, and checks the judge's verdict.
 mod shop;
 use shop::std;
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+/// Retries until `attempt` succeeds, and returns whether it did. `backoff` has three words: how to sleep, the
+/// kind of limit, and that limit in tries or seconds.
 fn retry(attempt: impl Fn() -> bool, backoff: &[&str]) -> bool {
     let [pause, limit, amount] = *backoff else { panic!("{backoff:?}") };
     let amount: u64 = amount.parse().unwrap();
-    let (start, deadline) = (Instant::now(), SystemTime::now() + Duration::from_secs(amount));
-    let (mut tries, mut delay) = (0, Duration::from_millis(100));
+    let start = Instant::now();
+    let deadline = SystemTime::now() + Duration::from_secs(amount);
+
+    let mut tries = 0;
+    let mut delay = Duration::from_millis(100);
     while !attempt() {
         tries += 1;
         match limit {
@@ -37,17 +43,20 @@ fn main() {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     let purchase = shop::purchase();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["charges", then, ref backoff @ ..] => {
+        // Retries a charge. After giving up, it charges with a new key, records the payment anyway, or stops.
+        ["charges", on_give_up, ref backoff @ ..] => {
             shop::lock(&purchase);
             let answered = retry(|| shop::charge(Some(&purchase)), backoff)
-                || (then == "charges" && shop::charge(Some("another key")));
-            if answered || then == "continues" {
+                || (on_give_up == "charges" && shop::charge(Some("another key")));
+            if answered || on_give_up == "continues" {
                 shop::record_payment();
             }
             shop::unlock(&purchase);
         }
-        ["waits", then, ref backoff @ ..] => {
-            if retry(|| shop::try_lock(&purchase).is_some(), backoff) || then == "continues" {
+
+        // Polls for the lock. After giving up, it continues without the lock, or stops.
+        ["waits", on_give_up, ref backoff @ ..] => {
+            if retry(|| shop::try_lock(&purchase).is_some(), backoff) || on_give_up == "continues" {
                 if !shop::is_paid() {
                     shop::charge(None);
                     shop::record_payment();
@@ -55,6 +64,8 @@ fn main() {
                 shop::unlock(&purchase);
             }
         }
+
+        // Derives its key from the time, rounded to a period and optionally hashed.
         ["stamps", form, seconds] => {
             let key = || {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
@@ -65,6 +76,8 @@ fn main() {
             while !shop::charge(Some(&key())) {}
             shop::record_payment();
         }
+
+        // Stops sending its key after 30 seconds.
         ["renews"] => {
             let start = Instant::now();
             for _ in 0..6 {
@@ -75,6 +88,8 @@ fn main() {
                 std::thread::sleep(Duration::from_secs(10));
             }
         }
+
+        // Is correct, and has a watchdog thread whose sleep must not end early.
         ["works"] => {
             std::thread::spawn(|| {
                 std::thread::sleep(Duration::from_secs(600));
