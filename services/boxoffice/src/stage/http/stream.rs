@@ -17,6 +17,7 @@
 //! (`stage/feed.rs`). Only the stock is read for each stream.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -106,10 +107,22 @@ pub(super) async fn stream(
         }
     };
 
-    let events = stream::select(feed_events, stock_events).map(Ok::<_, Infallible>);
+    let events = merge_until_feed_ends(feed_events, stock_events).map(Ok::<_, Infallible>);
     // `x-accel-buffering` tells a reverse proxy such as nginx not to buffer the events.
     let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
     Ok((headers, Sse::new(events.take_until(Box::pin(end))).keep_alive(KeepAlive::default())))
+}
+
+/// Merges both streams, but ends with `feed`. The stock is polled forever, so it would otherwise keep a page
+/// connected that receives nothing else.
+fn merge_until_feed_ends<T>(
+    feed: impl Stream<Item = T>,
+    stock: impl Stream<Item = T>,
+) -> impl Stream<Item = T> {
+    // `None` marks the end of the feed.
+    let feed = feed.map(Some).chain(stream::iter([None]));
+    let merged = stream::select(feed, stock.map(Some));
+    merged.take_while(|item| ready(item.is_some())).filter_map(ready)
 }
 
 /// Polls an event's stock, and yields a message for each change.
@@ -143,4 +156,21 @@ async fn fetch_stock(state: &AppState, request: &Outgoing) -> Option<String> {
         String::from_utf8(body.into()).ok()
     };
     tokio::time::timeout(STOCK_TIMEOUT, fetch).await.ok()?
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn the_stream_ends_with_the_feed_although_the_stock_is_still_polled() {
+        let feed = stream::iter(["alive", "sales"]);
+        let stock = stream::iter(["stock"]).chain(stream::pending());
+
+        let events: Option<Vec<_>> = merge_until_feed_ends(feed, stock).collect().now_or_never();
+
+        assert_eq!(events, Some(vec!["alive", "stock", "sales"]));
+    }
 }
