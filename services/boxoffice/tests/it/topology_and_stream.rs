@@ -120,6 +120,7 @@ async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
         }
     };
     tokio::time::timeout(DEADLINE, read).await.expect("all events arrive in time");
+    assert_eq!(fencing_token(&text), Some(7), "the stub leader's token");
     assert_eq!(last_event(&text, "stock").map(|stock| stock["available"].clone()), Some(json!(2)));
     assert_eq!(text.matches("event: stock").count(), 1, "what has not changed is not told again");
 
