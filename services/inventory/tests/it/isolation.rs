@@ -74,6 +74,7 @@ async fn a_breakpoint_may_outlast_the_transaction_and_retry_timeouts() {
     let buyers = ["ana", "ben"]
         .map(|name| shop.place_paused(&breakpoint, 0, name, &cart(name, &[("gala", 1)]), Serializable));
     breakpoint.reached_by(2).await;
+    // Pause for longer than the lock wait (4 s) and the transaction timeout (5 s).
     tokio::time::sleep(Duration::from_millis(5100)).await;
     breakpoint.release().await;
 
