@@ -42,7 +42,7 @@ impl Judge<'_> {
                 return Err(run_error(&mut copies[who], &interleaving, RunError::Endless));
             }
 
-            // Wait for the next action: of whichever copy is faster in real time, and otherwise of `who`.
+            // With `Pace::RealTime`, the faster of two runnable copies goes next. Otherwise `who` does.
             let is_runnable = |who: CopyId| can_move[who] && !interleaving.is_polling(who);
             let next;
             (who, next) = match &mut copies[..] {

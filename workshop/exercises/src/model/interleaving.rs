@@ -45,7 +45,7 @@ pub(crate) enum Step {
     End,
 }
 
-/// Which half of a call is lost. The call takes effect only if it is the reply.
+/// Which half of a call is lost. After a lost reply, the call has still taken effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
     Reply,
@@ -133,7 +133,7 @@ impl Interleaving {
         self.steps.push((who, Step::Lost(call.clone(), loss)));
     }
 
-    /// Returns whether this copy may be paused. Only a lock holder is, and only once per interleaving.
+    /// Returns whether this copy may be paused. An interleaving has at most one pause, of a lock holder.
     pub(super) fn can_pause(&self, who: CopyId) -> bool {
         matches!(self.faults, Faults::LongPause | Faults::AnyPause)
             && self.faults_used == 0

@@ -131,7 +131,7 @@ async fn handle_call(
     shared.calls_tx.send(pending).await.map_err(|_| StatusCode::GONE)?;
     let TimedReply { reply, elapsed_ms } = reply_rx.await.map_err(|_| StatusCode::GONE)?;
 
-    // Only our helper library advances the program's clock. Otherwise the next sleep makes up for it.
+    // Only our helper library advances the program's clock. Without it, the next sleep adds this time.
     let is_from_helper = paused_ms.is_some();
     let missed_ms = if is_from_helper { 0 } else { elapsed_ms };
     shared.sleeps.lock().expect("no holder panics").add_reply(reply, missed_ms);
