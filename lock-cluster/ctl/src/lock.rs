@@ -34,6 +34,10 @@ use crate::{keeper, process_tree};
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
 /// How long descendants may keep running after the command exits, for example to finish writing its log.
 const LINGER: Duration = Duration::from_secs(3);
+/// The default label is cut to this many characters.
+const DEFAULT_LABEL_CHARS_MAX: usize = 64;
+/// The longest label that the cluster accepts, as in `lock_core::limits`.
+const LABEL_BYTES_MAX: usize = 128;
 
 pub(crate) async fn run(
     mut config: ClientConfig,
@@ -188,5 +192,25 @@ fn label(supervisor: Pid) -> String {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let user = std::env::var("USER").unwrap_or_else(|_| "lockctl".to_owned());
     let label = format!("{user}@{host} pid {}", supervisor.as_raw_nonzero());
-    label.chars().take(64).collect()
+    truncate_label(&label)
+}
+
+/// Applies both length limits. A character takes up to four bytes, so counting characters is not enough.
+fn truncate_label(label: &str) -> String {
+    let end = label.floor_char_boundary(LABEL_BYTES_MAX);
+    label[..end].chars().take(DEFAULT_LABEL_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_label_is_cut_to_64_characters_and_128_bytes() {
+        assert_eq!(truncate_label("ana@host pid 7"), "ana@host pid 7");
+        assert_eq!(truncate_label(&"x".repeat(200)), "x".repeat(64));
+        // These characters take three and four bytes.
+        assert_eq!(truncate_label(&"鍵".repeat(64)), "鍵".repeat(42));
+        assert_eq!(truncate_label(&"🎟".repeat(64)), "🎟".repeat(32));
+    }
 }
