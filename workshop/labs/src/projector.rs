@@ -48,7 +48,8 @@ pub(crate) fn body(title: &str, page: &Page, part: Part, findings: &Findings, la
             lab["shows_log"] = json!(shows_log);
         }
         Part::Result(right) => {
-            lab["result"] = json!(findings.table.get());
+            // An experiment can miss its effect before it has a table, and the shop rejects `null` here.
+            lab["result"] = json!(findings.table.get().cloned().unwrap_or_default());
             lab["scenes"] = json!(findings.scenes.get_or_init(Vec::new));
             lab["right"] = json!(right.ok().map(|number| number - 1));
             lab["why"] = json!(verdict(page, right, lang));
