@@ -1,4 +1,8 @@
 //! JSON requests and responses for inspecting and administering the cluster.
+//!
+//! Members serve these types over HTTP, and tools such as `lockctl` read them. A *member* is one Raft node,
+//! and an *acquisition* is one request for locks. The types' doc comments also appear in the OpenAPI
+//! document.
 
 use std::time::Duration;
 
@@ -52,21 +56,18 @@ pub struct Waiter {
 
 impl From<lock_core::LockView> for Lock {
     fn from(lock: lock_core::LockView) -> Self {
+        let holder = lock.holder.map(|holder| Holder {
+            acquire_id: holder.acquire_id.get(),
+            label: holder.label.to_string(),
+            fencing_token: holder.fencing_token.get(),
+            held_ms: holder.held_ms,
+        });
         let waiters = lock
             .waiters
             .into_iter()
-            .map(|waiter| Waiter { acquire_id: waiter.acquire_id.get(), label: waiter.label.to_string() });
-        Self {
-            name: lock.name.to_string(),
-            holder: lock.holder.map(|holder| Holder {
-                acquire_id: holder.acquire_id.get(),
-                label: holder.label.to_string(),
-                fencing_token: holder.fencing_token.get(),
-                held_ms: holder.held_ms,
-            }),
-            waiters: waiters.collect(),
-            waiters_total: lock.waiters_total,
-        }
+            .map(|waiter| Waiter { acquire_id: waiter.acquire_id.get(), label: waiter.label.to_string() })
+            .collect();
+        Self { name: lock.name.to_string(), holder, waiters, waiters_total: lock.waiters_total }
     }
 }
 
@@ -171,9 +172,11 @@ impl NodeStatus {
         hosted_by: Option<String>,
         round_trips: impl IntoIterator<Item = (u64, Duration)>,
     ) -> Self {
-        let in_ms =
-            |(id, time): (u64, Duration)| RoundTrip { id, round_trip_ms: time.as_micros() as f64 / 1e3 };
-        Self { status, hosted_by, round_trips: round_trips.into_iter().map(in_ms).collect() }
+        let round_trips = round_trips
+            .into_iter()
+            .map(|(id, duration)| RoundTrip { id, round_trip_ms: duration.as_micros() as f64 / 1_000.0 })
+            .collect();
+        Self { status, hosted_by, round_trips }
     }
 }
 

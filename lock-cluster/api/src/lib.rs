@@ -83,8 +83,8 @@ pub const PROTOCOL: &str = "lock-pipe/5";
 /// The value of `Prefer` with which a client allows the leader to delay its calls.
 pub const BATCHING_DELAY: &str = "batching-delay";
 /// The largest request. Sixteen names of 256 bytes fill half of it.
-pub const REQUEST_BYTES_MAX: usize = 8 << 10;
-/// The idle timeout for a client's connection.
+pub const REQUEST_BYTES_MAX: usize = 8 * 1024;
+/// The idle timeout: how long a client may send nothing over its connection.
 pub const SILENCE_MAX: Duration = Duration::from_secs(75);
 /// The largest response. A list of a thousand broken acquisitions fits several times.
-pub const RESPONSE_BYTES_MAX: usize = 64 << 10;
+pub const RESPONSE_BYTES_MAX: usize = 64 * 1024;

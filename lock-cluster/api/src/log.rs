@@ -1,4 +1,7 @@
 //! A human-readable view of a member's latest log entries. It omits session ids, which are secrets.
+//!
+//! One Raft log entry can hold a batch of commands. The view summarizes an entry by its *actions*, such as a
+//! grant or a release: it shows one of them, and counts the rest.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

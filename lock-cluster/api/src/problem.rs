@@ -1,8 +1,11 @@
-//! Error responses and their reason codes.
+//! The lock cluster's error responses (*problems*) and their reason codes, shared by members and clients.
+//!
+//! The binary protocol encodes a [`Reason`] by its position, so the order of the variants is part of the wire
+//! format.
 
 use std::fmt;
 
-use serde::de::IntoDeserializer;
+use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 /// An error response. For some reasons, [the outcome is unknown](Reason::outcome_unknown).
@@ -129,9 +132,12 @@ impl Reason {
     /// Parses the last segment of a problem's `type`. An unrecognized one becomes [`Self::OutcomeUnknown`]
     /// for a 5xx status, and otherwise [`Self::Other`].
     pub fn read(slug: &str, status: u16) -> Self {
-        let slug: serde::de::value::StrDeserializer<'_, serde::de::value::Error> = slug.into_deserializer();
-        let unknown = if status >= 500 { Self::OutcomeUnknown } else { Self::Other };
-        Self::deserialize(slug).unwrap_or(unknown)
+        let deserializer = StrDeserializer::<ValueError>::new(slug);
+        match Self::deserialize(deserializer) {
+            Ok(reason) => reason,
+            Err(_) if status >= 500 => Self::OutcomeUnknown,
+            Err(_) => Self::Other,
+        }
     }
 
     /// Whether the command may have taken effect despite the error.
@@ -215,6 +221,8 @@ mod tests {
     fn a_reason_is_read_as_it_was_written() {
         assert_eq!(Reason::StaleFencingToken.to_string(), "stale-fencing-token");
         assert_eq!(Reason::read("stale-fencing-token", 409), Reason::StaleFencingToken);
+
+        // For an unrecognized slug, the HTTP status decides.
         assert_eq!(Reason::read("bad-gateway", 502), Reason::OutcomeUnknown);
         assert_eq!(Reason::read("", 418), Reason::Other);
     }

@@ -1,4 +1,5 @@
-//! A session's calls and their responses.
+//! A session's calls and their responses. A *session* is a client's lease: it owns the client's locks, and
+//! expires without keep-alives.
 //!
 //! The values are `lock-core`'s types, which check their bounds when deserialized.
 
@@ -142,6 +143,7 @@ pub struct Granted {
 
 #[cfg(test)]
 mod tests {
+    use lock_core::limits::NAME_BYTES_MAX;
     use uuid::Uuid;
 
     use super::*;
@@ -158,16 +160,22 @@ mod tests {
             traceparent: None,
         };
         let request = Request { id: 300, call: Call::Acquire(session_id, acquire) };
-        let mut bytes = vec![0xac, 0x02, 3, 16];
-        bytes.extend_from_slice(Uuid::from_u128(7).as_bytes());
-        bytes.extend_from_slice(&[1, 2, 1, b'a', 2, b'b', b'c', 0x80, 0x01, 0]);
+        let mut bytes: Vec<u8> = vec![0xac, 0x02]; // the id, 300
+        bytes.push(3); // `Call::Acquire`
+        bytes.push(16); // the length of the session id
+        bytes.extend_from_slice(session_id.get().as_bytes());
+        bytes.push(1); // the acquire id
+        bytes.extend_from_slice(&[2, 1, b'a', 2, b'b', b'c']); // two names, each after its length
+        bytes.extend_from_slice(&[0x80, 0x01]); // the wait, 128
+        bytes.push(0); // no `traceparent`
         assert_eq!(postcard::to_stdvec(&request).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<Request>(&bytes).unwrap(), request);
 
         let leader = Some(Leader { id: 2, client_url: "u".to_owned() });
         let problem = Problem { reason: Reason::NotLeader, detail: "x".to_owned(), leader };
-        let moved = Response { id: 1, answer: Err(problem) };
-        assert_eq!(postcard::to_stdvec(&moved).unwrap(), [1, 1, 0, 1, b'x', 1, 2, 1, b'u']);
+        let redirect = Response { id: 1, answer: Err(problem) };
+        // The id, `Err`, `NotLeader`, the detail, `Some`, the leader's id and its URL.
+        assert_eq!(postcard::to_stdvec(&redirect).unwrap(), [1, 1, 0, 1, b'x', 1, 2, 1, b'u']);
     }
 
     #[test]
@@ -183,15 +191,16 @@ mod tests {
         let largest = Request { id: u64::MAX, call: Call::Acquire(session_id, acquire) };
         let bytes = postcard::to_stdvec(&largest).unwrap();
         assert!(bytes.len() < REQUEST_BYTES_MAX);
-        // Make the last name one byte longer.
-        let wait = bytes.len() - 4;
-        let mut longer = bytes[..wait].to_vec();
-        longer.push(b'x');
-        longer.extend_from_slice(&bytes[wait..]);
-        let length = wait - 256 - 2;
-        assert_eq!(longer[length..length + 2], [0x80, 0x02], "256");
-        longer[length] = 0x81;
-        assert!(postcard::from_bytes::<Request>(&longer).is_err());
+
+        // Make the last name one byte longer. Its length takes the two bytes before it. After it come three
+        // bytes for the wait, and one for the missing `traceparent`.
+        let name_end = bytes.len() - 4;
+        let length_start = name_end - NAME_BYTES_MAX - 2;
+        let mut overlong = bytes;
+        overlong.insert(name_end, b'x');
+        assert_eq!(overlong[length_start..length_start + 2], [0x80, 0x02], "256 in LEB128");
+        overlong[length_start] += 1;
+        assert!(postcard::from_bytes::<Request>(&overlong).is_err());
     }
 
     #[test]

@@ -15,30 +15,31 @@ pub const WRITE_DEADLINE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct WriteDeadline {
     /// Unwritten bytes in the current batch; 0 if there is none.
-    batch_left: usize,
-    until: Instant,
+    batch_bytes_left: usize,
+    /// When the current batch must have been written.
+    deadline: Instant,
 }
 
 impl Default for WriteDeadline {
     fn default() -> Self {
-        Self { batch_left: 0, until: Instant::now() }
+        Self { batch_bytes_left: 0, deadline: Instant::now() }
     }
 }
 
 impl WriteDeadline {
-    /// Returns the current batch's deadline, starting a new batch if needed. `waiting` is the number of
-    /// pending bytes; if it is 0, the result is meaningless.
-    pub fn until(&mut self, waiting: usize) -> Instant {
-        if self.batch_left == 0 && waiting > 0 {
-            self.batch_left = waiting;
-            self.until = Instant::now() + WRITE_DEADLINE;
+    /// Returns the current batch's deadline, starting a new batch if needed. If `pending_bytes` is 0, the
+    /// result is meaningless.
+    pub fn until(&mut self, pending_bytes: usize) -> Instant {
+        if self.batch_bytes_left == 0 && pending_bytes > 0 {
+            self.batch_bytes_left = pending_bytes;
+            self.deadline = Instant::now() + WRITE_DEADLINE;
         }
-        self.until
+        self.deadline
     }
 
     /// Records that `bytes` bytes were written.
     pub fn wrote(&mut self, bytes: usize) {
-        self.batch_left = self.batch_left.saturating_sub(bytes);
+        self.batch_bytes_left = self.batch_bytes_left.saturating_sub(bytes);
     }
 }
 
@@ -51,13 +52,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn single_bytes_do_not_move_the_deadline() {
         let mut deadline = WriteDeadline::default();
-        let until = deadline.until(100);
-        assert_eq!(until, Instant::now() + WRITE_DEADLINE);
+        let initial = deadline.until(100);
+        assert_eq!(initial, Instant::now() + WRITE_DEADLINE);
+
         for written in 1..100 {
             advance(WRITE_DEADLINE / 100).await;
             deadline.wrote(1);
             // Newly queued bytes do not extend the deadline either.
-            assert_eq!(deadline.until(1_000 - written), until);
+            assert_eq!(deadline.until(1_000 - written), initial);
         }
     }
 
@@ -65,9 +67,13 @@ mod tests {
     async fn bytes_that_came_later_have_a_deadline_of_their_own() {
         let mut deadline = WriteDeadline::default();
         deadline.until(100);
+
+        // Once the first batch is written, the second gets the full time.
         advance(WRITE_DEADLINE / 2).await;
         deadline.wrote(100);
         assert_eq!(deadline.until(50), Instant::now() + WRITE_DEADLINE);
+
+        // Idle time does not count against the next batch.
         deadline.wrote(50);
         advance(2 * WRITE_DEADLINE).await;
         deadline.until(0);
