@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{AcquireId, FencingToken, SessionId};
 use crate::name::LockNames;
 
-/// A change in the state of one acquisition.
+/// A change in the state of one acquisition (a request for locks).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields are explained by their types")]
 pub enum Event {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const NAME_BYTES_MAX: usize = 256;
 /// Longest label of a session, in bytes.
 pub const LABEL_BYTES_MAX: usize = 128;
-/// Most locks in one request.
+/// Maximum number of locks in one request.
 pub const NAMES_PER_ACQUISITION_MAX: usize = 16;
 /// Shortest time to live of a session.
 pub const TTL_MS_MIN: u64 = 500;
@@ -26,16 +26,16 @@ pub const TOKEN_FLOOR_MAX: u64 = 1 << 62;
 /// [`TOKEN_FLOOR_MAX`], so that a restore is still possible if a client sends a wrong value.
 pub const CLIENT_TOKEN_FLOOR_MAX: u64 = 1 << 61;
 
-/// Most acquisitions that the state remembers for one session: waiting ones, granted ones, and finished ones
-/// that the client has not acknowledged.
+/// Maximum number of acquisitions (requests for locks) stored for one session: waiting ones, granted ones,
+/// and finished ones that the client has not acknowledged.
 pub const ACQUISITIONS_PER_SESSION_MAX: usize = 1_024;
-/// Most requests that wait for one name.
+/// Maximum number of requests that wait for one name.
 pub const WAITERS_PER_NAME_MAX: usize = 4_096;
-/// Most open sessions.
+/// Maximum number of open sessions.
 pub const SESSIONS_MAX: usize = 65_536;
-/// Most names that are locked or waited for.
+/// Maximum number of names that are locked or waited for.
 pub const NAMES_MAX: usize = 1_000_000;
-/// Most acquisitions that the state remembers for all sessions together.
+/// Maximum number of acquisitions that the state remembers for all sessions together.
 pub const ACQUISITIONS_MAX: usize = 1_000_000;
 
 /// The limits on the size of the state. Types such as `LockName` and `TtlMs` check their own limits.

@@ -1,7 +1,7 @@
-//! Names of locks, and labels of sessions.
+//! Validated strings: lock names and session labels.
 //!
-//! A value of these types is always within its limits, also when it was read from a log or a snapshot. Copies
-//! are cheap, because they share the text.
+//! A value of these types is always within its limits, even if it was deserialized from a log or a snapshot.
+//! Clones are cheap, because they share the text.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -39,10 +39,11 @@ pub type Label = Text<0, LABEL_BYTES_MAX>;
 impl<const MIN: usize, const MAX: usize> Text<MIN, MAX> {
     /// Checks the length; any character is allowed.
     pub fn parse(text: &str) -> Result<Self, NameError> {
-        match text.len() {
-            bytes if bytes < MIN || bytes > MAX => Err(NameError::Length { min: MIN, max: MAX, bytes }),
-            _ => Ok(Self(text.into())),
+        let bytes = text.len();
+        if bytes < MIN || bytes > MAX {
+            return Err(NameError::Length { min: MIN, max: MAX, bytes });
         }
+        Ok(Self(text.into()))
     }
 
     /// Returns the text.
@@ -57,7 +58,7 @@ impl Default for Label {
     }
 }
 
-// So that a `&str` can be looked up in a map of names.
+// Allows a map of names to be searched with a `&str`.
 impl<const MIN: usize, const MAX: usize> Borrow<str> for Text<MIN, MAX> {
     fn borrow(&self) -> &str {
         &self.0
@@ -150,8 +151,8 @@ impl<'a> IntoIterator for &'a LockNames {
 impl fmt::Display for LockNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (i, name) in self.iter().enumerate() {
-            let comma = if i == 0 { "" } else { ", " };
-            write!(f, "{comma}{name}")?;
+            let separator = if i == 0 { "" } else { ", " };
+            write!(f, "{separator}{name}")?;
         }
         Ok(())
     }
@@ -165,6 +166,7 @@ impl Serialize for LockNames {
 
 impl<'de> Deserialize<'de> for LockNames {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::new(Vec::<LockName>::deserialize(deserializer)?).map_err(D::Error::custom)
+        let names = Vec::<LockName>::deserialize(deserializer)?;
+        Self::new(names).map_err(D::Error::custom)
     }
 }

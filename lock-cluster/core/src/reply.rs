@@ -1,4 +1,7 @@
 //! Replies to commands. All members compute the same replies, including rejections.
+//!
+//! An *acquisition* is one request for locks, together with its outcome. A *tombstone* marks an acquire id
+//! that was released or abandoned before its acquire arrived.
 
 use serde::{Deserialize, Serialize};
 
@@ -51,11 +54,11 @@ pub enum Reply {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields are explained by their types")]
 pub enum AcquireAnswer {
-    /// It holds all its locks. `names` has the client's order.
+    /// The acquisition holds all its locks. `names` has the client's order.
     Granted { fencing_token: FencingToken, names: LockNames },
-    /// It is waiting in the queues.
+    /// The acquisition is waiting in the queues.
     Queued,
-    /// It has ended, perhaps before the acquire arrived.
+    /// The acquisition has ended, perhaps before the acquire arrived.
     Ended(EndReason),
 }
 

@@ -30,7 +30,7 @@ impl ClusterTime {
         self.0
     }
 
-    /// Returns the time `ms` later. It cannot overflow into the past, which would end sessions too early.
+    /// Returns the time `ms` later. The sum saturates, because wrapping around would end sessions too early.
     pub const fn plus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }
@@ -68,7 +68,7 @@ impl WaitMs {
 }
 
 impl<const MIN: u64, const MAX: u64> Ms<MIN, MAX> {
-    /// Checks the limits.
+    /// Creates a duration, or fails if `ms` is outside `MIN..=MAX`.
     pub const fn new(ms: u64) -> Result<Self, OutOfRange> {
         if ms < MIN || ms > MAX {
             return Err(OutOfRange { value: ms, min: MIN, max: MAX });

@@ -1,4 +1,7 @@
 //! Read-only views of the state, for lock listings, status and metrics.
+//!
+//! The queries of [`LockState`](crate::LockState) return these. An *acquisition* is one request for locks.
+//! The views contain session ids, which are secrets and must not be passed on to clients.
 
 use crate::id::{AcquireId, FencingToken, SessionId};
 use crate::name::{Label, LockName};
@@ -36,6 +39,7 @@ pub struct WaiterView {
     pub session_id: SessionId,
     pub label: Label,
     pub acquire_id: AcquireId,
+    /// The deadline after which the request times out.
     pub waits_until: ClusterTime,
 }
 

@@ -13,17 +13,19 @@ use crate::time::ClusterTime;
 
 use super::queue::Arrival;
 
+/// What a session stores under one acquire id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Acquisition {
-    /// It is in the queues of all its names.
+    /// The acquisition is in the queues of all its locks.
     Active(Active),
-    /// It has ended. The names are kept to recognize a retry.
+    /// The acquisition has ended. The names are kept to recognize a retry.
     Finished { names: LockNames, reason: EndReason },
     /// A tombstone: the release overtook the acquire. If the acquire still arrives, it must get no lock,
     /// because the client no longer wants it.
     Closed,
 }
 
+/// An acquisition that waits for its locks or holds them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Active {
     pub(super) names: LockNames,
@@ -36,14 +38,16 @@ pub(super) struct Active {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Deliveries {
     Known(Vec<Delivery>),
-    /// There were too many to remember. The request cannot be abandoned then. It ends with a release or with
-    /// its session.
+    /// There were too many deliveries to track, so the request can no longer be abandoned. A release or
+    /// the end of its session still ends it.
     Many,
 }
 
 impl Deliveries {
+    /// The most deliveries tracked per request, so that retries cannot grow the state without limit.
     const KNOWN_MAX: usize = 8;
 
+    /// Records a delivery. A duplicate counts once.
     pub(super) fn add(&mut self, delivery: Delivery) {
         match self {
             Self::Known(known) if known.contains(&delivery) => {}
@@ -53,6 +57,7 @@ impl Deliveries {
         }
     }
 
+    /// Returns the tracked deliveries, or none if there were too many.
     pub(super) fn known(&self) -> &[Delivery] {
         match self {
             Self::Known(known) => known,
@@ -72,11 +77,12 @@ impl Deliveries {
     }
 }
 
+/// Whether an active acquisition has its locks yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
-    /// It times out when the cluster time is later than `until`.
+    /// The wait times out when the cluster time is later than `until`.
     Waiting { until: ClusterTime },
-    /// It holds all its locks.
+    /// The acquisition has held all its locks since `at`.
     Granted { fencing_token: FencingToken, at: ClusterTime },
 }
 
@@ -99,11 +105,13 @@ impl Acquisition {
         !matches!(self, Self::Active(_)) && !self.is_broken()
     }
 
+    /// Whether an administrator took the locks away, and the client has not yet released them.
     pub(super) fn is_broken(&self) -> bool {
         matches!(self, Self::Finished { reason: EndReason::Broken, .. })
     }
 
-    pub(super) fn finished(self, reason: EndReason) -> Self {
+    /// Marks the acquisition as ended for `reason`. A tombstone stays a tombstone.
+    pub(super) fn into_finished(self, reason: EndReason) -> Self {
         match self {
             Self::Active(Active { names, .. }) | Self::Finished { names, .. } => {
                 Self::Finished { names, reason }
@@ -113,10 +121,10 @@ impl Acquisition {
     }
 
     /// Whether a request for `names` can be a retry of this one.
-    pub(super) fn is_for(&self, names: &LockNames) -> bool {
+    pub(super) fn matches_names(&self, names: &LockNames) -> bool {
         match self {
-            Self::Active(Active { names: own, .. }) | Self::Finished { names: own, .. } => {
-                own.same_set(names)
+            Self::Active(Active { names: own_names, .. }) | Self::Finished { names: own_names, .. } => {
+                own_names.same_set(names)
             }
             Self::Closed => true,
         }

@@ -1,4 +1,7 @@
-//! Grants locks, and ends active acquisitions.
+//! Grants locks, and ends active acquisitions: the requests that hold locks or wait for them.
+//!
+//! Ending an acquisition only records the affected locks in `Changes::freed`. They go to their next waiters
+//! at the end of the command, in `grant_free_locks`.
 
 use crate::event::{EndReason, Event};
 
@@ -11,12 +14,15 @@ impl LockState {
     pub(super) fn grant_free_locks(&mut self, changes: &mut Changes) {
         let queues = &self.index.queues;
         let freed = std::mem::take(&mut changes.freed);
-        let mut next: Vec<_> =
+        let mut candidates: Vec<_> =
             freed.iter().filter_map(|name| queues.get(name.as_str()).map(|queue| queue.first())).collect();
-        next.sort_unstable();
-        next.dedup(); // one acquisition can be the new first in several queues
-        for (arrival, key) in next {
-            if self.active(key).names.iter().all(|name| self.index.queues.is_first(name, arrival)) {
+        candidates.sort_unstable();
+        candidates.dedup(); // one acquisition can be the new first in several queues
+
+        for (arrival, key) in candidates {
+            let names = &self.active(key).names;
+            let is_first_everywhere = names.iter().all(|name| self.index.queues.is_first(name, arrival));
+            if is_first_everywhere {
                 self.grant(key, changes);
             }
         }
@@ -32,11 +38,13 @@ impl LockState {
         let Phase::Waiting { until } = active.phase else {
             unreachable!("the new first in a queue cannot hold its locks already");
         };
+
         self.last_token = self.last_token.next();
         let fencing_token = self.last_token;
         active.phase = Phase::Granted { fencing_token, at: self.now };
-        self.index.wait_ends.remove(&(until, active.arrival));
+        self.index.wait_deadlines.remove(&(until, active.arrival));
         self.index.holders += 1;
+
         let names = active.names.clone();
         changes.events.push(Event::Granted { session_id, acquire_id, fencing_token, names });
     }
@@ -48,6 +56,8 @@ impl LockState {
         self.finish(key, reason);
     }
 
+    /// Removes an acquisition from its queues, and emits the event for its end. The caller updates the
+    /// session.
     pub(super) fn leave_queues(
         &mut self,
         key: AcquisitionKey,
@@ -60,6 +70,7 @@ impl LockState {
                 changes.freed.push(name.clone());
             }
         }
+
         let AcquisitionKey { session_id, acquire_id } = key;
         let names = active.names.clone();
         let event = match active.phase {
@@ -68,7 +79,7 @@ impl LockState {
                 Event::Released { session_id, acquire_id, fencing_token, names, reason }
             }
             Phase::Waiting { until } => {
-                self.index.wait_ends.remove(&(until, active.arrival));
+                self.index.wait_deadlines.remove(&(until, active.arrival));
                 Event::WaitEnded { session_id, acquire_id, names, reason }
             }
         };

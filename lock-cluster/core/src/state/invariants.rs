@@ -20,30 +20,30 @@ impl LockState {
     /// # Panics
     /// If an invariant is violated. The message says which one.
     pub fn check_invariants(&self) {
-        if let Some(violation) = self.violation() {
+        if let Err(violation) = self.validate() {
             panic!("lock state invariant violated: {violation}");
         }
     }
 
-    /// Returns the first violated invariant.
-    pub(super) fn violation(&self) -> Option<String> {
-        self.check_queues()
-            .and_then(|()| self.check_counters())
-            .and_then(|()| self.check_forgotten())
-            .and_then(|()| self.check_times())
-            .and_then(|()| self.check_limits())
-            .and_then(|()| self.check_index())
-            .err()
+    /// Fails with a description of the first violated invariant.
+    pub(super) fn validate(&self) -> Result<(), String> {
+        self.check_queues()?;
+        self.check_counters()?;
+        self.check_forgotten()?;
+        self.check_times()?;
+        self.check_limits()?;
+        self.check_index()
     }
 
+    /// An acquisition holds its locks if and only if it is first in all its queues.
     fn check_queues(&self) -> Result<(), String> {
-        for Active { names, arrival, phase, .. } in active(&self.sessions) {
-            let first = names.iter().all(|name| self.index.queues.is_first(name, *arrival));
+        for Active { names, arrival, phase, .. } in active_acquisitions(&self.sessions) {
+            let is_first_everywhere = names.iter().all(|name| self.index.queues.is_first(name, *arrival));
             match phase {
-                Phase::Granted { .. } if !first => {
+                Phase::Granted { .. } if !is_first_everywhere => {
                     return Err(format!("{arrival:?} holds {names}, but is not first in each queue"));
                 }
-                Phase::Waiting { .. } if first => {
+                Phase::Waiting { .. } if is_first_everywhere => {
                     return Err(format!("{arrival:?} is first in each queue of {names}, but waits"));
                 }
                 Phase::Granted { .. } | Phase::Waiting { .. } => {}
@@ -55,7 +55,7 @@ impl LockState {
     /// The counters are not lower than any number in use, and each grant has its own token.
     fn check_counters(&self) -> Result<(), String> {
         let mut tokens = BTreeSet::new();
-        for Active { names, arrival, phase, .. } in active(&self.sessions) {
+        for Active { names, arrival, phase, .. } in active_acquisitions(&self.sessions) {
             if *arrival > self.last_arrival {
                 return Err(format!("{arrival:?} is higher than the counter"));
             }
@@ -71,6 +71,7 @@ impl LockState {
         Ok(())
     }
 
+    /// No result is still stored that an acknowledgement should have discarded.
     fn check_forgotten(&self) -> Result<(), String> {
         for (session_id, session) in &self.sessions {
             for (acquire_id, acquisition) in &session.acquisitions {
@@ -82,13 +83,14 @@ impl LockState {
         Ok(())
     }
 
+    /// No deadline is further away than the TTL or the longest wait allows, and no grant is in the future.
     fn check_times(&self) -> Result<(), String> {
         for (session_id, session) in &self.sessions {
             if session.expires_at > self.now.plus_ms(session.ttl.get()) {
                 return Err(format!("{session_id} expires too late"));
             }
         }
-        for Active { names, arrival, phase, .. } in active(&self.sessions) {
+        for Active { names, arrival, phase, .. } in active_acquisitions(&self.sessions) {
             match *phase {
                 Phase::Granted { at, .. } if at > self.now => {
                     return Err(format!("{arrival:?} was granted {names} in the future"));
@@ -102,30 +104,34 @@ impl LockState {
         Ok(())
     }
 
+    /// The state is within its size limits.
     fn check_limits(&self) -> Result<(), String> {
         let limits = &self.limits;
-        let too_long = |queue: &Queue| queue.behind_first() > limits.waiters_per_name;
         if self.sessions.len() > limits.sessions {
             return Err(format!("{} sessions are open", self.sessions.len()));
         }
         if self.index.queues.len() > limits.names {
             return Err(format!("{} names are locked", self.index.queues.len()));
         }
+
+        let too_long = |queue: &Queue| queue.len_behind_first() > limits.waiters_per_name;
         if let Some((name, queue)) = self.index.queues.iter().find(|(_, queue)| too_long(queue)) {
-            return Err(format!("{} requests wait for {name}", queue.behind_first()));
+            return Err(format!("{} requests wait for {name}", queue.len_behind_first()));
         }
-        let remembered = self.sessions.values().map(|session| session.acquisitions.len());
-        if remembered.clone().any(|n| n > limits.acquisitions_per_session) {
+
+        let acquisition_counts = self.sessions.values().map(|session| session.acquisitions.len());
+        if acquisition_counts.clone().any(|count| count > limits.acquisitions_per_session) {
             return Err("a session has too many acquisitions".into());
         }
-        if remembered.sum::<usize>() > limits.acquisitions {
+        if acquisition_counts.sum::<usize>() > limits.acquisitions {
             return Err("there are too many acquisitions".into());
         }
         Ok(())
     }
 
+    /// The incrementally updated index equals one built from scratch.
     fn check_index(&self) -> Result<(), String> {
-        if self.index == Index::of(&self.sessions) {
+        if self.index == Index::build(&self.sessions) {
             Ok(())
         } else {
             Err("the index does not match the sessions".into())
@@ -136,13 +142,16 @@ impl LockState {
 /// Checks that all arrival numbers differ. Otherwise the queues cannot be built.
 pub(super) fn check_arrivals(sessions: &BTreeMap<SessionId, Session>) -> Result<(), String> {
     let mut arrivals: BTreeSet<Arrival> = BTreeSet::new();
-    match active(sessions).find(|active| !arrivals.insert(active.arrival)) {
-        Some(duplicate) => Err(format!("two acquisitions have the number {:?}", duplicate.arrival)),
-        None => Ok(()),
+    for Active { arrival, .. } in active_acquisitions(sessions) {
+        if !arrivals.insert(*arrival) {
+            return Err(format!("two acquisitions have the number {arrival:?}"));
+        }
     }
+    Ok(())
 }
 
-fn active(sessions: &BTreeMap<SessionId, Session>) -> impl Iterator<Item = &Active> {
+/// Iterates over the acquisitions that hold locks or wait for them.
+fn active_acquisitions(sessions: &BTreeMap<SessionId, Session>) -> impl Iterator<Item = &Active> {
     let acquisitions = sessions.values().flat_map(|session| session.acquisitions.values());
     acquisitions.filter_map(|acquisition| match acquisition {
         Acquisition::Active(active) => Some(active),

@@ -41,9 +41,11 @@ pub struct LockState {
     now: ClusterTime,
     /// The token of the latest grant. It never decreases, because databases compare tokens.
     last_token: FencingToken,
+    /// The sequence number of the latest acquisition that entered the queues.
     last_arrival: Arrival,
     sessions: BTreeMap<SessionId, Session>,
     index: Index,
+    /// The number of commands since the invariants were last checked.
     #[cfg(debug_assertions)]
     applied_since_check: usize,
 }
@@ -82,6 +84,7 @@ impl LockState {
         Self::with_sessions(limits, ClusterTime::ZERO, FencingToken::ZERO, Arrival::ZERO, BTreeMap::new())
     }
 
+    /// Assembles a state from its persistent parts, and builds the index.
     fn with_sessions(
         limits: Limits,
         now: ClusterTime,
@@ -94,7 +97,7 @@ impl LockState {
             now,
             last_token,
             last_arrival,
-            index: Index::of(&sessions),
+            index: Index::build(&sessions),
             sessions,
             #[cfg(debug_assertions)]
             applied_since_check: 0,
@@ -109,6 +112,7 @@ impl LockState {
     pub fn apply(&mut self, at: ClusterTime, command: Command) -> Applied {
         self.now = self.now.max(at);
         let mut changes = Changes::default();
+
         let result = match command {
             Command::OpenSession { session_id, ttl, label } => self.open_session(session_id, ttl, label),
             Command::KeepAlive { session_id, acknowledged } => self.keep_alive(session_id, acknowledged),
@@ -128,11 +132,13 @@ impl LockState {
             Command::RaiseTokenFloor { floor } => self.raise_token_floor(floor),
         };
         self.grant_free_locks(&mut changes);
+
         #[cfg(debug_assertions)]
-        self.check_sometimes();
+        self.check_invariants_periodically();
         Applied { reply: result.unwrap_or_else(Reply::Refused), events: changes.events }
     }
 
+    /// Makes all future tokens higher than `floor`. Never lowers the counter.
     fn raise_token_floor(&mut self, floor: FencingToken) -> Result<Reply, Refusal> {
         if floor.get() > TOKEN_FLOOR_MAX {
             return Err(Refusal::TokenFloorTooHigh);
@@ -154,8 +160,10 @@ impl LockState {
     /// Checks the invariants after every command while the state is small, and less often when it is large,
     /// because a check reads the whole state.
     #[cfg(debug_assertions)]
-    fn check_sometimes(&mut self) {
+    fn check_invariants_periodically(&mut self) {
+        /// The amortized cost of the checks, in sessions and acquisitions read per command.
         const ENTRIES_PER_COMMAND: usize = 64;
+
         self.applied_since_check += 1;
         let entries = self.sessions.len() + self.index.acquisitions;
         if self.applied_since_check * ENTRIES_PER_COMMAND > entries {

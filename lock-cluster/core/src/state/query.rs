@@ -1,4 +1,5 @@
-//! Reads the state without changing it.
+//! Read-only queries of the lock state: lock listings, counts, and the status of one acquisition (a request
+//! for locks).
 
 use crate::id::{AcquireId, Delivery, SessionId};
 use crate::name::{LockName, LockNames};
@@ -17,8 +18,8 @@ impl LockState {
 
     /// Returns a lock with at most `waiters_max` waiters.
     pub fn lock_in_brief(&self, name: &str, waiters_max: usize) -> Option<LockView> {
-        let (found, queue) = self.index.queues.from(name).next()?;
-        (found.as_str() == name).then(|| self.view(found, queue, waiters_max))
+        let (found_name, queue) = self.index.queues.iter_from(name).next()?;
+        (found_name.as_str() == name).then(|| self.view(found_name, queue, waiters_max))
     }
 
     /// Returns the first `limit` locks whose names start with `prefix`, in alphabetical order.
@@ -26,36 +27,38 @@ impl LockState {
         self.locks_in_brief(prefix, limit, usize::MAX, usize::MAX)
     }
 
-    /// Like [`Self::locks`], with at most `waiters_each` waiters per lock and `waiters_max` in total. Without
-    /// these limits, the result could be very long even for a few locks.
+    /// Like [`Self::locks`], but limits the listed waiters per lock and in total. Without these limits, the
+    /// result could be very long even for a few locks.
     pub fn locks_in_brief(
         &self,
         prefix: &str,
         limit: usize,
-        waiters_each: usize,
-        mut waiters_max: usize,
+        waiters_per_lock_max: usize,
+        waiters_total_max: usize,
     ) -> Vec<LockView> {
-        self.index
-            .queues
-            .from(prefix)
-            .take_while(|(name, _)| name.as_str().starts_with(prefix))
-            .take(limit)
-            .map(|(name, queue)| {
-                let view = self.view(name, queue, waiters_each.min(waiters_max));
-                waiters_max -= view.waiters.len();
-                view
-            })
-            .collect()
+        let queues = self.index.queues.iter_from(prefix);
+        let matching = queues.take_while(|(name, _)| name.as_str().starts_with(prefix));
+
+        let mut views = Vec::new();
+        let mut waiters_left = waiters_total_max;
+        for (name, queue) in matching.take(limit) {
+            let view = self.view(name, queue, waiters_per_lock_max.min(waiters_left));
+            waiters_left -= view.waiters.len();
+            views.push(view);
+        }
+        views
     }
 
     /// Returns the state of an acquisition, or `None` if it is unknown or forgotten.
     pub fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireAnswer> {
-        Some(self.sessions.get(&session_id)?.acquisitions.get(&acquire_id)?.answer())
+        let session = self.sessions.get(&session_id)?;
+        let acquisition = session.acquisitions.get(&acquire_id)?;
+        Some(acquisition.answer())
     }
 
     /// Lists the deliveries of all waiting requests, except the abandoned ones.
     pub fn waiting_deliveries(&self) -> impl Iterator<Item = (SessionId, AcquireId, Delivery)> + '_ {
-        self.index.wait_ends.values().flat_map(move |&key| {
+        self.index.wait_deadlines.values().flat_map(move |&key| {
             let known = self.active(key).deliveries.known();
             known.iter().map(move |&delivery| (key.session_id, key.acquire_id, delivery))
         })
@@ -63,8 +66,8 @@ impl LockState {
 
     /// Returns whether this is a new request that would have to wait.
     pub fn would_wait(&self, session_id: SessionId, acquire_id: AcquireId, names: &LockNames) -> bool {
-        self.acquisition(session_id, acquire_id).is_none()
-            && names.iter().any(|name| self.index.queues.get(name.as_str()).is_some())
+        let is_new = self.acquisition(session_id, acquire_id).is_none();
+        is_new && names.iter().any(|name| self.index.queues.get(name.as_str()).is_some())
     }
 
     /// Returns whether a request holds its locks, and no other request waits for one of them.
@@ -73,7 +76,7 @@ impl LockState {
             return false;
         };
         let mut queues = names.iter().filter_map(|name| self.index.queues.get(name.as_str()));
-        queues.all(|queue| queue.behind_first() == 0)
+        queues.all(|queue| queue.len_behind_first() == 0)
     }
 
     /// Returns the size of the state.
@@ -82,18 +85,21 @@ impl LockState {
             sessions: self.sessions.len(),
             locks: self.index.queues.len(),
             holders: self.index.holders,
-            waiters: self.index.wait_ends.len(),
+            waiters: self.index.wait_deadlines.len(),
             acquisitions: self.index.acquisitions,
         }
     }
 
+    /// Describes a lock's holder, if any, and its first `waiters_max` waiters.
     fn view(&self, name: &LockName, queue: &Queue, waiters_max: usize) -> LockView {
         let mut view = LockView {
             name: name.clone(),
             holder: None,
             waiters: Vec::new(),
-            waiters_total: queue.behind_first() + 1,
+            // This counts the whole queue. A holder is subtracted below.
+            waiters_total: queue.len_behind_first() + 1,
         };
+
         // One more than `waiters_max`, because the first one can be the holder.
         for key in queue.iter().take(waiters_max.saturating_add(1)) {
             let AcquisitionKey { session_id, acquire_id } = key;

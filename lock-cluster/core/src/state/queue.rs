@@ -1,4 +1,4 @@
-//! The queue of each name.
+//! Each lock's FIFO queue of acquisitions (requests for locks).
 //!
 //! The first acquisition in a queue holds the lock, or still waits for another of its names. An acquisition
 //! gets all its locks when it is first in all its queues. It enters all of them at the same moment and with
@@ -27,6 +27,7 @@ impl Arrival {
     }
 }
 
+/// Identifies an acquisition across all sessions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AcquisitionKey {
     pub(super) session_id: SessionId,
@@ -46,13 +47,20 @@ impl Queue {
         self.first
     }
 
+    fn first_arrival(&self) -> Arrival {
+        let (arrival, _) = self.first;
+        arrival
+    }
+
     /// Returns the number of acquisitions behind the first one.
-    pub(super) fn behind_first(&self) -> usize {
+    pub(super) fn len_behind_first(&self) -> usize {
         self.rest.len()
     }
 
+    /// Iterates over the whole queue in arrival order.
     pub(super) fn iter(&self) -> impl Iterator<Item = AcquisitionKey> + '_ {
-        std::iter::once(self.first.1).chain(self.rest.values().copied())
+        let (_, first_key) = self.first;
+        std::iter::once(first_key).chain(self.rest.values().copied())
     }
 }
 
@@ -68,7 +76,7 @@ impl Queues {
     }
 
     /// Iterates over the queues in alphabetical order, starting at `name`.
-    pub(super) fn from<'a>(&'a self, name: &str) -> impl Iterator<Item = (&'a LockName, &'a Queue)> {
+    pub(super) fn iter_from<'a>(&'a self, name: &str) -> impl Iterator<Item = (&'a LockName, &'a Queue)> {
         use std::ops::Bound::{Included, Unbounded};
         self.by_name.range::<str, _>((Included(name), Unbounded))
     }
@@ -83,23 +91,24 @@ impl Queues {
 
     /// Returns whether this acquisition is first in the queue of `name`.
     pub(super) fn is_first(&self, name: &LockName, arrival: Arrival) -> bool {
-        self.by_name.get(name).is_some_and(|queue| queue.first.0 == arrival)
+        self.by_name.get(name).is_some_and(|queue| queue.first_arrival() == arrival)
     }
 
     /// Inserts an acquisition into the queue of `name`, sorted by arrival. A restore inserts them out of
     /// order.
     pub(super) fn enter(&mut self, name: &LockName, arrival: Arrival, key: AcquisitionKey) {
         match self.by_name.entry(name.clone()) {
-            Entry::Vacant(free) => {
-                free.insert(Queue { first: (arrival, key), rest: BTreeMap::new() });
+            Entry::Vacant(entry) => {
+                entry.insert(Queue { first: (arrival, key), rest: BTreeMap::new() });
             }
-            Entry::Occupied(taken) => {
-                let queue = taken.into_mut();
-                let mut behind = (arrival, key);
-                if arrival < queue.first.0 {
-                    std::mem::swap(&mut queue.first, &mut behind);
-                }
-                let duplicate = queue.rest.insert(behind.0, behind.1);
+            Entry::Occupied(entry) => {
+                let queue = entry.into_mut();
+                let (later_arrival, later_key) = if arrival < queue.first_arrival() {
+                    std::mem::replace(&mut queue.first, (arrival, key))
+                } else {
+                    (arrival, key)
+                };
+                let duplicate = queue.rest.insert(later_arrival, later_key);
                 assert!(duplicate.is_none(), "two acquisitions in the queue of {name} have the same number");
             }
         }
@@ -109,11 +118,12 @@ impl Queues {
     /// acquisition.
     pub(super) fn leave(&mut self, name: &LockName, arrival: Arrival) -> bool {
         let queue = self.by_name.get_mut(name).expect("a name that is not free has a queue");
-        if queue.first.0 != arrival {
+        if queue.first_arrival() != arrival {
             let removed = queue.rest.remove(&arrival);
             assert!(removed.is_some(), "the acquisition is not in the queue of {name}");
             return false;
         }
+
         match queue.rest.pop_first() {
             Some(next) => {
                 queue.first = next;

@@ -1,4 +1,4 @@
-//! The commands about acquisitions: acquire, abandon, release and break.
+//! The commands about acquisitions (requests for locks): acquire, abandon, release and break.
 //!
 //! A known acquire id may belong to a retry, so acquire, abandon and release look it up first. That makes
 //! them idempotent.
@@ -14,6 +14,7 @@ use super::queue::AcquisitionKey;
 use super::{Changes, LockState};
 
 impl LockState {
+    /// Grants all of `names` if they are free. Otherwise queues the request, unless `wait` is zero.
     pub(super) fn acquire(
         &mut self,
         key: AcquisitionKey,
@@ -23,40 +24,45 @@ impl LockState {
         changes: &mut Changes,
     ) -> Result<Reply, Refusal> {
         let session = self.sessions.get_mut(&key.session_id).ok_or(Refusal::SessionExpired)?;
-        if let Some(known) = session.acquisitions.get_mut(&key.acquire_id) {
-            if !known.is_for(&names) {
+
+        // A retry gets the acquisition's current state.
+        if let Some(existing) = session.acquisitions.get_mut(&key.acquire_id) {
+            if !existing.matches_names(&names) {
                 return Err(Refusal::NamesDiffer);
             }
-            if let Acquisition::Active(active) = known {
+            if let Acquisition::Active(active) = existing {
                 active.deliveries.add(delivery);
             }
-            return Ok(Reply::Acquire(known.answer()));
+            return Ok(Reply::Acquire(existing.answer()));
         }
         self.check_new_id(key)?;
 
-        let free = names.iter().all(|name| self.index.queues.get(name.as_str()).is_none());
-        if !free && wait == WaitMs::ZERO {
+        let all_free = names.iter().all(|name| self.index.queues.get(name.as_str()).is_none());
+        if !all_free && wait == WaitMs::ZERO {
             self.insert(key, Acquisition::Finished { names, reason: EndReason::Held });
             return Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Held)));
         }
         self.check_queue_limits(&names)?;
 
+        // Even a request for free locks enters the queues, because a holder is the first in its queues.
         self.last_arrival = self.last_arrival.next();
         let arrival = self.last_arrival;
         for name in &names {
             self.index.queues.enter(name, arrival, key);
         }
         let until = self.now.plus_ms(wait.get());
-        self.index.wait_ends.insert((until, arrival), key);
+        self.index.wait_deadlines.insert((until, arrival), key);
         let deliveries = Deliveries::Known(vec![delivery]);
         let phase = Phase::Waiting { until };
         self.insert(key, Acquisition::Active(Active { names, arrival, deliveries, phase }));
-        if free {
+
+        if all_free {
             self.grant(key, changes);
         }
-        Ok(Reply::Acquire(self.acquisition_of(key).answer()))
+        Ok(Reply::Acquire(self.stored_acquisition(key).answer()))
     }
 
+    /// Withdraws one [`Delivery`] of a request, and ends the acquisition if that was the last one.
     pub(super) fn abandon(
         &mut self,
         key: AcquisitionKey,
@@ -70,15 +76,17 @@ impl LockState {
             self.end_acquisition(key, EndReason::Abandoned, changes);
             return Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Abandoned)));
         }
+
         match session.acquisitions.get(&key.acquire_id) {
             // It has already ended, or another delivery remains, through which the client may have received
             // the lock.
-            Some(known) => Ok(Reply::Acquire(known.answer())),
+            Some(existing) => Ok(Reply::Acquire(existing.answer())),
             None if session.has_acknowledged(key.acquire_id) => Err(Refusal::Acknowledged),
-            None => Err(self.close_unknown_id(key)),
+            None => Err(self.insert_tombstone(key)),
         }
     }
 
+    /// Releases an acquisition's locks, or cancels its wait.
     pub(super) fn release(&mut self, key: AcquisitionKey, changes: &mut Changes) -> Result<Reply, Refusal> {
         let session = self.sessions.get(&key.session_id).ok_or(Refusal::SessionExpired)?;
         match session.acquisitions.get(&key.acquire_id) {
@@ -93,16 +101,18 @@ impl LockState {
                     self.finish(key, EndReason::Released);
                     Ok(Reply::Released)
                 }
+                // These acquisitions never got their locks.
                 EndReason::Held | EndReason::TimedOut => Err(Refusal::NotHeld),
                 _ => Ok(Reply::Released),
             },
             Some(Acquisition::Closed) => Err(Refusal::NotHeld),
             // Only finished acquisitions are forgotten, so there is nothing left to release.
             None if session.has_acknowledged(key.acquire_id) => Ok(Reply::Released),
-            None => Err(self.close_unknown_id(key)),
+            None => Err(self.insert_tombstone(key)),
         }
     }
 
+    /// Ends the acquisition that holds `name`, provided that it was granted with `fencing_token`.
     pub(super) fn break_lock(
         &mut self,
         name: &LockName,
@@ -116,14 +126,16 @@ impl LockState {
             Phase::Granted { fencing_token: current, .. } if current == fencing_token => {}
             Phase::Granted { .. } | Phase::Waiting { .. } => return Err(Refusal::StaleToken),
         }
+
         let names = active.names.clone();
         self.end_acquisition(key, EndReason::Broken, changes);
         let AcquisitionKey { session_id, acquire_id } = key;
         Ok(Reply::Broken { session_id, acquire_id, names })
     }
 
-    /// Leaves a tombstone, so that a delayed acquire with this id gets no lock.
-    fn close_unknown_id(&mut self, key: AcquisitionKey) -> Refusal {
+    /// Leaves a tombstone (`Acquisition::Closed`), so that a delayed acquire with this id gets no lock.
+    /// Returns the refusal for the client: `NotHeld`, or the reason why the tombstone cannot be stored.
+    fn insert_tombstone(&mut self, key: AcquisitionKey) -> Refusal {
         match self.check_new_id(key) {
             Ok(()) => {
                 self.insert(key, Acquisition::Closed);
@@ -133,6 +145,7 @@ impl LockState {
         }
     }
 
+    /// Checks that an unknown id is not already acknowledged, and that there is room to store it.
     fn check_new_id(&self, key: AcquisitionKey) -> Result<(), Refusal> {
         let session = &self.sessions[&key.session_id];
         if session.has_acknowledged(key.acquire_id) {
@@ -147,11 +160,12 @@ impl LockState {
         Ok(())
     }
 
+    /// Checks that one more acquisition fits into the queue of each name.
     fn check_queue_limits(&self, names: &LockNames) -> Result<(), Refusal> {
         let mut new_queues = 0;
         for name in names {
             match self.index.queues.get(name.as_str()) {
-                Some(queue) if queue.behind_first() >= self.limits.waiters_per_name => {
+                Some(queue) if queue.len_behind_first() >= self.limits.waiters_per_name => {
                     return Err(Refusal::TooManyWaiters);
                 }
                 Some(_) => {}
@@ -164,20 +178,22 @@ impl LockState {
         Ok(())
     }
 
+    /// Stores a new acquisition in its session.
     fn insert(&mut self, key: AcquisitionKey, acquisition: Acquisition) {
         let session = self.sessions.get_mut(&key.session_id).expect("the session is open");
-        let known = session.acquisitions.insert(key.acquire_id, acquisition);
-        assert!(known.is_none(), "the id of a new acquisition is in use");
+        let existing = session.acquisitions.insert(key.acquire_id, acquisition);
+        assert!(existing.is_none(), "the id of a new acquisition is in use");
         self.index.acquisitions += 1;
     }
 
-    pub(super) fn acquisition_of(&self, key: AcquisitionKey) -> &Acquisition {
+    /// Returns an acquisition that is known to exist.
+    pub(super) fn stored_acquisition(&self, key: AcquisitionKey) -> &Acquisition {
         &self.sessions[&key.session_id].acquisitions[&key.acquire_id]
     }
 
     /// Returns an acquisition that was found in a queue.
     pub(super) fn active(&self, key: AcquisitionKey) -> &Active {
-        match self.acquisition_of(key) {
+        match self.stored_acquisition(key) {
             Acquisition::Active(active) => active,
             Acquisition::Finished { .. } | Acquisition::Closed => {
                 unreachable!("only active acquisitions are in queues")

@@ -21,11 +21,13 @@ use super::session::Session;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot(Versioned);
 
+/// All snapshot formats. The variant's tag is the encoded version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Versioned {
     V1(V1),
 }
 
+/// The fields of [`LockState`] that cannot be recomputed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct V1 {
     limits: Limits,
@@ -52,14 +54,14 @@ impl LockState {
         }))
     }
 
-    /// Creates a state from a snapshot.
+    /// Creates a state from a snapshot, or fails if the snapshot violates an invariant.
     pub fn restore(snapshot: Snapshot) -> Result<Self, RestoreError> {
         let Snapshot(Versioned::V1(V1 { limits, now, last_token, last_arrival, sessions })) = snapshot;
+
+        // This check comes first, because building the queues can panic on duplicate arrival numbers.
         super::invariants::check_arrivals(&sessions).map_err(RestoreError)?;
         let state = Self::with_sessions(limits, now, last_token, last_arrival, sessions);
-        match state.violation() {
-            Some(violation) => Err(RestoreError(violation)),
-            None => Ok(state),
-        }
+        state.validate().map_err(RestoreError)?;
+        Ok(state)
     }
 }
