@@ -9,47 +9,49 @@ use lock_core::limits::WAIT_MS_MAX;
 use lock_core::{EndReason, Limits, LockState, RestoreError, SessionId};
 use serde::Serialize;
 
-const NOW: u64 = 1_000;
-const TTL: u64 = 500;
+const NOW_MS: u64 = 1_000;
+const TTL_MS: u64 = 500;
 const ANA: SessionId = SessionId::new(uuid::Uuid::from_u128(1));
 const BEN: SessionId = SessionId::new(uuid::Uuid::from_u128(2));
 
 /// Corrupts a valid snapshot.
-type Damage = fn(&mut Stored);
+type Corruption = fn(&mut RawSnapshot);
 
 #[test]
 fn a_corrupt_snapshot_is_rejected_with_the_violated_invariant() {
-    at_every_limit().restore().expect("each value is just allowed").check_invariants();
+    snapshot_at_every_limit().restore().expect("each value is just allowed").check_invariants();
 
-    let damages: [(&str, Damage); 14] = [
-        ("but is not first in each queue", |stored| *stored.phase(BEN, 1) = granted(3, NOW)),
-        ("but waits", |stored| *stored.phase(ANA, 1) = Phase::Waiting { until: NOW }),
+    // (part of the expected error, the change that causes it)
+    let cases: [(&str, Corruption); 14] = [
+        ("but is not first in each queue", |snapshot| *snapshot.phase(BEN, 1) = granted(3, NOW_MS)),
+        ("but waits", |snapshot| *snapshot.phase(ANA, 1) = Phase::Waiting { until: NOW_MS }),
         // With a counter that is too low, a later request would get a number or a token again.
-        ("Arrival(3) is higher than the counter", |stored| stored.last_arrival -= 1),
-        ("of b is higher than the counter", |stored| stored.last_token -= 1),
-        ("was granted twice", |stored| *stored.phase(ANA, 2) = granted(1, NOW)),
-        ("was acknowledged, but not forgotten", |stored| stored.session(BEN).acknowledged = Some(2)),
-        ("expires too late", |stored| stored.session(ANA).expires_at += 1),
-        ("in the future", |stored| *stored.phase(ANA, 1) = granted(1, NOW + 1)),
-        ("longer than allowed", |stored| {
-            *stored.phase(BEN, 1) = Phase::Waiting { until: NOW + WAIT_MS_MAX + 1 };
+        ("Arrival(3) is higher than the counter", |snapshot| snapshot.last_arrival -= 1),
+        ("of b is higher than the counter", |snapshot| snapshot.last_token -= 1),
+        ("was granted twice", |snapshot| *snapshot.phase(ANA, 2) = granted(1, NOW_MS)),
+        ("was acknowledged, but not forgotten", |snapshot| snapshot.session(BEN).acknowledged = Some(2)),
+        ("expires too late", |snapshot| snapshot.session(ANA).expires_at += 1),
+        ("in the future", |snapshot| *snapshot.phase(ANA, 1) = granted(1, NOW_MS + 1)),
+        ("longer than allowed", |snapshot| {
+            *snapshot.phase(BEN, 1) = Phase::Waiting { until: NOW_MS + WAIT_MS_MAX + 1 };
         }),
-        ("2 sessions are open", |stored| stored.limits.sessions -= 1),
-        ("2 names are locked", |stored| stored.limits.names -= 1),
-        ("1 requests wait for a", |stored| stored.limits.waiters_per_name -= 1),
-        ("a session has too many", |stored| stored.limits.acquisitions_per_session -= 1),
-        ("there are too many", |stored| stored.limits.acquisitions -= 1),
+        ("2 sessions are open", |snapshot| snapshot.limits.sessions -= 1),
+        ("2 names are locked", |snapshot| snapshot.limits.names -= 1),
+        ("1 requests wait for a", |snapshot| snapshot.limits.waiters_per_name -= 1),
+        ("a session has too many", |snapshot| snapshot.limits.acquisitions_per_session -= 1),
+        ("there are too many", |snapshot| snapshot.limits.acquisitions -= 1),
     ];
-    for (rule, damage) in damages {
-        let mut stored = at_every_limit();
-        damage(&mut stored);
-        let error = stored.restore().expect_err(rule).to_string();
-        assert!(error.contains(rule), "{rule}: {error}");
+    for (expected, corrupt) in cases {
+        let mut snapshot = snapshot_at_every_limit();
+        corrupt(&mut snapshot);
+        let error = snapshot.restore().expect_err(expected).to_string();
+        assert!(error.contains(expected), "{expected}: {error}");
     }
 }
 
-/// Ana holds `a` and `b`. Ben waits for `a`, and has released `c`.
-fn at_every_limit() -> Stored {
+/// Returns a valid snapshot whose counters, deadlines and sizes are all exactly at their limits. Ana holds
+/// `a` and `b`. Ben waits for `a`, and has released `c`. Each uses the acquire ids 1 and 2.
+fn snapshot_at_every_limit() -> RawSnapshot {
     let active = |name, arrival, phase| Acquisition::Active {
         names: vec![name],
         arrival,
@@ -57,18 +59,20 @@ fn at_every_limit() -> Stored {
         phase,
     };
     let session = |first, second| Session {
-        ttl: TTL,
+        ttl: TTL_MS,
         label: "",
-        expires_at: NOW + TTL,
+        expires_at: NOW_MS + TTL_MS,
         acknowledged: Some(1),
         acquisitions: [(1, first), (2, second)].into(),
     };
-    let ana = session(active("a", 1, granted(1, NOW)), active("b", 2, granted(2, NOW)));
+
+    let ana = session(active("a", 1, granted(1, NOW_MS)), active("b", 2, granted(2, NOW_MS)));
     let ben = session(
-        active("a", 3, Phase::Waiting { until: NOW + WAIT_MS_MAX }),
+        active("a", 3, Phase::Waiting { until: NOW_MS + WAIT_MS_MAX }),
         Acquisition::Finished { names: vec!["c"], reason: EndReason::Released },
     );
-    Stored {
+
+    RawSnapshot {
         version: 0,
         limits: Limits {
             acquisitions_per_session: 2,
@@ -77,7 +81,7 @@ fn at_every_limit() -> Stored {
             names: 2,
             acquisitions: 4,
         },
-        now: NOW,
+        now: NOW_MS,
         last_token: 2,
         last_arrival: 3,
         sessions: [(ANA, ana), (BEN, ben)].into(),
@@ -88,8 +92,10 @@ fn granted(fencing_token: u64, at: u64) -> Phase {
     Phase::Granted { fencing_token, at }
 }
 
+/// Has the same encoding as `lock_core::Snapshot`, so the order of fields and variants matters.
 #[derive(Serialize)]
-struct Stored {
+struct RawSnapshot {
+    /// The tag of the format's enum variant: 0 for the first version.
     version: u8,
     limits: Limits,
     now: u64,
@@ -124,9 +130,10 @@ enum Phase {
     Granted { fencing_token: u64, at: u64 },
 }
 
-impl Stored {
+impl RawSnapshot {
     fn restore(&self) -> Result<LockState, RestoreError> {
-        LockState::restore(postcard::from_bytes(&postcard::to_stdvec(self).unwrap()).unwrap())
+        let bytes = postcard::to_stdvec(self).unwrap();
+        LockState::restore(postcard::from_bytes(&bytes).unwrap())
     }
 
     fn session(&mut self, session_id: SessionId) -> &mut Session {

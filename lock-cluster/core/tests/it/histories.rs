@@ -1,5 +1,7 @@
-//! Creates random lists of commands, with repeated and late commands, jumping clocks and restarts. There are
-//! few different sessions, ids and names, so that the commands often affect each other.
+//! Proptest strategies for *histories*: random sequences of commands, with duplicates, late commands, clock
+//! jumps and restarts.
+//!
+//! They draw from only a few sessions, ids and names, so that the commands often affect each other.
 
 use lock_core::*;
 use proptest::prelude::*;
@@ -8,14 +10,19 @@ use proptest::prelude::*;
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Apply(Command),
-    /// Acts on the holder of this name (true) or on its first waiter. Random ids would rarely hit them.
-    Target(LockName, bool, Action),
-    /// Applies an earlier command again.
+    /// Acts on the holder of this lock, or else on its first waiter. Random ids would rarely hit them.
+    Target {
+        name: LockName,
+        targets_holder: bool,
+        action: Action,
+    },
+    /// Applies an earlier command again. The index wraps around at the number of commands so far.
     Repeat(usize),
     /// Restores the state from a snapshot.
     Restore,
 }
 
+/// What a [`Step::Target`] does to the request that it picks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Action {
     Break,
@@ -25,10 +32,12 @@ pub(crate) enum Action {
     Retry(Delivery),
 }
 
-/// A step, and how far the leader's clock moves before it. It can move back.
-pub(crate) type Timed = (i64, Step);
+/// How many milliseconds the leader's clock moves (backwards if negative), and the step that follows.
+pub(crate) type TimedStep = (i64, Step);
 
+/// Sessions are numbered from 1 up to this.
 pub(crate) const SESSIONS: u128 = 4;
+/// Acquire ids range from 1 up to this.
 pub(crate) const ACQUIRE_IDS: u64 = 8;
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -55,6 +64,7 @@ fn delivery() -> impl Strategy<Value = Delivery> {
     (1..=2u64).prop_map(Delivery::new)
 }
 
+/// Generates any command. The number before each `=>` is its relative weight.
 fn command() -> impl Strategy<Value = Command> {
     let ttl = prop::sample::select(vec![500, 1_000, 5_000, 60_000]).prop_map(|ms| TtlMs::new(ms).unwrap());
     let wait = prop::sample::select(vec![0, 1, 100, 1_000, 60_000]).prop_map(|ms| WaitMs::new(ms).unwrap());
@@ -96,15 +106,15 @@ fn action() -> impl Strategy<Value = Action> {
 
 thread_local! {
     /// Created only once, because it is needed for every step.
-    static STEP: BoxedStrategy<Timed> = any_step().boxed();
+    static STEP: BoxedStrategy<TimedStep> = any_step().boxed();
 }
 
-pub(crate) fn step() -> BoxedStrategy<Timed> {
+pub(crate) fn step() -> BoxedStrategy<TimedStep> {
     STEP.with(BoxedStrategy::clone)
 }
 
-fn any_step() -> impl Strategy<Value = Timed> {
-    let clock = prop_oneof![
+fn any_step() -> impl Strategy<Value = TimedStep> {
+    let clock_delta_ms = prop_oneof![
         6 => 0..3i64,
         2 => 50..150i64,
         // Just before and after the deadline of the shortest sessions.
@@ -115,26 +125,27 @@ fn any_step() -> impl Strategy<Value = Timed> {
     let step = prop_oneof![
         20 => command().prop_map(Step::Apply),
         6 => (name(), any::<bool>(), action()).prop_map(
-            |(name, holder, action)| Step::Target(name, holder, action)
+            |(name, targets_holder, action)| Step::Target { name, targets_holder, action }
         ),
         4 => any::<prop::sample::Index>().prop_map(|index| Step::Repeat(index.index(1 << 16))),
         1 => Just(Step::Restore),
     ];
-    (clock, step)
+    (clock_delta_ms, step)
 }
 
 /// Each limit is either the real one or a very small one.
 pub(crate) fn limits() -> impl Strategy<Value = Limits> {
-    let or_small = |real: usize, small: std::ops::Range<usize>| prop_oneof![4 => Just(real), 1 => small];
-    let real = Limits::STANDARD;
-    let all = (
-        or_small(real.acquisitions_per_session, 1..6),
-        or_small(real.waiters_per_name, 0..3),
-        or_small(real.sessions, 1..4),
-        or_small(real.names, 1..3),
-        or_small(real.acquisitions, 2..9),
+    let standard_or_small =
+        |standard: usize, small: std::ops::Range<usize>| prop_oneof![4 => Just(standard), 1 => small];
+    let standard = Limits::STANDARD;
+    let fields = (
+        standard_or_small(standard.acquisitions_per_session, 1..6),
+        standard_or_small(standard.waiters_per_name, 0..3),
+        standard_or_small(standard.sessions, 1..4),
+        standard_or_small(standard.names, 1..3),
+        standard_or_small(standard.acquisitions, 2..9),
     );
-    all.prop_map(|(acquisitions_per_session, waiters_per_name, sessions, names, acquisitions)| Limits {
+    fields.prop_map(|(acquisitions_per_session, waiters_per_name, sessions, names, acquisitions)| Limits {
         acquisitions_per_session,
         waiters_per_name,
         sessions,
@@ -144,19 +155,23 @@ pub(crate) fn limits() -> impl Strategy<Value = Limits> {
 }
 
 /// Generates the steps that open sessions. Without them, most commands would be rejected.
-pub(crate) fn openings() -> impl Strategy<Value = Vec<Timed>> {
-    prop::collection::vec(prop::sample::select(vec![500u64, 5_000, 60_000, 60_000]), 2..=SESSIONS as usize)
-        .prop_map(|ttls| {
-            let open = |(n, ms): (u128, u64)| Command::OpenSession {
-                session_id: SessionId::new(uuid::Uuid::from_u128(n)),
-                ttl: TtlMs::new(ms).unwrap(),
+pub(crate) fn openings() -> impl Strategy<Value = Vec<TimedStep>> {
+    let ttl_ms = prop::sample::select(vec![500u64, 5_000, 60_000, 60_000]);
+    prop::collection::vec(ttl_ms, 2..=SESSIONS as usize).prop_map(|ttls_ms| {
+        let mut steps = Vec::new();
+        for (number, ttl_ms) in (1..).zip(ttls_ms) {
+            let open = Command::OpenSession {
+                session_id: SessionId::new(uuid::Uuid::from_u128(number)),
+                ttl: TtlMs::new(ttl_ms).unwrap(),
                 label: Label::default(),
             };
-            (1..).zip(ttls).map(|opening| (1, Step::Apply(open(opening)))).collect()
-        })
+            steps.push((1, Step::Apply(open)));
+        }
+        steps
+    })
 }
 
 /// Creates a whole history, for tests without the model.
-pub(crate) fn history() -> impl Strategy<Value = Vec<Timed>> {
+pub(crate) fn history() -> impl Strategy<Value = Vec<TimedStep>> {
     (openings(), prop::collection::vec(step(), 1..60)).prop_map(|(first, rest)| [first, rest].concat())
 }

@@ -1,5 +1,5 @@
-//! Applies 10,000 random histories to the real state and to a simple model, and compares both after each
-//! command.
+//! Applies random histories (sequences of commands) to the real state and to a simple model, and compares the
+//! two after each command.
 //!
 //! A failing history is shrunk before it is printed. Each run tries the same histories: `LOCK_CORE_SEED`
 //! chooses others, and `LOCK_CORE_CASES` sets their number.
@@ -12,8 +12,13 @@ use lock_core::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use proptest_state_machine::{ReferenceStateMachine, StateMachineTest};
 
-use crate::histories::{ACQUIRE_IDS, NAMES, SESSIONS, Step, Timed};
+use crate::histories::{ACQUIRE_IDS, NAMES, SESSIONS, Step, TimedStep};
 use crate::reference::{Expected, ModelRun, Reference};
+
+const DEFAULT_CASES: u32 = 2_000;
+/// Enough histories to produce every kind of result at least [`OCCURRENCES_MIN`] times.
+const THOROUGH_CASES: u32 = 10_000;
+const OCCURRENCES_MIN: u64 = 50;
 
 /// How often each kind of reply and event occurred.
 type Tally = BTreeMap<String, u64>;
@@ -24,45 +29,49 @@ thread_local! {
 
 #[test]
 fn the_state_behaves_like_the_simple_model() {
-    compare_with_the_model(number("LOCK_CORE_CASES").unwrap_or(2_000) as u32);
+    let cases = env_number("LOCK_CORE_CASES").map_or(DEFAULT_CASES, |cases| cases as u32);
+    run_histories(cases);
 }
 
 #[thorough::only]
 #[test]
 fn the_state_behaves_like_the_simple_model_also_in_rare_cases() {
-    compare_with_the_model(10_000);
+    run_histories(THOROUGH_CASES);
 }
 
-fn compare_with_the_model(cases: u32) {
-    let seed = number("LOCK_CORE_SEED").unwrap_or(1);
+fn run_histories(cases: u32) {
+    let seed = env_number("LOCK_CORE_SEED").unwrap_or(1);
     println!("{cases} histories; repeat them with LOCK_CORE_SEED={seed} LOCK_CORE_CASES={cases}");
 
+    let mut seed_bytes = [0x5e; 16]; // the second half is arbitrary padding
+    seed_bytes[..8].copy_from_slice(&seed.to_le_bytes());
     // ChaCha would need more time than the test itself in a debug build.
-    let mut bytes = [0x5e; 16];
-    bytes[..8].copy_from_slice(&seed.to_le_bytes());
+    let rng = TestRng::from_seed(RngAlgorithm::XorShift, &seed_bytes);
     let config = Config { cases, failure_persistence: None, ..Config::default() };
-    let mut runner =
-        TestRunner::new_with_rng(config.clone(), TestRng::from_seed(RngAlgorithm::XorShift, &bytes));
+    let mut runner = TestRunner::new_with_rng(config.clone(), rng);
+
     let histories = Reference::sequential_strategy(1..60);
-    let outcome = runner.run(&histories, |(initial, steps, seen)| {
-        Run::test_sequential(config.clone(), initial, steps, seen);
+    let outcome = runner.run(&histories, |(initial, steps, seen_counter)| {
+        RealRun::test_sequential(config.clone(), initial, steps, seen_counter);
         Ok(())
     });
     if let Err(failure) = outcome {
         panic!("seed {seed}: {failure}");
     }
+
     // Check coverage: the histories must produce every kind of result often enough.
     let tally = TALLY.with_borrow_mut(mem::take);
     println!("{tally:#?}");
-    if cases >= 10_000 {
-        for kind in EXPECTED {
-            assert!(tally.get(*kind).is_some_and(|n| *n >= 50), "{kind} occurred too rarely");
+    if cases >= THOROUGH_CASES {
+        for kind in REQUIRED_KINDS {
+            let occurrences = tally.get(*kind).copied().unwrap_or(0);
+            assert!(occurrences >= OCCURRENCES_MIN, "{kind} occurred too rarely");
         }
     }
 }
 
-/// The results that must occur.
-const EXPECTED: &[&str] = &[
+/// The kinds of result that must occur, as [`tally_results`] names them.
+const REQUIRED_KINDS: &[&str] = &[
     "Reply Acquire(Abandoned)",
     "Reply Acquire(Broken)",
     "Reply Acquire(Granted)",
@@ -105,15 +114,16 @@ const EXPECTED: &[&str] = &[
 ];
 
 /// The real state, and checks that do not need the model.
-struct Run {
+struct RealRun {
     state: LockState,
     /// Applies the same commands, but is never restored.
     never_restored: LockState,
     highest_token: u64,
+    /// Each lock's holder, according to the events so far.
     holders: BTreeMap<LockName, (SessionId, AcquireId)>,
 }
 
-impl StateMachineTest for Run {
+impl StateMachineTest for RealRun {
     type SystemUnderTest = Self;
     type Reference = Reference;
 
@@ -125,20 +135,19 @@ impl StateMachineTest for Run {
             holders: BTreeMap::new(),
         };
         // Replay on the real state the session openings that the model has already applied.
-        let fresh = ModelRun::before(expected);
-        expected.openings.iter().fold(fresh, |expected, opening| {
-            let expected = expected.step(opening);
-            run.follow(&expected);
-            expected
-        });
+        let mut replay = expected.reset();
+        for opening in &expected.openings {
+            replay = replay.step(opening);
+            run.apply_and_compare(&replay);
+        }
         run
     }
 
-    fn apply(mut run: Self, expected: &ModelRun, (_, step): Timed) -> Self {
+    fn apply(mut run: Self, expected: &ModelRun, (_, step): TimedStep) -> Self {
         if matches!(step, Step::Restore) {
             run.restore();
         }
-        run.follow(expected);
+        run.apply_and_compare(expected);
         run
     }
 
@@ -151,9 +160,9 @@ impl StateMachineTest for Run {
     }
 }
 
-impl Run {
+impl RealRun {
     /// Applies the last command of the model and compares the results.
-    fn follow(&mut self, expected: &ModelRun) {
+    fn apply_and_compare(&mut self, expected: &ModelRun) {
         let Some(Expected { at, command, reply, events }) = &expected.last else {
             return;
         };
@@ -162,11 +171,12 @@ impl Run {
         if !cfg!(debug_assertions) {
             self.state.check_invariants(); // debug builds do it in `apply`
         }
+
         assert_eq!(&applied.reply, reply, "the reply to {command:?}");
         assert_eq!(&applied.events, events, "the events of {command:?}");
         assert_eq!(self.never_restored.apply(at, command.clone()), applied);
-        self.check_history(&applied);
-        TALLY.with_borrow_mut(|tally| count(&applied, tally));
+        self.check_safety(&applied);
+        TALLY.with_borrow_mut(|tally| tally_results(&applied, tally));
     }
 
     fn compare_with_model(&self, ModelRun { model, .. }: &ModelRun) {
@@ -175,12 +185,14 @@ impl Run {
         assert_eq!(state.last_token().get(), model.last_token);
         assert_eq!(state.counts(), model.counts());
         assert_eq!(state.next_deadline().map(ClusterTime::as_ms), model.next_deadline());
+
         let locks = model.locks();
         assert_eq!(&state.locks("", usize::MAX), &locks);
         for name in NAMES {
-            let known = locks.iter().find(|lock| lock.name.as_str() == name);
-            assert_eq!(state.lock(name), known.cloned());
+            let expected = locks.iter().find(|lock| lock.name.as_str() == name);
+            assert_eq!(state.lock(name), expected.cloned());
         }
+
         for session in 1..=SESSIONS {
             let session = SessionId::new(uuid::Uuid::from_u128(session));
             for id in (1..=ACQUIRE_IDS).map(AcquireId::new) {
@@ -190,7 +202,7 @@ impl Run {
     }
 
     /// Checks that tokens grow and that no lock has two holders.
-    fn check_history(&mut self, applied: &Applied) {
+    fn check_safety(&mut self, applied: &Applied) {
         for event in &applied.events {
             match event {
                 Event::Granted { session_id, acquire_id, fencing_token, names } => {
@@ -200,14 +212,14 @@ impl Run {
                     );
                     self.highest_token = fencing_token.get();
                     for name in names {
-                        let before = self.holders.insert(name.clone(), (*session_id, *acquire_id));
-                        assert_eq!(before, None, "{} has two holders", name);
+                        let previous_holder = self.holders.insert(name.clone(), (*session_id, *acquire_id));
+                        assert_eq!(previous_holder, None, "{name} has two holders");
                     }
                 }
                 Event::Released { session_id, acquire_id, names, .. } => {
                     for name in names {
-                        let before = self.holders.remove(name);
-                        assert_eq!(before, Some((*session_id, *acquire_id)));
+                        let previous_holder = self.holders.remove(name);
+                        assert_eq!(previous_holder, Some((*session_id, *acquire_id)));
                     }
                 }
                 _ => {}
@@ -215,44 +227,48 @@ impl Run {
         }
     }
 
+    /// Replaces the state with one restored from its snapshot, and checks that nothing changed.
     fn restore(&mut self) {
         let bytes = postcard::to_stdvec(&self.state.snapshot()).unwrap();
         let never_restored = postcard::to_stdvec(&self.never_restored.snapshot()).unwrap();
         assert_eq!(bytes, never_restored, "two replicas of one log differ");
+
         self.state = LockState::restore(postcard::from_bytes(&bytes).unwrap()).unwrap();
         self.state.check_invariants();
-        let again = postcard::to_stdvec(&self.state.snapshot()).unwrap();
-        assert_eq!(bytes, again, "the restored state differs");
+        let restored_bytes = postcard::to_stdvec(&self.state.snapshot()).unwrap();
+        assert_eq!(bytes, restored_bytes, "the restored state differs");
     }
 }
 
-fn count(applied: &Applied, tally: &mut Tally) {
-    let mut saw = |kind: String| *tally.entry(kind).or_default() += 1;
-    let variant = |debug: String| debug.split([' ', '(', '{']).next().unwrap_or_default().to_owned();
+/// Counts a command's reply and events by kind.
+fn tally_results(applied: &Applied, tally: &mut Tally) {
+    let mut record = |kind: String| *tally.entry(kind).or_default() += 1;
+    let variant_name = |debug: String| debug.split([' ', '(', '{']).next().unwrap_or_default().to_owned();
     match &applied.reply {
-        Reply::Acquire(AcquireAnswer::Ended(reason)) => saw(format!("Reply Acquire({reason:?})")),
-        Reply::Acquire(answer) => saw(format!("Reply Acquire({})", variant(format!("{answer:?}")))),
-        Reply::Refused(refusal) => saw(format!("Reply Refused({refusal:?})")),
-        Reply::KeptAlive { broken, .. } if !broken.is_empty() => saw("reminded of a broken lock".into()),
-        reply => saw(format!("Reply {}", variant(format!("{reply:?}")))),
+        Reply::Acquire(AcquireAnswer::Ended(reason)) => record(format!("Reply Acquire({reason:?})")),
+        Reply::Acquire(answer) => record(format!("Reply Acquire({})", variant_name(format!("{answer:?}")))),
+        Reply::Refused(refusal) => record(format!("Reply Refused({refusal:?})")),
+        Reply::KeptAlive { broken, .. } if !broken.is_empty() => record("reminded of a broken lock".into()),
+        reply => record(format!("Reply {}", variant_name(format!("{reply:?}")))),
     }
-    let at_once = matches!(applied.reply, Reply::Acquire(AcquireAnswer::Granted { .. }));
+
+    let granted_immediately = matches!(applied.reply, Reply::Acquire(AcquireAnswer::Granted { .. }));
     for event in &applied.events {
         match event {
-            Event::Granted { names, .. } if !at_once => {
-                saw("granted after a wait".into());
+            Event::Granted { names, .. } if !granted_immediately => {
+                record("granted after a wait".into());
                 if names.as_slice().len() > 1 {
-                    saw("granted several names after a wait".into());
+                    record("granted several names after a wait".into());
                 }
             }
-            Event::Released { reason, .. } => saw(format!("Released {reason:?}")),
-            Event::WaitEnded { reason, .. } => saw(format!("WaitEnded {reason:?}")),
+            Event::Released { reason, .. } => record(format!("Released {reason:?}")),
+            Event::WaitEnded { reason, .. } => record(format!("WaitEnded {reason:?}")),
             _ => {}
         }
     }
 }
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not a number")))
 }

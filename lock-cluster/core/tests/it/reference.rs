@@ -6,16 +6,21 @@ use lock_core::*;
 use proptest::prelude::*;
 use proptest_state_machine::ReferenceStateMachine;
 
-use crate::histories::{Action, Step, Timed, limits, openings, step};
+use crate::histories::{Action, Step, TimedStep, limits, openings, step};
 use crate::model::Model;
+
+/// The leader's clock starts above zero, so that it has room to jump backwards.
+const START_MS: u64 = 10_000;
 
 /// The model after some steps.
 #[derive(Clone, Debug)]
 pub(crate) struct ModelRun {
     pub(crate) limits: Limits,
-    pub(crate) openings: Vec<Timed>,
+    /// The initial steps, which open the sessions.
+    pub(crate) openings: Vec<TimedStep>,
     pub(crate) model: Model,
-    clock: u64,
+    clock_ms: u64,
+    /// All commands so far, for steps that repeat one.
     sent: Vec<Command>,
     /// The last command with its results; `None` if the step was not a command.
     pub(crate) last: Option<Expected>,
@@ -31,11 +36,11 @@ pub(crate) struct Expected {
 }
 
 impl ModelRun {
-    fn begin(limits: Limits, openings: Vec<Timed>) -> Self {
+    fn new(limits: Limits, openings: Vec<TimedStep>) -> Self {
         let empty = Self {
             limits,
             model: Model::new(limits),
-            clock: 10_000,
+            clock_ms: START_MS,
             sent: vec![],
             last: None,
             openings: vec![],
@@ -44,16 +49,17 @@ impl ModelRun {
         Self { openings, ..with_sessions }
     }
 
-    /// Returns the run before its first step.
-    pub(crate) fn before(&self) -> Self {
-        Self::begin(self.limits, vec![])
+    /// Returns a run with the same limits and no steps, not even the openings.
+    pub(crate) fn reset(&self) -> Self {
+        Self::new(self.limits, vec![])
     }
 
-    pub(crate) fn step(mut self, (moved, step): &Timed) -> Self {
-        self.clock = self.clock.saturating_add_signed(*moved);
+    /// Moves the clock, and applies the step's command to the model, if it has one.
+    pub(crate) fn step(mut self, (clock_delta_ms, step): &TimedStep) -> Self {
+        self.clock_ms = self.clock_ms.saturating_add_signed(*clock_delta_ms);
         self.last = self.command_for(step).map(|command| {
             self.sent.push(command.clone());
-            let at = self.clock;
+            let at = self.clock_ms;
             let (reply, events) = self.model.apply(at, &command);
             Expected { at, command, reply, events }
         });
@@ -63,7 +69,9 @@ impl ModelRun {
     fn command_for(&self, step: &Step) -> Option<Command> {
         match step {
             Step::Apply(command) => Some(command.clone()),
-            Step::Target(name, holder, action) => self.target(name, *holder, *action),
+            Step::Target { name, targets_holder, action } => {
+                self.targeted_command(name, *targets_holder, *action)
+            }
             Step::Repeat(_) if self.sent.is_empty() => None,
             Step::Repeat(index) => Some(self.sent[index % self.sent.len()].clone()),
             Step::Restore => None,
@@ -71,29 +79,42 @@ impl ModelRun {
     }
 
     /// Returns the command for the holder or the first waiter of a lock, if there is one.
-    fn target(&self, name: &LockName, holder: bool, action: Action) -> Option<Command> {
+    fn targeted_command(&self, name: &LockName, targets_holder: bool, action: Action) -> Option<Command> {
         let lock = self.model.locks().into_iter().find(|lock| lock.name == *name)?;
-        let (session_id, acquire_id) = if holder {
-            lock.holder.as_ref().map(|one| (one.session_id, one.acquire_id))?
+        let (session_id, acquire_id) = if targets_holder {
+            let holder = lock.holder.as_ref()?;
+            (holder.session_id, holder.acquire_id)
         } else {
-            lock.waiters.first().map(|one| (one.session_id, one.acquire_id))?
+            let waiter = lock.waiters.first()?;
+            (waiter.session_id, waiter.acquire_id)
         };
-        Some(match action {
+
+        let command = match action {
             Action::Break => Command::Break { name: name.clone(), fencing_token: lock.holder?.fencing_token },
             Action::Release => Command::Release { session_id, acquire_id },
             Action::Abandon(delivery) => Command::Abandon { session_id, acquire_id, delivery },
-            Action::Retry(by) => {
-                let asked = |command: &&Command| {
-                    matches!(command, Command::Acquire { session_id: s, acquire_id: a, .. }
-                        if (*s, *a) == (session_id, acquire_id))
-                };
-                let mut again = self.sent.iter().rev().find(asked)?.clone();
-                if let Command::Acquire { delivery, .. } = &mut again {
-                    *delivery = by;
-                }
-                again
+            Action::Retry(delivery) => self.retry_command(session_id, acquire_id, delivery)?,
+        };
+        Some(command)
+    }
+
+    /// Returns a copy of the latest acquire with these ids, with the given delivery.
+    fn retry_command(&self, session: SessionId, id: AcquireId, delivery: Delivery) -> Option<Command> {
+        for command in self.sent.iter().rev() {
+            if let Command::Acquire { session_id, acquire_id, ref names, wait, .. } = *command
+                && session_id == session
+                && acquire_id == id
+            {
+                return Some(Command::Acquire {
+                    session_id,
+                    acquire_id,
+                    names: names.clone(),
+                    wait,
+                    delivery,
+                });
             }
-        })
+        }
+        None
     }
 }
 
@@ -102,17 +123,17 @@ pub(crate) struct Reference;
 
 impl ReferenceStateMachine for Reference {
     type State = ModelRun;
-    type Transition = Timed;
+    type Transition = TimedStep;
 
     fn init_state() -> BoxedStrategy<ModelRun> {
-        (limits(), openings()).prop_map(|(limits, openings)| ModelRun::begin(limits, openings)).boxed()
+        (limits(), openings()).prop_map(|(limits, openings)| ModelRun::new(limits, openings)).boxed()
     }
 
-    fn transitions(_: &ModelRun) -> BoxedStrategy<Timed> {
+    fn transitions(_: &ModelRun) -> BoxedStrategy<TimedStep> {
         step()
     }
 
-    fn apply(run: ModelRun, step: &Timed) -> ModelRun {
+    fn apply(run: ModelRun, step: &TimedStep) -> ModelRun {
         run.step(step)
     }
 }

@@ -25,10 +25,14 @@ use std::path::{Path, PathBuf};
 
 use lock_core::*;
 
+const DEFAULT_WAIT_MS: u64 = 30_000;
+const DEFAULT_NODE: u64 = 1;
+
+/// Defines one test per script, and lists their names in `SCRIPTS`.
 macro_rules! scripts {
     ($($name:ident),* $(,)?) => {
         const SCRIPTS: &[&str] = &[$(stringify!($name)),*];
-        $(#[test] fn $name() { check(stringify!($name)); })*
+        $(#[test] fn $name() { check_script(stringify!($name)); })*
     };
 }
 
@@ -64,7 +68,7 @@ scripts! {
 
 #[test]
 fn every_script_has_a_test() {
-    let mut files: Vec<String> = std::fs::read_dir(folder())
+    let mut files: Vec<String> = std::fs::read_dir(scripts_dir())
         .unwrap()
         .map(|entry| entry.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned())
         .collect();
@@ -74,29 +78,33 @@ fn every_script_has_a_test() {
     assert_eq!(files, tested);
 }
 
-fn folder() -> PathBuf {
+fn scripts_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/scripts")
 }
 
-fn check(name: &str) {
-    let path = folder().join(name).with_extension("txt");
+fn check_script(name: &str) {
+    let path = scripts_dir().join(name).with_extension("txt");
     let recorded = std::fs::read_to_string(&path).unwrap();
-    let now = Runner::default().run(&recorded);
+    let actual = Runner::default().run(&recorded);
+
     if std::env::var_os("UPDATE_SCRIPTS").is_some() {
-        std::fs::write(&path, now).unwrap();
+        std::fs::write(&path, actual).unwrap();
         return;
     }
-    assert_eq!(now, recorded, "{} has other results now:\n{now}", path.display());
+    assert_eq!(actual, recorded, "{} has other results now:\n{actual}", path.display());
 }
 
+/// Interprets one script.
 #[derive(Default)]
 struct Runner {
     state: LockState,
-    clients: BTreeMap<SessionId, String>,
+    client_names: BTreeMap<SessionId, String>,
+    /// The script's lines so far, each command followed by its actual results.
     trace: String,
 }
 
 impl Runner {
+    /// Runs a script, and returns it with the actual results in place of the recorded ones.
     fn run(mut self, script: &str) -> String {
         for line in script.lines() {
             if line.starts_with("    ") {
@@ -122,70 +130,76 @@ impl Runner {
                 let command = self.parse(command);
                 let applied = self.state.apply(ClusterTime::from_ms(at.parse().unwrap()), command);
                 self.state.check_invariants();
-                let reply = self.reply(&applied.reply);
+
+                let reply = self.format_reply(&applied.reply);
                 self.print(&format!("-> {reply}"));
                 for event in &applied.events {
-                    let event = self.event(event);
+                    let event = self.format_event(event);
                     self.print(&format!("*  {event}"));
                 }
             }
         }
     }
 
+    /// Parses a command without its timestamp.
     fn parse(&mut self, text: &str) -> Command {
         let words: Vec<&str> = text.split([' ', ',', ':', ';']).filter(|word| !word.is_empty()).collect();
-        let after = |word: &str| words.iter().position(|w| *w == word).map(|i| words[i + 1].parse().unwrap());
-        let number = |i: usize| words[i].parse::<u64>().unwrap();
+        let number = |word: &str| word.parse::<u64>().unwrap();
+        let number_after = |keyword: &str| {
+            let position = words.iter().position(|word| *word == keyword)?;
+            Some(number(words[position + 1]))
+        };
+
         match words[..] {
-            [who, "opens", ..] => Command::OpenSession {
-                session_id: self.session(who),
-                ttl: TtlMs::new(after("ttl").unwrap()).unwrap(),
-                label: Label::parse(who).unwrap(),
+            [client, "opens", ..] => Command::OpenSession {
+                session_id: self.session(client),
+                ttl: TtlMs::new(number_after("ttl").unwrap()).unwrap(),
+                label: Label::parse(client).unwrap(),
             },
-            [who, "keeps", "alive", ..] => Command::KeepAlive {
-                session_id: self.session(who),
-                acknowledged: after("acknowledges").map(AcquireId::new),
+            [client, "keeps", "alive", ..] => Command::KeepAlive {
+                session_id: self.session(client),
+                acknowledged: number_after("acknowledges").map(AcquireId::new),
             },
-            [who, "closes"] => Command::CloseSession { session_id: self.session(who) },
-            [who, "acquires", ..] => {
-                let names = words[3..].iter().take_while(|word| !["waits", "by"].contains(word));
+            [client, "closes"] => Command::CloseSession { session_id: self.session(client) },
+            [client, "acquires", id, ref rest @ ..] => {
+                let names = rest.iter().take_while(|word| !["waits", "by"].contains(word));
                 Command::Acquire {
-                    session_id: self.session(who),
-                    acquire_id: AcquireId::new(number(2)),
+                    session_id: self.session(client),
+                    acquire_id: AcquireId::new(number(id)),
                     names: LockNames::parse(&names.collect::<Vec<_>>()).unwrap(),
-                    wait: WaitMs::new(after("waits").unwrap_or(30_000)).unwrap(),
-                    delivery: Delivery::new(after("node").unwrap_or(1)),
+                    wait: WaitMs::new(number_after("waits").unwrap_or(DEFAULT_WAIT_MS)).unwrap(),
+                    delivery: Delivery::new(number_after("node").unwrap_or(DEFAULT_NODE)),
                 }
             }
-            ["node", _, "abandons", _, "of", who] => Command::Abandon {
-                session_id: self.session(who),
-                acquire_id: AcquireId::new(number(3)),
-                delivery: Delivery::new(number(1)),
+            ["node", node, "abandons", id, "of", client] => Command::Abandon {
+                session_id: self.session(client),
+                acquire_id: AcquireId::new(number(id)),
+                delivery: Delivery::new(number(node)),
             },
-            [who, "releases", _] => {
-                Command::Release { session_id: self.session(who), acquire_id: AcquireId::new(number(2)) }
+            [client, "releases", id] => {
+                Command::Release { session_id: self.session(client), acquire_id: AcquireId::new(number(id)) }
             }
             ["admin", "breaks", name, ..] => Command::Break {
                 name: LockName::parse(name).unwrap(),
-                fencing_token: FencingToken::new(after("token").unwrap()),
+                fencing_token: FencingToken::new(number_after("token").unwrap()),
             },
             ["time", "passes"] => Command::Expire,
-            ["admin", "raises", "tokens", "to", _] => {
-                Command::RaiseTokenFloor { floor: FencingToken::new(number(4)) }
+            ["admin", "raises", "tokens", "to", floor] => {
+                Command::RaiseTokenFloor { floor: FencingToken::new(number(floor)) }
             }
             _ => panic!("unknown command `{text}`"),
         }
     }
 
     /// Makes the session's id from the letters of the client's name.
-    fn session(&mut self, who: &str) -> SessionId {
-        let letters = who.bytes().fold(0, |id: u128, byte| (id << 8) | u128::from(byte));
+    fn session(&mut self, client: &str) -> SessionId {
+        let letters = client.bytes().fold(0, |id: u128, byte| (id << 8) | u128::from(byte));
         let id = SessionId::new(uuid::Uuid::from_u128(letters));
-        self.clients.insert(id, who.to_owned());
+        self.client_names.insert(id, client.to_owned());
         id
     }
 
-    fn reply(&self, reply: &Reply) -> String {
+    fn format_reply(&self, reply: &Reply) -> String {
         match reply {
             Reply::SessionOpened { ttl, created: true } => format!("opened, ttl {}", ttl.get()),
             Reply::SessionOpened { ttl, created: false } => format!("was open already, ttl {}", ttl.get()),
@@ -195,10 +209,10 @@ impl Runner {
                 format!("alive for {}, but broken: {}", ttl.get(), broken.join(", "))
             }
             Reply::SessionClosed => "closed".into(),
-            Reply::Acquire(answer) => answer_text(answer),
+            Reply::Acquire(answer) => format_answer(answer),
             Reply::Released => "released".into(),
             Reply::Broken { session_id, acquire_id, names } => {
-                format!("broken: {names} of {}/{acquire_id}", self.clients[session_id])
+                format!("broken: {names} of {}/{acquire_id}", self.client_names[session_id])
             }
             Reply::Expired { sessions, waits } => format!("expired: {sessions} sessions, {waits} waits"),
             Reply::TokenFloor { floor } => format!("the next token is higher than {floor}"),
@@ -206,17 +220,17 @@ impl Runner {
         }
     }
 
-    fn event(&self, event: &Event) -> String {
-        let who = |session: &SessionId, id: &AcquireId| format!("{}/{id}", self.clients[session]);
+    fn format_event(&self, event: &Event) -> String {
+        let request = |session: &SessionId, id: &AcquireId| format!("{}/{id}", self.client_names[session]);
         match event {
             Event::Granted { session_id, acquire_id, fencing_token, names } => {
-                format!("{} holds {names} under token {fencing_token}", who(session_id, acquire_id))
+                format!("{} holds {names} under token {fencing_token}", request(session_id, acquire_id))
             }
             Event::Released { session_id, acquire_id, names, reason, .. } => {
-                format!("{} no longer holds {names}: {reason:?}", who(session_id, acquire_id))
+                format!("{} no longer holds {names}: {reason:?}", request(session_id, acquire_id))
             }
             Event::WaitEnded { session_id, acquire_id, names, reason } => {
-                format!("{} no longer waits for {names}: {reason:?}", who(session_id, acquire_id))
+                format!("{} no longer waits for {names}: {reason:?}", request(session_id, acquire_id))
             }
         }
     }
@@ -231,22 +245,25 @@ impl Runner {
         if let Some(deadline) = self.state.next_deadline() {
             self.print(&format!("next deadline: {deadline}"));
         }
+
         for lock in self.state.locks("", usize::MAX) {
             let holder = lock.holder.map_or("no holder yet".into(), |holder| {
                 let HolderView { label, acquire_id, fencing_token, held_ms, .. } = holder;
                 format!("held by {label}/{acquire_id} under token {fencing_token} for {held_ms} ms")
             });
-            let waiters = lock.waiters.iter().map(|w| format!(", then {}/{}", w.label, w.acquire_id));
+            let waiters =
+                lock.waiters.iter().map(|waiter| format!(", then {}/{}", waiter.label, waiter.acquire_id));
             self.print(&format!("{}: {holder}{}", lock.name, waiters.collect::<String>()));
         }
     }
 
+    /// Appends a result line to the trace.
     fn print(&mut self, text: &str) {
         writeln!(self.trace, "    {text}").unwrap();
     }
 }
 
-fn answer_text(answer: &AcquireAnswer) -> String {
+fn format_answer(answer: &AcquireAnswer) -> String {
     match answer {
         AcquireAnswer::Granted { fencing_token, names } => format!("granted: {names}, token {fencing_token}"),
         AcquireAnswer::Queued => "queued".into(),

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use lock_core::*;
 
+/// The model's state. All times are milliseconds of cluster time.
 #[derive(Clone, Debug)]
 pub(crate) struct Model {
     pub(crate) now: u64,
@@ -28,13 +29,13 @@ struct Session {
     acknowledged: Option<AcquireId>,
 }
 
+/// One request for locks, and its outcome.
 #[derive(Clone, Debug)]
 struct Acquisition {
     session_id: SessionId,
     acquire_id: AcquireId,
     names: Vec<LockName>,
-    asked_at: u64,
-    wait: u64,
+    wait_deadline: u64,
     deliveries: BTreeSet<Delivery>,
     status: Status,
 }
@@ -42,14 +43,22 @@ struct Acquisition {
 #[derive(Clone, Debug, PartialEq)]
 enum Status {
     Waiting,
-    Holding { token: u64, since: u64 },
-    Over(AcquireAnswer),
-    Closed,
+    Holding {
+        token: u64,
+        since: u64,
+    },
+    Ended(EndReason),
+    /// The id was released or abandoned before its acquire arrived.
+    Tombstone,
 }
 
 impl Session {
-    fn is_late(&self, now: u64) -> bool {
-        now > self.last_keep_alive + self.ttl.get()
+    fn deadline(&self) -> u64 {
+        self.last_keep_alive + self.ttl.get()
+    }
+
+    fn is_overdue(&self, now: u64) -> bool {
+        now > self.deadline()
     }
 
     fn has_acknowledged(&self, id: AcquireId) -> bool {
@@ -62,8 +71,17 @@ impl Acquisition {
         matches!(self.status, Status::Waiting | Status::Holding { .. })
     }
 
-    fn is_late(&self, now: u64) -> bool {
-        self.status == Status::Waiting && now > self.asked_at + self.wait
+    fn is_overdue(&self, now: u64) -> bool {
+        self.status == Status::Waiting && now > self.wait_deadline
+    }
+
+    fn is_broken(&self) -> bool {
+        self.status == Status::Ended(EndReason::Broken)
+    }
+
+    /// Whether `later` has to wait for this acquisition.
+    fn blocks(&self, later: &Self) -> bool {
+        self.is_active() && self.names.iter().any(|name| later.names.contains(name))
     }
 
     fn lock_names(&self) -> LockNames {
@@ -76,8 +94,8 @@ impl Acquisition {
             Status::Holding { token, .. } => {
                 AcquireAnswer::Granted { fencing_token: FencingToken::new(*token), names: self.lock_names() }
             }
-            Status::Over(answer) => answer.clone(),
-            Status::Closed => AcquireAnswer::Ended(EndReason::Released),
+            Status::Ended(reason) => AcquireAnswer::Ended(*reason),
+            Status::Tombstone => AcquireAnswer::Ended(EndReason::Released),
         }
     }
 }
@@ -95,6 +113,7 @@ impl Model {
             Err(refusal) => Reply::Refused(refusal),
         };
         self.grant(&mut events);
+
         // The reply to `Acquire` reflects the state after granting.
         let reply = match (command, reply) {
             (Command::Acquire { session_id, acquire_id, .. }, Reply::Acquire(_)) => {
@@ -105,242 +124,268 @@ impl Model {
         (reply, events)
     }
 
+    /// Executes a command, but grants no locks yet.
     fn execute(&mut self, command: &Command, events: &mut Vec<Event>) -> Result<Reply, Refusal> {
         match command.clone() {
-            Command::OpenSession { session_id, ttl, label } => {
-                let now = self.now;
-                if let Some(old) = self.sessions.iter_mut().find(|s| s.id == session_id) {
-                    old.last_keep_alive = now;
-                    return Ok(Reply::SessionOpened { ttl: old.ttl, created: false });
-                }
-                if self.sessions.len() == self.limits.sessions {
-                    return Err(Refusal::TooManySessions);
-                }
-                let (last_keep_alive, acknowledged) = (now, None);
-                self.sessions.push(Session {
-                    id: session_id,
-                    ttl,
-                    label: label.clone(),
-                    last_keep_alive,
-                    acknowledged,
-                });
-                Ok(Reply::SessionOpened { ttl, created: true })
-            }
-            Command::KeepAlive { session_id, acknowledged } => {
-                let now = self.now;
-                let answered =
-                    self.acquisitions.iter().filter(|a| a.session_id == session_id).map(|a| a.acquire_id);
-                let answered = answered.max();
-                let session = self.session(session_id)?;
-                if acknowledged.is_some_and(|id| !session.has_acknowledged(id) && Some(id) > answered) {
-                    return Err(Refusal::NeverAnswered);
-                }
-                session.last_keep_alive = now;
-                session.acknowledged = session.acknowledged.max(acknowledged);
-                let ttl = session.ttl;
-                self.forget();
-                let broken = self.acquisitions.iter().filter(|a| a.session_id == session_id);
-                let broken = broken.filter(|a| a.answer() == AcquireAnswer::Ended(EndReason::Broken));
-                let mut broken: Vec<_> = broken.map(|a| a.acquire_id).collect();
-                broken.sort();
-                Ok(Reply::KeptAlive { ttl, broken })
-            }
+            Command::OpenSession { session_id, ttl, label } => self.open_session(session_id, ttl, label),
+            Command::KeepAlive { session_id, acknowledged } => self.keep_alive(session_id, acknowledged),
             Command::CloseSession { session_id } => {
                 self.end_session(session_id, EndReason::SessionClosed, events);
                 Ok(Reply::SessionClosed)
             }
             Command::Acquire { session_id, acquire_id, names, wait, delivery } => {
-                self.session(session_id)?;
-                let names: Vec<LockName> = names.iter().cloned().collect();
-                if let Some(old) = self.find(session_id, acquire_id) {
-                    let is_closed = old.status == Status::Closed;
-                    if !is_closed && sorted(&old.names) != sorted(&names) {
-                        return Err(Refusal::NamesDiffer);
-                    }
-                    old.deliveries.insert(delivery);
-                    return Ok(Reply::Acquire(old.answer()));
-                }
-                self.check_new_id(session_id, acquire_id)?;
-                let (asked_at, wait) = (self.now, wait.get());
-                let status = Status::Waiting;
-                let mut acquisition = Acquisition {
-                    session_id,
-                    acquire_id,
-                    names,
-                    asked_at,
-                    wait,
-                    deliveries: BTreeSet::from([delivery]),
-                    status,
-                };
-                let wanted = |name: &LockName| self.queue(name).next().is_some();
-                if wait == 0 && acquisition.names.iter().any(wanted) {
-                    acquisition.status = Status::Over(AcquireAnswer::Ended(EndReason::Held));
-                } else {
-                    if acquisition.names.iter().any(|n| self.queue(n).count() > self.limits.waiters_per_name)
-                    {
-                        return Err(Refusal::TooManyWaiters);
-                    }
-                    let mut all = self.names();
-                    all.extend(acquisition.names.iter().cloned());
-                    all.sort();
-                    all.dedup();
-                    if all.len() > self.limits.names {
-                        return Err(Refusal::TooManyNames);
-                    }
-                }
-                self.acquisitions.push(acquisition);
-                Ok(Reply::Acquire(AcquireAnswer::Queued))
+                self.acquire(session_id, acquire_id, names.as_slice(), wait, delivery)
             }
             Command::Abandon { session_id, acquire_id, delivery } => {
-                let done = self.session(session_id)?.has_acknowledged(acquire_id);
-                if let Some(it) = self.find(session_id, acquire_id) {
-                    it.deliveries.remove(&delivery);
-                }
-                match self.find(session_id, acquire_id).cloned() {
-                    Some(it) if it.is_active() && it.deliveries.is_empty() => {
-                        self.stop(&it, EndReason::Abandoned, events);
-                        Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Abandoned)))
-                    }
-                    Some(it) => Ok(Reply::Acquire(it.answer())),
-                    None if done => Err(Refusal::Acknowledged),
-                    None => self.close_unknown_id(session_id, acquire_id),
-                }
+                self.abandon(session_id, acquire_id, delivery, events)
             }
-            Command::Release { session_id, acquire_id } => {
-                let done = self.session(session_id)?.has_acknowledged(acquire_id);
-                let Some(it) = self.find(session_id, acquire_id).cloned() else {
-                    return if done {
-                        Ok(Reply::Released)
-                    } else {
-                        self.close_unknown_id(session_id, acquire_id)
-                    };
-                };
-                match &it.status {
-                    Status::Closed
-                    | Status::Over(AcquireAnswer::Ended(EndReason::Held | EndReason::TimedOut)) => {
-                        return Err(Refusal::NotHeld);
-                    }
-                    Status::Waiting | Status::Holding { .. } => {
-                        self.stop(&it, EndReason::Released, events);
-                    }
-                    Status::Over(AcquireAnswer::Ended(EndReason::Broken)) => {
-                        self.find(session_id, acquire_id).unwrap().status =
-                            Status::Over(AcquireAnswer::Ended(EndReason::Released));
-                        self.forget();
-                    }
-                    Status::Over(_) => {}
-                }
-                Ok(Reply::Released)
-            }
-            Command::Break { name, fencing_token } => {
-                let holds = |a: &&Acquisition| {
-                    matches!(
-                        a.status,
-                        Status::Holding { token, .. } if token == fencing_token.get()
-                    )
-                };
-                let it = self.queue(&name).find(holds).cloned().ok_or(Refusal::StaleToken)?;
-                self.stop(&it, EndReason::Broken, events);
-                let (session_id, acquire_id, names) = (it.session_id, it.acquire_id, it.lock_names());
-                Ok(Reply::Broken { session_id, acquire_id, names })
-            }
-            Command::RaiseTokenFloor { floor } if floor.get() > 1 << 62 => Err(Refusal::TokenFloorTooHigh),
-            Command::RaiseTokenFloor { floor } => {
-                if self.last_token < floor.get() {
-                    self.last_token = floor.get();
-                }
-                let floor = FencingToken::new(self.last_token);
-                Ok(Reply::TokenFloor { floor })
-            }
-            Command::Expire => {
-                let mut expired: Vec<_> = self.sessions.iter().filter(|s| s.is_late(self.now)).collect();
-                expired.sort_by_key(|s| (s.last_keep_alive + s.ttl.get(), s.id));
-                let expired: Vec<_> = expired.iter().map(|s| s.id).collect();
-                for id in &expired {
-                    self.end_session(*id, EndReason::SessionExpired, events);
-                }
-                let mut late: Vec<_> =
-                    self.acquisitions.iter().filter(|a| a.is_late(self.now)).cloned().collect();
-                // The sort is stable, so equal deadlines keep their arrival order.
-                late.sort_by_key(|a| a.asked_at + a.wait);
-                for it in &late {
-                    self.stop(it, EndReason::TimedOut, events);
-                }
-                Ok(Reply::Expired { sessions: expired.len() as u64, waits: late.len() as u64 })
-            }
+            Command::Release { session_id, acquire_id } => self.release(session_id, acquire_id, events),
+            Command::Break { name, fencing_token } => self.break_lock(&name, fencing_token, events),
+            Command::RaiseTokenFloor { floor } => self.raise_token_floor(floor),
+            Command::Expire => Ok(self.expire(events)),
         }
+    }
+
+    fn open_session(&mut self, id: SessionId, ttl: TtlMs, label: Label) -> Result<Reply, Refusal> {
+        let now = self.now;
+        if let Ok(existing) = self.session(id) {
+            existing.last_keep_alive = now;
+            return Ok(Reply::SessionOpened { ttl: existing.ttl, created: false });
+        }
+        if self.sessions.len() == self.limits.sessions {
+            return Err(Refusal::TooManySessions);
+        }
+
+        self.sessions.push(Session { id, ttl, label, last_keep_alive: now, acknowledged: None });
+        Ok(Reply::SessionOpened { ttl, created: true })
+    }
+
+    fn keep_alive(
+        &mut self,
+        session_id: SessionId,
+        acknowledged: Option<AcquireId>,
+    ) -> Result<Reply, Refusal> {
+        let now = self.now;
+        let last_answered = self.acquisitions_of(session_id).map(|a| a.acquire_id).max();
+        let session = self.session(session_id)?;
+        if acknowledged.is_some_and(|id| !session.has_acknowledged(id) && Some(id) > last_answered) {
+            return Err(Refusal::NeverAnswered);
+        }
+
+        session.last_keep_alive = now;
+        session.acknowledged = session.acknowledged.max(acknowledged);
+        let ttl = session.ttl;
+        self.forget_acknowledged();
+
+        let mut broken: Vec<_> =
+            self.acquisitions_of(session_id).filter(|a| a.is_broken()).map(|a| a.acquire_id).collect();
+        broken.sort();
+        Ok(Reply::KeptAlive { ttl, broken })
+    }
+
+    fn acquire(
+        &mut self,
+        session_id: SessionId,
+        acquire_id: AcquireId,
+        names: &[LockName],
+        wait: WaitMs,
+        delivery: Delivery,
+    ) -> Result<Reply, Refusal> {
+        self.session(session_id)?;
+        if let Some(existing) = self.find(session_id, acquire_id) {
+            if existing.status != Status::Tombstone && sorted(&existing.names) != sorted(names) {
+                return Err(Refusal::NamesDiffer);
+            }
+            existing.deliveries.insert(delivery);
+            return Ok(Reply::Acquire(existing.answer()));
+        }
+        self.check_new_id(session_id, acquire_id)?;
+
+        let is_in_use = |name: &LockName| self.queue(name).next().is_some();
+        let status = if wait == WaitMs::ZERO && names.iter().any(is_in_use) {
+            Status::Ended(EndReason::Held)
+        } else {
+            self.check_queue_limits(names)?;
+            Status::Waiting
+        };
+        self.acquisitions.push(Acquisition {
+            session_id,
+            acquire_id,
+            names: names.to_vec(),
+            wait_deadline: self.now + wait.get(),
+            deliveries: BTreeSet::from([delivery]),
+            status,
+        });
+        // `apply` replaces this reply once the locks have been granted.
+        Ok(Reply::Acquire(AcquireAnswer::Queued))
+    }
+
+    fn abandon(
+        &mut self,
+        session_id: SessionId,
+        acquire_id: AcquireId,
+        delivery: Delivery,
+        events: &mut Vec<Event>,
+    ) -> Result<Reply, Refusal> {
+        let is_acknowledged = self.session(session_id)?.has_acknowledged(acquire_id);
+        if let Some(acquisition) = self.find(session_id, acquire_id) {
+            acquisition.deliveries.remove(&delivery);
+        }
+
+        match self.find(session_id, acquire_id).cloned() {
+            Some(acquisition) if acquisition.is_active() && acquisition.deliveries.is_empty() => {
+                self.end_acquisition(&acquisition, EndReason::Abandoned, events);
+                Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Abandoned)))
+            }
+            Some(acquisition) => Ok(Reply::Acquire(acquisition.answer())),
+            None if is_acknowledged => Err(Refusal::Acknowledged),
+            None => self.insert_tombstone(session_id, acquire_id),
+        }
+    }
+
+    fn release(
+        &mut self,
+        session_id: SessionId,
+        acquire_id: AcquireId,
+        events: &mut Vec<Event>,
+    ) -> Result<Reply, Refusal> {
+        let is_acknowledged = self.session(session_id)?.has_acknowledged(acquire_id);
+        let acquisition = match self.find(session_id, acquire_id).cloned() {
+            Some(acquisition) => acquisition,
+            None if is_acknowledged => return Ok(Reply::Released),
+            None => return self.insert_tombstone(session_id, acquire_id),
+        };
+
+        match acquisition.status {
+            Status::Tombstone | Status::Ended(EndReason::Held | EndReason::TimedOut) => {
+                return Err(Refusal::NotHeld);
+            }
+            Status::Waiting | Status::Holding { .. } => {
+                self.end_acquisition(&acquisition, EndReason::Released, events);
+            }
+            Status::Ended(EndReason::Broken) => {
+                self.find(session_id, acquire_id).unwrap().status = Status::Ended(EndReason::Released);
+                self.forget_acknowledged();
+            }
+            Status::Ended(_) => {}
+        }
+        Ok(Reply::Released)
+    }
+
+    fn break_lock(
+        &mut self,
+        name: &LockName,
+        fencing_token: FencingToken,
+        events: &mut Vec<Event>,
+    ) -> Result<Reply, Refusal> {
+        let holder = self
+            .queue(name)
+            .find(|a| matches!(a.status, Status::Holding { token, .. } if token == fencing_token.get()))
+            .cloned()
+            .ok_or(Refusal::StaleToken)?;
+        self.end_acquisition(&holder, EndReason::Broken, events);
+        Ok(Reply::Broken {
+            session_id: holder.session_id,
+            acquire_id: holder.acquire_id,
+            names: holder.lock_names(),
+        })
+    }
+
+    fn raise_token_floor(&mut self, floor: FencingToken) -> Result<Reply, Refusal> {
+        const FLOOR_MAX: u64 = 1 << 62;
+        if floor.get() > FLOOR_MAX {
+            return Err(Refusal::TokenFloorTooHigh);
+        }
+        self.last_token = self.last_token.max(floor.get());
+        Ok(Reply::TokenFloor { floor: FencingToken::new(self.last_token) })
+    }
+
+    /// Ends the overdue sessions and then the overdue waits, each in the order of their deadlines.
+    fn expire(&mut self, events: &mut Vec<Event>) -> Reply {
+        let mut expired: Vec<_> = self.sessions.iter().filter(|s| s.is_overdue(self.now)).cloned().collect();
+        expired.sort_by_key(|s| (s.deadline(), s.id));
+        for session in &expired {
+            self.end_session(session.id, EndReason::SessionExpired, events);
+        }
+
+        let mut timed_out: Vec<_> =
+            self.acquisitions.iter().filter(|a| a.is_overdue(self.now)).cloned().collect();
+        // The sort is stable, so equal deadlines keep their arrival order.
+        timed_out.sort_by_key(|a| a.wait_deadline);
+        for acquisition in &timed_out {
+            self.end_acquisition(acquisition, EndReason::TimedOut, events);
+        }
+
+        Reply::Expired { sessions: expired.len() as u64, waits: timed_out.len() as u64 }
     }
 
     /// Grants the locks of each waiting acquisition that has no earlier active one with a common name.
     fn grant(&mut self, events: &mut Vec<Event>) {
-        for i in 0..self.acquisitions.len() {
-            let blocks = |a: &Acquisition| {
-                a.is_active() && a.names.iter().any(|n| self.acquisitions[i].names.contains(n))
-            };
-            if self.acquisitions[i].status == Status::Waiting && !self.acquisitions[..i].iter().any(blocks) {
-                self.last_token += 1;
-                let it = &mut self.acquisitions[i];
-                it.status = Status::Holding { token: self.last_token, since: self.now };
-                events.push(Event::Granted {
-                    session_id: it.session_id,
-                    acquire_id: it.acquire_id,
-                    fencing_token: FencingToken::new(self.last_token),
-                    names: it.lock_names(),
-                });
+        for position in 0..self.acquisitions.len() {
+            let (earlier, rest) = self.acquisitions.split_at_mut(position);
+            let candidate = &mut rest[0];
+            if candidate.status != Status::Waiting || earlier.iter().any(|a| a.blocks(candidate)) {
+                continue;
             }
+
+            self.last_token += 1;
+            candidate.status = Status::Holding { token: self.last_token, since: self.now };
+            events.push(Event::Granted {
+                session_id: candidate.session_id,
+                acquire_id: candidate.acquire_id,
+                fencing_token: FencingToken::new(self.last_token),
+                names: candidate.lock_names(),
+            });
         }
     }
 
-    fn stop(&mut self, it: &Acquisition, reason: EndReason, events: &mut Vec<Event>) {
-        let (session_id, acquire_id, names) = (it.session_id, it.acquire_id, it.lock_names());
-        self.find(session_id, acquire_id).unwrap().status = Status::Over(AcquireAnswer::Ended(reason));
-        events.push(match it.status {
+    /// Ends an active acquisition, given a copy of it.
+    fn end_acquisition(&mut self, acquisition: &Acquisition, reason: EndReason, events: &mut Vec<Event>) {
+        let Acquisition { session_id, acquire_id, .. } = *acquisition;
+        self.find(session_id, acquire_id).unwrap().status = Status::Ended(reason);
+
+        let names = acquisition.lock_names();
+        events.push(match acquisition.status {
             Status::Holding { token, .. } => {
                 let fencing_token = FencingToken::new(token);
                 Event::Released { session_id, acquire_id, fencing_token, names, reason }
             }
             _ => Event::WaitEnded { session_id, acquire_id, names, reason },
         });
-        self.forget();
+        self.forget_acknowledged();
     }
 
     fn end_session(&mut self, id: SessionId, reason: EndReason, events: &mut Vec<Event>) {
         if !self.sessions.iter().any(|s| s.id == id) {
             return;
         }
-        let mut its: Vec<_> =
-            self.acquisitions.iter().filter(|a| a.session_id == id && a.is_active()).cloned().collect();
-        its.sort_by_key(|a| a.acquire_id);
-        for it in &its {
-            self.stop(it, reason, events);
+        let mut active: Vec<_> = self.acquisitions_of(id).filter(|a| a.is_active()).cloned().collect();
+        active.sort_by_key(|a| a.acquire_id);
+        for acquisition in &active {
+            self.end_acquisition(acquisition, reason, events);
         }
         self.acquisitions.retain(|a| a.session_id != id);
         self.sessions.retain(|s| s.id != id);
     }
 
     /// Forgets finished acquisitions that the client has acknowledged, except broken ones.
-    fn forget(&mut self) {
+    fn forget_acknowledged(&mut self) {
         let sessions = &self.sessions;
         self.acquisitions.retain(|a| {
             let session = sessions.iter().find(|s| s.id == a.session_id).unwrap();
-            a.is_active()
-                || a.answer() == AcquireAnswer::Ended(EndReason::Broken)
-                || !session.has_acknowledged(a.acquire_id)
+            a.is_active() || a.is_broken() || !session.has_acknowledged(a.acquire_id)
         });
     }
 
-    fn close_unknown_id(&mut self, session_id: SessionId, acquire_id: AcquireId) -> Result<Reply, Refusal> {
+    fn insert_tombstone(&mut self, session_id: SessionId, acquire_id: AcquireId) -> Result<Reply, Refusal> {
         self.check_new_id(session_id, acquire_id)?;
-        let (names, asked_at, wait) = (vec![], 0, 0);
-        let (deliveries, status) = (BTreeSet::new(), Status::Closed);
         self.acquisitions.push(Acquisition {
             session_id,
             acquire_id,
-            names,
-            asked_at,
-            wait,
-            deliveries,
-            status,
+            names: vec![],
+            wait_deadline: 0,
+            deliveries: BTreeSet::new(),
+            status: Status::Tombstone,
         });
         Err(Refusal::NotHeld)
     }
@@ -349,14 +394,31 @@ impl Model {
         if self.session(session_id)?.has_acknowledged(acquire_id) {
             return Err(Refusal::Acknowledged);
         }
-        let mine = self.acquisitions.iter().filter(|a| a.session_id == session_id).count();
-        if mine == self.limits.acquisitions_per_session {
+        if self.acquisitions_of(session_id).count() == self.limits.acquisitions_per_session {
             return Err(Refusal::TooManyUnacknowledged);
         }
         if self.acquisitions.len() == self.limits.acquisitions {
             return Err(Refusal::TooManyAcquisitions);
         }
         Ok(())
+    }
+
+    fn check_queue_limits(&self, names: &[LockName]) -> Result<(), Refusal> {
+        // The first in a queue does not count towards the limit.
+        if names.iter().any(|name| self.queue(name).count() > self.limits.waiters_per_name) {
+            return Err(Refusal::TooManyWaiters);
+        }
+
+        let mut all_names = BTreeSet::from_iter(self.names_in_use());
+        all_names.extend(names.iter().cloned());
+        if all_names.len() > self.limits.names {
+            return Err(Refusal::TooManyNames);
+        }
+        Ok(())
+    }
+
+    fn acquisitions_of(&self, session_id: SessionId) -> impl Iterator<Item = &Acquisition> {
+        self.acquisitions.iter().filter(move |a| a.session_id == session_id)
     }
 
     fn session(&mut self, id: SessionId) -> Result<&mut Session, Refusal> {
@@ -372,7 +434,8 @@ impl Model {
         self.acquisitions.iter().filter(move |a| a.is_active() && a.names.contains(name))
     }
 
-    fn names(&self) -> Vec<LockName> {
+    /// Returns the sorted names of the locks that have a holder or waiters.
+    fn names_in_use(&self) -> Vec<LockName> {
         let mut names: Vec<LockName> =
             self.acquisitions.iter().filter(|a| a.is_active()).flat_map(|a| a.names.clone()).collect();
         names.sort();

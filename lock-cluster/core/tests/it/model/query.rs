@@ -1,4 +1,4 @@
-//! Reads the model, like the queries of the real state.
+//! The reference model's queries. `properties.rs` compares each with the `LockState` method of the same name.
 
 use lock_core::*;
 
@@ -6,55 +6,59 @@ use super::{Acquisition, Model, Status};
 
 impl Model {
     pub(crate) fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireAnswer> {
-        let mut its = self.acquisitions.iter();
-        its.find(|a| a.session_id == session_id && a.acquire_id == acquire_id).map(Acquisition::answer)
+        self.acquisitions_of(session_id).find(|a| a.acquire_id == acquire_id).map(Acquisition::answer)
     }
 
+    /// Returns the first time at which a session or a wait is overdue.
     pub(crate) fn next_deadline(&self) -> Option<u64> {
-        let mut moment = self.now;
         // No session lives longer than five minutes without a keep-alive.
         let horizon = self.now + limits::TTL_MS_MAX + 1;
-        let late = |at: u64| {
-            self.sessions.iter().any(|s| s.is_late(at)) || self.acquisitions.iter().any(|a| a.is_late(at))
+        let any_overdue = |at: u64| {
+            self.sessions.iter().any(|s| s.is_overdue(at))
+                || self.acquisitions.iter().any(|a| a.is_overdue(at))
         };
-        if !late(horizon) {
+        if !any_overdue(horizon) {
             return None;
         }
-        if late(moment) {
+
+        if any_overdue(self.now) {
             // A deadline has passed already. Return the earliest one.
-            let sessions = self.sessions.iter().map(|s| s.last_keep_alive + s.ttl.get());
+            let sessions = self.sessions.iter().map(|s| s.deadline());
             let waits =
-                self.acquisitions.iter().filter(|a| a.status == Status::Waiting).map(|a| a.asked_at + a.wait);
-            return sessions.chain(waits).min().map(|end| end + 1);
+                self.acquisitions.iter().filter(|a| a.status == Status::Waiting).map(|a| a.wait_deadline);
+            return sessions.chain(waits).min().map(|deadline| deadline + 1);
         }
-        // Binary search for the first moment at which a deadline has passed.
-        let mut yes = horizon;
-        while yes - moment > 1 {
-            let middle = moment + (yes - moment) / 2;
-            if late(middle) {
-                yes = middle;
+
+        // Binary search for the first overdue moment, which is after `low` and no later than `high`.
+        let mut low = self.now;
+        let mut high = horizon;
+        while high - low > 1 {
+            let middle = low + (high - low) / 2;
+            if any_overdue(middle) {
+                high = middle;
             } else {
-                moment = middle;
+                low = middle;
             }
         }
-        Some(yes)
+        Some(high)
     }
 
     pub(crate) fn locks(&self) -> Vec<LockView> {
-        self.names().into_iter().map(|name| self.view(name)).collect()
+        self.names_in_use().into_iter().map(|name| self.view(name)).collect()
     }
 
     fn view(&self, name: LockName) -> LockView {
-        let label = |id| self.sessions.iter().find(|s| s.id == id).unwrap().label.clone();
+        let label_of = |id| self.sessions.iter().find(|s| s.id == id).unwrap().label.clone();
         let mut view = LockView { name: name.clone(), holder: None, waiters: vec![], waiters_total: 0 };
-        for it in self.queue(&name) {
-            let (session_id, acquire_id, label) = (it.session_id, it.acquire_id, label(it.session_id));
-            if let Status::Holding { token, since } = it.status {
+        for acquisition in self.queue(&name) {
+            let Acquisition { session_id, acquire_id, .. } = *acquisition;
+            let label = label_of(session_id);
+            if let Status::Holding { token, since } = acquisition.status {
                 let fencing_token = FencingToken::new(token);
                 let held_ms = self.now - since;
                 view.holder = Some(HolderView { session_id, label, acquire_id, fencing_token, held_ms });
             } else {
-                let waits_until = ClusterTime::from_ms(it.asked_at + it.wait);
+                let waits_until = ClusterTime::from_ms(acquisition.wait_deadline);
                 view.waiters_total += 1;
                 view.waiters.push(WaiterView { session_id, label, acquire_id, waits_until });
             }
@@ -66,7 +70,7 @@ impl Model {
         let holders = self.acquisitions.iter().filter(|a| matches!(a.status, Status::Holding { .. })).count();
         Counts {
             sessions: self.sessions.len(),
-            locks: self.names().len(),
+            locks: self.names_in_use().len(),
             holders,
             waiters: self.acquisitions.iter().filter(|a| a.is_active()).count() - holders,
             acquisitions: self.acquisitions.len(),
