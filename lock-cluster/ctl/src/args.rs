@@ -197,28 +197,33 @@ impl ClusterArgs {
     /// requests.
     pub(crate) fn client_config(&self) -> anyhow::Result<ClientConfig> {
         let mut config = ClientConfig::new(&self.urls);
-        config.token = match token(self.token_file.as_deref(), "LOCK_ADMIN_TOKEN")? {
-            Some(admin) => Some(admin),
-            None => token(self.client_token_file.as_deref(), "LOCK_CLIENT_TOKEN")?,
+        config.token = match read_token(self.token_file.as_deref(), "LOCK_ADMIN_TOKEN")? {
+            Some(admin_token) => Some(admin_token),
+            None => read_token(self.client_token_file.as_deref(), "LOCK_CLIENT_TOKEN")?,
         };
         Ok(config)
     }
 }
 
 /// Reads a token from the file, or else from the environment.
-fn token(file: Option<&Path>, variable: &str) -> anyhow::Result<Option<String>> {
+fn read_token(file: Option<&Path>, env_var: &str) -> anyhow::Result<Option<String>> {
     let token = match file {
         Some(file) => {
             Some(std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?)
         }
-        None => std::env::var(variable).ok(),
+        None => std::env::var(env_var).ok(),
     };
+
+    // `Secret` strips what an editor may add, such as a byte order mark or a final newline.
     Ok(token.and_then(Secret::new).map(|token| token.expose().to_owned()))
 }
 
 /// Parses a duration. A number without a unit means seconds.
 fn duration(text: &str) -> Result<Duration, String> {
-    text.trim().parse().map(Duration::from_secs).or_else(|_| input::duration(text))
+    match text.trim().parse() {
+        Ok(seconds) => Ok(Duration::from_secs(seconds)),
+        Err(_) => input::duration(text),
+    }
 }
 
 #[cfg(test)]
@@ -236,8 +241,8 @@ mod tests {
         assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(duration("5"), Ok(Duration::from_secs(5)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
-        for wrong in ["", "s", "-1s", "99999999999999999999s"] {
-            assert!(duration(wrong).is_err(), "{wrong:?} was accepted");
+        for invalid in ["", "s", "-1s", "99999999999999999999s"] {
+            assert!(duration(invalid).is_err(), "{invalid:?} was accepted");
         }
     }
 }

@@ -1,5 +1,8 @@
 //! `backup` and `restore`: save the latest fencing token to a file, and raise a new cluster's tokens above
 //! it.
+//!
+//! Databases remember the tokens of a lost cluster, and would reject writes with lower ones. A backup is a
+//! small JSON file; the binary format of version 0.1 can still be read.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -14,17 +17,15 @@ use lock_client::ClusterClient;
 use crate::out::{print_json, print_line};
 
 /// The most symbolic links to follow, as in Linux.
-const LINKS_MAX: usize = 40;
+const SYMLINKS_MAX: usize = 40;
 /// The magic number of version 0.1's binary backups.
 const BINARY_MAGIC: &[u8] = b"LTBACK01";
 
+/// Runs `lockctl backup`.
 pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> anyhow::Result<ExitCode> {
     let backup = cluster.backup().await?;
-    let save = || {
-        check_replaceable(file, backup)?;
-        anyhow::Ok(write(&real_path(file)?, &serde_json::to_vec(&backup)?)?)
-    };
-    save().with_context(|| format!("writing {}", file.display()))?;
+    save(file, backup).with_context(|| format!("writing {}", file.display()))?;
+
     if json {
         print_json(&backup)?;
     } else {
@@ -34,14 +35,16 @@ pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> 
     Ok(ExitCode::SUCCESS)
 }
 
+/// Runs `lockctl restore`. Without a `token_floor`, the floor is the backup's token plus a safety margin.
 pub(crate) async fn restore(
     cluster: &ClusterClient,
     file: &Path,
     token_floor: Option<u64>,
     json: bool,
 ) -> anyhow::Result<ExitCode> {
-    let backup = read(file)?;
+    let backup = load(file)?;
     let restored = cluster.restore(&backup, token_floor).await?;
+
     if json {
         print_json(&restored)?;
     } else {
@@ -54,49 +57,63 @@ pub(crate) async fn restore(
     Ok(ExitCode::SUCCESS)
 }
 
-fn read(file: &Path) -> anyhow::Result<Backup> {
+/// Writes a backup to `file`, or to its target if it is a symbolic link.
+fn save(file: &Path, backup: Backup) -> anyhow::Result<()> {
+    check_replaceable(file, backup)?;
+    let path = resolve_symlinks(file)?;
+    let bytes = serde_json::to_vec(&backup)?;
+    write_atomically(&path, &bytes)?;
+    Ok(())
+}
+
+/// Reads a backup in either format.
+fn load(file: &Path) -> anyhow::Result<Backup> {
     let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
     let backup = match bytes.strip_prefix(BINARY_MAGIC) {
-        Some(binary) => read_binary(binary).context("the file is corrupt"),
+        Some(binary) => parse_binary(binary).context("the file is corrupt"),
         None => serde_json::from_slice(&bytes).map_err(anyhow::Error::from),
     };
     backup.with_context(|| format!("{} is not a backup", file.display()))
 }
 
 /// Parses a version 0.1 backup: the header's length and checksum, the header, then the state.
-fn read_binary(bytes: &[u8]) -> Option<Backup> {
-    let (length, bytes) = bytes.split_first_chunk()?;
+fn parse_binary(bytes: &[u8]) -> Option<Backup> {
+    let (header_length, bytes) = bytes.split_first_chunk()?;
     let (header_crc, bytes) = bytes.split_first_chunk()?;
-    let (header, state) = bytes.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    let (header, state) = bytes.split_at_checked(u32::from_le_bytes(*header_length) as usize)?;
     let ([_index, last_token, _sessions, _locks, _state_bytes], state_crc): ([u64; 5], u32) =
         postcard::from_bytes(header).ok()?;
-    let is_whole =
-        crc32fast::hash(header).to_le_bytes() == *header_crc && crc32fast::hash(state) == state_crc;
-    is_whole.then_some(Backup { last_token })
+
+    let header_is_intact = crc32fast::hash(header) == u32::from_le_bytes(*header_crc);
+    if !header_is_intact || crc32fast::hash(state) != state_crc {
+        return None;
+    }
+    Some(Backup { last_token })
 }
 
 /// Follows symbolic links, even to a file that does not exist yet.
-fn real_path(file: &Path) -> anyhow::Result<PathBuf> {
+fn resolve_symlinks(file: &Path) -> anyhow::Result<PathBuf> {
     let mut path = std::path::absolute(file)?;
-    for _ in 0..LINKS_MAX {
+    for _ in 0..SYMLINKS_MAX {
         let Ok(target) = fs::read_link(&path) else { return Ok(path) };
         path = path.with_file_name(target);
     }
-    bail!("too many levels of symbolic links (more than {LINKS_MAX})")
+    bail!("too many levels of symbolic links (more than {SYMLINKS_MAX})")
 }
 
 /// Fails if overwriting the file would lose data: it is not a backup, or has a higher token. A missing or
 /// empty file is fine.
 fn check_replaceable(file: &Path, new: Backup) -> anyhow::Result<()> {
-    let old = match file.metadata() {
+    let metadata = match file.metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        old => old?,
+        result => result?,
     };
-    ensure!(old.is_file(), "not a regular file");
-    if old.len() == 0 {
+    ensure!(metadata.is_file(), "not a regular file");
+    if metadata.len() == 0 {
         return Ok(());
     }
-    let old = read(file).context("the existing file was not replaced; delete it, or choose another path")?;
+
+    let old = load(file).context("the existing file was not replaced; delete it, or choose another path")?;
     ensure!(
         old.last_token <= new.last_token,
         "the existing backup was not replaced, because its fencing token ({}) is higher than the cluster's \
@@ -109,28 +126,32 @@ fn check_replaceable(file: &Path, new: Backup) -> anyhow::Result<()> {
 }
 
 /// Replaces the file atomically, keeping its permissions.
-fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut new = path.as_os_str().to_owned();
-    new.push(format!(".{}.new", std::process::id()));
-    let written = File::create(&new).and_then(|mut file| {
-        if let Ok(old) = path.metadata() {
-            // Only root can keep the owner of another user's file.
-            let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
-            file.set_permissions(old.permissions())?;
-        }
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&new, path)
-    });
-    if written.is_err() {
-        let _ = fs::remove_file(&new);
+fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut temp_path = path.as_os_str().to_owned();
+    temp_path.push(format!(".{}.new", std::process::id()));
+    if let Err(error) = write_and_rename(Path::new(&temp_path), path, bytes) {
+        let _ = fs::remove_file(&temp_path);
+        return Err(error);
     }
-    written?;
+
     // Sync the directory so that the rename survives a power failure. An unreadable one is skipped.
     if let Some(parent) = path.parent()
-        && let Ok(folder) = File::open(parent)
+        && let Ok(directory) = File::open(parent)
     {
-        folder.sync_all()?;
+        directory.sync_all()?;
     }
     Ok(())
+}
+
+/// Writes and syncs `temp_path`, then renames it to `path`.
+fn write_and_rename(temp_path: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::create(temp_path)?;
+    if let Ok(existing) = path.metadata() {
+        // Only root can keep the owner of another user's file.
+        let _ = fchown(&file, Some(existing.uid()), Some(existing.gid()));
+        file.set_permissions(existing.permissions())?;
+    }
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(temp_path, path)
 }

@@ -1,16 +1,20 @@
-//! The layout of `-h` and `--help`.
+//! The layout of `lockctl`'s `-h` and `--help`.
+//!
+//! Each [`Summary`] selects the flags and examples for one command's short help. The flags themselves are
+//! defined in `args.rs`.
 
 use kit_output::{Help, Summary};
 
-const URL: (&str, &str) = ("--url URLS", "Member URLs [default: 127.0.0.1:8501 to 8503]");
-const JSON: (&str, &str) = ("--json", "Print JSON instead of tables");
-const TOKEN: (&str, &str) = ("--token-file FILE", "File containing the admin token");
+// Flags that several commands share, as (usage, description).
+const URL_FLAG: (&str, &str) = ("--url URLS", "Member URLs [default: 127.0.0.1:8501 to 8503]");
+const JSON_FLAG: (&str, &str) = ("--json", "Print JSON instead of tables");
+const TOKEN_FLAG: (&str, &str) = ("--token-file FILE", "File containing the admin token");
 
 pub(crate) const HELP: Help = Help {
     summaries: &[
         Summary {
             command: "lockctl",
-            flags: &[URL, JSON],
+            flags: &[URL_FLAG, JSON_FLAG],
             examples: &["lockctl lock nightly -- ./backup.sh"],
         },
         Summary {
@@ -18,7 +22,7 @@ pub(crate) const HELP: Help = Help {
             flags: &[
                 ("--wait TIME", "Maximum time to wait for the lock"),
                 ("--ttl TIME", "Lock expiry after the last keep-alive"),
-                URL,
+                URL_FLAG,
             ],
             examples: &["lockctl lock nightly --wait 30s -- ./backup.sh"],
         },
@@ -27,43 +31,47 @@ pub(crate) const HELP: Help = Help {
             flags: &[
                 ("--prefix TEXT", "List only locks with this name prefix"),
                 ("--limit N", "Maximum number of locks to list"),
-                URL,
-                JSON,
+                URL_FLAG,
+                JSON_FLAG,
             ],
             examples: &[],
         },
-        Summary { command: "lockctl show", flags: &[URL, JSON], examples: &[] },
+        Summary { command: "lockctl show", flags: &[URL_FLAG, JSON_FLAG], examples: &[] },
         Summary {
             command: "lockctl break",
-            flags: &[("--fencing-token N", "The holder's fencing token, from `lockctl show`"), TOKEN, URL],
+            flags: &[
+                ("--fencing-token N", "The holder's fencing token, from `lockctl show`"),
+                TOKEN_FLAG,
+                URL_FLAG,
+            ],
             examples: &["lockctl break nightly --fencing-token 17 --token-file admin-token"],
         },
-        Summary { command: "lockctl status", flags: &[URL, JSON], examples: &[] },
+        Summary { command: "lockctl status", flags: &[URL_FLAG, JSON_FLAG], examples: &[] },
         Summary {
             command: "lockctl backup",
-            flags: &[TOKEN, URL],
+            flags: &[TOKEN_FLAG, URL_FLAG],
             examples: &["lockctl backup locks.backup --token-file admin-token"],
         },
         Summary {
             command: "lockctl restore",
-            flags: &[TOKEN, URL],
+            flags: &[TOKEN_FLAG, URL_FLAG],
             examples: &["lockctl restore locks.backup --token-file admin-token"],
         },
-        Summary { command: "lockctl members", flags: &[TOKEN, URL, JSON], examples: &[] },
-        Summary { command: "lockctl members list", flags: &[URL, JSON], examples: &[] },
+        Summary { command: "lockctl members", flags: &[TOKEN_FLAG, URL_FLAG, JSON_FLAG], examples: &[] },
+        Summary { command: "lockctl members list", flags: &[URL_FLAG, JSON_FLAG], examples: &[] },
         Summary {
             command: "lockctl members add",
             flags: &[
                 ("--peer-addr H:P", "HOST:PORT that other members connect to"),
                 ("--client-addr H:P", "HOST:PORT that clients connect to"),
                 ("--learner", "Add as a non-voting member"),
-                TOKEN,
-                URL,
+                TOKEN_FLAG,
+                URL_FLAG,
             ],
             examples: &["lockctl members add 4 --peer-addr 127.0.0.1:8604 --client-addr 127.0.0.1:8504"],
         },
-        Summary { command: "lockctl members promote", flags: &[TOKEN, URL], examples: &[] },
-        Summary { command: "lockctl members remove", flags: &[TOKEN, URL], examples: &[] },
+        Summary { command: "lockctl members promote", flags: &[TOKEN_FLAG, URL_FLAG], examples: &[] },
+        Summary { command: "lockctl members remove", flags: &[TOKEN_FLAG, URL_FLAG], examples: &[] },
     ],
     headings: &[("Connection", "--url --token-file --client-token-file")],
 };

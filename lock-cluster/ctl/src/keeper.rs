@@ -17,23 +17,25 @@ use rustix::process::{Pid, Signal, getppid, kill_process};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
-use crate::{process_tree, signals};
+use crate::{exit, process_tree, signals};
 
 /// The environment variable that makes this program a keeper. Its value is the supervisor's process id.
 pub(crate) const SUPERVISOR_VAR: &str = "LOCKCTL_KEEPER_OF";
 /// How often a keeper checks that its supervisor is alive. A delay is harmless, because the keeper holds the
 /// lock.
-const POLL_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the supervisor's process id if this process is a keeper.
 pub(crate) fn supervisor() -> Option<Pid> {
-    Pid::from_raw(env::var(SUPERVISOR_VAR).ok()?.parse().ok()?)
+    let pid = env::var(SUPERVISOR_VAR).ok()?;
+    Pid::from_raw(pid.parse().ok()?)
 }
 
 /// Waits until this keeper's supervisor has exited.
 pub(crate) async fn supervisor_exited(supervisor: Pid) {
+    // A process gets a new parent when its parent exits.
     while getppid() == Some(supervisor) {
-        tokio::time::sleep(POLL_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -42,28 +44,22 @@ pub(crate) fn supervise() -> io::Result<ExitCode> {
     process_tree::adopt_orphans()?;
     // After `exec lockctl`, this process inherits the shell's children. They are not part of the command.
     let inherited = if process_tree::has_children() { process_tree::descendants(&[]) } else { Vec::new() };
-    let listened: Vec<_> = signals::forwarded().chain([Signal::CHILD]).map(Signal::as_raw).collect();
-    let mut received = SignalsInfo::<WithRawSiginfo>::new(listened)?;
+    let signal_numbers: Vec<_> = signals::forwarded().chain([Signal::CHILD]).map(Signal::as_raw).collect();
+    let mut incoming_signals = SignalsInfo::<WithRawSiginfo>::new(signal_numbers)?;
 
-    // Use a different process name, so that killing `lockctl` by name does not kill both processes.
-    let program = if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { env::current_exe()? };
-    #[expect(clippy::disallowed_methods, reason = "not a test")]
-    let mut keeper = Command::new(program);
-    keeper
-        .arg0("lock-keeper")
-        .args(env::args_os().skip(1))
-        .env(SUPERVISOR_VAR, std::process::id().to_string());
-    let keeper = Pid::from_child(&keeper.spawn()?);
+    let keeper = spawn_keeper()?;
     loop {
-        if let Some(status) = process_tree::status_of(keeper)? {
+        if let Some(status) = process_tree::try_wait(keeper)? {
             if status.signaled() {
                 // Without the keeper, the session expires soon, so there is no time for a SIGTERM grace
                 // period.
                 process_tree::terminate(Duration::ZERO, &inherited);
             }
-            return Ok(signals::exit_code(status));
+            return Ok(exit::from_status(status));
         }
-        for info in received.wait() {
+
+        // SIGCHLD only wakes this loop. The command gets keyboard signals directly from the terminal.
+        for info in incoming_signals.wait() {
             if let Some(signal) = Signal::from_named_raw(info.si_signo)
                 && signal != Signal::CHILD
                 && !signals::is_from_keyboard(signal, info.si_code)
@@ -72,4 +68,18 @@ pub(crate) fn supervise() -> io::Result<ExitCode> {
             }
         }
     }
+}
+
+/// Starts this program again as a keeper, with the same arguments.
+fn spawn_keeper() -> io::Result<Pid> {
+    // Use a different process name, so that killing `lockctl` by name does not kill both processes.
+    let program = if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { env::current_exe()? };
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
+    let mut command = Command::new(program);
+    command
+        .arg0("lock-keeper")
+        .args(env::args_os().skip(1))
+        .env(SUPERVISOR_VAR, std::process::id().to_string());
+    let child = command.spawn()?;
+    Ok(Pid::from_child(&child))
 }

@@ -27,8 +27,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::args::LockArgs;
-use crate::signals::{Signals, exit_code};
-use crate::{keeper, process_tree};
+use crate::signals::Signals;
+use crate::{exit, keeper, process_tree};
 
 /// The time between SIGTERM and SIGKILL, capped at a quarter of the TTL.
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
@@ -39,34 +39,38 @@ const DEFAULT_LABEL_CHARS_MAX: usize = 64;
 /// The longest label that the cluster accepts, as in `lock_core::limits`.
 const LABEL_BYTES_MAX: usize = 128;
 
+/// Acquires the lock, runs the command and releases the lock. `supervisor` is the parent `lockctl` process.
 pub(crate) async fn run(
     mut config: ClientConfig,
     args: LockArgs,
     supervisor: Pid,
 ) -> anyhow::Result<ExitCode> {
     config.ttl = args.ttl;
-    config.label = args.label.clone().unwrap_or_else(|| label(supervisor));
+    config.label = args.label.clone().unwrap_or_else(|| default_label(supervisor));
     let mut signals = Signals::listen()?;
+
     let client = tokio::select! {
         client = LockClient::connect(config) => client?,
-        signal = interrupted(&mut signals, supervisor) => return Ok(ended_by(signal)),
+        signal = interrupted(&mut signals, supervisor) => return Ok(exit::from_signal(signal)),
     };
-    let grant = tokio::select! {
-        grant = client.acquire(&args.names, args.wait) => grant,
+
+    let acquire_result = tokio::select! {
+        result = client.acquire(&args.names, args.wait) => result,
         signal = interrupted(&mut signals, supervisor) => {
             // The acquire was dropped. Closing the session removes it from the queue.
             client.close().await;
-            return Ok(ended_by(signal));
+            return Ok(exit::from_signal(signal));
         }
     };
-    let grant = match grant {
+    let grant = match acquire_result {
         Ok(grant) => grant,
         Err(error) => {
             client.close().await;
             return Err(error).with_context(|| format!("locking {}", args.names.join(", ")));
         }
     };
-    let code = hold(&grant, &args, &mut signals, supervisor).await;
+
+    let code = run_command(&grant, &args, &mut signals, supervisor).await;
     // Closing the session releases the lock before this process exits.
     drop(grant);
     client.close().await;
@@ -82,88 +86,124 @@ async fn interrupted(signals: &mut Signals, supervisor: Pid) -> Signal {
 }
 
 /// Runs the command, and returns when none of its processes is left.
-async fn hold(
+async fn run_command(
     grant: &Grant,
     args: &LockArgs,
     signals: &mut Signals,
     supervisor: Pid,
 ) -> anyhow::Result<ExitCode> {
     process_tree::adopt_orphans()?;
-    let mut child_ended = signal(SignalKind::child())?;
-    let command = match start(grant, args) {
+    let mut sigchld = signal(SignalKind::child())?;
+    let command = match start_command(grant, args) {
         Ok(command) => command,
         Err(error) => {
             errln!("lockctl: {}: {error}", args.command[0].display());
-            return Ok(ExitCode::from(if error.kind() == ErrorKind::NotFound { 127 } else { 126 }));
+            let code = match error.kind() {
+                ErrorKind::NotFound => exit::COMMAND_NOT_FOUND,
+                _ => exit::COMMAND_NOT_EXECUTABLE,
+            };
+            return Ok(ExitCode::from(code));
         }
     };
-    let grace_period = GRACE_PERIOD.min(args.ttl / 4);
-    let watching = async {
-        // From now on, Ctrl-Z, a closed terminal and a kill of the whole job do not reach this process.
-        setsid()?;
-        loop {
-            tokio::select! {
-                _ = child_ended.recv() => if let Some(status) = process_tree::status_of(command)? {
-                    let why = tokio::select! {
-                        _ = timeout(LINGER, all_ended(&mut child_ended)) => "the command has ended",
-                        () = ends_within(grant, grace_period) => why_lost(grant),
-                        _ = interrupted(signals, supervisor) => "interrupted",
-                    };
-                    return io::Result::Ok((exit_code(status), why));
-                },
-                () = ends_within(grant, grace_period) => return Ok((ExitCode::from(70), why_lost(grant))),
-                () = keeper::supervisor_exited(supervisor) => return Ok((ended_by(Signal::KILL), "killed")),
-                // This fails if the command runs as another user. It keeps the lock then.
-                signal = signals.next() => {
-                    let _ = kill_process(command, signal);
-                }
-            }
-        }
-    };
-    let ended = watching.await;
 
-    let were_left = process_tree::has_children();
-    // Reserve a fifth of the grace period for SIGKILL to take effect. Block on another thread, so that this
-    // one can keep the session alive.
-    let grace = grace_period.min(time_left(grant).saturating_sub(grace_period / 5));
-    spawn_blocking(move || process_tree::terminate(grace, &[])).await?;
-    let (code, why) = ended?;
-    if were_left {
-        errln!("lockctl: {why}; stopped the command's remaining processes");
+    let grace_period = GRACE_PERIOD.min(args.ttl / 4);
+    let outcome = watch_command(command, grant, grace_period, &mut sigchld, signals, supervisor).await;
+
+    // Stop the remaining processes even if watching failed.
+    let had_remaining_processes = process_tree::has_children();
+    // Reserve a fifth of the grace period for SIGKILL to take effect.
+    let kill_margin = grace_period / 5;
+    let kill_after = grace_period.min(time_left(grant).saturating_sub(kill_margin));
+    // Block on another thread, so that this one can keep the session alive.
+    spawn_blocking(move || process_tree::terminate(kill_after, &[])).await?;
+
+    let Outcome { code, reason } = outcome?;
+    if had_remaining_processes {
+        errln!("lockctl: {reason}; stopped the command's remaining processes");
     }
     Ok(code)
 }
 
-fn why_lost(grant: &Grant) -> &'static str {
-    match grant.is_broken() {
-        true => "the lock is lost (an administrator broke it)",
-        false => "the lock is lost (the lock cluster is not responding)",
+/// How a command's time under the lock ended.
+struct Outcome {
+    code: ExitCode,
+    /// Tells the user why any remaining processes were stopped.
+    reason: &'static str,
+}
+
+/// Forwards signals to the command until it exits, the lock is lost or about to expire, or the supervisor
+/// dies. If the command exits, also waits up to [`LINGER`] for its descendants.
+async fn watch_command(
+    command: Pid,
+    grant: &Grant,
+    grace_period: Duration,
+    sigchld: &mut unix::Signal,
+    signals: &mut Signals,
+    supervisor: Pid,
+) -> io::Result<Outcome> {
+    // From now on, Ctrl-Z, a closed terminal and a kill of the whole job do not reach this process.
+    setsid()?;
+
+    let status = loop {
+        tokio::select! {
+            _ = sigchld.recv() => {
+                if let Some(status) = process_tree::try_wait(command)? {
+                    break status;
+                }
+            }
+            () = lost_or_expiring(grant, grace_period) => {
+                return Ok(Outcome { code: ExitCode::from(exit::LOCK_LOST), reason: loss_reason(grant) });
+            }
+            () = keeper::supervisor_exited(supervisor) => {
+                return Ok(Outcome { code: exit::from_signal(Signal::KILL), reason: "killed" });
+            }
+            signal = signals.next() => {
+                // This fails if the command runs as another user. The command then keeps the lock.
+                let _ = kill_process(command, signal);
+            }
+        }
+    };
+
+    let reason = tokio::select! {
+        _ = timeout(LINGER, descendants_exited(sigchld)) => "the command has ended",
+        () = lost_or_expiring(grant, grace_period) => loss_reason(grant),
+        _ = interrupted(signals, supervisor) => "interrupted",
+    };
+    Ok(Outcome { code: exit::from_status(status), reason })
+}
+
+fn loss_reason(grant: &Grant) -> &'static str {
+    if grant.is_broken() {
+        "the lock is lost (an administrator broke it)"
+    } else {
+        "the lock is lost (the lock cluster is not responding)"
     }
 }
 
 /// Waits until this process has no descendants.
-async fn all_ended(child_ended: &mut unix::Signal) {
+async fn descendants_exited(sigchld: &mut unix::Signal) {
     while process_tree::has_children() {
-        child_ended.recv().await;
+        sigchld.recv().await;
     }
 }
 
-fn start(grant: &Grant, args: &LockArgs) -> io::Result<Pid> {
+fn start_command(grant: &Grant, args: &LockArgs) -> io::Result<Pid> {
     match spawn(grant, &args.command) {
         // A script without `#!`. As with `flock` and `env`, the shell runs it.
         Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
             let shell = ["/bin/sh", "-c", r#"exec "$@""#, "lockctl"].map(OsString::from);
             spawn(grant, &[&shell, &args.command[..]].concat())
         }
-        started => started,
+        result => result,
     }
 }
 
-fn spawn(grant: &Grant, words: &[OsString]) -> io::Result<Pid> {
+/// Spawns `argv` with the lock's names and fencing token in its environment.
+fn spawn(grant: &Grant, argv: &[OsString]) -> io::Result<Pid> {
     #[expect(clippy::disallowed_methods, reason = "not a test")]
-    let mut command = Command::new(&words[0]);
+    let mut command = Command::new(&argv[0]);
     command
-        .args(&words[1..])
+        .args(&argv[1..])
         .env("LOCK_NAME", grant.names().join(","))
         .env("LOCK_FENCING_TOKEN", grant.fencing_token().to_string())
         .env_remove(keeper::SUPERVISOR_VAR);
@@ -171,24 +211,27 @@ fn spawn(grant: &Grant, words: &[OsString]) -> io::Result<Pid> {
 }
 
 /// Waits until the lock is lost, or has only `grace_period` left because no keep-alive succeeds.
-async fn ends_within(grant: &Grant, grace_period: Duration) {
-    while let Some(left) = time_left(grant).checked_sub(grace_period).filter(|left| !left.is_zero()) {
-        if timeout(left, grant.lost()).await.is_ok() {
+async fn lost_or_expiring(grant: &Grant, grace_period: Duration) {
+    // Each successful keep-alive moves the deadline, so read it again after every wait.
+    loop {
+        let until_grace_period = time_left(grant).saturating_sub(grace_period);
+        if until_grace_period.is_zero() {
+            return;
+        }
+        let is_lost = timeout(until_grace_period, grant.lost()).await.is_ok();
+        if is_lost {
             return;
         }
     }
 }
 
+/// Returns how long the lock lasts without another keep-alive.
 fn time_left(grant: &Grant) -> Duration {
     grant.deadline().saturating_duration_since(Instant::now())
 }
 
-/// Returns the exit code that shells report for a process killed by `signal`.
-fn ended_by(signal: Signal) -> ExitCode {
-    ExitCode::from(u8::try_from(128 + signal.as_raw()).unwrap_or(1))
-}
-
-fn label(supervisor: Pid) -> String {
+/// Returns the session label to use without `--label`: the user, host and process id.
+fn default_label(supervisor: Pid) -> String {
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let user = std::env::var("USER").unwrap_or_else(|_| "lockctl".to_owned());
     let label = format!("{user}@{host} pid {}", supervisor.as_raw_nonzero());

@@ -29,6 +29,7 @@
 
 mod args;
 mod backup;
+mod exit;
 mod help;
 mod keeper;
 mod lock;
@@ -46,8 +47,12 @@ use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser};
 use kit_output::{Output, errln};
 use lock_client::{ClusterClient, LockError};
+use rustix::process::Signal;
 
 use args::{Args, Command};
+
+/// The error slugs for invalid values, which count as usage errors.
+const USAGE_ERRORS: [&str; 3] = ["invalid-request", "bad-url", "no-nodes"];
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -55,20 +60,22 @@ async fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     #[expect(clippy::disallowed_methods, reason = "not a test")]
     let status = match Args::try_parse_from(&arguments) {
-        Ok(args) => run(args).await.unwrap_or_else(|error| report(&error)),
-        Err(error) => help::HELP.usage(&error, Args::command(), &arguments, 2),
+        Ok(args) => run(args).await.unwrap_or_else(|error| report_error(&error)),
+        Err(error) => help::HELP.usage(&error, Args::command(), &arguments, exit::USAGE),
     };
-    output.finish(status, 1)
+    output.finish(status, exit::FAILURE)
 }
 
 async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let json = args.json;
     if let Command::Lock(lock) = args.command {
+        // `lock` runs this program twice: as a supervisor, and as its child, which holds the lock.
         return match keeper::supervisor() {
             Some(supervisor) => lock::run(args.cluster.client_config()?, lock, supervisor).await,
             None => keeper::supervise().context("running the process that holds the lock"),
         };
     }
+
     let cluster = ClusterClient::new(args.cluster.client_config()?)?;
     match args.command {
         Command::Lock(_) => unreachable!("handled above"),
@@ -79,7 +86,7 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
         }
         Command::Watch { .. } => {
             errln!("lockctl: `watch` was removed: run `watch lockctl list` (see CHANGELOG.md)");
-            Ok(ExitCode::from(2))
+            Ok(ExitCode::from(exit::USAGE))
         }
         Command::Completions { shell } => {
             kit_output::completions(shell, Args::command(), "lockctl");
@@ -93,23 +100,23 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
 }
 
 /// Prints the error, and returns its exit code.
-fn report(error: &anyhow::Error) -> ExitCode {
+fn report_error(error: &anyhow::Error) -> ExitCode {
     if is_broken_pipe(error) {
         // The reader is gone, so exit as if killed by SIGPIPE.
-        return ExitCode::from(128 + 13);
+        return exit::from_signal(Signal::PIPE);
     }
+
     errln!("lockctl: {}", show::redact_passwords(&format!("{error:#}")));
     match error.downcast_ref::<LockError>() {
-        Some(LockError::Held | LockError::WaitTimeout) => ExitCode::from(75),
-        Some(LockError::Unavailable { .. }) => ExitCode::from(status::EXIT_UNAVAILABLE),
-        Some(LockError::SessionLost) => ExitCode::from(70),
-        Some(LockError::Invalid { slug, .. }) if USAGE_ERRORS.contains(&slug.as_str()) => ExitCode::from(2),
+        Some(LockError::Held | LockError::WaitTimeout) => ExitCode::from(exit::NOT_ACQUIRED),
+        Some(LockError::Unavailable { .. }) => ExitCode::from(exit::UNAVAILABLE),
+        Some(LockError::SessionLost) => ExitCode::from(exit::LOCK_LOST),
+        Some(LockError::Invalid { slug, .. }) if USAGE_ERRORS.contains(&slug.as_str()) => {
+            ExitCode::from(exit::USAGE)
+        }
         Some(LockError::NotFound { .. } | LockError::Invalid { .. }) | None => ExitCode::FAILURE,
     }
 }
-
-/// The error slugs for invalid values, which count as usage errors.
-const USAGE_ERRORS: [&str; 3] = ["invalid-request", "bad-url", "no-nodes"];
 
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<std::io::Error>();

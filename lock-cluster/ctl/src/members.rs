@@ -1,4 +1,5 @@
-//! `members`: lists and changes the members of the cluster.
+//! `lockctl members`: lists and changes the cluster's members (its Raft nodes). A *voter* counts towards the
+//! quorum, while a *learner* only receives the log.
 
 use std::process::ExitCode;
 
@@ -8,13 +9,15 @@ use lock_client::ClusterClient;
 
 use crate::args::MembersCommand;
 use crate::out::{print_json, print_line, print_text};
-use crate::show::age;
-use crate::status::{best_status, leads};
+use crate::show::format_age;
+use crate::status::{fetch_best_status, is_leader};
 use crate::table::{Table, or_dash};
 
-const SAFE_START: &str = "without --bootstrap, or with all members in --member.\nOtherwise a member with an \
-    empty data directory can create a second cluster.";
+/// Completes the advice that is printed after adding or removing a member.
+const SAFE_START_ADVICE: &str = "without --bootstrap, or with all members in --member.\n\
+    Otherwise a member with an empty data directory can create a second cluster.";
 
+/// Makes the requested change, if any, and then prints the members.
 pub(crate) async fn run(
     cluster: &ClusterClient,
     command: Option<MembersCommand>,
@@ -24,43 +27,47 @@ pub(crate) async fn run(
         MembersCommand::List => {}
         MembersCommand::Add { id, peer_addr, client_addr, learner } => {
             cluster.add_member(&AddMember { id, peer_addr, client_addr, voter: !learner }).await?;
-            errln!("From now on, start each member {SAFE_START}");
+            errln!("From now on, start each member {SAFE_START_ADVICE}");
         }
         MembersCommand::Promote { id } => {
             cluster.promote_member(id).await?;
         }
         MembersCommand::Remove { id } => {
             // Trust only the leader's member list: a follower's can be stale.
-            let is_absent = best_status(cluster)
-                .await
-                .is_ok_and(|status| leads(&status) && status.members.iter().all(|member| member.id != id));
+            let was_absent = fetch_best_status(cluster).await.is_ok_and(|status| {
+                is_leader(&status) && status.members.iter().all(|member| member.id != id)
+            });
             cluster.remove_member(id).await?;
             // Not an error, so that removal is idempotent for scripts.
-            if is_absent {
+            if was_absent {
                 errln!("{id} is not a member, so nothing has changed");
             }
-            errln!("Start a replacement {SAFE_START}");
+            errln!("Start a replacement {SAFE_START_ADVICE}");
         }
     }
     list(cluster, json).await
 }
 
 async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
-    let status = best_status(cluster).await?;
-    if !leads(&status) {
+    let status = fetch_best_status(cluster).await?;
+    if !is_leader(&status) {
         errln!("no leader responded, so this list from member {} may be outdated", status.id);
     }
     if json {
         print_json(&status.members)?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let mut table = Table::new("id role peers clients matched lag silent");
     for member in &status.members {
-        let role = match (status.leader == Some(member.id), member.voter) {
-            (true, _) => "leader",
-            (false, true) => "voter",
-            (false, false) => "learner",
+        let role = if status.leader == Some(member.id) {
+            "leader"
+        } else if member.voter {
+            "voter"
+        } else {
+            "learner"
         };
+        // Only the leader reports replication progress, and only for the other members.
         let progress = status.replication.iter().find(|replication| replication.id == member.id);
         table.row([
             member.id.to_string(),
@@ -69,10 +76,11 @@ async fn list(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
             member.client_url.clone(),
             or_dash(progress.and_then(|progress| progress.matched_index)),
             or_dash(progress.map(|progress| progress.lag)),
-            progress.and_then(|progress| progress.silent_ms).map_or_else(|| "-".to_owned(), age),
+            or_dash(progress.and_then(|progress| progress.silent_ms).map(format_age)),
         ]);
     }
     print_text(table)?;
+
     if status.changing_members {
         print_line("\na membership change is in progress; it needs a quorum to complete")?;
     }

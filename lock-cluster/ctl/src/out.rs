@@ -8,9 +8,9 @@ use std::io::{self, Write};
 /// Prints without buffering.
 #[expect(clippy::disallowed_methods, reason = "the error decides the exit code")]
 pub(crate) fn print_text(text: impl Display) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    write!(out, "{text}")?;
-    out.flush()
+    let mut stdout = io::stdout().lock();
+    write!(stdout, "{text}")?;
+    stdout.flush()
 }
 
 /// Prints a line.
@@ -20,5 +20,7 @@ pub(crate) fn print_line(text: impl Display) -> io::Result<()> {
 
 /// Prints JSON for scripts.
 pub(crate) fn print_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    Ok(print_line(serde_json::to_string_pretty(value)?)?)
+    let json = serde_json::to_string_pretty(value)?;
+    print_line(json)?;
+    Ok(())
 }

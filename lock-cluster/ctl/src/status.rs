@@ -10,92 +10,111 @@ use kit_text::input::without_password;
 use lock_api::{ClusterStatus, NodeStatus, Role, RoundTrip};
 use lock_client::{ClusterClient, LockError};
 
+use crate::exit;
 use crate::out::{print_json, print_text};
 use crate::show::redact_passwords;
 use crate::table::{Table, or_dash};
 
-/// The exit status if the cluster does not respond or cannot grant locks.
-pub(crate) const EXIT_UNAVAILABLE: u8 = 69;
+/// How many characters of the cluster id the table shows: enough to tell clusters apart.
+const CLUSTER_ID_CHARS: usize = 8;
 
-/// Each member's URL, with its status or error.
-type Responses = Vec<(String, Result<NodeStatus, LockError>)>;
+/// The result of asking one member for its status.
+struct Response {
+    /// The member's URL, with any password redacted.
+    url: String,
+    result: Result<NodeStatus, LockError>,
+}
 
+/// Prints every member's status. Succeeds only if the health check passes, and all responding members belong
+/// to the same cluster.
 pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
-    let mut responses = ask_all(cluster).await;
-    let can_grant = match error_if_all_failed(&responses) {
+    let mut responses = fetch_statuses(cluster).await;
+    let health = match error_if_all_failed(&responses) {
         Some(error) => Err(error),
         None => {
-            let checked = cluster.check().await;
+            let health = cluster.check().await;
             // The check may have waited for a leader, so the statuses may be stale by now.
-            if checked.is_err() || !views(&responses).any(leads) {
-                responses = ask_all(cluster).await;
+            if health.is_err() || !statuses(&responses).any(is_leader) {
+                responses = fetch_statuses(cluster).await;
             }
-            checked
+            health
         }
     };
+
     if json {
         print_json(&as_json(&responses))?;
     } else {
         print_text(status_table(&responses))?;
     }
-    let clusters: BTreeSet<_> = views(&responses).filter_map(|view| view.cluster_id).collect();
+
+    let cluster_ids: BTreeSet<_> = statuses(&responses).filter_map(|status| status.cluster_id).collect();
     ensure!(
-        clusters.len() <= 1,
+        cluster_ids.len() <= 1,
         "these members belong to different clusters, so a lock can have two holders"
     );
-    let error = match can_grant {
-        Ok(()) => return Ok(ExitCode::SUCCESS),
-        Err(refused) if !refused.retryable() => return Err(refused.into()),
-        Err(error) => error,
-    };
-    let responding = views(&responses).count();
+
+    match health {
+        Ok(()) => Ok(ExitCode::SUCCESS),
+        Err(error) if error.retryable() => report_unavailable(error, &responses),
+        Err(rejection) => Err(rejection.into()),
+    }
+}
+
+/// Explains a failed health check with the help of the members' statuses.
+fn report_unavailable(error: LockError, responses: &[Response]) -> anyhow::Result<ExitCode> {
+    let responding = statuses(responses).count();
     let summary =
         format!("the cluster cannot grant locks ({responding} of {} members responded)", responses.len());
-    if responding > 0 && views(&responses).all(|view| view.leader.is_none()) {
+    if responding > 0 && statuses(responses).all(|status| status.leader.is_none()) {
         // The client's error would only say that its request got no response.
         errln!(
             "lockctl: {summary}: none has a leader with a quorum. Check that a majority of the members are \
              running, and can reach each other and write to disk"
         );
-        return Ok(ExitCode::from(EXIT_UNAVAILABLE));
+        return Ok(ExitCode::from(exit::UNAVAILABLE));
     }
     Err(error).context(summary)
 }
 
 /// If every status request failed, returns the most informative error: preferably a rejection.
-fn error_if_all_failed(responses: &Responses) -> Option<LockError> {
-    let errors: Option<Vec<_>> = responses.iter().map(|(_, response)| response.as_ref().err()).collect();
-    errors?.into_iter().min_by_key(|error| error.retryable()).cloned()
+fn error_if_all_failed(responses: &[Response]) -> Option<LockError> {
+    if responses.iter().any(|response| response.result.is_ok()) {
+        return None;
+    }
+    let errors = responses.iter().filter_map(|response| response.result.as_ref().err());
+    // A rejection is not retryable, and `false` sorts first.
+    errors.min_by_key(|error| error.retryable()).cloned()
 }
 
-fn views(responses: &Responses) -> impl Iterator<Item = &ClusterStatus> {
-    responses.iter().filter_map(|(_, response)| Some(&response.as_ref().ok()?.status))
+/// Iterates over the statuses of the members that returned one.
+fn statuses(responses: &[Response]) -> impl Iterator<Item = &ClusterStatus> {
+    responses.iter().filter_map(|response| response.result.as_ref().ok()).map(|node| &node.status)
 }
 
 /// Whether this member is a leader with a quorum.
-pub(crate) fn leads(view: &ClusterStatus) -> bool {
-    view.leader == Some(view.id)
+pub(crate) fn is_leader(status: &ClusterStatus) -> bool {
+    status.leader == Some(status.id)
 }
 
-fn as_json(responses: &Responses) -> Vec<serde_json::Value> {
-    let member = |(url, response): &(String, Result<NodeStatus, LockError>)| match response {
+fn as_json(responses: &[Response]) -> Vec<serde_json::Value> {
+    let to_json = |Response { url, result }: &Response| match result {
         Ok(status) => serde_json::json!({ "url": url, "status": status }),
         Err(error) => serde_json::json!({ "url": url, "error": redact_passwords(&error.to_string()) }),
     };
-    responses.iter().map(member).collect()
+    responses.iter().map(to_json).collect()
 }
 
-fn status_table(responses: &Responses) -> Table {
+fn status_table(responses: &[Response]) -> Table {
     let header =
         "url id cluster role term leader log committed applied snapshot sessions locks waiters round-trip-to";
     let mut table = Table::new(header);
-    for (url, response) in responses {
-        match response {
-            Ok(NodeStatus { status, round_trips: measured, .. }) => table.row([
+    for Response { url, result } in responses {
+        match result {
+            Ok(NodeStatus { status, round_trips, .. }) => table.row([
                 url.clone(),
                 status.id.to_string(),
-                cluster(status),
-                role(status),
+                or_dash(short_cluster_id(status)),
+                role_name(status),
                 status.term.to_string(),
                 or_dash(status.leader),
                 or_dash(status.last_log_index),
@@ -105,7 +124,7 @@ fn status_table(responses: &Responses) -> Table {
                 status.sessions.to_string(),
                 status.locks.to_string(),
                 status.waiters.to_string(),
-                round_trips(measured),
+                format_round_trips(round_trips),
             ]),
             Err(error) => table.row([
                 url.clone(),
@@ -120,38 +139,44 @@ fn status_table(responses: &Responses) -> Table {
 
 /// Formats a member's round-trip times, such as `2:0.4ms,3:81ms`. No spaces, because scripts split rows on
 /// them.
-fn round_trips(measured: &[RoundTrip]) -> String {
-    let show = |RoundTrip { id, round_trip_ms: ms, .. }: &RoundTrip| {
-        let decimals = if *ms < 10.0 { 1 } else { 0 };
-        format!("{id}:{ms:.decimals$}ms")
+fn format_round_trips(round_trips: &[RoundTrip]) -> String {
+    if round_trips.is_empty() {
+        return "-".to_owned();
+    }
+    let format_one = |RoundTrip { id, round_trip_ms, .. }: &RoundTrip| {
+        let decimals = if *round_trip_ms < 10.0 { 1 } else { 0 };
+        format!("{id}:{round_trip_ms:.decimals$}ms")
     };
-    if measured.is_empty() { "-".to_owned() } else { measured.iter().map(show).collect::<Vec<_>>().join(",") }
+    round_trips.iter().map(format_one).collect::<Vec<_>>().join(",")
 }
 
-fn role(view: &ClusterStatus) -> String {
-    match view.role {
-        Role::Leader if !leads(view) => "cut-off".to_owned(),
+/// Names a member's role. A leader without a quorum is shown as `cut-off`.
+fn role_name(status: &ClusterStatus) -> String {
+    match status.role {
+        Role::Leader if !is_leader(status) => "cut-off".to_owned(),
         role => format!("{role:?}").to_lowercase(),
     }
 }
 
-/// Returns a prefix of the cluster id, long enough to compare members.
-fn cluster(status: &ClusterStatus) -> String {
-    let id = status.cluster_id.map(|id| id.to_string());
-    id.map_or_else(|| "-".to_owned(), |id| id.chars().take(8).collect())
+fn short_cluster_id(status: &ClusterStatus) -> Option<String> {
+    let id = status.cluster_id?.to_string();
+    Some(id.chars().take(CLUSTER_ID_CHARS).collect())
 }
 
 /// Fetches every member's status concurrently. Results are in URL order.
-async fn ask_all(cluster: &ClusterClient) -> Responses {
-    join_all(cluster.urls().map(async |url| (without_password(url), cluster.node_status_of(url).await))).await
+async fn fetch_statuses(cluster: &ClusterClient) -> Vec<Response> {
+    let requests = cluster
+        .urls()
+        .map(async |url| Response { url: without_password(url), result: cluster.node_status_of(url).await });
+    join_all(requests).await
 }
 
 /// Returns the leader's status, which includes replication progress. Falls back to another member's.
-pub(crate) async fn best_status(cluster: &ClusterClient) -> Result<ClusterStatus, LockError> {
+pub(crate) async fn fetch_best_status(cluster: &ClusterClient) -> Result<ClusterStatus, LockError> {
     let mut best = Err(LockError::Unavailable { detail: "no member was contacted".to_owned() });
-    for (_, response) in ask_all(cluster).await {
-        match response.map(|node| node.status) {
-            Ok(status) if leads(&status) => return Ok(status),
+    for response in fetch_statuses(cluster).await {
+        match response.result.map(|node| node.status) {
+            Ok(status) if is_leader(&status) => return Ok(status),
             Ok(status) => best = Ok(status),
             Err(error) if best.is_err() => best = Err(error),
             Err(_) => {}
@@ -166,8 +191,9 @@ mod tests {
 
     #[test]
     fn round_trips_are_one_word_and_short_ones_have_a_decimal() {
-        let measured = r#"[{"id": 2, "round_trip_ms": 0.42}, {"id": 3, "round_trip_ms": 80.7}]"#;
-        assert_eq!(round_trips(&serde_json::from_str::<Vec<_>>(measured).unwrap()), "2:0.4ms,3:81ms");
-        assert_eq!(round_trips(&[]), "-");
+        let json = r#"[{"id": 2, "round_trip_ms": 0.42}, {"id": 3, "round_trip_ms": 80.7}]"#;
+        let round_trips: Vec<RoundTrip> = serde_json::from_str(json).unwrap();
+        assert_eq!(format_round_trips(&round_trips), "2:0.4ms,3:81ms");
+        assert_eq!(format_round_trips(&[]), "-");
     }
 }

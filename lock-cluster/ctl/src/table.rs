@@ -1,7 +1,9 @@
-//! Tables whose cells are safe to print.
+//! The tables that `lockctl` prints. Any client can choose lock names and labels, so cells are escaped before
+//! they reach the terminal.
 
 use std::fmt;
 
+/// A text table with aligned columns and an uppercase header.
 pub(crate) struct Table(comfy_table::Table);
 
 impl Table {
@@ -10,6 +12,7 @@ impl Table {
         Self(kit_text::table(header.split_whitespace().map(str::to_uppercase)))
     }
 
+    /// Appends a row.
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         // A name may contain line breaks or escape sequences, which must not reach the terminal.
         self.0.add_row(cells.into_iter().map(|cell| printable(&cell)));
@@ -24,19 +27,23 @@ impl fmt::Display for Table {
 
 /// Escapes control characters.
 pub(crate) fn printable(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
         if c.is_control() {
-            shown.extend(c.escape_default());
+            escaped.extend(c.escape_default());
         } else {
-            shown.push(c);
+            escaped.push(c);
         }
-        shown
-    })
+    }
+    escaped
 }
 
-/// A number, or a dash if there is none.
-pub(crate) fn or_dash(number: Option<u64>) -> String {
-    number.map_or_else(|| "-".to_owned(), |number| number.to_string())
+/// Formats an optional cell, with a dash for `None`.
+pub(crate) fn or_dash(value: Option<impl fmt::Display>) -> String {
+    match value {
+        Some(value) => value.to_string(),
+        None => "-".to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -48,6 +55,7 @@ mod tests {
         let mut table = Table::new("name holder");
         table.row(["event/1".to_owned(), "a".to_owned()]);
         table.row(["x\n\u{1b}[2J".to_owned(), String::new()]);
+
         let lines: Vec<String> = table.to_string().lines().map(str::to_owned).collect();
         assert_eq!(lines, ["NAME          HOLDER", "event/1       a", r"x\n\u{1b}[2J"]);
     }
