@@ -1,5 +1,8 @@
 //! No process of a command outlives the lock, and the command has the terminal that it would have without
 //! `lockctl`.
+//!
+//! `lockctl lock` runs as two processes. The one that the shell starts spawns the *keeper*, which holds the
+//! lock and is the command's parent.
 #![cfg(target_os = "linux")]
 
 use std::fs::{self, File};
@@ -15,38 +18,44 @@ use testkit::{DEADLINE, eventually};
 use tokio::process::Child;
 use tokio::time::timeout;
 
-use crate::{BEFORE_EXPIRY, Shell, TTL_LONG, is_alive};
+use crate::{SHORT_DEADLINE, Shell, TTL_LONG, is_alive};
 
 /// A TTL short enough to wait out, but long enough to survive the job's startup and a two-second stall just
 /// before a keep-alive.
-const TTL: &str = "5s";
+const TTL_EXPIRING: &str = "5s";
 /// A script that starts a daemon (orphaned, in its own session, ignoring SIGTERM), then waits for a line of
 /// input.
-const WITH_DAEMON: &str =
+const DAEMON_SCRIPT: &str =
     "echo $PPID >keeper; (setsid sh -c 'trap \"\" TERM; echo $$ >daemon; exec sleep 60' &); read line";
+const CTRL_C: &str = "\x03";
 
 /// `lockctl lock` in a new terminal and a new folder.
 struct Job {
     lockctl: Child,
+    /// The terminal's master side. Writing to it types keys, and dropping it hangs up.
     keyboard: Option<File>,
     dir: TempDir,
 }
 
 impl Job {
+    /// Runs `script` under the lock `name`. `redirection` is shell syntax that applies to `lockctl`.
     fn start(shell: &Shell, name: &str, ttl: &str, redirection: &str, script: &str) -> Self {
         let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
         let terminal = openpt(flags).expect("a terminal");
         grantpt(&terminal).and_then(|()| unlockpt(&terminal)).expect("it is usable");
-        let (dir, exec) = (tempfile::tempdir().expect("a folder"), format!("exec \"$@\" {redirection}"));
+
+        let dir = tempfile::tempdir().expect("a folder");
+        let exec = format!("exec \"$@\" {redirection}");
+        // Reset ignored signals, and start a session that has the new terminal as its controlling terminal.
         let wrapper = ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", &exec, "sh"];
         let mut command =
             shell.wrapped_command(&wrapper, &["lock", name, "--ttl", ttl, "--", "sh", "-c", script]);
         command.current_dir(&dir).stdin(ioctl_tiocgptpeer(&terminal, flags).expect("its other end"));
-        Self { lockctl: command.spawn().expect("it runs"), keyboard: Some(terminal.into()), dir }
+        Self { lockctl: command.spawn().expect("lockctl starts"), keyboard: Some(terminal.into()), dir }
     }
 
     /// Waits for a line in a file.
-    async fn read(&self, file: &str) -> String {
+    async fn wait_for_line(&self, file: &str) -> String {
         let read =
             async || fs::read_to_string(self.dir.path().join(file)).ok().filter(|text| text.ends_with('\n'));
         eventually(DEADLINE, file, read).await
@@ -54,8 +63,8 @@ impl Job {
 
     /// Waits until the keeper has left the job's process group, which it does right after it has started the
     /// command.
-    async fn keeper(&self) -> Pid {
-        let keeper = pid(&self.read("keeper").await);
+    async fn wait_for_keeper(&self) -> Pid {
+        let keeper = parse_pid(&self.wait_for_line("keeper").await);
         eventually(DEADLINE, "the keeper", async || {
             getpgid(Some(keeper)).ok().filter(|group| *group == keeper)
         })
@@ -67,44 +76,53 @@ impl Job {
     }
 
     fn pid(&self) -> Pid {
-        pid(&self.lockctl.id().expect("it runs").to_string())
+        parse_pid(&self.lockctl.id().expect("a running process").to_string())
     }
 
     async fn exit_code(&mut self) -> Option<i32> {
-        timeout(DEADLINE, self.lockctl.wait()).await.expect("in time").expect("it ends").code()
+        timeout(DEADLINE, self.lockctl.wait()).await.expect("in time").expect("lockctl exits").code()
     }
 }
 
-fn pid(text: &str) -> Pid {
+fn parse_pid(text: &str) -> Pid {
     text.trim().parse().ok().and_then(Pid::from_raw).expect("a process id")
 }
 
-async fn client(shell: &Shell) -> LockClient {
+async fn connect(shell: &Shell) -> LockClient {
     LockClient::connect(ClientConfig::new([shell.url()])).await.expect("a client")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn however_a_job_ends_its_processes_exit_before_the_next_grant() {
-    type Ending = fn(&mut Job, Pid);
-    let endings: [(&str, Ending); 7] = [
-        ("the command exits", |job, _| job.press("\n")),
-        ("Ctrl-C", |job, _| job.press("\x03")),
-        ("the terminal closes", |job, _| job.keyboard = None),
-        ("kill", |job, _| kill_process(job.pid(), Signal::TERM).expect("sent")),
-        ("kill -9", |job, _| kill_process(job.pid(), Signal::KILL).expect("sent")),
-        ("kill -9 of the group", |job, _| kill_process_group(job.pid(), Signal::KILL).expect("sent")),
-        ("kill -9 of the keeper", |_, keeper| kill_process(keeper, Signal::KILL).expect("sent")),
+    /// Ends a job, given its keeper's process id.
+    type EndJob = fn(&mut Job, Pid);
+
+    // (the name of the case and its lock, the session's TTL, how the job ends)
+    let cases: [(&str, &str, EndJob); 7] = [
+        ("the command exits", TTL_LONG, |job, _| job.press("\n")),
+        ("Ctrl-C", TTL_LONG, |job, _| job.press(CTRL_C)),
+        ("the terminal closes", TTL_LONG, |job, _| job.keyboard = None),
+        ("kill", TTL_LONG, |job, _| kill_process(job.pid(), Signal::TERM).expect("sent")),
+        ("kill -9", TTL_LONG, |job, _| kill_process(job.pid(), Signal::KILL).expect("sent")),
+        ("kill -9 of the group", TTL_LONG, |job, _| {
+            kill_process_group(job.pid(), Signal::KILL).expect("sent")
+        }),
+        // A killed keeper cannot close the session, so this case must wait for it to expire.
+        ("kill -9 of the keeper", TTL_EXPIRING, |_, keeper| {
+            kill_process(keeper, Signal::KILL).expect("sent")
+        }),
     ];
+
     let shell = Shell::start().await;
-    let next = client(&shell).await;
-    join_all(endings.map(async |(name, end)| {
-        // A killed keeper cannot close the session, so that case must wait for it to expire.
-        let ttl = if name == "kill -9 of the keeper" { TTL } else { TTL_LONG };
-        let mut job = Job::start(&shell, name, ttl, "", WITH_DAEMON);
-        let (daemon, keeper) = (job.read("daemon").await, job.keeper().await);
+    let next_client = connect(&shell).await;
+    join_all(cases.map(async |(name, ttl, end_job)| {
+        let mut job = Job::start(&shell, name, ttl, "", DAEMON_SCRIPT);
+        let daemon = job.wait_for_line("daemon").await;
+        let keeper = job.wait_for_keeper().await;
         assert!(is_alive(&daemon));
-        end(&mut job, keeper);
-        let _grant = next.acquire(&[name.to_owned()], BEFORE_EXPIRY).await.expect(name);
+
+        end_job(&mut job, keeper);
+        let _grant = next_client.acquire(&[name.to_owned()], SHORT_DEADLINE).await.expect(name);
         assert!(!is_alive(&daemon), "{name}: a process has survived");
     }))
     .await;
@@ -114,12 +132,15 @@ async fn however_a_job_ends_its_processes_exit_before_the_next_grant() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_job_keeps_its_lock() {
     let shell = Shell::start().await;
-    let mut job = Job::start(&shell, "gate", TTL, "", WITH_DAEMON);
-    job.keeper().await;
+    let mut job = Job::start(&shell, "gate", TTL_EXPIRING, "", DAEMON_SCRIPT);
+    job.wait_for_keeper().await;
+
+    // While the job is stopped, another client waits for longer than the TTL.
     kill_process_group(job.pid(), Signal::STOP).expect("sent");
-    let longer_than_ttl = client(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(6)).await;
+    let result = connect(&shell).await.acquire(&["gate".to_owned()], Duration::from_secs(6)).await;
     kill_process_group(job.pid(), Signal::CONT).expect("sent");
-    assert_eq!(longer_than_ttl.err(), Some(LockError::WaitTimeout));
+    assert_eq!(result.err(), Some(LockError::WaitTimeout));
+
     job.press("\n");
     assert_eq!(job.exit_code().await, Some(0));
 }
@@ -128,18 +149,22 @@ async fn a_stopped_job_keeps_its_lock() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_any_stdin_a_command_can_read_the_terminal_and_gets_each_signal_once() {
     let shell = Shell::start().await;
+
+    // The script copies a word from the terminal to a file, then counts SIGINTs. On SIGTERM, it exits with
+    // the count.
     let script = "n=0; trap 'n=$((n+1)); echo >signal-$n' INT; trap 'exit $n' TERM; \
         read word </dev/tty; echo $word >word; while :; do sleep 30 & wait; done";
     for redirection in ["</dev/null", ""] {
         let mut job = Job::start(&shell, "gate", TTL_LONG, redirection, script);
         job.press("yes\n");
-        assert_eq!(job.read("word").await, "yes\n");
+        assert_eq!(job.wait_for_line("word").await, "yes\n");
+
         // In this order: the kernel would merge the `kill` with a Ctrl-C that `lockctl` has not handled yet.
         kill_process(job.pid(), Signal::INT).expect("sent");
-        job.read("signal-1").await;
-        job.press("\x03");
-        job.read("signal-2").await;
+        job.wait_for_line("signal-1").await;
+        job.press(CTRL_C);
+        job.wait_for_line("signal-2").await;
         kill_process(job.pid(), Signal::TERM).expect("sent");
-        assert_eq!(job.exit_code().await, Some(2));
+        assert_eq!(job.exit_code().await, Some(2), "the number of SIGINTs");
     }
 }

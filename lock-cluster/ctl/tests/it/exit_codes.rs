@@ -1,11 +1,15 @@
-//! Each kind of failure has its own exit code.
+//! Each kind of `lockctl` failure has its own exit code, so that scripts can tell them apart.
 
 use std::process::Stdio;
 
 use lock_node::Secret;
 use testkit::free_ports;
 
-use crate::{Shell, lockctl, text};
+use crate::{EXIT_FAILURE, EXIT_UNAVAILABLE, EXIT_USAGE, Shell, lockctl, text};
+
+/// What a shell reports for a process killed by SIGPIPE, signal 13.
+const EXIT_BROKEN_PIPE: i32 = 128 + 13;
+const CLIENT_TOKEN: &str = "what clients say";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broken_pipe_or_full_disk_causes_no_panic() {
@@ -13,68 +17,77 @@ async fn a_broken_pipe_or_full_disk_causes_no_panic() {
     let run = async |args: &[&str], stdout: Stdio| {
         let mut command = shell.command(args);
         let child = command.stdout(stdout).stderr(Stdio::piped()).spawn();
-        child.expect("it runs").wait_with_output().await.expect("it ends")
+        child.expect("lockctl starts").wait_with_output().await.expect("lockctl exits")
     };
+
+    // Nobody reads this pipe, as after `lockctl list | head`.
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     let output = run(&["list"], writer.into()).await;
-    assert_eq!(output.status.code(), Some(128 + 13));
+    assert_eq!(output.status.code(), Some(EXIT_BROKEN_PIPE));
     assert_eq!(text(&output.stderr).as_str(), "");
 
-    let Ok(full) = std::fs::File::options().write(true).open("/dev/full") else {
-        return; // only Linux has one
+    let Ok(full_disk) = std::fs::File::options().write(true).open("/dev/full") else {
+        return; // only Linux has this device
     };
-    let output = run(&["status"], full.into()).await;
-    assert_eq!(output.status.code(), Some(1));
+    let output = run(&["status"], full_disk.into()).await;
+    assert_eq!(output.status.code(), Some(EXIT_FAILURE));
     assert!(text(&output.stderr).contains("No space left"), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_value_out_of_range_is_a_usage_error_and_reported_once() {
     let shell = Shell::start().await;
-    for wrong in [
-        &["lock", "gate", "--ttl", "100ms", "--", "true"][..],
+    let cases: [&[&str]; 6] = [
+        &["lock", "gate", "--ttl", "100ms", "--", "true"],
         &["lock", "gate", "--wait", "61s", "--", "true"],
         &["lock", "", "--", "true"],
         &["list", "--limit", "0"],
         &["members", "add", "2", "--peer-addr", "x", "--client-addr", "y"],
         &["--url", "nonsense", "list"],
-    ] {
-        let output = shell.run(wrong).await;
-        assert_eq!(output.status.code(), Some(2), "{wrong:?}: {output:?}");
+    ];
+    for args in cases {
+        let output = shell.run(args).await;
+        assert_eq!(output.status.code(), Some(EXIT_USAGE), "{args:?}: {output:?}");
     }
-    let said = text(&shell.run(&["list", "--limit", "0"]).await.stderr);
-    assert_eq!(said.matches("must be 1 to 1000").count(), 1, "{said}");
+
+    let stderr = text(&shell.run(&["list", "--limit", "0"]).await.stderr);
+    assert_eq!(stderr.matches("must be 1 to 1000").count(), 1, "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unreachable_cluster_exits_with_69() {
-    let nowhere = format!("http://127.0.0.1:{}", free_ports(1)[0]);
-    let output =
-        lockctl(&nowhere, &["lock", "gate", "--wait", "0", "--", "true"]).output().await.expect("it runs");
-    assert_eq!(output.status.code(), Some(69), "{output:?}");
-    let output = lockctl(&nowhere, &["status"]).output().await.expect("it runs");
-    assert_eq!(output.status.code(), Some(69));
+    let unreachable_url = format!("http://127.0.0.1:{}", free_ports(1)[0]);
+    let output = lockctl(&unreachable_url, &["lock", "gate", "--wait", "0", "--", "true"])
+        .output()
+        .await
+        .expect("lockctl starts");
+    assert_eq!(output.status.code(), Some(EXIT_UNAVAILABLE), "{output:?}");
+
+    let output = lockctl(&unreachable_url, &["status"]).output().await.expect("lockctl starts");
+    assert_eq!(output.status.code(), Some(EXIT_UNAVAILABLE));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_or_wrong_token_is_reported_as_unauthorized() {
-    let shell = Shell::start_with(|config| config.client_token = Secret::new("what clients say")).await;
+    let shell = Shell::start_with(|config| config.client_token = Secret::new(CLIENT_TOKEN)).await;
     let run = async |token: Option<&str>, args: &[&str]| {
         let mut command = shell.command(args);
         command.env_remove("LOCK_ADMIN_TOKEN");
         if let Some(token) = token {
             command.env("LOCK_CLIENT_TOKEN", token);
         }
-        command.output().await.expect("it runs")
+        command.output().await.expect("lockctl starts")
     };
+
     for args in [&["status"][..], &["list"]] {
         for token in [None, Some("a guess")] {
-            let refused = run(token, args).await;
-            assert_eq!(refused.status.code(), Some(1), "{refused:?}");
-            assert!(text(&refused.stderr).contains("unauthorized"), "{refused:?}");
+            let output = run(token, args).await;
+            assert_eq!(output.status.code(), Some(EXIT_FAILURE), "{output:?}");
+            assert!(text(&output.stderr).contains("unauthorized"), "{output:?}");
         }
-        let known = run(Some("what clients say"), args).await;
-        assert!(known.status.success(), "{known:?}");
+
+        let output = run(Some(CLIENT_TOKEN), args).await;
+        assert!(output.status.success(), "{output:?}");
     }
 }

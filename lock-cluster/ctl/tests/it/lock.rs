@@ -1,11 +1,14 @@
-//! Commands that run while a lock is held, and commands that wait for it.
+//! `lockctl lock`: what its command receives and returns, and how a second command waits for the lock.
 
 use std::process::Stdio;
 
 use futures::future::join_all;
 use testkit::{DEADLINE, eventually};
 
-use crate::{Shell, TTL_BROKEN, TTL_LONG, text};
+use crate::{
+    EXIT_FAILURE, EXIT_LOCK_LOST, EXIT_NOT_ACQUIRED, EXIT_USAGE, Shell, TTL_BROKEN, TTL_LONG, text,
+    wait_for_exit,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_gets_the_lock_name_and_token_and_its_exit_code_is_passed_through() {
@@ -13,42 +16,48 @@ async fn the_command_gets_the_lock_name_and_token_and_its_exit_code_is_passed_th
     let script = "echo \"$LOCK_NAME $LOCK_FENCING_TOKEN\"; exit 7";
     let output = shell.run(&["lock", "a/b", "c d", "--", "sh", "-c", script]).await;
     assert_eq!(output.status.code(), Some(7), "{output:?}");
-    let said = text(&output.stdout);
-    let words: Vec<&str> = said.split_whitespace().collect();
+    let stdout = text(&output.stdout);
+
+    // LOCK_NAME is `a/b,c d`, so the token is the third word.
+    let words: Vec<&str> = stdout.split_whitespace().collect();
     assert_eq!(words[..2], ["a/b,c", "d"]);
-    assert!(words[2].parse::<u64>().is_ok(), "{said}");
+    assert!(words[2].parse::<u64>().is_ok(), "{stdout}");
     assert_eq!(shell.json(&["list"]).await["locks"], serde_json::json!([]), "nothing stays behind");
 
+    // A command that is killed or cannot start gets the shell's usual exit codes.
     let killed = shell.run(&["lock", "x", "--", "sh", "-c", "kill -9 $$"]).await;
     assert_eq!(killed.status.code(), Some(128 + 9));
     let missing = shell.run(&["lock", "x", "--", "./no-such-program"]).await;
     assert_eq!(missing.status.code(), Some(127));
-    let forbidden = shell.run(&["lock", "x", "--", "/etc/passwd"]).await;
-    assert_eq!(forbidden.status.code(), Some(126));
-    assert_eq!(shell.run(&["lock", "x"]).await.status.code(), Some(2), "a command is needed");
+    let not_executable = shell.run(&["lock", "x", "--", "/etc/passwd"]).await;
+    assert_eq!(not_executable.status.code(), Some(126));
+    assert_eq!(shell.run(&["lock", "x"]).await.status.code(), Some(EXIT_USAGE), "a command is needed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
     let shell = Shell::start().await;
-    let (mut holder, input) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
-    let not_acquired = shell.run(&["lock", "gate", "--wait", "0", "--", "true"]).await;
-    assert_eq!(not_acquired.status.code(), Some(75), "{not_acquired:?}");
-    assert!(text(&not_acquired.stderr).contains("held"), "{not_acquired:?}");
-    let not_acquired = shell.run(&["lock", "gate", "--wait", "200ms", "--", "true"]).await;
-    assert_eq!(not_acquired.status.code(), Some(75));
+    let (mut holder, holder_stdin) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
 
+    // With no wait or a short one, a second command gives up.
+    let output = shell.run(&["lock", "gate", "--wait", "0", "--", "true"]).await;
+    assert_eq!(output.status.code(), Some(EXIT_NOT_ACQUIRED), "{output:?}");
+    assert!(text(&output.stderr).contains("held"), "{output:?}");
+    let output = shell.run(&["lock", "gate", "--wait", "200ms", "--", "true"]).await;
+    assert_eq!(output.status.code(), Some(EXIT_NOT_ACQUIRED));
+
+    // With the default wait, it queues. `show` then prints a table of waiters, with a PLACE column.
     let waiter = shell
         .command(&["lock", "gate", "--", "echo", "mine"])
         .stdout(Stdio::piped())
         .spawn()
-        .expect("it runs");
-    let shown = eventually(DEADLINE, "a waiter", async || {
-        let shown = text(&shell.run(&["show", "gate"]).await.stdout);
-        shown.contains("PLACE").then_some(shown)
+        .expect("lockctl starts");
+    let stdout = eventually(DEADLINE, "a waiter", async || {
+        let stdout = text(&shell.run(&["show", "gate"]).await.stdout);
+        stdout.contains("PLACE").then_some(stdout)
     })
     .await;
-    assert!(shown.starts_with("gate has been held by "), "{shown}");
+    assert!(stdout.starts_with("gate has been held by "), "{stdout}");
     let list = text(&shell.run(&["list"]).await.stdout);
     assert!(list.starts_with("NAME  "), "{list}");
     assert!(list.contains("gate"), "{list}");
@@ -56,43 +65,47 @@ async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
     assert_eq!(lock["waiters"].as_array().map(Vec::len), Some(1));
 
     // Closing stdin ends the holder's `read`.
-    drop(input);
-    assert!(holder.wait().await.expect("it ends").code().is_some());
-    let output = waiter.wait_with_output().await.expect("it ends");
+    drop(holder_stdin);
+    assert!(holder.wait().await.expect("lockctl exits").code().is_some());
+    let output = waiter.wait_with_output().await.expect("lockctl exits");
     assert_eq!(output.status.code(), Some(0));
     assert_eq!(text(&output.stdout), "mine\n");
-    assert_eq!(shell.run(&["show", "gate"]).await.status.code(), Some(1), "it is free");
+    assert_eq!(shell.run(&["show", "gate"]).await.status.code(), Some(EXIT_FAILURE), "it is free");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_that_are_dots_can_be_shown_and_broken() {
     let shell = Shell::start().await;
+
+    // These names could be misread as parts of a URL path.
     join_all([".", "..", "a/../b", "%2e%2e", "break"].map(async |name| {
-        let (mut holder, _input) = shell.hold(name, TTL_BROKEN, "echo held; read line").await;
+        let (mut holder, _stdin) = shell.hold(name, TTL_BROKEN, "echo held; read line").await;
         let lock = shell.json(&["show", name]).await;
         assert_eq!(lock["name"], name);
+
         let token = lock["holder"]["fencing_token"].as_u64().expect("it is held").to_string();
         let broken = shell.run(&["break", name, "--fencing-token", &token]).await;
         assert!(broken.status.success(), "{name}: {broken:?}");
-        let status = tokio::time::timeout(DEADLINE, holder.wait()).await;
-        let status = status.expect("it is stopped in time").expect("it ends");
-        assert_eq!(status.code(), Some(70));
+        assert_eq!(wait_for_exit(&mut holder, DEADLINE).await, Some(EXIT_LOCK_LOST));
     }))
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_script_without_a_shebang_runs_in_the_shell() {
-    let (shell, dir) = (Shell::start().await, tempfile::tempdir().expect("a folder"));
+    let shell = Shell::start().await;
+    let dir = tempfile::tempdir().expect("a folder");
     // Write the script from another process. Other tests' children could inherit our open file, and executing
     // it would then fail with ETXTBSY.
-    let write = r#"echo 'echo "$LOCK_NAME $# $1"; exit 7' >job; chmod +x job"#;
-    assert!(
-        testkit::command("sh").args(["-c", write]).current_dir(&dir).status().await.expect("sh").success()
-    );
+    let write_script = r#"echo 'echo "$LOCK_NAME $# $1"; exit 7' >job; chmod +x job"#;
+    let status = testkit::command("sh").args(["-c", write_script]).current_dir(&dir).status().await;
+    assert!(status.expect("sh starts").success());
+
+    // Run the script by its path, and through PATH.
     for name in ["./job", "job"] {
         let mut command = shell.command(&["lock", "x", "--", name, "a $b", ""]);
-        let output = command.current_dir(&dir).env("PATH", dir.path()).output().await.expect("it runs");
+        let output =
+            command.current_dir(&dir).env("PATH", dir.path()).output().await.expect("lockctl starts");
         assert_eq!(output.status.code(), Some(7), "{name}");
         assert_eq!(text(&output.stdout), "x 2 a $b\n", "{name}");
     }
@@ -100,13 +113,16 @@ async fn a_script_without_a_shebang_runs_in_the_shell() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_filter_that_ends_after_the_command_writes_the_whole_log() {
-    let (shell, dir) = (Shell::start().await, tempfile::tempdir().expect("a folder"));
-    // The filter begins only when the command has ended, and the keeper has noticed that.
-    let job =
+    let shell = Shell::start().await;
+    let dir = tempfile::tempdir().expect("a folder");
+    // The filter begins only when the command has ended, and `lockctl` has noticed that.
+    let script =
         "seq 20 | { while kill -0 $$ 2>/dev/null; do sleep 0.01; done; sleep 0.05; cat >log; } & exit 3";
-    let mut command = shell.command(&["lock", "x", "--ttl", TTL_LONG, "--", "sh", "-c", job]);
-    let output = command.current_dir(&dir).output().await.expect("it runs");
+    let mut command = shell.command(&["lock", "x", "--ttl", TTL_LONG, "--", "sh", "-c", script]);
+    let output = command.current_dir(&dir).output().await.expect("lockctl starts");
+
     assert_eq!(output.status.code(), Some(3));
     assert_eq!(text(&output.stderr), "");
-    assert_eq!(std::fs::read_to_string(dir.path().join("log")).expect("a log").lines().count(), 20);
+    let log = std::fs::read_to_string(dir.path().join("log")).expect("a log");
+    assert_eq!(log.lines().count(), 20);
 }

@@ -26,7 +26,7 @@ use tokio::process::{Child, ChildStdin, Command};
 
 /// A timeout shorter than the default lock wait, `sleep 60` and [`TTL_LONG`], so that a test cannot pass just
 /// because one of those ran out.
-const BEFORE_EXPIRY: Duration = Duration::from_secs(30);
+const SHORT_DEADLINE: Duration = Duration::from_secs(30);
 /// The time to live of a session that must not expire during a test.
 const TTL_LONG: &str = "120s";
 /// The TTL for a lock that the test breaks. Its holder finds out from a keep-alive, within a third of this
@@ -36,6 +36,13 @@ const TTL_BROKEN: &str = "6s";
 const TTL_SHORT: &str = "4s";
 const LOCKCTL: &str = env!("CARGO_BIN_EXE_lockctl");
 const ADMIN_TOKEN: &str = "let me in";
+
+// The exit codes that `lockctl --help` documents.
+const EXIT_FAILURE: i32 = 1;
+const EXIT_USAGE: i32 = 2;
+const EXIT_UNAVAILABLE: i32 = 69;
+const EXIT_LOCK_LOST: i32 = 70;
+const EXIT_NOT_ACQUIRED: i32 = 75;
 
 /// A one-member cluster, with helpers to run `lockctl` against it.
 struct Shell {
@@ -48,12 +55,12 @@ impl Shell {
         Self::start_with(|_| {}).await
     }
 
-    async fn start_with(change: impl Fn(&mut NodeConfig)) -> Self {
+    async fn start_with(configure: impl Fn(&mut NodeConfig)) -> Self {
         let cluster = LockCluster::start_with_guests(1, 1, |config| {
             config.admin_token = Secret::new(ADMIN_TOKEN);
             // The guest learns about the first member when it is added.
             config.members.retain(|member| member.id == config.id);
-            change(config);
+            configure(config);
         })
         .await;
         testkit::wait_ready(DEADLINE, &cluster.url(0)).await;
@@ -76,9 +83,10 @@ impl Shell {
     }
 
     async fn run(&self, args: &[&str]) -> Output {
-        self.command(args).output().await.expect("it runs")
+        self.command(args).output().await.expect("lockctl starts")
     }
 
+    /// Runs `lockctl --json`, asserts that it succeeds, and parses its output.
     async fn json(&self, args: &[&str]) -> Value {
         let args: Vec<&str> = ["--json"].iter().chain(args).copied().collect();
         let output = self.run(&args).await;
@@ -96,16 +104,25 @@ impl Shell {
 /// Spawns a command and waits until it prints `held`. Returns its stdin separately, because `Child::wait`
 /// would close it.
 async fn spawn_holder(mut command: Command) -> (Child, ChildStdin) {
-    let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
+    let mut holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("lockctl starts");
+
     let stdout = holder.stdout.take().expect("a pipe");
     let mut lines = BufReader::new(stdout).lines();
     let line = tokio::time::timeout(DEADLINE, lines.next_line()).await;
-    let line = line.expect("it says so in time").expect("it can be read");
+    let line = line.expect("a line in time").expect("readable output");
     assert_eq!(line.as_deref(), Some("held"));
-    let input = holder.stdin.take().expect("a pipe");
-    (holder, input)
+
+    let stdin = holder.stdin.take().expect("a pipe");
+    (holder, stdin)
 }
 
+/// Waits up to `deadline` for `lockctl` to exit. Returns its exit code, or `None` if a signal killed it.
+async fn wait_for_exit(lockctl: &mut Child, deadline: Duration) -> Option<i32> {
+    let status = tokio::time::timeout(deadline, lockctl.wait()).await.expect("lockctl exits in time");
+    status.expect("an exit status").code()
+}
+
+/// Builds a `lockctl` command for the cluster at `url`.
 fn lockctl(url: &str, args: &[&str]) -> Command {
     let mut command = testkit::command(LOCKCTL);
     command.args(args);
@@ -124,7 +141,8 @@ fn is_alive(pid: &str) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
     // The state follows the name, which is in parentheses and may contain parentheses itself (proc(5)).
     let state = stat.rsplit(") ").next().and_then(|rest| rest.chars().next());
-    state.is_some_and(|state| !"ZX".contains(state))
+    // Z is a zombie, and X is a dead process.
+    state.is_some_and(|state| !matches!(state, 'Z' | 'X'))
 }
 
 fn text(bytes: &[u8]) -> String {
