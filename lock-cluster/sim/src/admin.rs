@@ -5,27 +5,31 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use lock_api::Problem;
-use lock_core::{Command, FencingToken};
+use lock_core::{Command, FencingToken, LockName};
 use lock_node::LockService;
 use openraft::AsyncRuntime;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 
-use crate::client::Caller;
+use crate::client::{Caller, Recorder};
 use crate::cluster::Member;
 use crate::history::Observation;
 use crate::runtime::{Scope, SimRt};
-use crate::site::Endpoint;
-use crate::world::{World, member};
+use crate::site::{Endpoint, client_endpoint};
+use crate::world::{World, member_config};
 
 /// The administrator's endpoint. Its connections never fail.
-const ADMIN: Endpoint = 199;
+const ADMIN: Endpoint = client_endpoint(99);
 /// With fewer voters, a cluster tolerates no failure.
 const VOTERS_MIN: usize = 3;
 /// Restoring the membership needs retries, because the leader may be stepping down.
-const RESTORE_TRIES: usize = 50;
-const CALL_MAX: Duration = Duration::from_secs(1);
+const RESTORE_ATTEMPTS: usize = 50;
+const RESTORE_RETRY_DELAY: Duration = Duration::from_millis(200);
+const READ_ATTEMPTS: usize = 3;
+const BREAK_ATTEMPTS: usize = 1;
+/// How long a request waits for one node before it also asks the next.
+const HEDGE_AFTER: Duration = Duration::from_secs(1);
 
 fn voters(service: &LockService<SimRt>) -> BTreeSet<Endpoint> {
     let members = service.status().members.into_iter();
@@ -36,7 +40,7 @@ fn voters(service: &LockService<SimRt>) -> BTreeSet<Endpoint> {
 async fn set_voters(service: &LockService<SimRt>, voters: BTreeSet<Endpoint>) -> Result<(), Problem> {
     let known: BTreeSet<Endpoint> = service.status().members.iter().map(|member| member.id).collect();
     for id in voters.difference(&known) {
-        service.add_learner(member(*id)).await?;
+        service.add_learner(member_config(*id)).await?;
     }
     service.change_members(voters).await
 }
@@ -47,73 +51,91 @@ impl World {
         let Some(leader) = self.leader() else { return };
         let service = leader.service().clone();
         let mut voters = voters(&service);
-        let inside: Vec<Endpoint> = voters.iter().copied().collect();
-        let outside: Vec<Endpoint> = self.ids().filter(|id| !voters.contains(id)).collect();
+
+        let removable: Vec<Endpoint> = voters.iter().copied().collect();
+        let addable: Vec<Endpoint> = self.ids().filter(|id| !voters.contains(id)).collect();
         if voters.len() > VOTERS_MIN && rng.random_bool(0.5) {
-            voters.remove(inside.choose(rng).expect("there are voters"));
-        } else if let Some(new) = outside.choose(rng) {
+            voters.remove(removable.choose(rng).expect("there are voters"));
+        } else if let Some(new) = addable.choose(rng) {
             voters.insert(*new);
         } else {
             return;
         }
+
         self.trace.record_text(format!("the voters are to be {voters:?}"));
         let change = async move { drop(set_voters(&service, voters).await) };
         drop(Scope::spawn(Some(leader.scope().clone()), change));
     }
 
     /// Makes all nodes voters again. Verifies the result, because an earlier change may still complete
-    /// concurrently.
+    /// concurrently. Returns whether it succeeded.
     pub(crate) async fn restore_members(&self) -> bool {
-        let all: BTreeSet<Endpoint> = self.ids().collect();
-        for _ in 0..RESTORE_TRIES {
+        let all_nodes: BTreeSet<Endpoint> = self.ids().collect();
+        for _ in 0..RESTORE_ATTEMPTS {
             if let Some(leader) = self.leader() {
                 let service = leader.service().clone();
-                let wanted = all.clone();
-                let change = async move { set_voters(&service, wanted).await };
-                let changed = Scope::spawn(Some(leader.scope().clone()), change).await;
-                if matches!(changed, Ok(Ok(()))) && voters(leader.service()) == all {
+                let new_voters = all_nodes.clone();
+                let change = async move { set_voters(&service, new_voters).await };
+                let result = Scope::spawn(Some(leader.scope().clone()), change).await;
+                if matches!(result, Ok(Ok(()))) && voters(leader.service()) == all_nodes {
                     return true;
                 }
             }
-            SimRt::sleep(Duration::from_millis(200)).await;
+            SimRt::sleep(RESTORE_RETRY_DELAY).await;
         }
         false
     }
 
     /// Reads a random lock in the background, and breaks it half of the time.
     pub(crate) fn break_some_lock(&mut self, rng: &mut SmallRng) {
-        let name = self.names[rng.random_range(0..self.names.len())].clone();
-        let look: u64 = rng.random();
-        let breaks = rng.random_bool(0.5);
+        let name = self.lock_names[rng.random_range(0..self.lock_names.len())].clone();
+        let read_id: u64 = rng.random();
+        let should_break = rng.random_bool(0.5);
         let recorder = self.recorder.clone();
-        let caller = Caller::new(self.network.clone(), ADMIN, self.nodes(), rng.random());
-        let work = async move {
-            recorder.record(ADMIN, Observation::Looks(look, name.clone()));
-            let looked = name.clone();
-            let read = move |member: &Member| -> BoxFuture<'static, _> {
-                let service = member.service().clone();
-                let name = looked.clone();
-                Box::pin(async move { service.read(|state| state.lock(name.as_str())).await })
-            };
-            let mut tries = 0..3;
-            let Some(answered) = caller.ask("look", CALL_MAX, || tries.next().is_none(), read).await else {
-                return;
-            };
-            let Ok(lock) = answered.answer else { return };
-            let token = lock.and_then(|lock| lock.holder).map(|holder| holder.fencing_token.get());
-            recorder.record(ADMIN, Observation::Saw(look, token));
-            if breaks && let Some(token) = token {
-                recorder.record(ADMIN, Observation::Breaks(token));
-                let command = Command::Break { name, fencing_token: FencingToken::new(token) };
-                let propose = move |member: &Member| -> BoxFuture<'static, _> {
-                    let service = member.service().clone();
-                    let command = command.clone();
-                    Box::pin(async move { service.propose(command).await })
-                };
-                let mut tries = 0..1;
-                caller.ask("break", CALL_MAX, || tries.next().is_none(), propose).await;
+        let caller = Caller::new(self.network.clone(), ADMIN, self.node_count(), rng.random());
+
+        let task = async move {
+            let token = read_holder(&caller, &recorder, read_id, name.clone()).await;
+            if should_break && let Some(token) = token {
+                break_lock(&caller, &recorder, name, token).await;
             }
         };
-        drop(Scope::spawn(Some(Scope::new("admin", 0)), work));
+        let drift_ppm = 0;
+        drop(Scope::spawn(Some(Scope::new("admin", drift_ppm)), task));
     }
+}
+
+/// Reads a lock, and records that in the history. Returns the holder's fencing token, or `None` if the lock
+/// is free or the read failed.
+async fn read_holder(caller: &Caller, recorder: &Recorder, read_id: u64, name: LockName) -> Option<u64> {
+    recorder.record(ADMIN, Observation::Looks(read_id, name.clone()));
+    let read = move |member: &Member| -> BoxFuture<'static, _> {
+        let service = member.service().clone();
+        let name = name.clone();
+        Box::pin(async move { service.read(|state| state.lock(name.as_str())).await })
+    };
+    let outcome = caller.request("look", HEDGE_AFTER, give_up_after(READ_ATTEMPTS), read).await?;
+
+    let lock = outcome.response.ok()?;
+    let token = lock.and_then(|lock| lock.holder).map(|holder| holder.fencing_token.get());
+    recorder.record(ADMIN, Observation::Saw(read_id, token));
+    token
+}
+
+/// Tries to break the lock that is held under `token`. The history records the attempt, but not its result.
+async fn break_lock(caller: &Caller, recorder: &Recorder, name: LockName, token: u64) {
+    recorder.record(ADMIN, Observation::Breaks(token));
+    let command = Command::Break { name, fencing_token: FencingToken::new(token) };
+    let propose = move |member: &Member| -> BoxFuture<'static, _> {
+        let service = member.service().clone();
+        let command = command.clone();
+        Box::pin(async move { service.propose(command).await })
+    };
+    caller.request("break", HEDGE_AFTER, give_up_after(BREAK_ATTEMPTS), propose).await;
+}
+
+/// Returns a `give_up` callback for [`Caller::request`] that allows this many attempts.
+fn give_up_after(attempts: usize) -> impl FnMut() -> bool {
+    let mut remaining = 0..attempts;
+    move || remaining.next().is_none()
 }

@@ -32,6 +32,11 @@ const SLOW_FLUSH_US: Range<u64> = 50_000..300_000;
 const SLOW_FLUSH_PER_MILLE: u32 = 10;
 const SLOW_DISK_FLUSH_US: Range<u64> = 100_000..500_000;
 
+// Arbitrary numbers that distinguish the disk's events in the trace hash.
+const CRASH_TAG: u64 = 0xd15c;
+const FLUSH_TAG: u64 = 0xf1;
+const SNAPSHOT_TAG: u64 = 0x5afe;
+
 /// The disk of one machine. Clones are the same disk.
 #[derive(Clone)]
 pub(crate) struct Disk(Arc<Mutex<Inner>>);
@@ -41,6 +46,7 @@ struct Inner {
     rng: SmallRng,
     trace: Trace,
     plant: Option<Plant>,
+    /// Whether a slow-disk fault is active.
     is_slow: bool,
     /// Latency added to every flush for the whole run.
     base_latency: Duration,
@@ -50,7 +56,7 @@ struct Inner {
     /// Unflushed writes, in order.
     dirty: VecDeque<Write>,
     /// Writes that were lost in crashes.
-    lost: u64,
+    writes_lost: u64,
 }
 
 /// The contents of the log.
@@ -62,17 +68,20 @@ struct Contents {
     purged: Option<Position>,
 }
 
+/// One change to the log. A crash keeps or loses it as a whole.
 #[derive(Clone)]
 enum Write {
     Vote(Vote),
     Append(LogEntry),
+    /// Removes the entries from this index on.
     Truncate(u64),
+    /// Removes the entries up to and including this position.
     Purge(Position),
     Committed(Position),
 }
 
 impl Contents {
-    fn write(&mut self, write: Write) {
+    fn apply(&mut self, write: Write) {
         match write {
             Write::Vote(vote) => self.vote = Some(vote),
             Write::Append(entry) => drop(self.entries.insert(entry.log_id.index, entry)),
@@ -81,7 +90,7 @@ impl Contents {
                 self.entries = self.entries.split_off(&(upto.index + 1));
                 self.purged = self.purged.max(Some(upto));
             }
-            Write::Committed(at) => self.committed = Some(at),
+            Write::Committed(position) => self.committed = Some(position),
         }
     }
 
@@ -114,7 +123,7 @@ impl Disk {
             durable: Contents::default(),
             snapshot: None,
             dirty: VecDeque::new(),
-            lost: 0,
+            writes_lost: 0,
         })))
     }
 
@@ -133,15 +142,16 @@ impl Disk {
     /// Simulates a crash: keeps a random prefix of the unflushed writes, and loses the rest.
     pub(crate) fn crash(&self) {
         let mut inner = self.inner();
-        let written = inner.dirty.len();
-        let kept = inner.rng.random_range(0..=written);
+        let unflushed = inner.dirty.len();
+        let kept = inner.rng.random_range(0..=unflushed);
         for write in inner.dirty.drain(..).take(kept).collect::<Vec<_>>() {
-            inner.durable.write(write);
+            inner.durable.apply(write);
         }
-        inner.lost += (written - kept) as u64;
+
+        inner.writes_lost += (unflushed - kept) as u64;
         let node = inner.node;
-        inner.trace.record(&[node, 0xd15c, kept as u64, written as u64], || {
-            format!("n{node} disk: {kept} of {written} unflushed writes survived the crash")
+        inner.trace.record(&[node, CRASH_TAG, kept as u64, unflushed as u64], || {
+            format!("n{node} disk: {kept} of {unflushed} unflushed writes survived the crash")
         });
     }
 
@@ -154,8 +164,8 @@ impl Disk {
     }
 
     /// Returns how many writes were lost in crashes.
-    pub(crate) fn lost(&self) -> u64 {
-        self.inner().lost
+    pub(crate) fn writes_lost(&self) -> u64 {
+        self.inner().writes_lost
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -164,7 +174,7 @@ impl Disk {
 }
 
 impl Inner {
-    fn flush_time(&mut self) -> Duration {
+    fn random_flush_latency(&mut self) -> Duration {
         let range = if self.is_slow {
             SLOW_DISK_FLUSH_US
         } else if self.rng.random_range(0..1_000) < SLOW_FLUSH_PER_MILLE {
@@ -179,39 +189,48 @@ impl Inner {
 /// The flushes that a node has requested.
 #[derive(Default)]
 struct Flushes {
-    /// For each pending flush: how many writes since startup it covers, and its callback.
-    waiting: Mutex<VecDeque<(u64, Flushed)>>,
-    asked: Notify,
-    done: AtomicU64,
+    pending: Mutex<VecDeque<PendingFlush>>,
+    /// Wakes the write-back loop.
+    requested: Notify,
+    /// How many flushes the disk has performed. One can serve several requests.
+    completed: AtomicU64,
+}
+
+struct PendingFlush {
+    /// How many writes since startup must be durable before the callback runs.
+    covered_writes: u64,
+    on_flushed: Flushed,
 }
 
 /// The write-back loop. Each flush covers all requests made before it began (group commit).
 async fn write_back(disk: Disk, flushes: Arc<Flushes>) {
-    let mut written = 0;
+    let mut flushed_writes = 0;
     loop {
-        let batch: Vec<_> = {
-            let mut waiting = flushes.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-            waiting.drain(..).collect()
+        let batch: Vec<PendingFlush> = {
+            let mut pending = flushes.pending.lock().unwrap_or_else(PoisonError::into_inner);
+            pending.drain(..).collect()
         };
-        let Some(&(upto, _)) = batch.last() else {
-            flushes.asked.notified().await;
+        let Some(covered_writes) = batch.last().map(|flush| flush.covered_writes) else {
+            flushes.requested.notified().await;
             continue;
         };
-        let time = disk.inner().flush_time();
-        SimRt::sleep(time).await;
+
+        let latency = disk.inner().random_flush_latency();
+        SimRt::sleep(latency).await;
         {
             let mut inner = disk.inner();
-            for _ in written..upto {
+            for _ in flushed_writes..covered_writes {
                 let write = inner.dirty.pop_front().expect("a flush covers earlier writes");
-                inner.durable.write(write);
+                inner.durable.apply(write);
             }
-            written = upto;
+            flushed_writes = covered_writes;
             let node = inner.node;
-            inner.trace.record(&[node, 0xf1u64, upto], || format!("n{node} disk: flushed"));
+            inner.trace.record(&[node, FLUSH_TAG, covered_writes], || format!("n{node} disk: flushed"));
         }
-        flushes.done.fetch_add(1, Ordering::Relaxed);
-        for (_, done) in batch {
-            done(Ok(()));
+
+        flushes.completed.fetch_add(1, Ordering::Relaxed);
+        for PendingFlush { on_flushed, .. } in batch {
+            on_flushed(Ok(()));
         }
     }
 }
@@ -226,8 +245,9 @@ struct SimLog {
 }
 
 impl SimLog {
-    fn put(&mut self, write: Write) -> io::Result<()> {
-        self.cache.write(write.clone());
+    /// Makes a write visible to the node, but not yet durable.
+    fn buffer_write(&mut self, write: Write) -> io::Result<()> {
+        self.cache.apply(write.clone());
         self.disk.inner().dirty.push_back(write);
         self.written += 1;
         Ok(())
@@ -240,20 +260,21 @@ impl LogDevice for SimLog {
     }
 
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
-        let mut read = Vec::new();
+        let mut entries = Vec::new();
         let mut bytes = 0_usize;
         for (_, entry) in self.cache.entries.range(range) {
             bytes += content_bytes(&entry.payload);
-            if bytes > bytes_max && !read.is_empty() {
+            // The first entry is returned even if it exceeds the limit.
+            if bytes > bytes_max && !entries.is_empty() {
                 break;
             }
-            read.push(entry.clone());
+            entries.push(entry.clone());
         }
-        Ok(read)
+        Ok(entries)
     }
 
     fn save_vote(&mut self, vote: Vote) -> io::Result<()> {
-        self.put(Write::Vote(vote))
+        self.buffer_write(Write::Vote(vote))
     }
 
     fn append(&mut self, entries: Vec<LogEntry>) -> io::Result<()> {
@@ -262,57 +283,60 @@ impl LogDevice for SimLog {
             if last.is_some_and(|last| last.index + 1 != entry.log_id.index) {
                 return Err(io::Error::other(format!("a gap in the log: {:?} after {last:?}", entry.log_id)));
             }
-            self.put(Write::Append(entry))?;
+            self.buffer_write(Write::Append(entry))?;
         }
         Ok(())
     }
 
     fn truncate(&mut self, index: u64) -> io::Result<()> {
-        self.put(Write::Truncate(index))
+        self.buffer_write(Write::Truncate(index))
     }
 
     fn purge(&mut self, upto: Position) -> io::Result<()> {
-        self.put(Write::Purge(upto))
+        self.buffer_write(Write::Purge(upto))
     }
 
     fn save_committed(&mut self, committed: Position) -> io::Result<()> {
-        self.put(Write::Committed(committed))
+        self.buffer_write(Write::Committed(committed))
     }
 
     fn syncs(&self) -> u64 {
-        self.flushes.done.load(Ordering::Relaxed)
+        self.flushes.completed.load(Ordering::Relaxed)
     }
 
-    fn flush(&mut self, done: Flushed) -> io::Result<()> {
-        let done = if self.disk.inner().plant == Some(Plant::AcknowledgeBeforeFlush) {
-            done(Ok(()));
+    fn flush(&mut self, on_flushed: Flushed) -> io::Result<()> {
+        // The planted bug reports success now. The flush still happens later.
+        let on_flushed = if self.disk.inner().plant == Some(Plant::AcknowledgeBeforeFlush) {
+            on_flushed(Ok(()));
             Box::new(|_| {})
         } else {
-            done
+            on_flushed
         };
-        let mut waiting = self.flushes.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        waiting.push_back((self.written, done));
-        self.flushes.asked.notify_one();
+
+        let mut pending = self.flushes.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        pending.push_back(PendingFlush { covered_writes: self.written, on_flushed });
+        self.flushes.requested.notify_one();
         Ok(())
     }
 }
 
+/// The node's snapshot store. Saving a snapshot takes as long as a flush.
 struct SimSnapshots(Disk);
 
 impl SnapshotStore for SimSnapshots {
     fn save(&self, snapshot: Snapshot) -> BoxFuture<'static, io::Result<()>> {
         let disk = self.0.clone();
         Box::pin(async move {
-            let time = disk.inner().flush_time();
-            SimRt::sleep(time).await;
+            let latency = disk.inner().random_flush_latency();
+            SimRt::sleep(latency).await;
             let mut inner = disk.inner();
             let stored = inner.snapshot.as_ref().and_then(|stored| stored.meta.last_log_id);
             if stored < snapshot.meta.last_log_id {
                 let node = inner.node;
                 let index = snapshot.meta.last_log_id.map_or(0, |last| last.index);
-                inner
-                    .trace
-                    .record(&[node, 0x5afe, index], || format!("n{node} disk: snapshot of index {index}"));
+                inner.trace.record(&[node, SNAPSHOT_TAG, index], || {
+                    format!("n{node} disk: snapshot of index {index}")
+                });
                 inner.snapshot = Some(snapshot);
             }
             Ok(())

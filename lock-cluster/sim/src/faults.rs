@@ -1,4 +1,4 @@
-//! Injects random faults.
+//! Injects random faults into the simulated cluster, and repairs some of them along the way.
 //!
 //! Each seed uses a random subset of the fault kinds (swarm testing). A run in which everything fails all the
 //! time tests less than one that, for example, only pauses leaders and slows disks. Half of the node faults
@@ -17,13 +17,21 @@ use crate::runtime::{Scope, SimRt};
 use crate::site::Endpoint;
 use crate::world::World;
 
-/// The time between two faults.
-const PAUSE_MS: std::ops::Range<u64> = 50..1_200;
+/// The time between two steps, each of which injects or repairs a fault.
+const STEP_INTERVAL_MS: std::ops::Range<u64> = 50..1_200;
+/// The chance that a run uses a given kind of fault.
+const FAULT_ENABLED_PERCENT: u32 = 55;
+/// The chance that a step repairs a fault. Without repairs, the cluster would soon stop working entirely.
+const REPAIR_PERCENT: u32 = 45;
+/// The chance of a liveness check after a step. It is low, because faults must also strike during elections.
+const PROGRESS_CHECK_PERCENT: u32 = 15;
 /// Message size limits that let a heartbeat through, but at most a few commands.
 const SIZE_LIMIT_BYTES: std::ops::Range<usize> = 24..160;
 /// Even a healthy network drops, duplicates and delays a few messages.
 const HEALTHY_RATES: FaultRates = FaultRates { lost: 5, duplicated: 5, slow: 5 };
 
+/// The kinds of fault. `ValueEnum` is derived only to list them. Their order affects every seed's run, and
+/// their names are hashed into the trace.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Fault {
     /// A node crashes and loses writes that were not flushed.
@@ -46,11 +54,13 @@ enum Fault {
     CutClient,
     /// Many messages are lost, repeated or late.
     BadWeather,
+    /// A node's flushes take hundreds of milliseconds.
     SlowDisk,
     /// A node takes a snapshot now.
     Snapshot,
     /// A client is killed and replaced.
     CrashClient,
+    /// A client freezes, possibly for longer than its session lives.
     PauseClient,
     /// An administrator breaks a lock.
     Break,
@@ -67,37 +77,39 @@ enum Fault {
 /// Injects faults until `end`, and leaves them unrepaired. Fails if a healthy majority makes no progress.
 pub(crate) async fn inject(world: &mut World, seed: u64, mut end: Duration) -> Result<(), String> {
     let mut rng = SmallRng::seed_from_u64(seed);
-    let kinds: Vec<Fault> =
-        Fault::value_variants().iter().copied().filter(|_| rng.random_range(0..100) < 55).collect();
-    world.trace.record_text(format!("faults of this seed: {kinds:?}"));
+    let enabled_faults: Vec<Fault> =
+        Fault::value_variants().iter().copied().filter(|_| chance(&mut rng, FAULT_ENABLED_PERCENT)).collect();
+    world.trace.record_text(format!("faults of this seed: {enabled_faults:?}"));
+
     while world.elapsed() < end {
-        SimRt::sleep(Duration::from_millis(rng.random_range(PAUSE_MS))).await;
-        // Heal some faults along the way, or the cluster would soon stop working entirely.
-        if rng.random_range(0..100) < 45 {
+        SimRt::sleep(Duration::from_millis(rng.random_range(STEP_INTERVAL_MS))).await;
+        if chance(&mut rng, REPAIR_PERCENT) {
             repair_something(world, &mut rng).await;
-        } else if let Some(fault) = kinds.choose(&mut rng) {
+        } else if let Some(fault) = enabled_faults.choose(&mut rng) {
             inject_one(world, *fault, &mut rng).await;
         }
-        // Check liveness only occasionally, because faults must also strike during elections.
-        if rng.random_range(0..100) < 15 {
-            let began = world.elapsed();
+
+        if chance(&mut rng, PROGRESS_CHECK_PERCENT) {
+            let check_started_at = world.elapsed();
             world.check_progress().await?;
-            end += world.elapsed() - began;
+            // The check does not count towards the time for faults.
+            end += world.elapsed() - check_started_at;
         }
     }
     world.check_progress().await
 }
 
+/// Makes one random repair. Restarting a crashed node is twice as likely as each of the others.
 async fn repair_something(world: &mut World, rng: &mut SmallRng) {
     match rng.random_range(0..5) {
         0 | 1 => {
-            if let Some(id) = world.dead().choose(rng) {
+            if let Some(id) = world.crashed_nodes().choose(rng) {
                 world.start(*id).await;
             }
         }
         2 => {
             world.trace.record_text("all connections are repaired");
-            world.network.connect_all();
+            world.network.heal_paths();
         }
         3 => {
             world.trace.record_text("the network and the disks are good");
@@ -109,42 +121,32 @@ async fn repair_something(world: &mut World, rng: &mut SmallRng) {
 }
 
 async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
+    // Draw all possible targets. Each fault uses those that it needs.
     let leader = world.leader().filter(|_| rng.random_bool(0.5)).map(|leader| leader.id());
-    let node = leader.unwrap_or_else(|| rng.random_range(1..=world.nodes()));
-    let other = rng.random_range(1..=world.nodes());
+    let node = leader.unwrap_or_else(|| rng.random_range(1..=world.node_count()));
+    let other = rng.random_range(1..=world.node_count());
     let client = *world.clients().choose(rng).expect("there are clients");
     world.trace.record_text(format!("fault: {fault:?} at n{node}"));
+
     match fault {
         Fault::Crash => world.crash(node).await,
-        Fault::PowerCut => {
-            for id in 1..=world.nodes() {
-                world.crash(id).await;
-            }
-            SimRt::sleep(Duration::from_millis(rng.random_range(50..1_000))).await;
-            for id in 1..=world.nodes() {
-                world.start(id).await;
-            }
-        }
-        Fault::CrashInFlush => {
-            world.disk(node).set_slow(true);
-            SimRt::sleep(Duration::from_millis(rng.random_range(50..700))).await;
-            world.crash(node).await;
-            world.disk(node).set_slow(false);
-        }
+        Fault::PowerCut => cut_power(world, rng).await,
+        Fault::CrashInFlush => crash_in_flush(world, node, rng).await,
         Fault::Pause => world.pause(node),
         Fault::Isolate => {
             let others: Vec<Endpoint> = world.ids().chain(world.clients()).collect();
             world.network.partition(&[node], &others);
         }
         Fault::Split => {
-            let (far, near): (Vec<Endpoint>, Vec<Endpoint>) = world.ids().partition(|_| rng.random_bool(0.5));
-            world.network.partition(&near, &far);
+            let (others, group): (Vec<Endpoint>, Vec<Endpoint>) =
+                world.ids().partition(|_| rng.random_bool(0.5));
+            world.network.partition(&group, &others);
         }
         Fault::CutOneWay => world.network.cut(node, other),
         Fault::CutHalf => {
-            let receives = rng.random_bool(0.5);
-            for other in 1..=world.nodes() {
-                let (from, to) = if receives { (node, other) } else { (other, node) };
+            let cuts_outbound = rng.random_bool(0.5);
+            for other in 1..=world.node_count() {
+                let (from, to) = if cuts_outbound { (node, other) } else { (other, node) };
                 world.network.cut(from, to);
             }
         }
@@ -162,24 +164,11 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
             });
         }
         Fault::SlowDisk => world.disk(node).set_slow(true),
-        Fault::Snapshot => {
-            if let Some(member) = world.network.member(node) {
-                let raft = member.raft();
-                let snapshot = async move { drop(raft.trigger().snapshot().await) };
-                drop(Scope::spawn(Some(member.scope().clone()), snapshot));
-            }
-        }
+        Fault::Snapshot => trigger_snapshot(world, node),
         Fault::CrashClient => world.replace_client(client),
         Fault::PauseClient => world.pause_client(client),
         Fault::Break => world.break_some_lock(rng),
-        Fault::HandOver => {
-            // Never transfer to the leader itself: a single node would wait forever for its own election.
-            if let Some(leader) = world.leader().filter(|leader| leader.id() != other) {
-                let raft = leader.raft();
-                let hand_over = async move { drop(raft.trigger().transfer_leader(other).await) };
-                drop(Scope::spawn(Some(leader.scope().clone()), hand_over));
-            }
-        }
+        Fault::HandOver => transfer_leadership(world, other),
         Fault::ChangeMembers => world.change_members(rng),
         Fault::ForgetConnections => {
             for other in world.ids().chain(world.clients()) {
@@ -195,4 +184,42 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
             }
         }
     }
+}
+
+/// Crashes all nodes, and restarts them within a second.
+async fn cut_power(world: &mut World, rng: &mut SmallRng) {
+    for id in 1..=world.node_count() {
+        world.crash(id).await;
+    }
+    SimRt::sleep(Duration::from_millis(rng.random_range(50..1_000))).await;
+    for id in 1..=world.node_count() {
+        world.start(id).await;
+    }
+}
+
+/// Slows a node's disk so that unflushed writes pile up, and then crashes the node.
+async fn crash_in_flush(world: &mut World, node: Endpoint, rng: &mut SmallRng) {
+    world.disk(node).set_slow(true);
+    SimRt::sleep(Duration::from_millis(rng.random_range(50..700))).await;
+    world.crash(node).await;
+    world.disk(node).set_slow(false);
+}
+
+fn trigger_snapshot(world: &World, node: Endpoint) {
+    let Some(member) = world.network.member(node) else { return };
+    let raft = member.raft();
+    let snapshot = async move { drop(raft.trigger().snapshot().await) };
+    drop(Scope::spawn(Some(member.scope().clone()), snapshot));
+}
+
+fn transfer_leadership(world: &World, successor: Endpoint) {
+    // Never transfer to the leader itself: a single node would wait forever for its own election.
+    let Some(leader) = world.leader().filter(|leader| leader.id() != successor) else { return };
+    let raft = leader.raft();
+    let transfer = async move { drop(raft.trigger().transfer_leader(successor).await) };
+    drop(Scope::spawn(Some(leader.scope().clone()), transfer));
+}
+
+fn chance(rng: &mut SmallRng, percent: u32) -> bool {
+    rng.random_range(0..100) < percent
 }

@@ -11,6 +11,9 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, Parser, Subcommand};
 use lock_sim::{Counts, Plan, Plant, Report, run};
 
+/// The most violations that are printed for one seed.
+const PRINTED_VIOLATIONS_MAX: usize = 5;
+
 /// Test the lock cluster in a deterministic simulation with fault injection.
 ///
 /// Members crash, lose unflushed writes, pause and are partitioned. Messages are dropped, delayed or
@@ -47,7 +50,7 @@ enum Command {
             env = "LOCK_SIM_SEEDS",
             value_name = "FROM..TO",
             default_value = "1..100",
-            value_parser = seeds
+            value_parser = parse_seeds
         )]
         seeds: RangeInclusive<u64>,
         /// Number of seeds to run in parallel [default: one per core]
@@ -108,13 +111,32 @@ impl Size {
     }
 }
 
-fn seeds(text: &str) -> anyhow::Result<RangeInclusive<u64>> {
-    let number = |text: &str| text.parse::<u64>().context("a seed must be a non-negative integer");
+/// Parses `FROM..TO` or `FROM..=TO`, which are both inclusive, or a single seed.
+fn parse_seeds(text: &str) -> anyhow::Result<RangeInclusive<u64>> {
+    let parse_seed = |text: &str| text.parse::<u64>().context("a seed must be a non-negative integer");
     let (from, to) = text.split_once("..").unwrap_or((text, text));
-    let from = number(from)?;
-    let to = number(to.trim_start_matches('='))?;
+    let from = parse_seed(from)?;
+    let to = parse_seed(to.trim_start_matches('='))?;
     ensure!(from <= to, "the range {from}..{to} is empty");
     Ok(from..=to)
+}
+
+/// The combined results of all seeds.
+#[derive(Default)]
+struct Totals {
+    failed_seeds: u64,
+    counts: Counts,
+}
+
+impl Totals {
+    fn add(&mut self, report: Report) {
+        if !report.violations.is_empty() {
+            self.failed_seeds += 1;
+        }
+        for (event, count) in report.counts {
+            *self.counts.entry(event).or_default() += count;
+        }
+    }
 }
 
 fn main() -> ExitCode {
@@ -127,39 +149,34 @@ fn main() -> ExitCode {
 
 /// Runs all seeds. Returns whether any had a violation.
 fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> bool {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
-    let next = AtomicU64::new(*seeds.start());
-    let total = Mutex::new((0_u64, Counts::new()));
+    let next_seed = AtomicU64::new(*seeds.start());
+    let totals = Mutex::new(Totals::default());
+
     std::thread::scope(|scope| {
         for _ in 0..threads.unwrap_or_else(cores).max(1) {
             scope.spawn(|| {
                 loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
+                    let seed = next_seed.fetch_add(1, Ordering::Relaxed);
                     if !seeds.contains(&seed) {
                         return;
                     }
                     let plan = size.plan(seed);
                     let report = run(&plan);
                     print_violations(&plan, &report);
-                    let mut total = total.lock().expect("no thread panics while it counts");
-                    let (failed, counts) = &mut *total;
-                    if !report.violations.is_empty() {
-                        *failed += 1;
-                    }
-                    for (event, count) in report.counts {
-                        *counts.entry(event).or_default() += count;
-                    }
+                    totals.lock().expect("no thread panics while it counts").add(report);
                 }
             });
         }
     });
-    let (failed, counts) = total.into_inner().expect("no thread panics while it counts");
+
+    let Totals { failed_seeds, counts } = totals.into_inner().expect("no thread panics while it counts");
     let runs = seeds.count();
-    let seconds = began.elapsed().as_secs_f64();
-    println!("{runs} seeds in {seconds:.1} s, {failed} with violations");
-    println!("{}", text(&counts));
-    failed > 0
+    let seconds = started_at.elapsed().as_secs_f64();
+    println!("{runs} seeds in {seconds:.1} s, {failed_seeds} with violations");
+    println!("{}", format_counts(&counts));
+    failed_seeds > 0
 }
 
 /// Runs one seed twice. Returns whether the runs differ or had a violation.
@@ -169,18 +186,19 @@ fn replay(seed: u64, trace: bool, size: &Size) -> bool {
     for line in &report.lines {
         println!("{line}");
     }
-    let again = run(&size.plan(seed));
-    let is_equal = (report.hash, report.events) == (again.hash, again.events);
+
+    let rerun = run(&size.plan(seed));
+    let is_repeatable = report.hash == rerun.hash && report.events == rerun.events;
     println!("seed {seed}: {} events, hash {:016x}", report.events, report.hash);
-    println!("{}", text(&report.counts));
-    if !is_equal {
-        println!("NOT REPEATABLE: the second run had {} events, hash {:016x}", again.events, again.hash);
+    println!("{}", format_counts(&report.counts));
+    if !is_repeatable {
+        println!("NOT REPEATABLE: the second run had {} events, hash {:016x}", rerun.events, rerun.hash);
     }
     print_violations(&plan, &report);
-    !is_equal || !report.violations.is_empty()
+    !is_repeatable || !report.violations.is_empty()
 }
 
-fn text(counts: &Counts) -> String {
+fn format_counts(counts: &Counts) -> String {
     counts.iter().map(|(event, count)| format!("{count} {event}")).collect::<Vec<_>>().join(", ")
 }
 
@@ -189,7 +207,7 @@ fn print_violations(plan: &Plan, report: &Report) {
         return;
     }
     println!("seed {}: {} violations", report.seed, report.violations.len());
-    for violation in report.violations.iter().take(5) {
+    for violation in report.violations.iter().take(PRINTED_VIOLATIONS_MAX) {
         println!("  {violation}");
     }
     println!("  replay with: {}", plan.replay_command());

@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 
 use crate::cluster::Member;
 use crate::runtime::{Scope, SimRt};
-use crate::site::{Endpoint, Site};
+use crate::site::{Endpoint, Site, endpoint_name};
 use crate::trace::Trace;
 
 /// Message delays: normal, slow, and retransmitted. One in ten slow messages stands for a lost packet, which
@@ -38,17 +38,32 @@ pub(crate) struct Network(Arc<Mutex<Inner>>);
 struct Inner {
     rng: SmallRng,
     trace: Trace,
+    /// The running nodes.
     members: BTreeMap<Endpoint, Arc<Member>>,
-    cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// The paths that drop every message.
+    cut: BTreeSet<Path>,
     /// The largest message that passes, in bytes.
-    size_limits: BTreeMap<(Endpoint, Endpoint), usize>,
-    /// How many times the firewall has forgotten the connections on each path.
-    forgotten: BTreeMap<(Endpoint, Endpoint), u64>,
+    size_limits: BTreeMap<Path, usize>,
+    /// Each path's generation: how many times the firewall has forgotten its connections.
+    generations: BTreeMap<Path, u64>,
     site: Site,
     fault_rates: FaultRates,
     has_streams: bool,
-    messages: u64,
-    lost: u64,
+    messages_sent: u64,
+    messages_lost: u64,
+}
+
+/// One direction between two endpoints.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Path {
+    pub(crate) from: Endpoint,
+    pub(crate) to: Endpoint,
+}
+
+impl Path {
+    pub(crate) fn reversed(self) -> Self {
+        Self { from: self.to, to: self.from }
+    }
 }
 
 /// The per-mille rates of dropped, duplicated and slow messages.
@@ -62,13 +77,16 @@ pub(crate) struct FaultRates {
 /// A connection's entry in the firewall's state. It is invalid once its path is forgotten.
 #[derive(Clone, Copy)]
 pub(crate) struct Flow {
-    path: (Endpoint, Endpoint),
-    forgotten_before: u64,
+    path: Path,
+    /// The path's generation when the connection was opened.
+    generation: u64,
 }
 
-/// The kind of a message, for the trace.
-pub(crate) type Kind = &'static str;
+/// The kind of a message in the trace, such as "vote".
+pub(crate) type MessageKind = &'static str;
 
+/// A message's part in a call: the request, the response, or the caller closing its connection. The
+/// discriminant is hashed into the trace.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
     Call = 1,
@@ -88,15 +106,15 @@ impl Network {
             members: BTreeMap::new(),
             cut: BTreeSet::new(),
             size_limits: BTreeMap::new(),
-            forgotten: BTreeMap::new(),
+            generations: BTreeMap::new(),
             fault_rates: FaultRates::default(),
-            messages: 0,
-            lost: 0,
+            messages_sent: 0,
+            messages_lost: 0,
         })))
     }
 
-    /// Sets the node that receives the messages to `id`.
-    pub(crate) fn connect(&self, id: Endpoint, member: Option<Arc<Member>>) {
+    /// Sets the node that receives the messages to `id`; `None` while it is down.
+    pub(crate) fn set_member(&self, id: Endpoint, member: Option<Arc<Member>>) {
         let mut inner = self.inner();
         match member {
             Some(member) => inner.members.insert(id, member),
@@ -110,12 +128,12 @@ impl Network {
 
     /// Drops all messages from one endpoint to another.
     pub(crate) fn cut(&self, from: Endpoint, to: Endpoint) {
-        self.inner().cut.insert((from, to));
+        self.inner().cut.insert(Path { from, to });
     }
 
     /// Drops all messages between two groups of endpoints.
-    pub(crate) fn partition(&self, some: &[Endpoint], others: &[Endpoint]) {
-        for one in some {
+    pub(crate) fn partition(&self, group: &[Endpoint], others: &[Endpoint]) {
+        for one in group {
             for other in others {
                 self.cut(*one, *other);
                 self.cut(*other, *one);
@@ -125,32 +143,35 @@ impl Network {
 
     /// Drops messages larger than `bytes` between two endpoints.
     pub(crate) fn limit_size(&self, one: Endpoint, other: Endpoint, bytes: usize) {
-        self.inner().size_limits.extend([((one, other), bytes), ((other, one), bytes)]);
+        let path = Path { from: one, to: other };
+        self.inner().size_limits.extend([(path, bytes), (path.reversed(), bytes)]);
     }
 
     /// Whether a message is within the path's size limit.
-    pub(crate) fn fits(&self, path: (Endpoint, Endpoint), bytes: impl FnOnce() -> usize) -> bool {
+    pub(crate) fn fits(&self, path: Path, bytes: impl FnOnce() -> usize) -> bool {
         self.inner().size_limits.get(&path).is_none_or(|limit| bytes() <= *limit)
     }
 
     /// Silently drops all further messages on the connections now open between two endpoints.
     pub(crate) fn forget(&self, one: Endpoint, other: Endpoint) {
-        for path in [(one, other), (other, one)] {
-            *self.inner().forgotten.entry(path).or_default() += 1;
+        let outbound = Path { from: one, to: other };
+        for path in [outbound, outbound.reversed()] {
+            *self.inner().generations.entry(path).or_default() += 1;
         }
     }
 
     /// Returns the flow for a new connection.
-    pub(crate) fn flow(&self, path: (Endpoint, Endpoint)) -> Flow {
-        Flow { path, forgotten_before: self.inner().forgotten.get(&path).copied().unwrap_or_default() }
+    pub(crate) fn flow(&self, path: Path) -> Flow {
+        Flow { path, generation: self.inner().generations.get(&path).copied().unwrap_or_default() }
     }
 
+    /// Whether the firewall drops this connection's messages.
     pub(crate) fn is_forgotten(&self, flow: Flow) -> bool {
-        self.flow(flow.path).forgotten_before > flow.forgotten_before
+        self.flow(flow.path).generation > flow.generation
     }
 
     /// Heals all partitions and removes all size limits.
-    pub(crate) fn connect_all(&self) {
+    pub(crate) fn heal_paths(&self) {
         let mut inner = self.inner();
         inner.cut.clear();
         inner.size_limits.clear();
@@ -159,7 +180,8 @@ impl Network {
     /// Whether messages of all sizes can pass.
     pub(crate) fn is_open(&self, from: Endpoint, to: Endpoint) -> bool {
         let inner = self.inner();
-        !inner.cut.contains(&(from, to)) && !inner.size_limits.contains_key(&(from, to))
+        let path = Path { from, to };
+        !inner.cut.contains(&path) && !inner.size_limits.contains_key(&path)
     }
 
     /// Sets the base round-trip time between two endpoints.
@@ -183,54 +205,67 @@ impl Network {
         self.inner().has_streams
     }
 
-    /// Returns how many messages were sent, and how many of them were lost.
-    pub(crate) fn messages(&self) -> (u64, u64) {
-        let inner = self.inner();
-        (inner.messages, inner.lost)
+    /// Returns how many messages were sent, including the lost ones.
+    pub(crate) fn messages_sent(&self) -> u64 {
+        self.inner().messages_sent
     }
 
-    /// Runs `serve` at the member and returns its result. Waits for ever if a message is lost. Dropping the
+    pub(crate) fn messages_lost(&self) -> u64 {
+        self.inner().messages_lost
+    }
+
+    /// Runs `serve` at the member and returns its result. Waits forever if a message is lost. Dropping the
     /// future closes the connection.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
-        (from, to): (Endpoint, Endpoint),
-        kind: Kind,
+        path: Path,
+        kind: MessageKind,
         serve: impl Fn(&Member) -> BoxFuture<'static, T> + Send + 'static,
     ) -> T {
-        let (reply, replied) = oneshot::channel();
-        let (_dropped_to_hang_up, hung_up) = oneshot::channel();
-        let call = Call { network: self.clone(), path: (from, to), kind };
-        drop(Scope::spawn(None, call.deliver(serve, reply, hung_up)));
-        match replied.await {
-            Ok(value) => value,
+        let (response_tx, response_rx) = oneshot::channel();
+        // Dropping this sender, when the future completes or is dropped, triggers the hang-up.
+        let (_hang_up_tx, hang_up_rx) = oneshot::channel();
+        let call = Call { network: self.clone(), path, kind };
+        drop(Scope::spawn(None, call.deliver(serve, response_tx, hang_up_rx)));
+
+        match response_rx.await {
+            Ok(response) => response,
             Err(_) => std::future::pending().await,
         }
     }
 
     /// Flips a fair coin.
-    pub(crate) fn flip(&self) -> bool {
+    pub(crate) fn flip_coin(&self) -> bool {
         self.inner().rng.random_bool(0.5)
     }
 
     /// Sends one message. Returns its delay, or `None` if it is lost.
-    pub(crate) fn send(&self, (from, to): (Endpoint, Endpoint), kind: Kind, step: Step) -> Option<Duration> {
+    pub(crate) fn send(&self, path: Path, kind: MessageKind, step: Step) -> Option<Duration> {
         let mut inner = self.inner();
-        inner.messages += 1;
-        let FaultRates { lost, slow, .. } = inner.fault_rates;
-        let is_lost = inner.rng.random_range(0..1_000) < lost || inner.cut.contains(&(from, to));
-        let range = match (inner.rng.random_range(0..1_000) < slow, inner.rng.random_range(0..10)) {
-            (false, _) => DELAY_US,
-            (true, 0) => RETRANSMIT_DELAY_US,
-            (true, _) => SLOW_DELAY_US,
+        inner.messages_sent += 1;
+
+        let Path { from, to } = path;
+        let rates = inner.fault_rates;
+        let is_lost = inner.chance(rates.lost) || inner.cut.contains(&path);
+        let is_slow = inner.chance(rates.slow);
+        let is_retransmitted = inner.rng.random_range(0..10) == 0;
+        let delay_range = if !is_slow {
+            DELAY_US
+        } else if is_retransmitted {
+            RETRANSMIT_DELAY_US
+        } else {
+            SLOW_DELAY_US
         };
-        let delay_us = inner.rng.random_range(range) + inner.site.round_trip(from, to).as_micros() as u64 / 2;
+        let base_delay_us = inner.site.round_trip(from, to).as_micros() as u64 / 2;
+        let delay_us = base_delay_us + inner.rng.random_range(delay_range);
+
         if is_lost {
-            inner.lost += 1;
+            inner.messages_lost += 1;
         }
-        let fate = if is_lost { 0 } else { delay_us };
-        inner.trace.record(&[from, to, step as u64, kind.len() as u64, fate], || {
+        let traced_delay_us = if is_lost { 0 } else { delay_us };
+        inner.trace.record(&[from, to, step as u64, kind.len() as u64, traced_delay_us], || {
             let lost = if is_lost { ": lost" } else { "" };
-            format!("{} > {} {kind} {step:?}{lost}", name(from), name(to))
+            format!("{} > {} {kind} {step:?}{lost}", endpoint_name(from), endpoint_name(to))
         });
         if is_lost { None } else { Some(Duration::from_micros(delay_us)) }
     }
@@ -240,19 +275,27 @@ impl Network {
     }
 }
 
+impl Inner {
+    /// Returns true in `per_mille` of 1,000 calls, on average.
+    fn chance(&mut self, per_mille: u32) -> bool {
+        self.rng.random_range(0..1_000) < per_mille
+    }
+}
+
 /// A call in flight. It is delivered even if its sender crashes.
 struct Call {
     network: Network,
-    path: (Endpoint, Endpoint),
-    kind: Kind,
+    path: Path,
+    kind: MessageKind,
 }
 
 impl Call {
+    /// Carries the request to the member, the response back, and then the caller's hang-up.
     async fn deliver<T: Send + 'static>(
         self,
         serve: impl Fn(&Member) -> BoxFuture<'static, T> + Send + 'static,
-        reply: oneshot::Sender<T>,
-        hung_up: oneshot::Receiver<()>,
+        response_tx: oneshot::Sender<T>,
+        hang_up_rx: oneshot::Receiver<()>,
     ) {
         let Self { network, path, kind } = self;
         let flow = network.flow(path);
@@ -260,55 +303,55 @@ impl Call {
             return;
         };
         SimRt::sleep(delay).await;
+
         let (member, is_duplicated) = {
             let mut inner = network.inner();
-            let is_duplicated = inner.rng.random_range(0..1_000) < inner.fault_rates.duplicated;
-            (inner.members.get(&path.1).cloned(), is_duplicated)
+            let rates = inner.fault_rates;
+            let is_duplicated = inner.chance(rates.duplicated);
+            (inner.members.get(&path.to).cloned(), is_duplicated)
         };
         let Some(member) = member.filter(|member| member.scope().is_alive()) else {
             return;
         };
+
+        // The member also serves a duplicate, but that response is discarded.
         if is_duplicated {
             let work = serve(&member);
             drop(Scope::spawn(Some(member.scope().clone()), async move { drop(work.await) }));
         }
-        let (cancel, mut cancelled) = oneshot::channel::<()>();
+
+        // Serve the request on the member, unless the hang-up arrives first.
+        let (cancel_tx, mut cancel_rx) = oneshot::channel::<()>();
         let work = serve(&member);
-        let answers = network.clone();
-        let working = async move {
+        let response_network = network.clone();
+        let handler = async move {
             let cancelled = async {
-                if (&mut cancelled).await.is_err() {
+                // A closed channel means that the hang-up was lost, so the work continues.
+                if (&mut cancel_rx).await.is_err() {
                     std::future::pending::<()>().await;
                 }
             };
-            if let Select2::Second(value) = SimRt::select2(Box::pin(cancelled), work).await {
-                let answer = async move {
-                    if !answers.is_forgotten(flow)
-                        && let Some(delay) = answers.send((path.1, path.0), kind, Step::Answer)
+            if let Select2::Second(response) = SimRt::select2(Box::pin(cancelled), work).await {
+                let send_response = async move {
+                    if !response_network.is_forgotten(flow)
+                        && let Some(delay) = response_network.send(path.reversed(), kind, Step::Answer)
                     {
                         SimRt::sleep(delay).await;
-                        let _ = reply.send(value);
+                        let _ = response_tx.send(response);
                     }
                 };
-                drop(Scope::spawn(None, answer));
+                drop(Scope::spawn(None, send_response));
             }
         };
-        drop(Scope::spawn(Some(member.scope().clone()), working));
+        drop(Scope::spawn(Some(member.scope().clone()), handler));
+
         // Nothing is sent on this channel. It closes when the caller has its response or stops waiting.
-        let _ = hung_up.await;
+        let _ = hang_up_rx.await;
         if !network.is_forgotten(flow)
             && let Some(delay) = network.send(path, kind, Step::HangUp)
         {
             SimRt::sleep(delay).await;
-            let _ = cancel.send(());
+            let _ = cancel_tx.send(());
         }
-    }
-}
-
-/// The name of an endpoint in traces and addresses.
-pub(crate) fn name(endpoint: Endpoint) -> String {
-    match endpoint {
-        0..=100 => format!("n{endpoint}"),
-        client => format!("c{}", client - 100),
     }
 }

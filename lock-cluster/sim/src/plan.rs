@@ -1,4 +1,4 @@
-//! The parameters of a run, and the bugs that tests plant.
+//! The parameters of a simulation run, and the bugs that tests plant to prove that the checks work.
 
 use bytes::Bytes;
 use lock_core::Snapshot;
@@ -9,9 +9,9 @@ use serde_json::Value;
 pub struct Plan {
     /// The seed of all random decisions.
     pub seed: u64,
-    /// Nodes of the cluster, 1 to 7.
+    /// The number of nodes, 1 to 7.
     pub nodes: u64,
-    /// Clients of the cluster.
+    /// The number of clients.
     pub clients: u64,
     /// How long faults are injected, in virtual seconds. Repair and checks take about twenty more.
     pub virtual_seconds: u64,
@@ -22,7 +22,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Three nodes, four clients, thirty seconds.
+    /// Creates the default plan: three nodes, four clients and thirty seconds of faults.
     pub fn new(seed: u64) -> Self {
         Self { seed, nodes: 3, clients: 4, virtual_seconds: 30, readable: false, plant: None }
     }
@@ -59,15 +59,18 @@ impl std::fmt::Display for Plant {
     }
 }
 
-/// Removes the stored results of finished acquisitions from a snapshot.
+/// Plants [`Plant::ForgetAnswersInSnapshots`]: removes the stored results of finished acquisitions from a
+/// snapshot, by editing it as JSON.
 pub(crate) fn without_answers(snapshot: &Bytes) -> Bytes {
     let snapshot: Snapshot = postcard::from_bytes(snapshot).expect("a stored snapshot can be read");
     let mut value = serde_json::to_value(snapshot).expect("the state is plain data");
+
     let sessions = value.pointer_mut("/V1/sessions").and_then(Value::as_object_mut);
     for session in sessions.expect("a snapshot has sessions").values_mut() {
         let acquisitions = session["acquisitions"].as_object_mut().expect("a session has acquisitions");
         acquisitions.retain(|_, acquisition| acquisition.get("Active").is_some());
     }
+
     let snapshot: Snapshot = serde_json::from_value(value).expect("the rest is still a state");
     postcard::to_stdvec(&snapshot).expect("plain values can be encoded").into()
 }

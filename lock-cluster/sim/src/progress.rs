@@ -14,8 +14,8 @@ use crate::site::Endpoint;
 use crate::world::World;
 
 /// Time for messages that are still delayed, for new connections, and for two elections.
-const PROGRESS_MAX: Duration = Duration::from_secs(15);
-const TRY_EVERY: Duration = Duration::from_millis(100);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
+const PROPOSE_INTERVAL: Duration = Duration::from_millis(100);
 
 impl World {
     /// Fails if a healthy majority exists but commits nothing. Crashes, pauses, partitions and slow disks
@@ -24,16 +24,18 @@ impl World {
         if self.healthy_majority().is_none() {
             return Ok(());
         }
+
         self.count("demands for progress");
         self.trace.record_text("a majority is healthy, so the cluster has to commit");
         let fault_rates = self.network.set_fault_rates(FaultRates::default());
-        let took = self.next_commit().await;
+        let commit_latency = self.next_commit().await;
         self.network.set_fault_rates(fault_rates);
+
         // Check again: a membership change may have invalidated that majority meanwhile.
-        match (took, self.healthy_majority()) {
+        match (commit_latency, self.healthy_majority()) {
             (None, Some(nodes)) => Err(format!(
                 "progress: members {nodes:?} are connected, but nothing was committed in the \
-                 {PROGRESS_MAX:?} before {:?}",
+                 {COMMIT_TIMEOUT:?} before {:?}",
                 self.elapsed()
             )),
             _ => Ok(()),
@@ -42,18 +44,18 @@ impl World {
 
     /// Keeps proposing a command on all nodes. Returns the time until one commits, or `None` on timeout.
     pub(crate) async fn next_commit(&self) -> Option<Duration> {
-        let began = self.elapsed();
-        let (committed, mut first) = mpsc::unbounded_channel();
-        while self.elapsed() - began < PROGRESS_MAX {
+        let started_at = self.elapsed();
+        let (committed_tx, mut committed_rx) = mpsc::unbounded_channel();
+        while self.elapsed() - started_at < COMMIT_TIMEOUT {
             for member in self.ids().filter_map(|id| self.network.member(id)) {
                 let service = member.service().clone();
-                let committed = committed.clone();
+                let committed_tx = committed_tx.clone();
                 let propose =
-                    async move { service.propose(Command::Expire).await.map(|_| committed.send(())) };
+                    async move { service.propose(Command::Expire).await.map(|_| committed_tx.send(())) };
                 drop(Scope::spawn(Some(member.scope().clone()), propose));
             }
-            if SimRt::timeout(TRY_EVERY, first.recv()).await.is_ok() {
-                return Some(self.elapsed() - began);
+            if SimRt::timeout(PROPOSE_INTERVAL, committed_rx.recv()).await.is_ok() {
+                return Some(self.elapsed() - started_at);
             }
         }
         None
@@ -62,24 +64,31 @@ impl World {
     /// Returns healthy, fully connected nodes that form a majority of every voter set known to a running
     /// node. At least one of them must have a membership configuration.
     fn healthy_majority(&self) -> Option<BTreeSet<Endpoint>> {
-        let voters = |id: Endpoint| match self.network.member(id) {
-            Some(member) => member
-                .raft()
-                .metrics()
-                .borrow_watched()
-                .membership_config
-                .membership()
-                .get_joint_config()
-                .clone(),
-            None => Vec::new(),
-        };
-        let known: Vec<BTreeSet<Endpoint>> = self.ids().flat_map(voters).collect();
-        let subset = |bits: u64| self.ids().filter(|id| bits >> (id - 1) & 1 == 1).collect::<BTreeSet<_>>();
-        (1..1 << self.nodes()).map(subset).find(|nodes| {
-            let reaches_all = |from| nodes.iter().all(|to| from == *to || self.network.is_open(from, *to));
-            nodes.iter().all(|id| self.is_healthy(*id) && reaches_all(*id))
-                && nodes.iter().any(|id| !voters(*id).is_empty())
-                && known.iter().all(|voters| voters.intersection(nodes).count() > voters.len() / 2)
-        })
+        let known_voter_sets: Vec<_> = self.ids().flat_map(|id| self.voter_sets(id)).collect();
+
+        // Try every non-empty subset of the nodes. Bit 0 of the mask stands for node 1.
+        for mask in 1..(1_u64 << self.node_count()) {
+            let nodes: BTreeSet<Endpoint> = self.ids().filter(|id| (mask >> (id - 1)) & 1 == 1).collect();
+            let reaches_all = |from| nodes.iter().all(|&to| from == to || self.network.is_open(from, to));
+            if !nodes.iter().all(|&id| self.is_healthy(id) && reaches_all(id)) {
+                continue;
+            }
+
+            let knows_membership = nodes.iter().any(|&id| !self.voter_sets(id).is_empty());
+            if knows_membership && known_voter_sets.iter().all(|voters| is_majority(&nodes, voters)) {
+                return Some(nodes);
+            }
+        }
+        None
     }
+
+    /// Returns the voter sets that a node knows: two during a membership change, and none if it has crashed.
+    fn voter_sets(&self, id: Endpoint) -> Vec<BTreeSet<Endpoint>> {
+        let Some(member) = self.network.member(id) else { return Vec::new() };
+        member.raft().metrics().borrow_watched().membership_config.membership().get_joint_config().clone()
+    }
+}
+
+fn is_majority(nodes: &BTreeSet<Endpoint>, voters: &BTreeSet<Endpoint>) -> bool {
+    voters.intersection(nodes).count() > voters.len() / 2
 }

@@ -1,4 +1,4 @@
-//! Records all events of a run: always as one hash, and as text if the plan asks for it.
+//! Records all events of a simulation run: always as one hash, and as text if the plan asks for it.
 //!
 //! Equal hashes prove that two runs were equal. Text costs ten times as much as the rest of the simulation,
 //! so it is only formatted when it is kept.
@@ -15,23 +15,28 @@ pub(crate) struct Trace(Arc<Mutex<Inner>>);
 struct Inner {
     hash: u64,
     events: u64,
+    /// One line per event, or `None` if the text is not kept.
     lines: Option<Vec<String>>,
 }
 
 impl Trace {
-    pub(crate) fn new(readable: bool) -> Self {
-        Self(Arc::new(Mutex::new(Inner { hash: FNV_OFFSET, events: 0, lines: readable.then(Vec::new) })))
+    pub(crate) fn new(keeps_text: bool) -> Self {
+        Self(Arc::new(Mutex::new(Inner { hash: FNV_OFFSET, events: 0, lines: keeps_text.then(Vec::new) })))
     }
 
     /// Records an event at the current time. `line` is not hashed, so `numbers` must distinguish the event
     /// from any other that could have happened.
     pub(crate) fn record(&self, numbers: &[u64], line: impl FnOnce() -> String) {
-        let now = true_ns();
+        let now_ns = true_ns();
         let mut inner = self.inner();
         inner.events += 1;
-        inner.hash = [now].iter().chain(numbers).fold(inner.hash, |hash, number| mix(hash, *number));
+        inner.hash = mix(inner.hash, now_ns);
+        for &number in numbers {
+            inner.hash = mix(inner.hash, number);
+        }
+
         if let Some(lines) = &mut inner.lines {
-            lines.push(format!("{:>10.6} {}", now as f64 / 1e9, line()));
+            lines.push(format!("{:>10.6} {}", now_ns as f64 / 1e9, line()));
         }
     }
 
@@ -41,10 +46,13 @@ impl Trace {
         self.record(&[hash_bytes(line.as_bytes())], || line);
     }
 
-    /// Returns the hash and the number of events in it.
-    pub(crate) fn hash(&self) -> (u64, u64) {
-        let inner = self.inner();
-        (inner.hash, inner.events)
+    /// Returns the hash of all events so far.
+    pub(crate) fn hash(&self) -> u64 {
+        self.inner().hash
+    }
+
+    pub(crate) fn event_count(&self) -> u64 {
+        self.inner().events
     }
 
     pub(crate) fn take_lines(&self) -> Vec<String> {
@@ -64,6 +72,7 @@ fn mix(hash: u64, word: u64) -> u64 {
     (hash ^ word).wrapping_mul(FNV_PRIME).rotate_left(23)
 }
 
+/// Reduces bytes to one number, which can be passed to [`Trace::record`].
 pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
     let mut words = bytes.chunks_exact(8);
     let mut hash = mix(FNV_OFFSET, bytes.len() as u64);

@@ -16,14 +16,15 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::cluster::Member;
-use crate::network::{Kind, Network};
+use crate::network::{MessageKind, Network, Path};
 use crate::runtime::{SimRt, local_time};
 use crate::site::Endpoint;
+use crate::world::{member_config, node_id};
 
 /// How long a call waits for an overdue reply before it asks the other nodes once more.
 const OVERDUE_WAIT: Duration = Duration::from_millis(250);
 /// How often the client checks a connection that is silent.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A request that is awaiting its reply.
 struct InFlight<'a, T> {
@@ -35,13 +36,19 @@ struct InFlight<'a, T> {
 /// The connection of one client to all nodes.
 pub(crate) struct Caller {
     network: Network,
-    me: Endpoint,
-    inner: Mutex<(Nodes, SmallRng)>,
+    endpoint: Endpoint,
+    inner: Mutex<Inner>,
+}
+
+struct Inner {
+    /// What the client knows about the nodes, such as which one leads.
+    nodes: Nodes,
+    rng: SmallRng,
 }
 
 /// The final response to a call.
 pub(crate) struct CallOutcome<T> {
-    pub(crate) answer: Result<T, Problem>,
+    pub(crate) response: Result<T, Problem>,
     /// When the request that got this response was sent, by the client's clock.
     pub(crate) sent_at: Duration,
     /// Whether an earlier request with an unknown outcome may have taken effect.
@@ -49,10 +56,11 @@ pub(crate) struct CallOutcome<T> {
 }
 
 impl Caller {
-    /// A client that knows all nodes and no leader.
-    pub(crate) fn new(network: Network, me: Endpoint, nodes: u64, seed: u64) -> Self {
-        let urls = (1..=nodes).map(|id| crate::world::member(id).client_url().into()).collect();
-        Self { network, me, inner: Mutex::new((Nodes::new(urls), SmallRng::seed_from_u64(seed))) }
+    /// Creates a caller that knows all nodes and no leader.
+    pub(crate) fn new(network: Network, endpoint: Endpoint, node_count: u64, seed: u64) -> Self {
+        let urls = (1..=node_count).map(|id| member_config(id).client_url().into()).collect();
+        let inner = Inner { nodes: Nodes::new(urls), rng: SmallRng::seed_from_u64(seed) };
+        Self { network, endpoint, inner: Mutex::new(inner) }
     }
 
     /// Retries a call until it gets a final response or `give_up` returns true. After `hedge_after`, the next
@@ -76,54 +84,66 @@ impl Caller {
             let call = call.clone();
             Box::pin(async move { service.answer(call).await })
         };
-        self.ask(kind, hedge_after, give_up, serve).await
+        self.request(kind, hedge_after, give_up, serve).await
     }
 
     /// Like [`Self::call`], for any request that `serve` runs on a member.
-    pub(crate) async fn ask<T: Send + 'static>(
+    pub(crate) async fn request<T: Send + 'static>(
         &self,
-        kind: Kind,
+        kind: MessageKind,
         hedge_after: Duration,
         mut give_up: impl FnMut() -> bool,
         serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, Problem>> + Clone + Send + 'static,
     ) -> Option<CallOutcome<T>> {
         let mut route = Route::default();
-        let mut requests: Vec<InFlight<'_, T>> = Vec::new();
+        let mut in_flight: Vec<InFlight<'_, T>> = Vec::new();
         // A lost request never completes. Drop it eventually, as a real client closes its connection.
-        let open_max = 2 * hedge_after + self.network.request_delay();
+        let request_age_max = 2 * hedge_after + self.network.request_delay();
+
         while !give_up() {
+            // Send the request to the next node, unless one to that node is still in flight.
             let node = {
                 let mut inner = self.inner();
-                let (nodes, rng) = &mut *inner;
+                let Inner { nodes, rng } = &mut *inner;
                 route.node(nodes, rng)
             };
-            requests.retain(|open| local_time() - open.sent_at < open_max);
-            let is_open = requests.iter().any(|open| open.node == node);
-            if !is_open {
-                let reply = self.send(crate::world::node_id(&node), kind, serve.clone());
-                requests.push(InFlight { node: node.clone(), sent_at: local_time(), reply: Box::pin(reply) });
+            in_flight.retain(|request| local_time() - request.sent_at < request_age_max);
+            let is_in_flight = in_flight.iter().any(|request| request.node == node);
+            if !is_in_flight {
+                let reply = self.send(node_id(&node), kind, serve.clone());
+                in_flight.push(InFlight {
+                    node: node.clone(),
+                    sent_at: local_time(),
+                    reply: Box::pin(reply),
+                });
             }
-            let replies = select_all(Vec::from_iter(requests.iter_mut().map(|open| &mut open.reply)));
-            let replied = SimRt::timeout(if is_open { OVERDUE_WAIT } else { hedge_after }, replies).await;
-            let (node, sent_at, reply) = match replied.map(|(reply, at, _)| (reply, at)) {
-                Ok((reply, at)) => {
-                    let InFlight { node, sent_at, .. } = requests.remove(at);
+
+            // Wait for the first reply from any node.
+            let replies = select_all(Vec::from_iter(in_flight.iter_mut().map(|request| &mut request.reply)));
+            let timeout = if is_in_flight { OVERDUE_WAIT } else { hedge_after };
+            let first_reply = SimRt::timeout(timeout, replies).await;
+            let (node, sent_at, reply) = match first_reply.map(|(reply, index, _)| (reply, index)) {
+                Ok((reply, index)) => {
+                    let InFlight { node, sent_at, .. } = in_flight.remove(index);
                     (node, sent_at, Some(reply))
                 }
+                // Without a reply, the send time is only a placeholder.
                 Err(_) => (node, Duration::ZERO, None),
             };
-            let pause = {
+
+            // The routing rules decide whether the reply is final.
+            let backoff = {
                 let mut inner = self.inner();
-                let (nodes, rng) = &mut *inner;
+                let Inner { nodes, rng } = &mut *inner;
                 match route.replied(nodes, node.clone(), reply, rng) {
-                    ControlFlow::Break(answer) => {
-                        nodes.learn(&node, &answer);
-                        return Some(CallOutcome { answer, sent_at, in_doubt: route.in_doubt() });
+                    ControlFlow::Break(response) => {
+                        nodes.learn(&node, &response);
+                        return Some(CallOutcome { response, sent_at, in_doubt: route.in_doubt() });
                     }
-                    ControlFlow::Continue(pause) => pause,
+                    ControlFlow::Continue(backoff) => backoff,
                 }
             };
-            SimRt::sleep(pause).await;
+            SimRt::sleep(backoff).await;
         }
         None
     }
@@ -132,37 +152,38 @@ impl Caller {
     async fn send<T: Send + 'static>(
         &self,
         node: Endpoint,
-        kind: Kind,
+        kind: MessageKind,
         serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, Problem>> + Clone + Send + 'static,
     ) -> Result<T, Problem> {
-        let path = (self.me, node);
-        let mut is_repeated = false;
+        let path = Path { from: self.endpoint, to: node };
+        let mut was_resent = false;
         loop {
             let flow = self.network.flow(path);
-            let silence = async {
+            let connection_lost = async {
                 while !self.network.is_forgotten(flow) {
-                    SimRt::sleep(CHECK_EVERY).await;
+                    SimRt::sleep(CONNECTION_CHECK_INTERVAL).await;
                 }
-                SimRt::sleep(CHECK_EVERY).await;
+                SimRt::sleep(CONNECTION_CHECK_INTERVAL).await;
             };
-            match SimRt::select2(self.network.call(path, kind, serve.clone()), silence).await {
-                Select2::First(Err(_)) if is_repeated => return Err(Reason::OutcomeUnknown.into()),
+            match SimRt::select2(self.network.call(path, kind, serve.clone()), connection_lost).await {
+                // The request on the lost connection may have taken effect.
+                Select2::First(Err(_)) if was_resent => return Err(Reason::OutcomeUnknown.into()),
                 Select2::First(reply) => return reply,
-                Select2::Second(()) => is_repeated = true,
+                Select2::Second(()) => was_resent = true,
             }
         }
     }
 
-    pub(crate) fn me(&self) -> Endpoint {
-        self.me
+    pub(crate) fn endpoint(&self) -> Endpoint {
+        self.endpoint
     }
 
     /// Draws from this client's seeded random number generator.
     pub(crate) fn random(&self, range: std::ops::Range<u64>) -> u64 {
-        self.inner().1.random_range(range)
+        self.inner().rng.random_range(range)
     }
 
-    fn inner(&self) -> MutexGuard<'_, (Nodes, SmallRng)> {
+    fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

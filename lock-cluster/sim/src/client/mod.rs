@@ -21,16 +21,23 @@ use rand::{RngExt, SeedableRng};
 pub(crate) use self::caller::Caller;
 pub(crate) use self::session::Session;
 use crate::history::{History, Observation};
-use crate::network::name;
 use crate::runtime::{Scope, SimRt, true_ns};
-use crate::site::Endpoint;
+use crate::site::{Endpoint, endpoint_name};
 use crate::trace::Trace;
 
 /// Concurrent attempts per session.
 const WORKERS: usize = 2;
+/// The range from which each session draws its time to live.
 const TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=4_000;
 /// The longest time to live of any client.
 pub(crate) const TTL_MAX: Duration = Duration::from_millis(*TTL_MS.end());
+
+/// The share of sessions whose keep-alives acknowledge finished attempts.
+const ACKNOWLEDGE_PERCENT: u32 = 50;
+/// The share of sessions that are closed. The others are left to expire.
+const CLOSE_PERCENT: u32 = 85;
+/// How long opening or closing a session waits for one node before it also asks the next.
+const SESSION_HEDGE_AFTER: Duration = Duration::from_secs(1);
 
 /// Records what clients see. Clones write into the same history.
 #[derive(Clone)]
@@ -45,7 +52,7 @@ impl Recorder {
     }
 
     pub(crate) fn record(&self, client: Endpoint, observation: Observation) {
-        self.trace.record_text(format!("{} {observation:?}", name(client)));
+        self.trace.record_text(format!("{} {observation:?}", endpoint_name(client)));
         self.history.lock().unwrap_or_else(PoisonError::into_inner).push((true_ns(), observation));
     }
 
@@ -58,14 +65,16 @@ impl Recorder {
 pub(crate) struct Client {
     /// All tasks of the process.
     scope: Arc<Scope>,
-    inner: Arc<Inner>,
+    state: Arc<ClientState>,
 }
 
-struct Inner {
+/// The state that a client's tasks share.
+struct ClientState {
     caller: Arc<Caller>,
     recorder: Recorder,
-    names: Arc<[LockName]>,
+    lock_names: Arc<[LockName]>,
     rng: Mutex<SmallRng>,
+    /// The most recently opened session.
     session: Mutex<Option<Arc<Session>>>,
     is_stopping: AtomicBool,
     has_finished: AtomicBool,
@@ -77,70 +86,74 @@ impl Client {
         seed: u64,
         scope: Arc<Scope>,
         recorder: Recorder,
-        names: Arc<[LockName]>,
+        lock_names: Arc<[LockName]>,
     ) -> Self {
-        let inner = Arc::new(Inner {
+        let state = Arc::new(ClientState {
             caller: Arc::new(caller),
             recorder,
-            names,
+            lock_names,
             rng: Mutex::new(SmallRng::seed_from_u64(seed)),
             session: Mutex::default(),
             is_stopping: AtomicBool::default(),
             has_finished: AtomicBool::default(),
         });
-        drop(Scope::spawn(Some(scope.clone()), inner.clone().run()));
-        Self { scope, inner }
+        drop(Scope::spawn(Some(scope.clone()), state.clone().run()));
+        Self { scope, state }
     }
 
     /// Asks the client to finish its attempts and to stop.
     pub(crate) fn stop(&self) {
-        self.inner.is_stopping.store(true, Ordering::Relaxed);
+        self.state.is_stopping.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn has_finished(&self) -> bool {
-        self.inner.has_finished.load(Ordering::Relaxed)
+        self.state.has_finished.load(Ordering::Relaxed)
     }
 
     /// Kills the process.
     pub(crate) fn kill(&self) {
         self.scope.kill();
-        let session = self.inner.session.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let session = self.state.session.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(session) = session {
             // The history must say that this client no longer relies on its locks.
-            session.lose();
+            session.mark_lost();
         }
     }
 
-    /// Pauses or resumes the process.
-    pub(crate) fn set_paused(&self, is_paused: bool) {
-        if is_paused { self.scope.pause() } else { self.scope.resume() }
+    pub(crate) fn pause(&self) {
+        self.scope.pause();
+    }
+
+    pub(crate) fn resume(&self) {
+        self.scope.resume();
     }
 }
 
-impl Inner {
+impl ClientState {
+    /// Runs one session after another, until the client is asked to stop.
     async fn run(self: Arc<Self>) {
         while !self.is_stopping() {
             let ttl = TtlMs::new(self.rng().random_range(TTL_MS)).expect("within the limits");
-            let acknowledges = self.chance(50);
+            let acknowledges = self.chance(ACKNOWLEDGE_PERCENT);
+            let give_up = || self.is_stopping();
             let opening =
-                Session::open(self.caller.clone(), self.recorder.clone(), ttl, acknowledges, || {
-                    self.is_stopping()
-                });
+                Session::open(self.caller.clone(), self.recorder.clone(), ttl, acknowledges, give_up);
             let Some(session) = opening.await else {
                 continue;
             };
             *self.session.lock().unwrap_or_else(PoisonError::into_inner) = Some(session.clone());
+
             let keep_alive = SimRt::spawn(session.clone().keep_alive());
             let workers: Vec<_> =
                 (0..WORKERS).map(|_| SimRt::spawn(worker::work(self.clone(), session.clone()))).collect();
             for worker in workers {
                 let _ = worker.await;
             }
-            session.lose();
+            session.mark_lost();
             let _ = keep_alive.await;
-            // Usually close the session, but sometimes leave it to expire.
-            if self.chance(85) || self.is_stopping() {
-                self.caller.call(&Call::Close(session.id), Duration::from_secs(1), || false).await;
+
+            if self.chance(CLOSE_PERCENT) || self.is_stopping() {
+                self.caller.call(&Call::Close(session.id), SESSION_HEDGE_AFTER, || false).await;
             }
         }
         self.has_finished.store(true, Ordering::Relaxed);
@@ -150,11 +163,12 @@ impl Inner {
         self.is_stopping.load(Ordering::Relaxed)
     }
 
+    /// Returns true with a probability of `percent`.
     fn chance(&self, percent: u32) -> bool {
         self.rng().random_range(0..100) < percent
     }
 
-    fn millis(&self, range: std::ops::Range<u64>) -> Duration {
+    fn random_millis(&self, range: std::ops::Range<u64>) -> Duration {
         Duration::from_millis(self.rng().random_range(range))
     }
 

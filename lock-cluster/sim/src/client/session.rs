@@ -1,4 +1,7 @@
 //! A session of a simulated client: the real client's rules, and a record of when the client relies on it.
+//!
+//! A session is *lost* once the client stops relying on it, and *expired* once the cluster has ended it. The
+//! history check requires the loss to come first.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,10 +14,11 @@ use openraft_rt::Select2;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-use super::{Caller, Recorder};
+use super::{Caller, Recorder, SESSION_HEDGE_AFTER};
 use crate::history::Observation;
-use crate::runtime::{Scope, SimRt, local_time, true_moment, true_ns};
+use crate::runtime::{Scope, SimRt, local_time, true_ns, true_ns_at};
 
+/// An open session, shared by the client's workers and its keep-alive task.
 pub(crate) struct Session {
     pub(crate) id: SessionId,
     caller: Arc<Caller>,
@@ -22,14 +26,15 @@ pub(crate) struct Session {
     /// Whether keep-alives acknowledge finished ids. A client that never does can fetch any old result again.
     acknowledges: bool,
     inner: Mutex<Inner>,
-    changed: Notify,
+    /// Wakes the tasks that wait in [`Self::lost`].
+    loss_signal: Notify,
 }
 
 struct Inner {
     rules: rules::Session,
-    /// The session's local deadline, converted to true time.
-    true_lost_at: u64,
-    is_over: bool,
+    /// The session's local deadline, converted to true time (the simulation's clock, which has no drift).
+    deadline_ns: u64,
+    is_loss_recorded: bool,
 }
 
 impl Session {
@@ -43,16 +48,18 @@ impl Session {
     ) -> Option<Arc<Self>> {
         let id = SessionId::new(Uuid::from_u128(caller.random(0..u64::MAX).into()));
         let open = Call::Open(id, OpenSession { ttl_ms, label: Label::default(), token_floor: None });
-        let opened = caller.call(&open, Duration::from_secs(1), give_up).await?;
-        assert!(matches!(opened.answer, Ok(Done::Opened(_))), "{:?}", opened.answer);
-        let rules = rules::Session::new(id, ttl_ms, opened.sent_at);
-        let inner = Inner { true_lost_at: true_moment(rules.lost_at()), rules, is_over: false };
+        let outcome = caller.call(&open, SESSION_HEDGE_AFTER, give_up).await?;
+        assert!(matches!(outcome.response, Ok(Done::Opened(_))), "{:?}", outcome.response);
+
+        let rules = rules::Session::new(id, ttl_ms, outcome.sent_at);
+        let inner = Inner { deadline_ns: true_ns_at(rules.lost_at()), rules, is_loss_recorded: false };
         let inner = Mutex::new(inner);
-        let changed = Notify::new();
-        let session = Arc::new(Self { id, caller, recorder, acknowledges, inner, changed });
+        let loss_signal = Notify::new();
+        let session = Arc::new(Self { id, caller, recorder, acknowledges, inner, loss_signal });
+
         // Spawn outside the client's scope, so the loss is also recorded during a pause. A resumed client
         // checks its clock before doing anything else.
-        drop(Scope::spawn(None, session.clone().watch_clock()));
+        drop(Scope::spawn(None, session.clone().watch_deadline()));
         Some(session)
     }
 
@@ -61,53 +68,55 @@ impl Session {
     }
 
     /// Runs a closure on the real client's session state.
-    pub(crate) fn rules<T>(&self, use_rules: impl FnOnce(&mut rules::Session) -> T) -> T {
+    pub(crate) fn with_rules<T>(&self, use_rules: impl FnOnce(&mut rules::Session) -> T) -> T {
         use_rules(&mut self.inner().rules)
     }
 
     /// Whether the client relies on the locks of this session.
     pub(crate) fn is_relied_on(&self) -> bool {
-        !self.rules(|rules| rules.is_lost(local_time()))
+        !self.with_rules(|rules| rules.is_lost(local_time()))
     }
 
     /// Records that the client no longer relies on the session.
-    pub(crate) fn lose(&self) {
-        let was_over = {
+    pub(crate) fn mark_lost(&self) {
+        let was_recorded = {
             let mut inner = self.inner();
             inner.rules.lose();
-            std::mem::replace(&mut inner.is_over, true)
+            std::mem::replace(&mut inner.is_loss_recorded, true)
         };
-        if !was_over {
-            self.recorder.record(self.caller.me(), Observation::Lost(self.id));
-            self.changed.notify_waiters();
+        if !was_recorded {
+            self.recorder.record(self.caller.endpoint(), Observation::Lost(self.id));
+            self.loss_signal.notify_waiters();
         }
     }
 
     /// Records that the cluster reported the session as expired.
-    pub(crate) fn expired(&self) {
+    pub(crate) fn mark_expired(&self) {
+        // If the local deadline has passed, record the loss first, or the expiry would look premature.
         if !self.is_relied_on() {
-            self.lose();
+            self.mark_lost();
         }
-        self.recorder.record(self.caller.me(), Observation::Expired(self.id));
-        self.lose();
+        self.recorder.record(self.caller.endpoint(), Observation::Expired(self.id));
+        self.mark_lost();
     }
 
     /// Completes when the client no longer relies on the session.
     pub(crate) async fn lost(&self) {
-        let mut changed = std::pin::pin!(self.changed.notified());
-        changed.as_mut().enable();
-        if !self.inner().is_over {
-            changed.await;
+        let mut loss_signal = std::pin::pin!(self.loss_signal.notified());
+        loss_signal.as_mut().enable();
+        if !self.inner().is_loss_recorded {
+            loss_signal.await;
         }
     }
 
-    async fn watch_clock(self: Arc<Self>) {
+    /// Marks the session as lost when its deadline passes. Keep-alives may extend the deadline meanwhile.
+    async fn watch_deadline(self: Arc<Self>) {
         loop {
-            let left = self.inner().true_lost_at.saturating_sub(true_ns());
-            if left == 0 {
-                return self.lose();
+            let remaining = self.inner().deadline_ns.saturating_sub(true_ns());
+            if remaining == 0 {
+                return self.mark_lost();
             }
-            let sleep = SimRt::sleep(Duration::from_nanos(left));
+            let sleep = SimRt::sleep(Duration::from_nanos(remaining));
             if let Select2::First(()) = SimRt::select2(self.lost(), sleep).await {
                 return;
             }
@@ -117,29 +126,31 @@ impl Session {
     /// Sends keep-alives until the session is lost.
     pub(crate) async fn keep_alive(self: Arc<Self>) {
         loop {
-            let left = self.rules(|rules| rules.keep_alive_at()).saturating_sub(local_time());
-            if let Select2::First(()) = SimRt::select2(self.lost(), SimRt::sleep(left)).await {
+            let remaining = self.with_rules(|rules| rules.keep_alive_at()).saturating_sub(local_time());
+            if let Select2::First(()) = SimRt::select2(self.lost(), SimRt::sleep(remaining)).await {
                 return;
             }
-            let mut call = self.rules(|rules| rules.keep_alive(local_time()));
+
+            let mut call = self.with_rules(|rules| rules.keep_alive(local_time()));
             if !self.acknowledges {
                 call = Call::KeepAlive(self.id, KeepAlive { acknowledged: None });
             }
-            let hedge_after = self.rules(|rules| rules.ttl()) / 4;
-            let Some(answered) = self.caller.call(&call, hedge_after, || !self.is_relied_on()).await else {
+            let hedge_after = self.with_rules(|rules| rules.ttl()) / 4;
+            let Some(outcome) = self.caller.call(&call, hedge_after, || !self.is_relied_on()).await else {
                 return;
             };
-            match &answered.answer {
+
+            match &outcome.response {
                 Ok(_) => {}
                 // A delayed request can open an empty session under this id, after the first one has expired.
                 Err(problem) if matches!(problem.reason, Reason::SessionExpired | Reason::NeverAnswered) => {
-                    self.expired();
+                    self.mark_expired();
                 }
                 Err(problem) => panic!("a keep-alive was rejected: {problem}"),
             }
             let mut inner = self.inner();
-            inner.rules.kept_alive(answered.sent_at, local_time(), answered.answer);
-            inner.true_lost_at = true_moment(inner.rules.lost_at());
+            inner.rules.kept_alive(outcome.sent_at, local_time(), outcome.response);
+            inner.deadline_ns = true_ns_at(inner.rules.lost_at());
         }
     }
 

@@ -11,8 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use lock_core::{Event, LockState};
 use lock_node::replica::Observer;
 
-use crate::network::name;
+use crate::site::endpoint_name;
 use crate::trace::{Trace, hash_bytes};
+
+/// An arbitrary number that marks an installed snapshot in the trace hash.
+const SNAPSHOT_TAG: u64 = 0x5a;
 
 /// The results of all log entries. Clones share them.
 #[derive(Clone)]
@@ -20,15 +23,16 @@ pub(crate) struct Agreement(Arc<Mutex<Inner>>);
 
 struct Inner {
     trace: Trace,
-    entries: BTreeMap<u64, Applied>,
+    /// The first result of each entry, by log index.
+    entries: BTreeMap<u64, EntryResult>,
     violations: Vec<String>,
-    applied: u64,
-    restored: u64,
+    entries_applied: u64,
+    snapshots_installed: u64,
 }
 
-struct Applied {
+struct EntryResult {
     /// The node that applied the entry first.
-    first: u64,
+    first_node: u64,
     state_hash: u64,
     events: Vec<Event>,
 }
@@ -39,8 +43,8 @@ impl Agreement {
             trace,
             entries: BTreeMap::new(),
             violations: Vec::new(),
-            applied: 0,
-            restored: 0,
+            entries_applied: 0,
+            snapshots_installed: 0,
         })))
     }
 
@@ -48,10 +52,13 @@ impl Agreement {
         self.inner().violations.clone()
     }
 
-    /// Returns how many entries were applied and how many snapshots were installed.
-    pub(crate) fn counts(&self) -> (u64, u64) {
-        let inner = self.inner();
-        (inner.applied, inner.restored)
+    /// Returns how many entries were applied, summed over all nodes.
+    pub(crate) fn entries_applied(&self) -> u64 {
+        self.inner().entries_applied
+    }
+
+    pub(crate) fn snapshots_installed(&self) -> u64 {
+        self.inner().snapshots_installed
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -76,23 +83,26 @@ impl Observer for ReplicaObserver {
         state.check_invariants();
         let hash = hash_state(state);
         let mut inner = self.agreement.inner();
-        inner.applied += 1;
+        inner.entries_applied += 1;
         let node = self.node;
-        let Some(known) = inner.entries.get(&index) else {
+
+        let Some(expected) = inner.entries.get(&index) else {
+            // This node is the first to apply the entry, so its result becomes the expected one.
             inner.trace.record(&[node, index, hash], || {
                 let events: Vec<String> = events.iter().map(|event| format!("{event:?}")).collect();
-                format!("{} applied {index} first: {}", name(node), events.join("; "))
+                format!("{} applied {index} first: {}", endpoint_name(node), events.join("; "))
             });
-            let applied = Applied { first: node, state_hash: hash, events: events.to_vec() };
+            let applied = EntryResult { first_node: node, state_hash: hash, events: events.to_vec() };
             inner.entries.insert(index, applied);
             return;
         };
-        if known.state_hash != hash || known.events != events {
+
+        if expected.state_hash != hash || expected.events != events {
             let violation = format!(
                 "entry {index} has different results on {} and {}: {:?} / {events:?}",
-                name(known.first),
-                name(node),
-                known.events
+                endpoint_name(expected.first_node),
+                endpoint_name(node),
+                expected.events
             );
             inner.violations.push(violation);
         }
@@ -103,18 +113,19 @@ impl Observer for ReplicaObserver {
         let hash = hash_state(state);
         let node = self.node;
         let mut inner = self.agreement.inner();
-        inner.restored += 1;
-        inner.trace.record(&[node, index.unwrap_or_default(), hash, 0x5a], || {
-            format!("{} installed the snapshot of {index:?}", name(node))
+        inner.snapshots_installed += 1;
+        inner.trace.record(&[node, index.unwrap_or_default(), hash, SNAPSHOT_TAG], || {
+            format!("{} installed the snapshot of {index:?}", endpoint_name(node))
         });
+
         // Membership entries are not reported, so compare with the closest entry at or before `index`.
-        let known = index.and_then(|index| inner.entries.range(..=index).next_back());
-        if let Some((known_index, known)) = known
-            && known.state_hash != hash
+        let expected = index.and_then(|index| inner.entries.range(..=index).next_back());
+        if let Some((expected_index, expected)) = expected
+            && expected.state_hash != hash
         {
             let violation = format!(
-                "the snapshot of {index:?} on {} is not the state after entry {known_index}",
-                name(node)
+                "the snapshot of {index:?} on {} is not the state after entry {expected_index}",
+                endpoint_name(node)
             );
             inner.violations.push(violation);
         }

@@ -24,23 +24,25 @@ use openraft_rt::Select2;
 
 use super::Member;
 use super::spares::{Connection, Purpose, Spares};
-use super::stream::{AppendStream, Reply, bytes_of, unreachable};
-use crate::network::Kind;
+use super::stream::{AppendStream, Reply, encoded_len, unreachable};
+use crate::network::MessageKind;
 use crate::plan::Plant;
 use crate::runtime::SimRt;
 use crate::site::Endpoint;
 
+/// openraft's type configuration, on the simulated runtime.
 type C = Cfg<SimRt>;
 
 /// Short, so that a retry often overtakes the delayed original.
 const SINGLE_REQUEST_DEADLINE: Duration = Duration::from_millis(75);
-const TRANSFER_DEADLINE: Duration = Duration::from_secs(2);
+const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(2);
 /// The deadlines of [`Plant::LoopbackDeadlines`].
 const PLANTED_VOTE_DEADLINE: Duration = Duration::from_millis(225);
 const PLANTED_HEARTBEAT_DEADLINE: Duration = Duration::from_millis(100);
 
 /// Creates the connections of one node.
 pub(super) struct Links {
+    /// The connection pool for each peer.
     pub(super) spares: BTreeMap<Endpoint, Spares>,
     pub(super) plant: Option<Plant>,
 }
@@ -59,10 +61,12 @@ pub(super) struct Link {
     spares: Spares,
     /// The last append connection, kept for reuse if all its requests got responses.
     idle: Option<Connection>,
+    /// Whether the bug [`Plant::LoopbackDeadlines`] is planted.
     has_loopback_deadlines: bool,
 }
 
 impl Link {
+    /// Returns the idle connection, or else one from the pool. Pauses before it fails, to pace reconnects.
     async fn append_connection(&mut self) -> Result<Connection, RPCError<C>> {
         if self.idle.is_none() {
             self.idle = self.spares.take(Purpose::Append).await;
@@ -74,22 +78,24 @@ impl Link {
         Ok(connection)
     }
 
-    /// Makes a call that needs a connection first.
-    async fn connected<T>(
+    /// Runs `call` on a pooled connection, which returns to the pool only if the call succeeds.
+    async fn with_connection<T>(
         &self,
         call: impl Future<Output = Result<T, RPCError<C>>> + Send,
     ) -> Result<T, RPCError<C>> {
         if self.has_loopback_deadlines {
-            let answer = SimRt::timeout(PLANTED_VOTE_DEADLINE, self.newly_connected(call)).await;
-            return answer.map_err(|_| unreachable("too late"))?;
+            let response = SimRt::timeout(PLANTED_VOTE_DEADLINE, self.with_new_connection(call)).await;
+            return response.map_err(|_| unreachable("too late"))?;
         }
+
         let connection = self.spares.take_for_call().await.ok_or_else(|| unreachable("no connection"))?;
-        let answer = call.await?;
-        self.spares.keep(Purpose::Call, connection);
-        Ok(answer)
+        let response = call.await?;
+        self.spares.put(Purpose::Call, connection);
+        Ok(response)
     }
 
-    async fn newly_connected<T>(
+    /// Runs `call` after the handshake of a new connection.
+    async fn with_new_connection<T>(
         &self,
         call: impl Future<Output = Result<T, RPCError<C>>> + Send,
     ) -> Result<T, RPCError<C>> {
@@ -97,21 +103,22 @@ impl Link {
         call.await
     }
 
+    /// Runs `serve` on the peer, and maps a failure or timeout to openraft's errors.
     async fn call<T, E>(
         &self,
-        kind: Kind,
-        time: Duration,
+        kind: MessageKind,
+        timeout: Duration,
         serve: impl Fn(&Member) -> BoxFuture<'static, Result<T, RaftError<C, E>>> + Send + 'static,
     ) -> Result<T, RPCError<C>>
     where
         T: Send + 'static,
         E: std::error::Error + Send + 'static,
     {
-        match SimRt::timeout(time, self.spares.network.call(self.spares.path, kind, serve)).await {
-            Ok(Ok(answer)) => Ok(answer),
+        match SimRt::timeout(timeout, self.spares.network.call(self.spares.path, kind, serve)).await {
+            Ok(Ok(response)) => Ok(response),
             // A node that stops closes its connections.
-            Ok(Err(stopped)) => Err(RPCError::Network(NetworkError::new(&AnyError::error(stopped)))),
-            Err(late) => Err(RPCError::Unreachable(Unreachable::new(&AnyError::error(late)))),
+            Ok(Err(error)) => Err(RPCError::Network(NetworkError::new(&AnyError::error(error)))),
+            Err(elapsed) => Err(RPCError::Unreachable(Unreachable::new(&AnyError::error(elapsed)))),
         }
     }
 }
@@ -130,20 +137,22 @@ impl RaftNetworkV2<C> for Link {
         if !self.spares.network.has_streams() {
             return stream_append_sequential(self, input, option);
         }
+
         Box::pin(async move {
             let connection = self.append_connection().await?;
             // Recognize heartbeats by their size hint: only their stream has a known length.
             let has_planted_deadline = self.has_loopback_deadlines && input.size_hint() == (1, Some(1));
             let Spares { network, path, .. } = &self.spares;
             let stream = AppendStream::new(network.clone(), *path, input, connection, &mut self.idle);
-            let answers = futures::stream::unfold(stream, move |mut stream| async move {
-                let answer = match has_planted_deadline {
-                    true => SimRt::timeout(PLANTED_HEARTBEAT_DEADLINE, stream.next()).await.ok()??,
-                    false => stream.next().await?,
+            let responses = futures::stream::unfold(stream, move |mut stream| async move {
+                let response = if has_planted_deadline {
+                    SimRt::timeout(PLANTED_HEARTBEAT_DEADLINE, stream.next()).await.ok().flatten()?
+                } else {
+                    stream.next().await?
                 };
-                Some((answer, stream))
+                Some((response, stream))
             });
-            Ok(Box::pin(answers) as BoxStream<'s, _>)
+            Ok(Box::pin(responses) as BoxStream<'s, _>)
         })
     }
 
@@ -154,18 +163,20 @@ impl RaftNetworkV2<C> for Link {
     ) -> Result<AppendResult<C>, RPCError<C>> {
         let connection = self.append_connection().await?;
         let Spares { network, path, .. } = &self.spares;
-        if network.is_forgotten(connection.flow) || !network.fits(*path, || bytes_of(&rpc)) {
+        if network.is_forgotten(connection.flow) || !network.fits(*path, || encoded_len(&rpc)) {
+            // The request is dropped silently, so the sender only sees a timeout.
             SimRt::sleep(SINGLE_REQUEST_DEADLINE).await;
             return Err(unreachable("no answer"));
         }
+
         let serve = move |member: &Member| -> BoxFuture<'static, _> {
             let raft = member.raft();
             let rpc = rpc.clone();
             Box::pin(async move { raft.append_entries(rpc).await })
         };
-        let answer = self.call("append", SINGLE_REQUEST_DEADLINE, serve).await?;
+        let response = self.call("append", SINGLE_REQUEST_DEADLINE, serve).await?;
         self.idle = Some(connection);
-        Ok(without_lease(answer))
+        Ok(without_lease(response))
     }
 
     async fn vote(&mut self, rpc: VoteRequest<C>, option: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
@@ -174,7 +185,7 @@ impl RaftNetworkV2<C> for Link {
             let rpc = rpc.clone();
             Box::pin(async move { raft.vote(rpc).await })
         };
-        self.connected(self.call("vote", option.hard_ttl(), serve)).await
+        self.with_connection(self.call("vote", option.hard_ttl(), serve)).await
     }
 
     async fn pre_vote(
@@ -187,7 +198,7 @@ impl RaftNetworkV2<C> for Link {
             let rpc = rpc.clone();
             Box::pin(async move { raft.pre_vote(rpc).await })
         };
-        self.connected(self.call("pre-vote", option.hard_ttl(), serve)).await
+        self.with_connection(self.call("pre-vote", option.hard_ttl(), serve)).await
     }
 
     async fn transfer_leader(
@@ -200,7 +211,7 @@ impl RaftNetworkV2<C> for Link {
             let rpc = rpc.clone();
             Box::pin(async move { raft.handle_transfer_leader(rpc).await.map_err(RaftError::<C>::Fatal) })
         };
-        self.connected(self.call("transfer", option.hard_ttl(), serve)).await
+        self.with_connection(self.call("transfer", option.hard_ttl(), serve)).await
     }
 
     async fn full_snapshot(
@@ -218,14 +229,15 @@ impl RaftNetworkV2<C> for Link {
                 raft.install_full_snapshot(vote, snapshot).await.map_err(RaftError::<C>::Fatal)
             })
         };
-        let sending = self.newly_connected(async {
+
+        let transfer = self.with_new_connection(async {
             if !fits {
-                SimRt::sleep(TRANSFER_DEADLINE).await;
+                SimRt::sleep(SNAPSHOT_DEADLINE).await;
                 return Err(unreachable("no answer"));
             }
-            self.call("snapshot", TRANSFER_DEADLINE, serve).await
+            self.call("snapshot", SNAPSHOT_DEADLINE, serve).await
         });
-        match SimRt::select2(cancel, sending).await {
+        match SimRt::select2(cancel, transfer).await {
             Select2::First(closed) => Err(StreamingError::Closed(closed)),
             Select2::Second(Ok(response)) => Ok(response),
             Select2::Second(Err(error)) => {

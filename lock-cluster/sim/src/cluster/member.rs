@@ -1,4 +1,5 @@
-//! A machine, and the node that runs on it.
+//! A simulated [`Machine`], and the [`Member`] that runs on it: the real Raft node and lock service, wired to
+//! the simulated disk and network.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use super::agreement::{Agreement, ReplicaObserver};
 use super::link::Links;
 use super::spares::Spares;
 use crate::disk::Disk;
-use crate::network::Network;
+use crate::network::{Network, Path};
 use crate::plan::Plant;
 use crate::runtime::{Scope, SimRt, local_time};
 use crate::site::Endpoint;
@@ -74,9 +75,9 @@ impl Machine {
     /// Starts the node. It may be killed before it has started.
     pub(crate) async fn start(&self, scope: Arc<Scope>) {
         let machine = self.clone();
-        let starting = Scope::spawn(Some(scope.clone()), async move { machine.boot(scope).await });
-        if let Ok(member) = starting.await {
-            self.network.connect(self.id, Some(member));
+        let boot_task = Scope::spawn(Some(scope.clone()), async move { machine.boot(scope).await });
+        if let Ok(member) = boot_task.await {
+            self.network.set_member(self.id, Some(member));
         }
     }
 
@@ -86,24 +87,31 @@ impl Machine {
         let observer = ReplicaObserver::new(self.agreement, self.id);
         let replica = Arc::new(Replica::observed(Box::new(observer)));
         let clock = Arc::new(ClusterClock::default());
-        let machine = StateMachine::new(replica.clone(), clock.clone(), self.disk.snapshots());
-        let others = self.members.iter().map(|member| member.id).filter(|id| *id != self.id);
-        let spares =
-            BTreeMap::from_iter(others.map(|id| (id, Spares::new(self.network.clone(), (self.id, id)))));
+        let state_machine = StateMachine::new(replica.clone(), clock.clone(), self.disk.snapshots());
+
+        let mut spares = BTreeMap::new();
+        for peer in self.members.iter().filter(|member| member.id != self.id) {
+            let path = Path { from: self.id, to: peer.id };
+            spares.insert(peer.id, Spares::new(self.network.clone(), path));
+        }
         let links = Links { spares: spares.clone(), plant: self.plant };
-        let consensus = Consensus::start(self.id, &self.members, log, machine, links, self.snapshot_every)
-            .await
-            .expect("a member starts with everything that a crash can leave on its disk");
+        let consensus =
+            Consensus::start(self.id, &self.members, log, state_machine, links, self.snapshot_every)
+                .await
+                .expect("a member starts with everything that a crash can leave on its disk");
         for spares in spares.into_values() {
             drop(SimRt::spawn(spares.maintain(consensus.clone())));
         }
+
         // Unlike a real node, bootstrap without asking the peers first: a simulated disk is never lost
         // completely.
         if consensus.may_found().await.expect("it has just started") {
             let founded = consensus.found(ClusterId::from_u128(1), &BTreeMap::new()).await;
             founded.expect("no other task founds the cluster");
         }
-        let faults = NodeFaults::new(false, &self.members);
+
+        let faults_enabled = false;
+        let faults = NodeFaults::new(faults_enabled, &self.members);
         let service = LockService::start(consensus.clone(), replica, clock, faults);
         if self.plant == Some(Plant::ExpireRegardless) {
             drop(SimRt::spawn(expire_regardless(service.clone())));
@@ -112,22 +120,23 @@ impl Machine {
     }
 }
 
-/// Plants [`Plant::ExpireRegardless`].
+/// Plants [`Plant::ExpireRegardless`]: closes each session a second after it is first seen holding a lock.
 async fn expire_regardless(service: LockService<SimRt>) {
-    let mut ends: BTreeMap<SessionId, Duration> = BTreeMap::new();
+    let mut deadlines: BTreeMap<SessionId, Duration> = BTreeMap::new();
     loop {
         SimRt::sleep(Duration::from_millis(50)).await;
-        let holding = service.read(|state| {
+        let holder_sessions = service.read(|state| {
             let holders = state.locks("", usize::MAX).into_iter().filter_map(|lock| lock.holder);
             holders.map(|holder| holder.session_id).collect::<Vec<_>>()
         });
-        for session_id in holding.await.unwrap_or_default() {
-            ends.entry(session_id).or_insert(local_time() + Duration::from_secs(1));
+        for session_id in holder_sessions.await.unwrap_or_default() {
+            deadlines.entry(session_id).or_insert(local_time() + Duration::from_secs(1));
         }
+
         let now = local_time();
-        for (&session_id, _) in ends.iter().filter(|(_, end)| **end < now) {
+        for (&session_id, _) in deadlines.iter().filter(|(_, deadline)| **deadline < now) {
             let _ = service.propose(Command::CloseSession { session_id }).await;
         }
-        ends.retain(|_, end| *end >= now);
+        deadlines.retain(|_, deadline| *deadline >= now);
     }
 }

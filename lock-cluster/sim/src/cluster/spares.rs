@@ -13,18 +13,20 @@ use openraft_rt::Select2;
 use tokio::sync::Notify;
 
 use super::Member;
-use crate::network::{Flow, Kind, Network};
+use crate::network::{Flow, MessageKind, Network, Path};
 use crate::runtime::SimRt;
-use crate::site::Endpoint;
 
 /// The round trips of a new connection.
-const HANDSHAKE: [Kind; 3] = ["tcp", "encryption", "greeting"];
+const HANDSHAKE: [MessageKind; 3] = ["tcp", "encryption", "greeting"];
 /// TCP's retransmission timeout during the handshake.
 const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
 
+/// What a connection is used for. Each purpose has its own spares.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
+    /// Single RPCs, such as votes.
     Call,
+    /// Log replication and heartbeats.
     Append,
 }
 
@@ -35,43 +37,54 @@ pub(super) struct Connection {
 }
 
 impl Connection {
+    /// Returns the node at the other end, unless it has crashed.
     pub(super) fn member(&self) -> Option<Arc<Member>> {
         self.member.upgrade().filter(|member| member.scope().is_alive())
     }
+}
+
+/// An idle connection in the pool.
+struct Spare {
+    purpose: Purpose,
+    connection: Connection,
 }
 
 /// The spare connections from one node to another. Clones share them.
 #[derive(Clone)]
 pub(super) struct Spares {
     pub(super) network: Network,
-    pub(super) path: (Endpoint, Endpoint),
-    open: Arc<Mutex<Vec<(Purpose, Connection)>>>,
+    pub(super) path: Path,
+    pool: Arc<Mutex<Vec<Spare>>>,
+    /// Notified when a connection is put into the pool.
     added: Arc<Notify>,
 }
 
 impl Spares {
-    pub(super) fn new(network: Network, path: (Endpoint, Endpoint)) -> Self {
-        Self { network, path, open: Arc::default(), added: Arc::default() }
+    pub(super) fn new(network: Network, path: Path) -> Self {
+        Self { network, path, pool: Arc::default(), added: Arc::default() }
     }
 
     /// Takes a spare connection, or opens one. Opening continues even if the caller is cancelled.
     pub(super) async fn take(&self, purpose: Purpose) -> Option<Connection> {
-        let mut opening = None;
+        let mut connect_task = None;
         loop {
-            let at = self.alive().iter().position(|(its, _)| *its == purpose);
-            if let Some(at) = at {
-                return Some(self.alive().remove(at).1);
+            let index = self.live_spares().iter().position(|spare| spare.purpose == purpose);
+            if let Some(index) = index {
+                return Some(self.live_spares().remove(index).connection);
             }
-            let task = opening.get_or_insert_with(|| Box::pin(SimRt::spawn(self.clone().add(purpose))));
-            if let Select2::First(added) = SimRt::select2(task, self.added.notified()).await {
-                added.ok()??;
-                opening = None;
+
+            // Wait for the new connection, or for any other that enters the pool first.
+            let task = connect_task.get_or_insert_with(|| Box::pin(SimRt::spawn(self.clone().add(purpose))));
+            if let Select2::First(result) = SimRt::select2(task, self.added.notified()).await {
+                // Give up if the task was killed, or could not connect.
+                result.ok().flatten()?;
+                connect_task = None;
             }
         }
     }
 
-    pub(super) fn keep(&self, purpose: Purpose, connection: Connection) {
-        self.alive().push((purpose, connection));
+    pub(super) fn put(&self, purpose: Purpose, connection: Connection) {
+        self.live_spares().push(Spare { purpose, connection });
         self.added.notify_waiters();
     }
 
@@ -83,7 +96,7 @@ impl Spares {
             }
         };
         SimRt::timeout(CONNECT_DEADLINE, handshake).await.ok()?;
-        let member = Arc::downgrade(&self.network.member(self.path.1)?);
+        let member = Arc::downgrade(&self.network.member(self.path.to)?);
         Some(Connection { member, flow: self.network.flow(self.path) })
     }
 
@@ -94,47 +107,60 @@ impl Spares {
         if self.network.is_forgotten(spare.flow) { self.replace_silent().await } else { Some(spare) }
     }
 
+    /// Waits as long as it takes to notice a dead connection, then opens a new one and discards all spares.
     async fn replace_silent(&self) -> Option<Connection> {
         SimRt::sleep(CALL_OVERDUE).await;
         let connection = self.connect().await?;
-        self.alive().clear();
+        self.live_spares().clear();
         Some(connection)
     }
 
     /// Measures the round trip and refills the pool, for as long as the node runs.
     pub(super) async fn maintain(self, consensus: Consensus<SimRt>) {
         loop {
-            if self.alive().iter().any(|(_, spare)| self.network.is_forgotten(spare.flow)) {
+            if self.live_spares().iter().any(|spare| self.network.is_forgotten(spare.connection.flow)) {
                 self.replace_silent().await;
             }
-            let began = SimRt::now();
-            let answers = SimRt::timeout(CONNECT_DEADLINE, self.round_trip("status")).await.is_ok();
-            consensus.set_round_trip(self.path.1, answers.then(|| SimRt::since(began)));
-            if answers {
-                let missing = [Purpose::Call, Purpose::Append].map(|purpose| {
-                    let open = self.alive().iter().filter(|(its, _)| *its == purpose).count();
-                    vec![purpose; SPARES.saturating_sub(open)]
-                });
-                join_all(missing.concat().into_iter().map(|purpose| self.clone().add(purpose))).await;
+
+            let sent_at = SimRt::now();
+            let is_reachable = SimRt::timeout(CONNECT_DEADLINE, self.round_trip("status")).await.is_ok();
+            consensus.set_round_trip(self.path.to, is_reachable.then(|| SimRt::since(sent_at)));
+            if is_reachable {
+                self.refill().await;
             } else {
-                self.alive().clear();
+                self.live_spares().clear();
             }
             SimRt::sleep(MEASURE_EVERY).await;
         }
     }
 
-    async fn add(self, purpose: Purpose) -> Option<()> {
-        self.connect().await.map(|connection| self.keep(purpose, connection))
+    /// Opens connections concurrently, to have [`SPARES`] for each purpose.
+    async fn refill(&self) {
+        let mut handshakes = Vec::new();
+        for purpose in [Purpose::Call, Purpose::Append] {
+            let available = self.live_spares().iter().filter(|spare| spare.purpose == purpose).count();
+            for _ in available..SPARES {
+                handshakes.push(self.clone().add(purpose));
+            }
+        }
+        join_all(handshakes).await;
     }
 
-    async fn round_trip(&self, kind: Kind) {
+    /// Opens a connection and puts it into the pool. Returns `None` if connecting fails.
+    async fn add(self, purpose: Purpose) -> Option<()> {
+        self.connect().await.map(|connection| self.put(purpose, connection))
+    }
+
+    /// Exchanges one empty message with the peer, retransmitting until it responds.
+    async fn round_trip(&self, kind: MessageKind) {
         let call = || self.network.call(self.path, kind, |_| Box::pin(async {}));
         while SimRt::timeout(RETRANSMIT_AFTER, call()).await.is_err() {}
     }
 
-    fn alive(&self) -> MutexGuard<'_, Vec<(Purpose, Connection)>> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        open.retain(|(_, connection)| connection.member().is_some());
-        open
+    /// Locks the pool, and removes the connections that a crash of the peer has ended.
+    fn live_spares(&self) -> MutexGuard<'_, Vec<Spare>> {
+        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        pool.retain(|spare| spare.connection.member().is_some());
+        pool
     }
 }

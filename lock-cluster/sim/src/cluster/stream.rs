@@ -1,4 +1,4 @@
-//! A stream of log entries to another node, as real nodes use it.
+//! Simulates the stream over which a leader replicates log entries to another node.
 //!
 //! Requests are pipelined and arrive in order. A lost message breaks the connection, which the sender detects
 //! only by a timeout.
@@ -16,15 +16,18 @@ use openraft_rt::Select4;
 use tokio::sync::mpsc;
 
 use super::spares::Connection;
-use crate::network::{Flow, Network, Step};
+use crate::network::{Flow, Network, Path, Step};
 use crate::runtime::{Scope, SimRt, true_ns};
-use crate::site::Endpoint;
 
+/// openraft's type configuration, on the simulated runtime.
 type C = Cfg<SimRt>;
 pub(super) type Reply = Result<AppendResult<C>, RPCError<C>>;
 
-/// The arrival time of a message, and the message.
-type Due<T> = (u64, T);
+/// A message on its way, which the receiver must not see before its arrival time.
+struct InTransit<T> {
+    arrives_at_ns: u64,
+    message: T,
+}
 
 /// The sending end.
 pub(super) struct AppendStream<'s, S> {
@@ -35,12 +38,13 @@ pub(super) struct AppendStream<'s, S> {
     /// `None` when openraft has nothing more to send.
     input: Option<S>,
     network: Network,
-    path: (Endpoint, Endpoint),
+    path: Path,
     /// `None` when a request was lost.
-    up: Option<OrderedSender<AppendEntriesRequest<C>>>,
-    down: mpsc::UnboundedReceiver<Due<AppendResult<C>>>,
+    request_tx: Option<OrderedSender<AppendEntriesRequest<C>>>,
+    response_rx: mpsc::UnboundedReceiver<InTransit<AppendResult<C>>>,
     /// The next response, held back until its arrival time.
-    arriving: Option<Due<AppendResult<C>>>,
+    arriving: Option<InTransit<AppendResult<C>>>,
+    /// The number of requests that have no response yet.
     outstanding: usize,
     /// Holds back commit-only requests, which a later request may supersede.
     held: CommitHold<SimRt, <SimRt as AsyncRuntime>::Instant>,
@@ -48,10 +52,14 @@ pub(super) struct AppendStream<'s, S> {
     progress_at: <SimRt as AsyncRuntime>::Instant,
 }
 
-enum Progress {
-    Answer(AppendResult<C>),
+/// What the sending end waits for.
+enum Event {
+    Response(AppendResult<C>),
+    /// openraft's next request, or `None` at the end of its input.
     Request(Option<Box<AppendEntriesRequest<C>>>),
-    HeldLong,
+    /// A commit-only request has been held back long enough.
+    HoldExpired,
+    /// The connection was closed, or has stalled.
     Broken,
 }
 
@@ -61,26 +69,27 @@ where
 {
     pub(super) fn new(
         network: Network,
-        path: (Endpoint, Endpoint),
+        path: Path,
         input: S,
         connection: Connection,
         idle: &'s mut Option<Connection>,
     ) -> Self {
-        let (up, uplink) = mpsc::unbounded_channel();
-        let (downlink, down) = mpsc::unbounded_channel();
+        let (request_tx, request_rx) = mpsc::unbounded_channel();
+        let (response_tx, response_rx) = mpsc::unbounded_channel();
         let flow = connection.flow;
         if let Some(member) = connection.member() {
-            let answers = OrderedSender::new(downlink, network.clone(), (path.1, path.0), flow, Step::Answer);
-            drop(Scope::spawn(Some(member.scope().clone()), serve(member.raft(), uplink, answers)));
+            let responses =
+                OrderedSender::new(response_tx, network.clone(), path.reversed(), flow, Step::Answer);
+            drop(Scope::spawn(Some(member.scope().clone()), serve(member.raft(), request_rx, responses)));
         }
         Self {
             connection: Some(connection),
             idle,
             input: Some(input),
-            up: Some(OrderedSender::new(up, network.clone(), path, flow, Step::Call)),
+            request_tx: Some(OrderedSender::new(request_tx, network.clone(), path, flow, Step::Call)),
             network,
             path,
-            down,
+            response_rx,
             arriving: None,
             outstanding: 0,
             held: CommitHold::default(),
@@ -96,92 +105,98 @@ where
                 *self.idle = Some(connection);
                 return None;
             }
-            match self.progress().await {
-                Progress::Answer(answer) => {
+            match self.next_event().await {
+                Event::Response(response) => {
                     self.outstanding -= 1;
                     self.progress_at = SimRt::now();
-                    match answer {
+                    match response {
                         Ok(_) => self.connection = Some(connection),
+                        // A rejection ends the stream. The connection is reusable if no response is
+                        // outstanding.
                         Err(_) if self.outstanding == 0 => *self.idle = Some(connection),
                         Err(_) => {}
                     }
-                    return Some(Ok(without_lease(answer)));
+                    return Some(Ok(without_lease(response)));
                 }
-                Progress::Request(None) => {
+                Event::Request(None) => {
                     self.input = None;
                     let held = self.held.release();
                     self.send(held);
                 }
-                Progress::Request(Some(request)) => {
+                Event::Request(Some(request)) => {
                     let ready = self.held.pass(SimRt::now(), *request);
                     self.send(ready);
                 }
-                Progress::HeldLong => {
+                Event::HoldExpired => {
                     let held = self.held.release();
                     self.send(held);
                 }
-                Progress::Broken => {
+                Event::Broken => {
                     return Some(Err(unreachable("the connection broke")));
                 }
             }
         }
     }
 
+    /// Sends requests in order. Once one is lost, so are all later ones.
     fn send(&mut self, requests: impl IntoIterator<Item = AppendEntriesRequest<C>>) {
         for request in requests {
             if self.outstanding == 0 {
                 self.progress_at = SimRt::now();
             }
             self.outstanding += 1;
-            let fits = self.network.fits(self.path, || bytes_of(&request));
-            let is_sent = match &mut self.up {
-                Some(up) if fits => up.send(request),
+
+            let fits = self.network.fits(self.path, || encoded_len(&request));
+            let is_sent = match &mut self.request_tx {
+                Some(request_tx) if fits => request_tx.send(request),
                 _ => false,
             };
             if !is_sent {
-                self.up = None;
+                self.request_tx = None;
             }
         }
     }
 
     /// Waits for the next event. Responses take priority over requests, as on real connections.
-    async fn progress(&mut self) -> Progress {
-        let Self { input, network, path, down, arriving, outstanding, held, progress_at, .. } = self;
-        let answer = arrival(down, arriving);
-        let more = *outstanding < WINDOW;
+    async fn next_event(&mut self) -> Event {
+        let Self { input, network, path, response_rx, arriving, outstanding, held, progress_at, .. } = self;
+        let response = receive(response_rx, arriving);
+        let window_has_room = *outstanding < WINDOW;
         let request = async {
             match input {
-                Some(input) if more => input.next().await.map(Box::new),
+                Some(input) if window_has_room => input.next().await.map(Box::new),
                 _ => std::future::pending().await,
             }
         };
-        let owed = *outstanding > 0;
+        let awaits_response = *outstanding > 0;
         let stalled = async {
-            match owed {
-                true => SimRt::sleep_until(*progress_at + STALL_DEADLINE).await,
-                false => std::future::pending().await,
+            if awaits_response {
+                SimRt::sleep_until(*progress_at + STALL_DEADLINE).await
+            } else {
+                std::future::pending().await
             }
         };
-        let held_long = async {
+        let hold_expired = async {
             match held.due() {
                 Some(due) => SimRt::sleep_until(due).await,
                 None => std::future::pending().await,
             }
         };
-        match SimRt::select4(answer, request, held_long, stalled).await {
-            Select4::First(Some(answer)) => Progress::Answer(answer),
+
+        match SimRt::select4(response, request, hold_expired, stalled).await {
+            Select4::First(Some(response)) => Event::Response(response),
             // The peer stopped. Its OS may close the connection, or the whole machine may be gone.
             Select4::First(None) => {
                 let is_closed =
-                    network.flip() && network.send((path.1, path.0), "append", Step::HangUp).is_some();
+                    network.flip_coin() && network.send(path.reversed(), "append", Step::HangUp).is_some();
                 if !is_closed {
                     SimRt::sleep(STALL_DEADLINE).await;
                 }
-                Progress::Broken
+                Event::Broken
             }
-            Select4::Second(request) => Progress::Request(request),
-            Select4::Third(()) => Progress::HeldLong,
-            Select4::Fourth(()) => Progress::Broken,
+            Select4::Second(request) => Event::Request(request),
+            Select4::Third(()) => Event::HoldExpired,
+            Select4::Fourth(()) => Event::Broken,
         }
     }
 }
@@ -189,55 +204,58 @@ where
 /// The receiving end: passes requests to openraft, and returns its responses in the same order.
 async fn serve(
     raft: openraft::Raft<C, lock_node::raft::StateMachine<SimRt>>,
-    uplink: mpsc::UnboundedReceiver<Due<AppendEntriesRequest<C>>>,
-    mut answers: OrderedSender<AppendResult<C>>,
+    request_rx: mpsc::UnboundedReceiver<InTransit<AppendEntriesRequest<C>>>,
+    mut responses: OrderedSender<AppendResult<C>>,
 ) {
-    let requests = futures::stream::unfold((uplink, None), |(mut uplink, mut arriving)| async move {
-        let request = arrival(&mut uplink, &mut arriving).await?;
-        Some((request, (uplink, arriving)))
+    let requests = futures::stream::unfold((request_rx, None), |(mut request_rx, mut arriving)| async move {
+        let request = receive(&mut request_rx, &mut arriving).await?;
+        Some((request, (request_rx, arriving)))
     });
     let mut results = Box::pin(raft.stream_append(Box::pin(requests)));
-    while let Some(Ok(answer)) = results.next().await {
-        let last = answer.is_err();
-        if !answers.send(answer) || last {
+    while let Some(Ok(response)) = results.next().await {
+        let is_rejection = response.is_err();
+        if !responses.send(response) || is_rejection {
             break;
         }
     }
 }
 
-/// Waits for the next message's arrival time, and returns it. Cancel-safe.
-async fn arrival<T>(from: &mut mpsc::UnboundedReceiver<Due<T>>, arriving: &mut Option<Due<T>>) -> Option<T> {
+/// Waits for the next message's arrival time, and returns it. Cancel-safe, because the message waits in
+/// `arriving` meanwhile.
+async fn receive<T>(
+    receiver: &mut mpsc::UnboundedReceiver<InTransit<T>>,
+    arriving: &mut Option<InTransit<T>>,
+) -> Option<T> {
     if arriving.is_none() {
-        *arriving = Some(from.recv().await?);
+        *arriving = Some(receiver.recv().await?);
     }
-    let due = arriving.as_ref().map_or(0, |(due, _)| *due);
-    let left = due.saturating_sub(true_ns());
-    if left > 0 {
-        SimRt::sleep(Duration::from_nanos(left)).await;
+    let remaining_ns = arriving.as_ref()?.arrives_at_ns.saturating_sub(true_ns());
+    if remaining_ns > 0 {
+        SimRt::sleep(Duration::from_nanos(remaining_ns)).await;
     }
-    arriving.take().map(|(_, message)| message)
+    arriving.take().map(|in_transit| in_transit.message)
 }
 
 /// One direction of a connection.
 struct OrderedSender<T> {
-    to: mpsc::UnboundedSender<Due<T>>,
+    channel: mpsc::UnboundedSender<InTransit<T>>,
     network: Network,
-    path: (Endpoint, Endpoint),
+    path: Path,
     flow: Flow,
     step: Step,
     /// When the last message arrives. Later ones do not arrive before it.
-    last_due: u64,
+    last_arrival_ns: u64,
 }
 
 impl<T> OrderedSender<T> {
     fn new(
-        to: mpsc::UnboundedSender<Due<T>>,
+        channel: mpsc::UnboundedSender<InTransit<T>>,
         network: Network,
-        path: (Endpoint, Endpoint),
+        path: Path,
         flow: Flow,
         step: Step,
     ) -> Self {
-        Self { to, network, path, flow, step, last_due: 0 }
+        Self { channel, network, path, flow, step, last_arrival_ns: 0 }
     }
 
     /// Returns false if the message was lost; then the connection has ended.
@@ -248,16 +266,16 @@ impl<T> OrderedSender<T> {
         let Some(delay) = self.network.send(self.path, "append", self.step) else {
             return false;
         };
-        let delay = u64::try_from(delay.as_nanos()).expect("delays are short");
-        self.last_due = self.last_due.max(true_ns() + delay);
-        self.to.send((self.last_due, message)).is_ok()
+        let delay_ns = u64::try_from(delay.as_nanos()).expect("delays are short");
+        self.last_arrival_ns = self.last_arrival_ns.max(true_ns() + delay_ns);
+        self.channel.send(InTransit { arrives_at_ns: self.last_arrival_ns, message }).is_ok()
     }
 }
 
-pub(super) fn bytes_of(request: &AppendEntriesRequest<C>) -> usize {
+pub(super) fn encoded_len(request: &AppendEntriesRequest<C>) -> usize {
     postcard::to_stdvec(request).expect("plain values can be encoded").len()
 }
 
-pub(super) fn unreachable(what: &str) -> RPCError<C> {
-    RPCError::Unreachable(Unreachable::new(&AnyError::error(what)))
+pub(super) fn unreachable(reason: &str) -> RPCError<C> {
+    RPCError::Unreachable(Unreachable::new(&AnyError::error(reason)))
 }

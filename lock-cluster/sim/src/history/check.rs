@@ -1,4 +1,4 @@
-//! Checks the lock service's safety properties in one pass over a history.
+//! Checks the lock service's safety properties in one pass over a history: all that the clients observed.
 //!
 //! | rule | violated when |
 //! |---|---|
@@ -17,87 +17,98 @@ use super::{Attempt, Observation, Verdict};
 
 /// Returns the violations in a history, each with its time.
 pub(crate) fn check(history: &[(u64, Observation)]) -> Vec<String> {
-    let mut check = Check::default();
+    let mut checker = Checker::default();
     let mut violations = Vec::new();
     for (at_ns, observation) in history {
-        check.steps += 1;
-        if let Err(violation) = check.observe(observation) {
+        checker.step += 1;
+        if let Err(violation) = checker.observe(observation) {
             violations.push(format!("{:.6} s: {violation}", *at_ns as f64 / 1e9));
         }
     }
     violations
 }
 
+/// What the observations so far imply about locks, tokens and sessions.
 #[derive(Default)]
-struct Check {
-    steps: usize,
-    attempts: BTreeMap<Attempt, State>,
+struct Checker {
+    /// The position of the current observation in the history, counted from 1.
+    step: usize,
+    attempts: BTreeMap<Attempt, AttemptState>,
     /// The attempt that was granted each token.
     tokens: BTreeMap<u64, Attempt>,
     /// The locks on which clients rely, with their tokens.
     held: BTreeMap<LockName, u64>,
-    lost: BTreeSet<SessionId>,
+    /// The sessions on which their clients no longer rely.
+    lost_sessions: BTreeSet<SessionId>,
     /// Tokens that an administrator wanted to break. Their holders may learn of it late.
     broken: BTreeSet<u64>,
     /// Tokens whose release was confirmed, and the step of the confirmation.
     released: BTreeMap<u64, usize>,
-    looks: BTreeMap<u64, PendingRead>,
+    /// The reads that have no result yet, by id.
+    pending_reads: BTreeMap<u64, PendingRead>,
 }
 
-struct State {
+struct AttemptState {
     names: LockNames,
     /// The highest token that any client knew before this attempt began.
-    floor: Option<u64>,
-    answer: Option<Verdict>,
-    releases: bool,
-    released: bool,
+    token_floor: Option<u64>,
+    last_verdict: Option<Verdict>,
+    release_started: bool,
+    release_confirmed: bool,
 }
 
 struct PendingRead {
     name: LockName,
     /// The token of the client that relied on the lock when the read began.
     held: Option<u64>,
-    begun: usize,
+    start_step: usize,
 }
 
-impl Check {
+impl Checker {
+    /// Applies the next observation. Fails if it violates a rule.
     fn observe(&mut self, observation: &Observation) -> Result<(), String> {
         match observation {
             Observation::Acquires(attempt, names) => {
-                let floor = self.tokens.last_key_value().map(|(token, _)| *token);
+                let token_floor = self.tokens.last_key_value().map(|(token, _)| *token);
                 let names = names.clone();
-                let state = State { names, floor, answer: None, releases: false, released: false };
+                let state = AttemptState {
+                    names,
+                    token_floor,
+                    last_verdict: None,
+                    release_started: false,
+                    release_confirmed: false,
+                };
                 self.attempts.insert(*attempt, state);
             }
-            Observation::Answered(attempt, verdict) => self.answered(*attempt, *verdict)?,
+            Observation::Answered(attempt, verdict) => self.check_response(*attempt, *verdict)?,
             Observation::Releases(attempt) => {
                 let state = self.attempt(*attempt);
-                state.releases = true;
-                if let Some(Verdict::Granted(token)) = state.answer {
+                state.release_started = true;
+                if let Some(Verdict::Granted(token)) = state.last_verdict {
                     self.held.retain(|_, held| *held != token);
                 }
             }
             Observation::Released(attempt) => {
                 let state = self.attempt(*attempt);
-                state.released = true;
-                if let Some(Verdict::Granted(token)) = state.answer {
-                    self.released.entry(token).or_insert(self.steps);
+                state.release_confirmed = true;
+                if let Some(Verdict::Granted(token)) = state.last_verdict {
+                    self.released.entry(token).or_insert(self.step);
                 }
             }
             Observation::NotHeld(attempt) => {
-                if let Some(Verdict::Granted(token)) = self.attempt(*attempt).answer {
+                if let Some(Verdict::Granted(token)) = self.attempt(*attempt).last_verdict {
                     return Err(format!(
                         "{attempt} was granted under {token}, but its release found no grant"
                     ));
                 }
             }
             Observation::Lost(session) => {
-                self.lost.insert(*session);
+                self.lost_sessions.insert(*session);
                 let tokens = &self.tokens;
                 self.held.retain(|_, token| tokens[token].session != *session);
             }
             Observation::Expired(session) => {
-                if !self.lost.contains(session) {
+                if !self.lost_sessions.contains(session) {
                     return Err(format!("session {session} expired too early"));
                 }
             }
@@ -105,45 +116,68 @@ impl Check {
                 self.broken.insert(*token);
                 self.held.retain(|_, held| held != token);
             }
-            Observation::Looks(look, name) => {
+            Observation::Looks(read_id, name) => {
                 let held = self.held.get(name).copied();
-                self.looks.insert(*look, PendingRead { name: name.clone(), held, begun: self.steps });
+                self.pending_reads
+                    .insert(*read_id, PendingRead { name: name.clone(), held, start_step: self.step });
             }
-            Observation::Saw(look, seen) => self.saw(*look, *seen)?,
+            Observation::Saw(read_id, seen) => self.check_read(*read_id, *seen)?,
         }
         Ok(())
     }
 
-    fn answered(&mut self, attempt: Attempt, verdict: Verdict) -> Result<(), String> {
+    /// Checks that the response to an acquire is consistent with the attempt's earlier responses.
+    fn check_response(&mut self, attempt: Attempt, verdict: Verdict) -> Result<(), String> {
         let state = self.attempt(attempt);
-        let before = state.answer.replace(verdict);
-        let released = state.released;
-        let releases = state.releases;
-        let floor = state.floor;
-        let names = state.names.clone();
-        match (before, verdict) {
-            (_, Verdict::Granted(token)) if released => {
+        let previous = state.last_verdict.replace(verdict);
+        let AttemptState { release_started, release_confirmed, .. } = *state;
+
+        match (previous, verdict) {
+            (_, Verdict::Granted(token)) if release_confirmed => {
                 return Err(format!("{attempt} was released, and granted again under {token}"));
             }
+            // There is nothing to compare: this is the first response, or the result was discarded.
             (None, _) | (_, Verdict::Acknowledged) => {}
-            (Some(before), now) if before == now => {}
-            (Some(Verdict::Granted(token)), Verdict::Over) if releases || self.broken.contains(&token) => {}
-            (Some(before), now) => return Err(format!("{attempt} was answered {before:?}, then {now:?}")),
+            (Some(previous), _) if previous == verdict => {}
+            // Only a release or a break can explain that a grant is over.
+            (Some(Verdict::Granted(token)), Verdict::Over)
+                if release_started || self.broken.contains(&token) => {}
+            (Some(previous), _) => {
+                return Err(format!("{attempt} was answered {previous:?}, then {verdict:?}"));
+            }
         }
-        let Verdict::Granted(token) = verdict else {
-            return Ok(());
-        };
-        if let Some(other) = self.tokens.insert(token, attempt).filter(|other| *other != attempt) {
+
+        match verdict {
+            Verdict::Granted(token) => self.check_grant(attempt, token),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that a grant's token is unique and high enough, and that its locks have no other holder.
+    fn check_grant(&mut self, attempt: Attempt, token: u64) -> Result<(), String> {
+        let state = self.attempt(attempt);
+        let AttemptState { token_floor, release_started, .. } = *state;
+        let names = state.names.clone();
+
+        if let Some(other) = self.tokens.insert(token, attempt)
+            && other != attempt
+        {
             return Err(format!("token {token} was granted to {other} and to {attempt}"));
         }
-        if let Some(floor) = floor.filter(|floor| token <= *floor) {
-            return Err(format!("{attempt} began after token {floor} was known, and got {token}"));
+        if let Some(token_floor) = token_floor
+            && token <= token_floor
+        {
+            return Err(format!("{attempt} began after token {token_floor} was known, and got {token}"));
         }
-        if releases || self.lost.contains(&attempt.session) || self.broken.contains(&token) {
+
+        // A grant that arrives after a release, a session loss or a break does not make its client a holder.
+        if release_started || self.lost_sessions.contains(&attempt.session) || self.broken.contains(&token) {
             return Ok(());
         }
         for name in &names {
-            if let Some(other) = self.held.insert(name.clone(), token).filter(|other| *other != token) {
+            if let Some(other) = self.held.insert(name.clone(), token)
+                && other != token
+            {
                 return Err(format!(
                     "{attempt} holds {name} under {token} while another client does under {other}"
                 ));
@@ -152,20 +186,28 @@ impl Check {
         Ok(())
     }
 
-    fn saw(&mut self, look: u64, seen: Option<u64>) -> Result<(), String> {
-        let PendingRead { name, held, begun } = self.looks.remove(&look).expect("the client began to look");
-        if let Some(token) = seen.filter(|token| self.released.get(token).is_some_and(|step| *step < begun)) {
+    /// Checks that a read is not stale. `seen` is the holder's token, or `None` if the lock was seen free.
+    fn check_read(&mut self, read_id: u64, seen: Option<u64>) -> Result<(), String> {
+        let PendingRead { name, held, start_step } =
+            self.pending_reads.remove(&read_id).expect("the client began to look");
+
+        if let Some(token) = seen
+            && let Some(&release_step) = self.released.get(&token)
+            && release_step < start_step
+        {
             return Err(format!("{name} was seen held under {token}, which had been released before"));
         }
-        match held.filter(|token| self.held.get(&name) == Some(token)) {
-            Some(token) if seen != Some(token) => {
-                Err(format!("{name} was held under {token} all the time, and seen as {seen:?}"))
-            }
-            _ => Ok(()),
+
+        let held_throughout = held.filter(|token| self.held.get(&name) == Some(token));
+        if let Some(token) = held_throughout
+            && seen != Some(token)
+        {
+            return Err(format!("{name} was held under {token} all the time, and seen as {seen:?}"));
         }
+        Ok(())
     }
 
-    fn attempt(&mut self, attempt: Attempt) -> &mut State {
+    fn attempt(&mut self, attempt: Attempt) -> &mut AttemptState {
         self.attempts.get_mut(&attempt).expect("the client recorded the beginning of the attempt")
     }
 }

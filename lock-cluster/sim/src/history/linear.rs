@@ -9,7 +9,7 @@
 //! * The search time is exponential in the number of concurrent operations. So the history is cut into
 //!   windows of [`KNOWN_MAX`] operations. A later window begins with an unknown holder: it may miss a
 //!   violation, but never reports a false one.
-//! * A window with more than [`OPEN_MAX`] operations of unknown outcome is skipped, and counted.
+//! * A window with more than [`UNKNOWN_MAX`] operations of unknown outcome is skipped, and counted.
 
 use std::collections::BTreeSet;
 
@@ -21,17 +21,19 @@ use super::Observation;
 use super::lock::{Lock, Outcome};
 use super::operation::{Operation, operations};
 
-/// Operations with a known outcome in one window.
+/// The most operations with a known outcome in one window.
 pub(super) const KNOWN_MAX: usize = 24;
-/// Operations with an unknown outcome in one window.
-pub(super) const OPEN_MAX: usize = 16;
+/// The most operations with an unknown outcome in one window.
+pub(super) const UNKNOWN_MAX: usize = 16;
 
 /// The result of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Findings {
     /// One message per window that is not linearizable.
     pub(crate) violations: Vec<String>,
+    /// The number of windows that were searched.
     pub(crate) searched: u64,
+    /// The number of windows with too many unknown outcomes to search.
     pub(crate) skipped: u64,
 }
 
@@ -45,26 +47,32 @@ pub(crate) fn check(history: &[(u64, Observation)]) -> Findings {
             _ => {}
         }
     }
-    let mut found = Findings::default();
+
+    let mut findings = Findings::default();
     for name in names {
-        check_lock(name, &operations(history, name), &mut found);
+        check_lock(name, &operations(history, name), &mut findings);
     }
-    found
+    findings
 }
 
-fn check_lock(name: &LockName, operations: &[Operation], found: &mut Findings) {
+/// Cuts one lock's operations into windows, and searches each.
+fn check_lock(name: &LockName, operations: &[Operation], findings: &mut Findings) {
     let mut returns: Vec<usize> = operations.iter().filter_map(|operation| operation.returned).collect();
     returns.sort_unstable();
-    let mut after = None;
+
+    let mut previous_end = None;
     for chunk in returns.chunks(KNOWN_MAX) {
         let end = chunk[chunk.len() - 1];
-        let window = window(operations, after.replace(end), end);
-        if window.iter().filter(|operation| operation.returned.is_none()).count() > OPEN_MAX {
-            found.skipped += 1;
+        let window = window(operations, previous_end, end);
+        previous_end = Some(end);
+
+        let unknown_outcomes = window.iter().filter(|operation| operation.returned.is_none()).count();
+        if unknown_outcomes > UNKNOWN_MAX {
+            findings.skipped += 1;
         } else if !window.is_empty() {
-            found.searched += 1;
+            findings.searched += 1;
             if !is_linearizable(&window) {
-                found.violations.push(format!("the history of {name} is not linearizable: {window:?}"));
+                findings.violations.push(format!("the history of {name} is not linearizable: {window:?}"));
             }
         }
     }
@@ -73,48 +81,53 @@ fn check_lock(name: &LockName, operations: &[Operation], found: &mut Findings) {
 /// Returns the operations that return after position `after`, up to `end`. Writes still in flight at `end`
 /// are included with an unknown outcome.
 fn window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Operation> {
-    let is_before = |step: usize| after.is_some_and(|after| step <= after);
+    let is_before_window = |step: usize| after.is_some_and(|after| step <= after);
     // The highest token that was known before the window. All holders with lower tokens had ended when it was
     // granted.
-    let acquired = operations.iter().filter(|operation| operation.returned.is_some_and(is_before));
-    let token = acquired
+    let earlier = operations.iter().filter(|operation| operation.returned.is_some_and(is_before_window));
+    let highest_token = earlier
         .filter_map(|operation| match operation.outcome {
             Outcome::Acquired(_, token) => Some(token),
             _ => None,
         })
         .max();
-    let cut = |operation: &Operation| {
-        let is_obsolete = operation.token().is_some_and(|own| Some(own) < token);
-        match operation.returned {
-            Some(returned) if is_before(returned) => None,
-            _ if is_obsolete && (is_before(operation.called) || operation.is_open()) => None,
-            // A read that began before the window may show the state of that time.
-            Some(_) if is_before(operation.called) && operation.is_read() => None,
-            Some(returned) if returned > end => operation.before_return(),
-            _ => Some(operation.clone()),
-        }
-    };
-    // Nothing holds the lock at the beginning of the history.
-    let start = match after {
+
+    // The first operation states what is known at the start. A history begins with a free lock.
+    let initial_outcome = match after {
         None => Some(Outcome::SeenFree),
-        Some(_) => token.map(Outcome::KnownToken),
+        Some(_) => highest_token.map(Outcome::KnownToken),
     };
-    let mut window: Vec<Operation> =
-        operations.iter().filter(|operation| operation.called < end).filter_map(cut).collect();
-    if let Some(start) = start {
-        window.insert(0, Operation::known(0, 0, start));
+    let mut window = Vec::new();
+    if let Some(outcome) = initial_outcome {
+        window.push(Operation::known(0, 0, outcome));
+    }
+
+    for operation in operations.iter().filter(|operation| operation.called < end) {
+        let began_earlier = is_before_window(operation.called);
+        let is_obsolete = operation.token().is_some_and(|token| Some(token) < highest_token);
+        match operation.returned {
+            // The operation belongs to an earlier window.
+            Some(returned) if is_before_window(returned) => {}
+            // The operation's holder had ended before this window.
+            _ if is_obsolete && (began_earlier || operation.is_uncertain()) => {}
+            // A read that began before the window may show the state of that time.
+            Some(_) if began_earlier && operation.is_read() => {}
+            Some(returned) if returned > end => window.extend(operation.before_return()),
+            _ => window.push(operation.clone()),
+        }
     }
     window
 }
 
 fn is_linearizable(window: &[Operation]) -> bool {
-    // Each operation has its own process. Open operations return after all others.
+    // Each operation gets its own process in the checker. One that never returned is made to return last.
     let mut steps = Vec::new();
     for (process, operation) in window.iter().enumerate() {
         steps.push((operation.called, process, Action::Call(operation.outcome)));
         steps.push((operation.returned.unwrap_or(usize::MAX), process, Action::Response(operation.outcome)));
     }
     steps.sort_by_key(|(step, ..)| *step);
+
     let actions = steps.into_iter().map(|(_, process, action)| (process, action));
     WGLChecker::<Lock>::is_linearizable(History::from_actions(actions.collect()))
 }

@@ -32,17 +32,19 @@ pub(super) enum Outcome {
     SeenHeld(Option<Attempt>, u64),
     /// A read showed that the lock is free.
     SeenFree,
-    /// This token was granted before.
+    /// Not a real operation: this token was granted before the checked part of the history began.
     KnownToken(u64),
 }
 
+/// The specification that the linearizability checker runs.
 pub(super) struct Lock;
 
+/// What is known about the lock after the operations so far.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct State {
     holder: Holder,
     /// The highest token that is known to have been granted.
-    token: u64,
+    highest_token: u64,
     /// Attempts that can no longer get the lock.
     closed: BTreeSet<Attempt>,
 }
@@ -51,26 +53,27 @@ pub(super) struct State {
 enum Holder {
     /// The lock may be free or held by anyone.
     Unknown,
+    /// The lock is free.
     Nobody,
     /// The holder, known by its attempt, its token or both.
-    One(Option<Attempt>, Option<u64>),
+    Known { attempt: Option<Attempt>, token: Option<u64> },
 }
 
 impl Holder {
     /// Whether this attempt holds the lock; `None` if that is not known.
-    fn is(self, attempt: Attempt, token: Option<u64>) -> Option<bool> {
+    fn is_attempt(self, attempt: Attempt, token: Option<u64>) -> Option<bool> {
         match (self, token) {
             (Self::Unknown, _) => None,
             (Self::Nobody, _) => Some(false),
-            (Self::One(_, Some(held)), Some(token)) => Some(held == token),
-            (Self::One(Some(holder), _), _) => Some(holder == attempt),
-            (Self::One(None, _), _) => None,
+            (Self::Known { token: Some(held_token), .. }, Some(token)) => Some(held_token == token),
+            (Self::Known { attempt: Some(holder), .. }, _) => Some(holder == attempt),
+            (Self::Known { attempt: None, .. }, _) => None,
         }
     }
 
     /// The holder after this attempt has ended.
     fn without(self, attempt: Attempt, token: Option<u64>) -> Self {
-        match self.is(attempt, token) {
+        match self.is_attempt(attempt, token) {
             Some(true) => Self::Nobody,
             Some(false) => self,
             None => Self::Unknown,
@@ -87,7 +90,7 @@ impl Specification for Lock {
     type Operation = Outcome;
 
     fn init() -> State {
-        State { holder: Holder::Unknown, token: 0, closed: BTreeSet::new() }
+        State { holder: Holder::Unknown, highest_token: 0, closed: BTreeSet::new() }
     }
 
     /// Returns whether `outcome` is possible in `state`, and the next state.
@@ -96,28 +99,29 @@ impl Specification for Lock {
         let mut next = state.clone();
         let is_possible = match *outcome {
             Outcome::KnownToken(token) => {
-                next.token = next.token.max(token);
+                next.highest_token = next.highest_token.max(token);
                 true
             }
             Outcome::Acquired(attempt, token) => {
-                next.holder = Holder::One(Some(attempt), Some(token));
-                holder.can_be_free() && token > state.token
+                next.holder = Holder::Known { attempt: Some(attempt), token: Some(token) };
+                holder.can_be_free() && token > state.highest_token
             }
             Outcome::MayHaveAcquired(attempt, token) => {
                 // An unknown holder already covers the case that this attempt holds the lock.
                 if holder == Holder::Nobody
                     && !state.closed.contains(&attempt)
-                    && token.is_none_or(|token| token > state.token)
+                    && token.is_none_or(|token| token > state.highest_token)
                 {
-                    next.holder = Holder::One(Some(attempt), token);
+                    next.holder = Holder::Known { attempt: Some(attempt), token };
                 }
                 true
             }
             Outcome::FoundHeld => holder != Holder::Nobody,
             Outcome::Released(attempt, token) => {
                 next.holder = Holder::Nobody;
-                next.token = next.token.max(token);
-                holder.is(attempt, Some(token)) != Some(false) && token >= state.token
+                next.highest_token = next.highest_token.max(token);
+                let may_be_holder = holder.is_attempt(attempt, Some(token)) != Some(false);
+                may_be_holder && token >= state.highest_token
             }
             Outcome::MayHaveEnded(attempt, token) => {
                 next.holder = holder.without(attempt, token);
@@ -130,8 +134,8 @@ impl Specification for Lock {
             }
             Outcome::MayHaveBroken(token) => {
                 next.holder = match holder {
-                    Holder::One(_, Some(held)) if held == token => Holder::Nobody,
-                    Holder::One(_, None) => Holder::Unknown,
+                    Holder::Known { token: Some(held_token), .. } if held_token == token => Holder::Nobody,
+                    Holder::Known { token: None, .. } => Holder::Unknown,
                     other => other,
                 };
                 true
@@ -142,20 +146,21 @@ impl Specification for Lock {
             }
             Outcome::SeenHeld(attempt, token) => match holder {
                 Holder::Nobody => false,
-                Holder::One(_, Some(held)) => held == token,
+                Holder::Known { token: Some(held_token), .. } => held_token == token,
                 Holder::Unknown => {
-                    next.holder = Holder::One(attempt, Some(token));
-                    token >= state.token
+                    next.holder = Holder::Known { attempt, token: Some(token) };
+                    token >= state.highest_token
                 }
                 // No client has received this holder's token, so it was not known before.
-                Holder::One(holder, None) => {
-                    next.holder = Holder::One(holder, Some(token));
-                    token > state.token
+                Holder::Known { attempt, token: None } => {
+                    next.holder = Holder::Known { attempt, token: Some(token) };
+                    token > state.highest_token
                 }
             },
         };
-        if let Holder::One(_, Some(token)) = next.holder {
-            next.token = next.token.max(token);
+
+        if let Holder::Known { token: Some(token), .. } = next.holder {
+            next.highest_token = next.highest_token.max(token);
         }
         (is_possible, next)
     }

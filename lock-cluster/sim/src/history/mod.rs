@@ -53,7 +53,7 @@ pub(crate) enum Verdict {
     Acknowledged,
 }
 
-/// Something that a client did or saw.
+/// Something that a client did or saw. The `Debug` output is hashed into the run's trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Observation {
     /// A client sends the first request of an attempt.
@@ -79,5 +79,5 @@ pub(crate) enum Observation {
     Saw(u64, Option<u64>),
 }
 
-/// All observations, each with its true time in nanoseconds, in order of time.
+/// All observations, each with the simulation's time in nanoseconds, in chronological order.
 pub(crate) type History = Vec<(u64, Observation)>;

@@ -1,8 +1,10 @@
-//! Converts a history into the operations on one lock.
+//! Converts the clients' history into the operations on one lock, for the linearizability check.
+//!
+//! Time is measured in *positions*: indexes into the history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lock_core::LockName;
+use lock_core::{LockName, SessionId};
 
 use super::lock::Outcome;
 use super::{Attempt, Observation, Verdict};
@@ -33,7 +35,7 @@ impl Operation {
     }
 
     /// Whether the outcome is unknown: the operation may not have happened.
-    pub(super) fn is_open(&self) -> bool {
+    pub(super) fn is_uncertain(&self) -> bool {
         use Outcome::{MayHaveAcquired, MayHaveBroken, MayHaveEnded};
         matches!(self.outcome, MayHaveAcquired(..) | MayHaveEnded(..) | MayHaveBroken(_))
     }
@@ -49,132 +51,168 @@ impl Operation {
             Outcome::Acquired(attempt, token) => Outcome::MayHaveAcquired(attempt, Some(token)),
             Outcome::Released(attempt, token) => Outcome::MayHaveEnded(attempt, Some(token)),
             Outcome::Closed(attempt) => Outcome::MayHaveEnded(attempt, None),
-            outcome if self.is_open() => outcome,
+            outcome if self.is_uncertain() => outcome,
             _ => return None,
         };
         Some(Self { returned: None, outcome, ..*self })
     }
 }
 
-/// One attempt, with the positions of its observations.
+/// The position at which each stage of one attempt was first observed.
 #[derive(Default)]
-struct Steps {
-    acquires: usize,
+struct Timeline {
+    acquire_sent: usize,
     answered: Option<(usize, Verdict)>,
-    releases: Option<usize>,
-    released: Option<usize>,
+    release_sent: Option<usize>,
+    release_confirmed: Option<usize>,
+    /// Whether the cluster responded to the release that the attempt never held its locks.
     not_held: bool,
+}
+
+/// A completed read of the lock.
+struct Read {
+    called: usize,
+    returned: usize,
+    /// The holder's token, or `None` if the lock was free.
+    token: Option<u64>,
+}
+
+/// The observations that concern one lock, grouped by attempt and by read.
+#[derive(Default)]
+struct LockHistory {
+    attempts: BTreeMap<Attempt, Timeline>,
+    /// The position at which each session was lost.
+    lost_sessions: BTreeMap<SessionId, usize>,
+    /// The administrator's attempts to break a lock, and the tokens that they named.
+    breaks: Vec<Operation>,
+    broken_tokens: BTreeSet<u64>,
+    /// The position at which each unfinished read began, by the read's id.
+    pending_reads: BTreeMap<u64, usize>,
+    reads: Vec<Read>,
+    /// A multi-lock request can queue for this lock while it is free, so [`Verdict::Held`] then does not
+    /// prove that it had a holder.
+    has_multi_lock_attempt: bool,
 }
 
 /// Returns all operations on the lock `name`, in the order of their calls.
 pub(super) fn operations(history: &[(u64, Observation)], name: &LockName) -> Vec<Operation> {
-    let mut attempts: BTreeMap<Attempt, Steps> = BTreeMap::new();
-    let mut lost = BTreeMap::new();
-    let mut broken = BTreeSet::new();
-    let mut looks = BTreeMap::new();
-    // A multi-lock request can queue for this lock while it is free, so `Held` then does not prove that it
-    // had a holder.
-    let mut held_proves_holder = true;
-    let mut reads = Vec::new();
-    let mut operations = Vec::new();
-    for (step, (_, observation)) in history.iter().enumerate() {
-        match observation {
-            Observation::Acquires(attempt, names) if names.iter().any(|other| other == name) => {
-                held_proves_holder &= names.iter().count() == 1;
-                attempts.insert(*attempt, Steps { acquires: step, ..Steps::default() });
-            }
-            Observation::Answered(attempt, verdict) => {
-                if let Some(steps) = attempts.get_mut(attempt) {
-                    steps.answered.get_or_insert((step, *verdict));
-                }
-            }
-            Observation::Releases(attempt) => {
-                if let Some(steps) = attempts.get_mut(attempt) {
-                    steps.releases.get_or_insert(step);
-                }
-            }
-            Observation::Released(attempt) => {
-                if let Some(steps) = attempts.get_mut(attempt) {
-                    steps.released.get_or_insert(step);
-                }
-            }
-            Observation::NotHeld(attempt) => {
-                if let Some(steps) = attempts.get_mut(attempt) {
-                    steps.not_held = true;
-                }
-            }
-            Observation::Lost(session) => drop(lost.entry(*session).or_insert(step)),
-            Observation::Breaks(token) => {
-                broken.insert(*token);
-                let outcome = Outcome::MayHaveBroken(*token);
-                operations.push(Operation { called: step, returned: None, outcome });
-            }
-            Observation::Looks(look, looked) if looked == name => drop(looks.insert(*look, step)),
-            Observation::Saw(look, seen) => {
-                reads.extend(looks.remove(look).map(|called| (called, step, *seen)))
-            }
-            Observation::Acquires(..) | Observation::Looks(..) | Observation::Expired(_) => {}
+    let mut lock = LockHistory::default();
+    for (position, (_, observation)) in history.iter().enumerate() {
+        lock.observe(name, position, observation);
+    }
+
+    let mut operations = lock.breaks.clone();
+    let mut holders_by_token = BTreeMap::new();
+    for (attempt, timeline) in &lock.attempts {
+        if let Some((_, Verdict::Granted(token))) = timeline.answered {
+            holders_by_token.insert(token, *attempt);
         }
+        operations.extend(lock.attempt_operations(*attempt, timeline));
     }
-    let mut holders = BTreeMap::new();
-    for (attempt, steps) in &attempts {
-        if let Some((_, Verdict::Granted(token))) = steps.answered {
-            holders.insert(token, *attempt);
-        }
-        let lost = lost.get(&attempt.session).copied();
-        operations.extend(steps.operations(*attempt, lost, &broken, held_proves_holder));
+    for read in &lock.reads {
+        let outcome = match read.token {
+            Some(token) => Outcome::SeenHeld(holders_by_token.get(&token).copied(), token),
+            None => Outcome::SeenFree,
+        };
+        operations.push(Operation::known(read.called, read.returned, outcome));
     }
-    for (called, returned, seen) in reads {
-        let held = |token| Outcome::SeenHeld(holders.get(&token).copied(), token);
-        operations.push(Operation::known(called, returned, seen.map_or(Outcome::SeenFree, held)));
-    }
+
     operations.sort_by_key(|operation| operation.called);
     operations
 }
 
-impl Steps {
-    /// Returns the operations of one attempt. Its session was lost at the position `lost`.
-    fn operations(
-        &self,
-        attempt: Attempt,
-        lost: Option<usize>,
-        broken: &BTreeSet<u64>,
-        held_proves_holder: bool,
-    ) -> Vec<Operation> {
-        let called = self.acquires;
-        match self.answered {
+impl LockHistory {
+    /// Adds an observation. Attempts and reads that do not involve the lock `name` are ignored.
+    fn observe(&mut self, name: &LockName, position: usize, observation: &Observation) {
+        match observation {
+            Observation::Acquires(attempt, names) if names.iter().any(|other| other == name) => {
+                self.has_multi_lock_attempt |= names.iter().count() > 1;
+                self.attempts.insert(*attempt, Timeline { acquire_sent: position, ..Timeline::default() });
+            }
+            Observation::Answered(attempt, verdict) => {
+                if let Some(timeline) = self.attempts.get_mut(attempt) {
+                    timeline.answered.get_or_insert((position, *verdict));
+                }
+            }
+            Observation::Releases(attempt) => {
+                if let Some(timeline) = self.attempts.get_mut(attempt) {
+                    timeline.release_sent.get_or_insert(position);
+                }
+            }
+            Observation::Released(attempt) => {
+                if let Some(timeline) = self.attempts.get_mut(attempt) {
+                    timeline.release_confirmed.get_or_insert(position);
+                }
+            }
+            Observation::NotHeld(attempt) => {
+                if let Some(timeline) = self.attempts.get_mut(attempt) {
+                    timeline.not_held = true;
+                }
+            }
+            Observation::Lost(session) => {
+                self.lost_sessions.entry(*session).or_insert(position);
+            }
+            Observation::Breaks(token) => {
+                self.broken_tokens.insert(*token);
+                let outcome = Outcome::MayHaveBroken(*token);
+                self.breaks.push(Operation { called: position, returned: None, outcome });
+            }
+            Observation::Looks(read_id, read_name) if read_name == name => {
+                self.pending_reads.insert(*read_id, position);
+            }
+            Observation::Saw(read_id, token) => {
+                if let Some(called) = self.pending_reads.remove(read_id) {
+                    self.reads.push(Read { called, returned: position, token: *token });
+                }
+            }
+            Observation::Acquires(..) | Observation::Looks(..) | Observation::Expired(_) => {}
+        }
+    }
+
+    /// Returns the operation that ended a grant, or may have. Returns `None` if the client neither began a
+    /// release nor lost its session.
+    fn end_of_grant(&self, attempt: Attempt, token: u64, timeline: &Timeline) -> Option<Operation> {
+        let lost_at = self.lost_sessions.get(&attempt.session).copied();
+        let ends_only_by_release = lost_at.is_none() && !self.broken_tokens.contains(&token);
+        if ends_only_by_release
+            && let Some(called) = timeline.release_sent
+            && let Some(returned) = timeline.release_confirmed
+        {
+            return Some(Operation::known(called, returned, Outcome::Released(attempt, token)));
+        }
+
+        // The lock may have been lost at any time after the release began or the session was lost.
+        let called = timeline.release_sent.into_iter().chain(lost_at).min()?;
+        let outcome = Outcome::MayHaveEnded(attempt, Some(token));
+        Some(Operation { called, returned: timeline.release_confirmed, outcome })
+    }
+
+    /// Returns the operations of one attempt: at most its acquire and its end.
+    fn attempt_operations(&self, attempt: Attempt, timeline: &Timeline) -> Vec<Operation> {
+        let called = timeline.acquire_sent;
+        match timeline.answered {
             Some((answered, Verdict::Granted(token))) => {
                 let mut operations =
                     vec![Operation::known(called, answered, Outcome::Acquired(attempt, token))];
-                let is_certain = lost.is_none() && !broken.contains(&token);
-                operations.extend(match (self.releases, self.released) {
-                    (Some(called), Some(returned)) if is_certain => {
-                        Some(Operation::known(called, returned, Outcome::Released(attempt, token)))
-                    }
-                    // The lock may have been lost at any time after the release began or the session was
-                    // lost.
-                    (releases, returned) => releases.into_iter().chain(lost).min().map(|called| Operation {
-                        called,
-                        returned,
-                        outcome: Outcome::MayHaveEnded(attempt, Some(token)),
-                    }),
-                });
+                operations.extend(self.end_of_grant(attempt, token, timeline));
                 operations
             }
-            Some((answered, Verdict::Held)) if held_proves_holder => {
+            Some((answered, Verdict::Held)) if !self.has_multi_lock_attempt => {
                 vec![Operation::known(called, answered, Outcome::FoundHeld)]
             }
             // The attempt never held the lock, and tells us nothing about when another did.
             Some((_, Verdict::Held | Verdict::TimedOut)) => Vec::new(),
-            _ if self.not_held => Vec::new(),
+            _ if timeline.not_held => Vec::new(),
             // It may have held the lock without knowing, until its release was confirmed.
             Some((_, Verdict::Over | Verdict::Acknowledged)) | None => {
-                let end = match self.released {
+                let end = match timeline.release_confirmed {
                     Some(_) => Outcome::Closed(attempt),
                     None => Outcome::MayHaveEnded(attempt, None),
                 };
                 let begin = Outcome::MayHaveAcquired(attempt, None);
-                [begin, end].map(|outcome| Operation { called, returned: self.released, outcome }).to_vec()
+                [begin, end]
+                    .map(|outcome| Operation { called, returned: timeline.release_confirmed, outcome })
+                    .to_vec()
             }
         }
     }

@@ -11,6 +11,7 @@ use super::scope::Scope;
 
 /// Clocks start at one day, so that code can subtract from them.
 const UPTIME_NS: u64 = 86_400_000_000_000;
+/// The rate of a clock without drift.
 const MILLION: u128 = 1_000_000;
 
 /// True time since the simulation began, in nanoseconds.
@@ -18,46 +19,47 @@ pub(crate) fn true_ns() -> u64 {
     nanos(executor::now())
 }
 
-/// A time on the clock of one machine.
+/// A time on the clock of one machine, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct LocalInstant(u64);
 
 impl LocalInstant {
+    /// Reads the clock of the machine whose task is running.
     pub(super) fn read() -> Self {
-        let passed = u128::from(true_ns()) * rate() / MILLION;
-        Self(UPTIME_NS + u64::try_from(passed).expect("a simulation is short"))
+        let elapsed_ns = u128::from(true_ns()) * clock_rate() / MILLION;
+        Self(UPTIME_NS + u64::try_from(elapsed_ns).expect("a simulation is short"))
     }
 }
 
 /// Converts a duration on the current machine's clock into true time. Rounded up, because a timer must not
 /// fire early.
-pub(super) fn true_span(span: Duration) -> Duration {
-    let rate = rate();
-    if rate == MILLION {
-        return span;
+pub(super) fn true_duration(duration: Duration) -> Duration {
+    let clock_rate = clock_rate();
+    if clock_rate == MILLION {
+        return duration;
     }
-    let ns = (span.as_nanos() * MILLION).div_ceil(rate) + 1;
+    let ns = (duration.as_nanos() * MILLION).div_ceil(clock_rate) + 1;
     Duration::from_nanos(u64::try_from(ns).expect("a simulation is short"))
 }
 
-/// The time on the clock of the current scope.
+/// The time on the current machine's clock.
 pub(crate) fn local_time() -> Duration {
     Duration::from_nanos(LocalInstant::read().0)
 }
 
-/// Returns the true time at which the current scope's clock reaches `local`, or now if it already has.
-pub(crate) fn true_moment(local: Duration) -> u64 {
-    true_ns() + nanos(true_span(local.saturating_sub(local_time())))
+/// Returns the true time at which the current machine's clock reaches `local`, or now if it already has.
+pub(crate) fn true_ns_at(local: Duration) -> u64 {
+    true_ns() + nanos(true_duration(local.saturating_sub(local_time())))
 }
 
-/// Local microseconds in one true second.
-fn rate() -> u128 {
-    let drift = Scope::current().map_or(0, |scope| scope.drift_ppm());
-    u128::try_from(i128::try_from(MILLION).expect("small") + i128::from(drift)).expect("clocks run forward")
+/// The speed of the current machine's clock, in local microseconds per true second.
+fn clock_rate() -> u128 {
+    let drift_ppm = Scope::current().map_or(0, |scope| scope.drift_ppm());
+    MILLION.checked_add_signed(i128::from(drift_ppm)).expect("clocks run forward")
 }
 
-fn nanos(span: Duration) -> u64 {
-    u64::try_from(span.as_nanos()).expect("a simulation is short")
+fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).expect("a simulation is short")
 }
 
 impl openraft_rt::Instant for LocalInstant {
@@ -65,38 +67,38 @@ impl openraft_rt::Instant for LocalInstant {
         Self::read()
     }
 
-    fn checked_add(&self, span: Duration) -> Option<Self> {
-        self.0.checked_add(span.as_nanos().try_into().ok()?).map(Self)
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration.as_nanos().try_into().ok()?).map(Self)
     }
 
-    fn checked_sub(&self, span: Duration) -> Option<Self> {
-        self.0.checked_sub(span.as_nanos().try_into().ok()?).map(Self)
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration.as_nanos().try_into().ok()?).map(Self)
     }
 }
 
 impl Add<Duration> for LocalInstant {
     type Output = Self;
-    fn add(self, span: Duration) -> Self {
-        Self(self.0 + nanos(span))
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0 + nanos(duration))
     }
 }
 
 impl AddAssign<Duration> for LocalInstant {
-    fn add_assign(&mut self, span: Duration) {
-        *self = *self + span;
+    fn add_assign(&mut self, duration: Duration) {
+        *self = *self + duration;
     }
 }
 
 impl Sub<Duration> for LocalInstant {
     type Output = Self;
-    fn sub(self, span: Duration) -> Self {
-        Self(self.0 - nanos(span))
+    fn sub(self, duration: Duration) -> Self {
+        Self(self.0 - nanos(duration))
     }
 }
 
 impl SubAssign<Duration> for LocalInstant {
-    fn sub_assign(&mut self, span: Duration) {
-        *self = *self - span;
+    fn sub_assign(&mut self, duration: Duration) {
+        *self = *self - duration;
     }
 }
 

@@ -17,13 +17,17 @@ use futures::task::LocalSpawnExt as _;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-/// A timer's time, and a number that orders timers with the same time.
-type TimerId = (Duration, u64);
+/// Orders timers by deadline, and timers with the same deadline by creation.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct TimerId {
+    deadline: Duration,
+    sequence: u64,
+}
 
 struct State {
     now: Duration,
     timers: BTreeMap<TimerId, Waker>,
-    timers_made: u64,
+    timers_created: u64,
     rng: SmallRng,
     spawner: LocalSpawner,
 }
@@ -42,12 +46,15 @@ pub(super) fn run<T>(seed: u64, main: impl Future<Output = T>) -> T {
     let mut pool = LocalPool::new();
     let rng = SmallRng::seed_from_u64(seed);
     let spawner = pool.spawner();
-    STATE.set(Some(State { now: Duration::ZERO, timers: BTreeMap::new(), timers_made: 0, rng, spawner }));
+    STATE.set(Some(State { now: Duration::ZERO, timers: BTreeMap::new(), timers_created: 0, rng, spawner }));
+
     let mut main = pin!(main);
     let woken = Arc::new(Woken(AtomicBool::new(true)));
     let waker = Waker::from(woken.clone());
     loop {
-        if !woken.0.swap(false, Ordering::Relaxed) {
+        let main_can_run = woken.0.swap(false, Ordering::Relaxed);
+        if !main_can_run {
+            // The other tasks have stalled too, so only a timer can wake one.
             fire_next_timer();
         } else if let Poll::Ready(result) = main.as_mut().poll(&mut Context::from_waker(&waker)) {
             return result;
@@ -65,11 +72,12 @@ impl Wake for Woken {
     }
 }
 
+/// Advances time to the earliest timer, and wakes its task.
 fn fire_next_timer() {
     with_state(|state| {
-        let ((at, _), waker) =
+        let (timer, waker) =
             state.timers.pop_first().expect("a deadlock: all tasks wait, and no timer is set");
-        state.now = at;
+        state.now = timer.deadline;
         waker.wake();
     });
 }
@@ -84,6 +92,7 @@ pub(super) fn now() -> Duration {
     STATE.with_borrow(|state| state.as_ref().map_or(Duration::ZERO, |state| state.now))
 }
 
+/// Returns a new generator, seeded from the simulation's own.
 pub(super) fn rng() -> SmallRng {
     SmallRng::seed_from_u64(with_state(|state| state.rng.random()))
 }
@@ -92,10 +101,10 @@ pub(super) fn rng() -> SmallRng {
 pub(crate) struct Sleep(TimerId);
 
 impl Sleep {
-    pub(super) fn new(span: Duration) -> Self {
+    pub(super) fn new(duration: Duration) -> Self {
         with_state(|state| {
-            state.timers_made += 1;
-            Self((state.now + span, state.timers_made))
+            state.timers_created += 1;
+            Self(TimerId { deadline: state.now + duration, sequence: state.timers_created })
         })
     }
 }
@@ -104,11 +113,11 @@ impl Future for Sleep {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let Self(id @ (at, _)) = *self;
-        if now() >= at {
+        let Self(timer) = *self;
+        if now() >= timer.deadline {
             return Poll::Ready(());
         }
-        with_state(|state| state.timers.insert(id, context.waker().clone()));
+        with_state(|state| state.timers.insert(timer, context.waker().clone()));
         Poll::Pending
     }
 }
@@ -120,15 +129,18 @@ impl Drop for Sleep {
 }
 
 /// A future with a deadline.
-pub(crate) struct Timeout<F>(pub(super) Pin<Box<F>>, pub(super) Sleep);
+pub(crate) struct Timeout<F> {
+    pub(super) future: Pin<Box<F>>,
+    pub(super) timer: Sleep,
+}
 
 impl<F: Future> Future for Timeout<F> {
     type Output = Result<F::Output, &'static str>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        match self.0.poll_unpin(context) {
+        match self.future.poll_unpin(context) {
             Poll::Ready(result) => Poll::Ready(Ok(result)),
-            Poll::Pending => self.1.poll_unpin(context).map(|()| Err("the deadline has passed")),
+            Poll::Pending => self.timer.poll_unpin(context).map(|()| Err("the deadline has passed")),
         }
     }
 }

@@ -21,8 +21,8 @@ use tokio::sync::oneshot::error::RecvError;
 use self::executor::{Sleep, Timeout};
 use self::watch::OrderedWatch;
 
-pub(crate) use clock::{LocalInstant, local_time, true_moment, true_ns};
-pub(crate) use scope::{Joined, Scope, take_panics};
+pub(crate) use clock::{LocalInstant, local_time, true_ns, true_ns_at};
+pub(crate) use scope::{JoinHandle, Scope, take_panics};
 
 /// The simulated runtime.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl ServiceRt for SimRt {}
 
 impl AsyncRuntime for SimRt {
     type JoinError = RecvError;
-    type JoinHandle<T: OptionalSend + 'static> = Joined<T>;
+    type JoinHandle<T: OptionalSend + 'static> = JoinHandle<T>;
     type Sleep = Sleep;
     type Instant = LocalInstant;
     type TimeoutError = &'static str;
@@ -60,16 +60,19 @@ impl AsyncRuntime for SimRt {
         Scope::spawn(Scope::current(), future)
     }
 
-    fn sleep(span: Duration) -> Self::Sleep {
-        Sleep::new(clock::true_span(span))
+    fn sleep(duration: Duration) -> Self::Sleep {
+        Sleep::new(clock::true_duration(duration))
     }
 
     fn sleep_until(deadline: LocalInstant) -> Self::Sleep {
         Self::sleep(deadline - LocalInstant::read())
     }
 
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(span: Duration, future: F) -> Self::Timeout<R, F> {
-        Timeout(Box::pin(future), Self::sleep(span))
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(
+        duration: Duration,
+        future: F,
+    ) -> Self::Timeout<R, F> {
+        Timeout { future: Box::pin(future), timer: Self::sleep(duration) }
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
@@ -99,6 +102,7 @@ impl AsyncRuntime for SimRt {
         executor::run(self.seed, future)
     }
 
+    /// Runs `work` immediately, because a second thread would break determinism.
     fn spawn_blocking<F, T>(work: F) -> impl Future<Output = Result<T, io::Error>> + Send
     where
         F: FnOnce() -> T + Send + 'static,

@@ -27,10 +27,11 @@ pub(crate) struct Scope {
 
 #[derive(Debug, Default)]
 struct Inner {
-    dead: bool,
-    paused: bool,
-    tasks_begun: u64,
-    tasks: BTreeMap<u64, Waker>,
+    is_killed: bool,
+    is_paused: bool,
+    last_task_id: u64,
+    /// The waker of each unfinished task that has been polled, by task id.
+    wakers: BTreeMap<u64, Waker>,
 }
 
 thread_local! {
@@ -54,52 +55,54 @@ impl Scope {
     }
 
     pub(crate) fn is_alive(&self) -> bool {
-        !self.inner().dead
+        !self.inner().is_killed
     }
 
-    pub(crate) fn tasks(&self) -> usize {
-        self.inner().tasks.len()
+    pub(crate) fn task_count(&self) -> usize {
+        self.inner().wakers.len()
     }
 
     /// Ends all tasks. They are dropped before time continues.
     pub(crate) fn kill(&self) {
-        self.inner().dead = true;
+        self.inner().is_killed = true;
         self.wake_all();
     }
 
     /// Stops all tasks, but not the clock.
     pub(crate) fn pause(&self) {
-        self.inner().paused = true;
+        self.inner().is_paused = true;
     }
 
     pub(crate) fn resume(&self) {
-        self.inner().paused = false;
+        self.inner().is_paused = false;
         self.wake_all();
     }
 
-    /// Runs `future` as a task of `scope`.
-    pub(crate) fn spawn<F>(scope: Option<Arc<Self>>, future: F) -> Joined<F::Output>
+    /// Runs `future` as a task of `scope`. Without a scope, no crash or pause affects it. Dropping the handle
+    /// detaches the task.
+    pub(crate) fn spawn<F>(scope: Option<Arc<Self>>, future: F) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        let task = scope.as_ref().map_or(0, |scope| {
+        let task_id = scope.as_ref().map_or(0, |scope| {
             let mut inner = scope.inner();
-            inner.tasks_begun += 1;
-            inner.tasks_begun
+            inner.last_task_id += 1;
+            inner.last_task_id
         });
-        let scoped = Scoped { scope, task, future: Some(Box::pin(future)) };
-        let (result, joined) = oneshot::channel();
+        let scoped = ScopedTask { scope, task_id, future: Some(Box::pin(future)) };
+
+        let (output_tx, output_rx) = oneshot::channel();
         executor::spawn(async move {
             if let Some(output) = scoped.await {
-                let _ = result.send(output);
+                let _ = output_tx.send(output);
             }
         });
-        joined
+        output_rx
     }
 
     fn wake_all(&self) {
-        let wakers: Vec<Waker> = self.inner().tasks.values().cloned().collect();
+        let wakers: Vec<Waker> = self.inner().wakers.values().cloned().collect();
         for waker in wakers {
             waker.wake();
         }
@@ -115,79 +118,87 @@ pub(crate) fn take_panics() -> Vec<String> {
     PANICS.take()
 }
 
-fn note_panic(scope: Option<&Scope>, panic: &(dyn Any + Send)) {
-    let what = panic.downcast_ref::<String>().map(String::as_str);
-    let what = what.or_else(|| panic.downcast_ref::<&str>().copied());
-    let whose = scope.map_or("the simulation", |scope| &scope.name);
-    let message = format!("{whose} panicked: {}", what.unwrap_or("without a message"));
+fn record_panic(scope: Option<&Scope>, panic: &(dyn Any + Send)) {
+    let reason = panic.downcast_ref::<String>().map(String::as_str);
+    let reason = reason.or_else(|| panic.downcast_ref::<&str>().copied());
+    let scope_name = scope.map_or("the simulation", |scope| &scope.name);
+    let message = format!("{scope_name} panicked: {}", reason.unwrap_or("without a message"));
     PANICS.with_borrow_mut(|panics| panics.push(message));
 }
 
 /// Makes a scope the current one until it is dropped.
-struct Entered {
-    before: Option<Arc<Scope>>,
+struct ScopeGuard {
+    previous: Option<Arc<Scope>>,
 }
 
-impl Entered {
+impl ScopeGuard {
     fn new(scope: Option<Arc<Scope>>) -> Self {
-        let before = CURRENT.replace(scope);
-        Self { before }
+        let previous = CURRENT.replace(scope);
+        Self { previous }
     }
 }
 
-impl Drop for Entered {
+impl Drop for ScopeGuard {
     fn drop(&mut self) {
-        CURRENT.set(self.before.take());
+        CURRENT.set(self.previous.take());
     }
 }
 
 /// A task with its scope. The result is `None` if the scope was killed, or the task has panicked.
-struct Scoped<F> {
+struct ScopedTask<F> {
     scope: Option<Arc<Scope>>,
-    task: u64,
+    /// Identifies the task within its scope. It is unused without one.
+    task_id: u64,
+    /// `None` once the task has ended.
     future: Option<Pin<Box<F>>>,
 }
 
-impl<F: Future> Future for Scoped<F> {
+impl<F: Future> Future for ScopedTask<F> {
     type Output = Option<F::Output>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
-        let _entered = Entered::new(this.scope.clone());
+        let _guard = ScopeGuard::new(this.scope.clone());
+
         if let Some(scope) = &this.scope {
             let mut inner = scope.inner();
-            if inner.dead {
-                inner.tasks.remove(&this.task);
+            if inner.is_killed {
+                inner.wakers.remove(&this.task_id);
                 drop(inner);
                 // Dropped while the scope is entered, because destructors may start tasks.
                 this.future = None;
                 return Poll::Ready(None);
             }
+
+            // Register the waker, so that killing or resuming the scope polls this task again.
             inner
-                .tasks
-                .entry(this.task)
+                .wakers
+                .entry(this.task_id)
                 .and_modify(|waker| waker.clone_from(context.waker()))
                 .or_insert_with(|| context.waker().clone());
-            if inner.paused {
+            if inner.is_paused {
                 return Poll::Pending;
             }
         }
+
         let Some(future) = this.future.as_mut() else {
             return Poll::Ready(None);
         };
-        let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context)));
-        if matches!(polled, Ok(Poll::Pending)) {
+        let poll_result = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context)));
+        if matches!(poll_result, Ok(Poll::Pending)) {
             return Poll::Pending;
         }
+
+        // The task has finished or panicked.
         this.future = None;
         let scope = this.scope.as_deref();
         if let Some(scope) = scope {
-            scope.inner().tasks.remove(&this.task);
+            scope.inner().wakers.remove(&this.task_id);
         }
-        match polled {
-            Ok(done) => done.map(Some),
+        match poll_result {
+            Ok(ready) => ready.map(Some),
             Err(panic) => {
-                note_panic(scope, &*panic);
+                record_panic(scope, &*panic);
                 Poll::Ready(None)
             }
         }
@@ -195,4 +206,4 @@ impl<F: Future> Future for Scoped<F> {
 }
 
 /// The result of a task; an error if its scope was killed, or if it panicked.
-pub(crate) type Joined<T> = oneshot::Receiver<T>;
+pub(crate) type JoinHandle<T> = oneshot::Receiver<T>;

@@ -8,20 +8,22 @@ use openraft_rt::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender
 use openraft_rt::{OptionalSend, OptionalSync};
 use tokio::sync::{Notify, watch};
 
+/// The watch channel that openraft and the lock service use in the simulation.
 pub(crate) struct OrderedWatch;
 
-/// The sender or a receiver.
+/// One end of the channel. It wraps tokio's sender or receiver, which stores the value, but
+/// never waits on it.
 #[derive(Clone)]
 pub(crate) struct End<E> {
-    end: E,
-    changed: Changed,
+    inner: E,
+    signal: ChangeSignal,
 }
 
 /// Wakes the receivers. It also does so when an end is dropped, which may have been the last sender.
 #[derive(Clone, Default)]
-struct Changed(Arc<Notify>);
+struct ChangeSignal(Arc<Notify>);
 
-impl Drop for Changed {
+impl Drop for ChangeSignal {
     fn drop(&mut self) {
         self.0.notify_waiters();
     }
@@ -33,7 +35,7 @@ impl Watch for OrderedWatch {
     type Ref<'a, T: OptionalSend + 'a> = watch::Ref<'a, T>;
 
     fn channel<T: OptionalSend + OptionalSync>(value: T) -> (Self::Sender<T>, Self::Receiver<T>) {
-        let sender = End { end: watch::Sender::new(value), changed: Changed::default() };
+        let sender = End { inner: watch::Sender::new(value), signal: ChangeSignal::default() };
         let receiver = sender.subscribe();
         (sender, receiver)
     }
@@ -41,25 +43,25 @@ impl Watch for OrderedWatch {
 
 impl<T: OptionalSend + OptionalSync> WatchSender<OrderedWatch, T> for End<watch::Sender<T>> {
     fn send(&self, value: T) -> Result<(), SendError<T>> {
-        self.end.send(value).map_err(|unsent| SendError(unsent.0))?;
-        self.changed.0.notify_waiters();
+        self.inner.send(value).map_err(|unsent| SendError(unsent.0))?;
+        self.signal.0.notify_waiters();
         Ok(())
     }
 
     fn send_if_modified<F: FnOnce(&mut T) -> bool>(&self, modify: F) -> bool {
-        let is_modified = self.end.send_if_modified(modify);
+        let is_modified = self.inner.send_if_modified(modify);
         if is_modified {
-            self.changed.0.notify_waiters();
+            self.signal.0.notify_waiters();
         }
         is_modified
     }
 
     fn borrow_watched(&self) -> watch::Ref<'_, T> {
-        self.end.borrow()
+        self.inner.borrow()
     }
 
     fn subscribe(&self) -> End<watch::Receiver<T>> {
-        End { end: self.end.subscribe(), changed: self.changed.clone() }
+        End { inner: self.inner.subscribe(), signal: self.signal.clone() }
     }
 }
 
@@ -67,18 +69,18 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<OrderedWatch, T> for End<watc
     async fn changed(&mut self) -> Result<(), RecvError> {
         loop {
             // There is one thread, so no change falls between this check and the wait.
-            match self.end.changed().now_or_never() {
-                Some(changed) => return changed.map_err(|_| RecvError(())),
-                None => self.changed.0.notified().await,
+            match self.inner.changed().now_or_never() {
+                Some(result) => return result.map_err(|_| RecvError(())),
+                None => self.signal.0.notified().await,
             }
         }
     }
 
     fn borrow_watched(&self) -> watch::Ref<'_, T> {
-        self.end.borrow()
+        self.inner.borrow()
     }
 
     fn borrow_and_update(&mut self) -> watch::Ref<'_, T> {
-        self.end.borrow_and_update()
+        self.inner.borrow_and_update()
     }
 }

@@ -6,9 +6,18 @@ use std::time::Duration;
 use lock_core::Command;
 use openraft::AsyncRuntime;
 
-use super::{STEP, start_nodes_at};
+use super::{POLL_INTERVAL, start_nodes_at};
 use crate::runtime::{Scope, SimRt, true_ns};
-use crate::site::Site;
+use crate::site::{Endpoint, Site};
+
+const NODES: u64 = 3;
+const NODE_PAIRS: [(Endpoint, Endpoint); 3] = [(1, 2), (1, 3), (2, 3)];
+const IDLE_TIME: Duration = Duration::from_secs(5);
+/// The load: 200 commands within one second.
+const LOAD_COMMANDS: usize = 200;
+const LOAD_INTERVAL: Duration = Duration::from_millis(5);
+/// A message size limit that lets heartbeats through, but no log entries.
+const SIZE_LIMIT_BYTES: usize = 20;
 
 /// How the leader is lost.
 #[derive(Clone, Copy, Debug)]
@@ -43,36 +52,44 @@ pub struct Distance {
 /// Runs the scenario with each node's round-trip time and flush latency, in milliseconds. Between two nodes,
 /// the longer round trip applies.
 pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss: Loss) -> Distance {
-    let far = |id: u64| Duration::from_millis(round_trips_ms[id as usize - 1]);
+    let round_trip_of = |id: u64| Duration::from_millis(round_trips_ms[id as usize - 1]);
     let site = Site {
-        round_trips: [(1, 2), (1, 3), (2, 3)].map(|pair| (pair, far(pair.0).max(far(pair.1)))).into(),
+        round_trips: NODE_PAIRS.map(|(a, b)| ((a, b), round_trip_of(a).max(round_trip_of(b)))).into(),
         flushes: (1..).zip(flushes_ms.map(Duration::from_millis)).collect(),
     };
+
     SimRt::with_seed(seed).block_on(async {
-        let (mut world, leader) = start_nodes_at(site, seed, 3).await;
-        let command = || {
+        let (mut world, leader) = start_nodes_at(site, seed, NODES).await;
+        let spawn_timed_command = || {
             let service = leader.service().clone();
-            let began = true_ns();
+            let sent_at_ns = true_ns();
             Scope::spawn(Some(leader.scope().clone()), async move {
-                service.propose(Command::Expire).await.ok().map(|_| Duration::from_nanos(true_ns() - began))
+                service.propose(Command::Expire).await.ok()?;
+                Some(Duration::from_nanos(true_ns() - sent_at_ns))
             })
         };
-        let term = leader.service().status().term;
-        SimRt::sleep(Duration::from_secs(5)).await;
-        let idle = command().await.expect("no panic");
 
+        // Measure the latency of an idle cluster.
+        let first_term = leader.service().status().term;
+        SimRt::sleep(IDLE_TIME).await;
+        let idle = spawn_timed_command().await.expect("no panic");
+
+        // Measure the latency under load.
         let mut commands = Vec::new();
-        for _ in 0..200 {
-            commands.push(command());
-            SimRt::sleep(Duration::from_millis(5)).await;
+        for _ in 0..LOAD_COMMANDS {
+            commands.push(spawn_timed_command());
+            SimRt::sleep(LOAD_INTERVAL).await;
         }
-        let mut times = Vec::new();
+        let mut latencies = Vec::new();
         for command in commands {
-            times.extend(command.await.expect("no panic"));
+            latencies.extend(command.await.expect("no panic"));
         }
-        times.sort();
-        let had_election = world.statuses().iter().any(|status| status.term > term);
+        latencies.sort();
+        // The median of all commands, where failed ones count as the slowest.
+        let busy = latencies.get(LOAD_COMMANDS / 2).copied();
+        let had_election = world.statuses().iter().any(|status| status.term > first_term);
 
+        // Inject the fault, and measure the failover.
         let id = leader.id();
         let lost_at = world.elapsed();
         match loss {
@@ -89,11 +106,11 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
             }
             Loss::LargeMessages => {
                 for other in world.ids() {
-                    world.network.limit_size(id, other, 20);
+                    world.network.limit_size(id, other, SIZE_LIMIT_BYTES);
                 }
             }
             Loss::Connections => {
-                for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+                for (one, other) in NODE_PAIRS {
                     world.network.forget(one, other);
                 }
             }
@@ -106,26 +123,28 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
             }
         }
         let failover = world.next_commit().await.map(|_| world.elapsed() - lost_at);
-        Distance { idle, busy: times.get(100).copied(), had_election, failover }
+        Distance { idle, busy, had_election, failover }
     })
 }
 
 /// Kills both followers before they respond to a new leader. Returns how long it keeps reporting itself as
 /// the leader, and thus as ready; `None` if it still does after 15 seconds.
 pub fn unanswered_leader(seed: u64) -> Option<Duration> {
-    let round_trips = [(1, 2), (1, 3), (2, 3)].map(|pair| (pair, 10 * STEP)).into();
+    // With a round trip of many poll intervals, the new leader is noticed before any follower responds.
+    let round_trips = NODE_PAIRS.map(|pair| (pair, 10 * POLL_INTERVAL)).into();
     SimRt::with_seed(seed).block_on(async {
-        let (mut world, leader) = start_nodes_at(Site { round_trips, ..Site::default() }, seed, 3).await;
-        for follower in [1, 2, 3].into_iter().filter(|id| *id != leader.id()) {
+        let (mut world, leader) = start_nodes_at(Site { round_trips, ..Site::default() }, seed, NODES).await;
+        for follower in (1..=NODES).filter(|id| *id != leader.id()) {
             world.crash(follower).await;
         }
-        let began = world.elapsed();
+
+        let crashed_at = world.elapsed();
         while leader.service().status().leader.is_some() {
-            if world.elapsed() - began > Duration::from_secs(15) {
+            if world.elapsed() - crashed_at > Duration::from_secs(15) {
                 return None;
             }
-            SimRt::sleep(STEP).await;
+            SimRt::sleep(POLL_INTERVAL).await;
         }
-        Some(world.elapsed() - began)
+        Some(world.elapsed() - crashed_at)
     })
 }

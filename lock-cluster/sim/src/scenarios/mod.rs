@@ -20,34 +20,38 @@ use crate::client::{Caller, Session};
 use crate::cluster::Member;
 use crate::plan::Plan;
 use crate::runtime::SimRt;
-use crate::site::Endpoint;
-use crate::site::Site;
+use crate::site::{Endpoint, Site};
 use crate::trace::Trace;
 use crate::world::World;
 
-const STEP: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Starts nodes without clients, and waits for a leader.
 async fn start_nodes(seed: u64, nodes: u64) -> (World, Arc<Member>) {
     start_nodes_at(Site::default(), seed, nodes).await
 }
 
+/// Like [`start_nodes`], with the network and disk latencies of `site`.
 async fn start_nodes_at(site: Site, seed: u64, nodes: u64) -> (World, Arc<Member>) {
     let plan = Plan { nodes, clients: 0, ..Plan::new(seed) };
-    let world = World::start_all(&plan, site, Trace::new(false)).await;
+    let world = World::start_all(&plan, site, Trace::new(plan.readable)).await;
     loop {
         if let Some(leader) = world.leader() {
             return (world, leader);
         }
-        assert!(world.elapsed() < Duration::from_secs(8), "the new cluster has no leader");
-        SimRt::sleep(STEP).await;
+        assert!(world.elapsed() < FIRST_ELECTION_TIMEOUT, "the new cluster has no leader");
+        SimRt::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Opens a session of a new client.
-async fn open(world: &World, client: Endpoint, ttl: Duration) -> Arc<Session> {
-    let caller = Arc::new(Caller::new(world.network.clone(), client, world.nodes(), client));
+/// Opens a session of a new client, without starting its keep-alives.
+async fn open_session(world: &World, client: Endpoint, ttl: Duration) -> Arc<Session> {
+    let seed = client;
+    let caller = Arc::new(Caller::new(world.network.clone(), client, world.node_count(), seed));
     let ttl = TtlMs::new(ttl.as_millis() as u64).expect("within the limits");
-    let session = Session::open(caller, world.recorder.clone(), ttl, true, || false).await;
+    let acknowledges = true;
+    let give_up = || false;
+    let session = Session::open(caller, world.recorder.clone(), ttl, acknowledges, give_up).await;
     session.expect("it does not give up")
 }

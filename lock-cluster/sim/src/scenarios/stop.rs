@@ -14,9 +14,9 @@ use crate::runtime::{Scope, SimRt};
 pub enum Mishap {
     /// All followers run.
     Nothing,
-    /// It is killed.
+    /// This follower is killed.
     Crash(usize),
-    /// It is paused.
+    /// This follower is paused.
     Pause(usize),
     /// All followers are paused.
     PauseAll,
@@ -38,16 +38,18 @@ pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
         let (mut world, _) = start_nodes(seed, nodes).await;
         // Let all followers catch up.
         SimRt::sleep(Duration::from_secs(2)).await;
+
         let leader = world.leader().expect("there were no faults");
-        let id = leader.id();
-        let followers: Vec<_> = world.ids().filter(|other| *other != id).collect();
+        let leader_id = leader.id();
+        let followers: Vec<_> = world.ids().filter(|other| *other != leader_id).collect();
         for &follower in &followers {
             world.network.member(follower).expect("it runs").stop_campaigning();
         }
+
         match mishap {
             Mishap::Nothing => {}
-            Mishap::Crash(at) => world.crash(followers[at]).await,
-            Mishap::Pause(at) => world.pause(followers[at]),
+            Mishap::Crash(index) => world.crash(followers[index]).await,
+            Mishap::Pause(index) => world.pause(followers[index]),
             Mishap::PauseAll => {
                 for &follower in &followers {
                     world.pause(follower);
@@ -55,10 +57,11 @@ pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
             }
         }
 
-        let began = world.elapsed();
+        // Shut down gracefully: transfer leadership, then exit.
+        let started_at = world.elapsed();
         let scope = leader.scope().clone();
         Scope::spawn(Some(scope), async move { leader.hand_over().await }).await.expect("no panic");
-        world.crash(id).await;
-        Stop { took: world.elapsed() - began, has_successor: world.leader().is_some() }
+        world.crash(leader_id).await;
+        Stop { took: world.elapsed() - started_at, has_successor: world.leader().is_some() }
     })
 }

@@ -4,12 +4,23 @@ use std::time::Duration;
 
 use lock_sim::scenarios::{Distance, Loss, distance};
 
-const FAST: [u64; 3] = [0; 3];
+/// No added flush latency on any of the three members.
+const FAST_DISKS: [u64; 3] = [0; 3];
+/// 300 ms more per flush on each member.
+const SLOW_DISKS: [u64; 3] = [300; 3];
+/// Round-trip times per member, in milliseconds: nearby, and the longest that is supported by default.
+const NEAR: [u64; 3] = [2; 3];
+const FAR: [u64; 3] = [300; 3];
 
 /// Asserts for a few seeds that the cluster keeps its first leader until the fault, then fails over within
 /// `failover_ms`.
 #[track_caller]
-fn assert_works(round_trips: [u64; 3], flushes: [u64; 3], loss: Loss, failover_ms: u64) -> Vec<Distance> {
+fn assert_fails_over(
+    round_trips: [u64; 3],
+    flushes: [u64; 3],
+    loss: Loss,
+    failover_ms: u64,
+) -> Vec<Distance> {
     let run = |seed| {
         let result = distance(seed, round_trips, flushes, loss);
         let case =
@@ -20,29 +31,32 @@ fn assert_works(round_trips: [u64; 3], flushes: [u64; 3], loss: Loss, failover_m
         assert!(result.failover.is_some_and(|took| took < Duration::from_millis(failover_ms)), "{case}");
         result
     };
-    (1..=if thorough::enabled!() { 2 } else { 1 }).map(run).collect()
+
+    let last_seed = if thorough::enabled!() { 2 } else { 1 };
+    (1..=last_seed).map(run).collect()
 }
 
 #[thorough::only]
 #[test]
 fn a_killed_leader_is_replaced_within_three_seconds_at_any_supported_distance() {
     for round_trips in [[2; 3], [80; 3], [150; 3], [300; 3], [2, 80, 2], [2, 2, 300]] {
-        assert_works(round_trips, FAST, Loss::Crash, 3_000);
+        assert_fails_over(round_trips, FAST_DISKS, Loss::Crash, 3_000);
     }
 }
 
 #[thorough::only]
 #[test]
 fn slow_disks_delay_an_election_but_do_not_prevent_it() {
-    assert_works([2; 3], [0, 300, 0], Loss::Crash, 4_000);
-    assert_works([2; 3], [0, 0, 300], Loss::Crash, 4_000);
-    assert_works([300; 3], [300; 3], Loss::Crash, 8_000);
+    assert_fails_over(NEAR, [0, 300, 0], Loss::Crash, 4_000);
+    assert_fails_over(NEAR, [0, 0, 300], Loss::Crash, 4_000);
+    assert_fails_over(FAR, SLOW_DISKS, Loss::Crash, 8_000);
 }
 
 #[thorough::only]
 #[test]
 fn a_command_does_not_wait_for_the_round_trips_of_other_commands() {
-    for result in assert_works([150; 3], FAST, Loss::Crash, 4_000) {
+    for result in assert_fails_over([150; 3], FAST_DISKS, Loss::Crash, 4_000) {
+        // Under load, a command still takes little more than its own round trip of 150 ms.
         assert!(result.busy < Some(Duration::from_millis(170)), "{result:?}");
     }
 }
@@ -51,19 +65,19 @@ fn a_command_does_not_wait_for_the_round_trips_of_other_commands() {
 #[thorough::only]
 #[test]
 fn a_distant_leader_that_stops_hands_over() {
-    assert_works([300; 3], FAST, Loss::Stop, 1_800);
+    assert_fails_over(FAR, FAST_DISKS, Loss::Stop, 1_800);
 }
 
 /// If the leader asked a second follower while the first writes its vote, they would split the votes.
 #[thorough::only]
 #[test]
 fn a_leader_that_stops_gives_a_slow_disk_time() {
-    assert_works([2; 3], [300; 3], Loss::Stop, 2_600);
+    assert_fails_over(NEAR, SLOW_DISKS, Loss::Stop, 2_600);
 }
 
 #[test]
 fn a_leader_that_sends_but_receives_nothing_is_replaced() {
-    assert_works([2; 3], FAST, Loss::Deaf, 6_000);
+    assert_fails_over(NEAR, FAST_DISKS, Loss::Deaf, 6_000);
 }
 
 /// The followers still get enough heartbeats, but their responses reach the leader too late to confirm its
@@ -71,5 +85,5 @@ fn a_leader_that_sends_but_receives_nothing_is_replaced() {
 #[thorough::only]
 #[test]
 fn a_leader_whose_answers_are_all_too_late_is_replaced() {
-    assert_works([2; 3], FAST, Loss::Far(Duration::from_millis(1_020)), 6_000);
+    assert_fails_over(NEAR, FAST_DISKS, Loss::Far(Duration::from_millis(1_020)), 6_000);
 }

@@ -4,7 +4,7 @@ use lock_sim::{Plan, Plant, run};
 
 /// Returns a seed known to reveal this bug quickly. It only saves time: if it finds nothing, the others are
 /// tried.
-fn first_seed(plant: Plant) -> Option<u64> {
+fn known_seed(plant: Plant) -> Option<u64> {
     match plant {
         // Few seeds lose an acknowledged write.
         Plant::AcknowledgeBeforeFlush => Some(192),
@@ -14,17 +14,17 @@ fn first_seed(plant: Plant) -> Option<u64> {
     }
 }
 
-/// Asserts that `check` finds the bug in one of the seeds up to `seed_max`.
+/// Asserts that `check` finds the bug in one of the seeds up to `seed_max`. A check's name is the prefix of
+/// its violations.
 fn assert_found(plant: Plant, check: &str, seed_max: u64) {
-    let finds = |seed: u64| {
+    let finds_bug = |seed: u64| {
         let plan = Plan { plant: Some(plant), ..Plan::new(seed) };
         let report = run(&plan);
         report.violations.iter().any(|violation| violation.starts_with(check))
     };
-    assert!(
-        first_seed(plant).into_iter().chain(1..=seed_max).any(finds),
-        "{check} does not find {plant:?} in {seed_max} seeds"
-    );
+
+    let mut seeds = known_seed(plant).into_iter().chain(1..=seed_max);
+    assert!(seeds.any(finds_bug), "{check} does not find {plant:?} in {seed_max} seeds");
 }
 
 #[thorough::only]
@@ -73,6 +73,7 @@ fn deadlines_that_suit_only_loopback_are_found_while_faults_last() {
 fn the_command_that_repeats_a_run_names_the_planted_bug() {
     let mut plan = Plan::new(7);
     assert!(!plan.replay_command().contains("plant"));
+
     plan.plant = Some(Plant::ExpireRegardless);
     let command = plan.replay_command();
     assert!(command.ends_with(" --plant expire-regardless"), "{command}");

@@ -8,8 +8,11 @@ fn a_seed_repeats_bit_for_bit() {
     let seeds: &[u64] = if thorough::enabled!() { &[1, 7, 42] } else { &[1] };
     for &seed in seeds {
         let plan = Plan::new(seed);
-        let (first, second) = (run(&plan), run(&plan));
-        assert_eq!((first.hash, first.events), (second.hash, second.events), "seed {seed}");
+        let first = run(&plan);
+        let second = run(&plan);
+
+        assert_eq!(first.hash, second.hash, "seed {seed}");
+        assert_eq!(first.events, second.events, "seed {seed}");
         assert_eq!(first.counts, second.counts);
     }
 }
@@ -18,11 +21,12 @@ fn a_seed_repeats_bit_for_bit() {
 #[test]
 fn a_readable_trace_does_not_change_the_run() {
     let plan = Plan::new(3);
-    let silent = run(&plan);
-    let told = run(&Plan { readable: true, ..plan });
-    assert_eq!(silent.hash, told.hash);
-    assert!(silent.lines.is_empty());
-    assert_eq!(told.lines.len() as u64, told.events);
+    let hash_only = run(&plan);
+    let with_text = run(&Plan { readable: true, ..plan });
+
+    assert_eq!(hash_only.hash, with_text.hash);
+    assert!(hash_only.lines.is_empty());
+    assert_eq!(with_text.lines.len() as u64, with_text.events);
 }
 
 #[thorough::only]

@@ -31,45 +31,50 @@ const NOT_SIMULATED: [&str; 9] = [
 
 #[test]
 fn the_simulated_code_uses_only_its_runtime() {
-    let parts = [
+    let simulated_paths = [
         "node/src/service",
         "node/src/replica",
         "node/src/raft",
         "node/src/raft/transport/commit_hold.rs",
         "client/src/rules",
     ];
-    assert_without(&FORBIDDEN, &parts, &NOT_SIMULATED);
+    assert_sources_avoid(&FORBIDDEN, &simulated_paths, &NOT_SIMULATED);
 }
 
 /// A wall clock that jumps cannot affect a session if it is never read.
 #[test]
 fn no_wall_clock_is_read() {
     let clocks = ["SystemTime", "Utc::now", "Local::now"];
-    assert_without(&clocks, &["core/src", "api/src", "node/src", "client/src"], &[]);
+    assert_sources_avoid(&clocks, &["core/src", "api/src", "node/src", "client/src"], &[]);
 }
 
 /// Asserts that no source file at these paths contains one of the words, except in comments.
-fn assert_without(words: &[&str], paths: &[&str], except: &[&str]) {
-    let cluster = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+fn assert_sources_avoid(words: &[&str], paths: &[&str], excluded: &[&str]) {
+    let cluster_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut files = Vec::new();
-    paths.iter().for_each(|path| collect(&cluster.join(path), except, &mut files));
+    for path in paths {
+        collect_files(&cluster_dir.join(path), excluded, &mut files);
+    }
     assert!(files.len() > 15, "the sources were moved: {files:?}");
+
     for file in files {
         let source = fs::read_to_string(&file).unwrap();
-        let mut code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
-        let found = code.find(|line| words.iter().any(|word| line.contains(word)));
-        assert_eq!(found, None, "{}", file.display());
+        let mut code_lines = source.lines().filter(|line| !line.trim_start().starts_with("//"));
+        let offending_line = code_lines.find(|line| words.iter().any(|word| line.contains(word)));
+        assert_eq!(offending_line, None, "{}", file.display());
     }
 }
 
-fn collect(path: &Path, except: &[&str], files: &mut Vec<PathBuf>) {
-    if except.iter().any(|name| path.ends_with(name)) {
+/// Adds all files at or below `path`, skipping files and folders whose path ends with an excluded name.
+fn collect_files(path: &Path, excluded: &[&str], files: &mut Vec<PathBuf>) {
+    if excluded.iter().any(|name| path.ends_with(name)) {
         return;
     }
     if path.is_file() {
-        return files.push(path.to_owned());
+        files.push(path.to_owned());
+        return;
     }
     for entry in fs::read_dir(path).unwrap() {
-        collect(&entry.unwrap().path(), except, files);
+        collect_files(&entry.unwrap().path(), excluded, files);
     }
 }

@@ -1,5 +1,5 @@
-//! Three hundred seeds, in tests that run at the same time. Without `THOROUGH`, each test tries a fixed
-//! sample. For thousands: `lock-sim run --seeds 1..5000`.
+//! Runs the simulation with 320 seeds, split into tests that run in parallel. Without `THOROUGH`, each test
+//! tries a fixed sample. For thousands: `lock-sim run --seeds 1..5000`.
 
 use std::ops::RangeInclusive;
 
@@ -7,8 +7,10 @@ use lock_sim::{Counts, Plan, run};
 
 fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
     let mut counts = Counts::new();
-    let seeds = testkit::sample(seeds, if thorough::enabled!() { usize::MAX } else { 3 });
+    let sample_size = if thorough::enabled!() { usize::MAX } else { 3 };
+    let seeds = testkit::sample(seeds, sample_size);
     let runs = seeds.len() as u64;
+
     for seed in seeds {
         let plan = Plan { nodes, ..Plan::new(seed) };
         let report = run(&plan);
@@ -22,7 +24,9 @@ fn assert_no_violations(seeds: RangeInclusive<u64>, nodes: u64) {
             plan.replay_command()
         );
     }
-    // Without grants, the runs prove nothing.
+
+    // The runs prove nothing unless locks were granted, liveness was checked, and the linearizability search
+    // covered most of the history.
     assert!(counts["grants"] > 20 * runs, "{runs} runs: {counts:?}");
     assert!(counts["demands for progress"] >= runs, "{counts:?}");
     assert!(counts["windows of history explained"] > counts["windows of history skipped"], "{counts:?}");
