@@ -12,8 +12,12 @@ use crate::etcd::EtcdClient;
 use crate::relay;
 
 const MEMBERS: usize = 3;
-const READY_WITHIN: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// By default etcd refuses writes after 2 GiB, which a long measurement reaches.
+const ETCD_QUOTA_BYTES: u64 = 8 * 1024 * 1024 * 1024;
 
+/// The program that a cluster's servers run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     LockNode,
@@ -23,6 +27,7 @@ pub(crate) enum Kind {
 /// Three servers. They are killed when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Cluster {
+    /// The cluster's label in the results.
     name: &'static str,
     kind: Kind,
     program: PathBuf,
@@ -36,7 +41,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the servers with their data in `dir`, and waits until one of them leads.
+    /// Starts the servers with their data in `dir`, and waits until one of them leads. With a `round_trip`,
+    /// they reach each other through relays that add this latency.
     pub(crate) async fn start(
         name: &'static str,
         kind: Kind,
@@ -44,32 +50,34 @@ impl Cluster {
         dir: &Path,
         round_trip: Option<Duration>,
     ) -> anyhow::Result<Self> {
-        let mut ports = service_kit::free_ports(2 * MEMBERS)?;
-        let peer_ports = ports.split_off(MEMBERS);
+        let mut client_ports = service_kit::free_ports(2 * MEMBERS)?;
+        let peer_ports = client_ports.split_off(MEMBERS);
         let mut advertised_ports = peer_ports.clone();
         if let Some(round_trip) = round_trip {
             for port in &mut advertised_ports {
                 *port = relay::start(*port, round_trip).context("starting a relay")?;
             }
         }
+
         let mut cluster = Self {
             name,
             kind,
             program,
             dir: dir.to_owned(),
-            client_ports: ports,
+            client_ports,
             peer_ports,
             advertised_ports,
             servers: Vec::new(),
             http: service_kit::http_client_builder().build()?,
         };
-        let begun = Instant::now();
-        for at in 0..MEMBERS {
-            let server = cluster.spawn(at)?;
+
+        let started_at = Instant::now();
+        for index in 0..MEMBERS {
+            let server = cluster.spawn(index)?;
             cluster.servers.push(server);
         }
         cluster.leader().await?;
-        eprintln!("first leader of {name}: {} ms", begun.elapsed().as_millis());
+        eprintln!("first leader of {name}: {} ms", started_at.elapsed().as_millis());
         Ok(cluster)
     }
 
@@ -94,20 +102,21 @@ impl Cluster {
     pub(crate) async fn term(&self) -> anyhow::Result<u64> {
         let mut highest = 0;
         for url in self.urls() {
-            highest = highest.max(match self.kind {
+            let term = match self.kind {
                 Kind::LockNode => {
                     let page = self.metrics(&url).await?;
-                    metric(&page, "raft_term").context("the metrics of lock-node have no term")?
+                    parse_metric(&page, "raft_term").context("the metrics of lock-node have no term")?
                 }
                 Kind::Etcd => EtcdClient::term_of(url).await?,
-            });
+            };
+            highest = highest.max(term);
         }
         Ok(highest)
     }
 
-    /// Returns which server leads, as soon as all of them know a leader.
+    /// Waits until all servers know a leader, and returns the leader's index.
     pub(crate) async fn leader(&mut self) -> anyhow::Result<usize> {
-        let deadline = Instant::now() + READY_WITHIN;
+        let deadline = Instant::now() + READY_TIMEOUT;
         while Instant::now() < deadline {
             for server in &mut self.servers {
                 if let Some(status) = server.try_wait()? {
@@ -117,78 +126,87 @@ impl Cluster {
             if let Some(leader) = self.find_leader().await {
                 return Ok(leader);
             }
-            sleep(Duration::from_millis(20)).await;
+            sleep(POLL_INTERVAL).await;
         }
-        bail!("the {} cluster has no leader after {READY_WITHIN:?}", self.name)
+        bail!("the {} cluster has no leader after {READY_TIMEOUT:?}", self.name)
     }
 
     /// Reads `has_leader` and `is_leader` from the metrics, which both programs export in the same format.
     async fn find_leader(&self) -> Option<usize> {
         let prefix = if self.kind == Kind::Etcd { "etcd_server" } else { "raft" };
         let mut leader = None;
-        for (at, url) in self.urls().iter().enumerate() {
+        for (index, url) in self.urls().iter().enumerate() {
             let page = self.metrics(url).await.ok()?;
-            let is_set = |name: &str| metric(&page, &format!("{prefix}_{name}")) == Some(1);
+            let is_set = |name: &str| parse_metric(&page, &format!("{prefix}_{name}")) == Some(1);
             if !is_set("has_leader") {
                 return None;
             }
-            // A restarted leader may report its old role until it receives a message from the new leader.
-            if is_set("is_leader") && leader.replace(at).is_some() {
-                return None;
+            if is_set("is_leader") {
+                // A restarted leader may report its old role until it receives a message from the new leader.
+                if leader.is_some() {
+                    return None;
+                }
+                leader = Some(index);
             }
         }
         leader
     }
 
     async fn metrics(&self, url: &str) -> reqwest::Result<String> {
-        self.http.get(format!("{url}/metrics")).timeout(READY_WITHIN).send().await?.text().await
+        self.http.get(format!("{url}/metrics")).timeout(READY_TIMEOUT).send().await?.text().await
     }
 
     /// Kills a server with SIGKILL.
-    pub(crate) async fn kill(&mut self, at: usize) -> anyhow::Result<()> {
-        self.servers[at].kill().await.context("killing a server")
+    pub(crate) async fn kill(&mut self, index: usize) -> anyhow::Result<()> {
+        self.servers[index].kill().await.context("killing a server")
     }
 
     /// Starts a killed server again.
-    pub(crate) fn restart(&mut self, at: usize) -> anyhow::Result<()> {
-        self.servers[at] = self.spawn(at)?;
+    pub(crate) fn restart(&mut self, index: usize) -> anyhow::Result<()> {
+        self.servers[index] = self.spawn(index)?;
         Ok(())
     }
 
-    fn spawn(&self, at: usize) -> anyhow::Result<Child> {
+    fn spawn(&self, index: usize) -> anyhow::Result<Child> {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(&self.program);
-        command.arg("--data-dir").arg(self.dir.join(format!("{}-{}", self.name, at + 1)));
-        let listen = format!("127.0.0.1:{}", self.peer_ports[at]);
+        command.arg("--data-dir").arg(self.dir.join(format!("{}-{}", self.name, index + 1)));
         match self.kind {
-            Kind::LockNode => {
-                command.args(["--id", &(at + 1).to_string(), "--bootstrap"]).env("RUST_LOG", "error");
-                command.args(["--peer-addr", &listen]);
-                for (member, (client, peer)) in
-                    self.client_ports.iter().zip(&self.advertised_ports).enumerate()
-                {
-                    command
-                        .args(["--member", &format!("{}=127.0.0.1:{peer},127.0.0.1:{client}", member + 1)]);
-                }
-            }
-            Kind::Etcd => {
-                let client = &self.urls()[at];
-                let peer = |at: usize| format!("http://127.0.0.1:{}", self.advertised_ports[at]);
-                let members: Vec<String> = (0..MEMBERS).map(|at| format!("etcd-{at}={}", peer(at))).collect();
-                command.args(["--name", &format!("etcd-{at}"), "--initial-cluster", &members.join(",")]);
-                command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
-                command.args(["--listen-peer-urls", &format!("http://{listen}")]);
-                command.args(["--initial-advertise-peer-urls", &peer(at)]);
-                // By default etcd refuses writes after 2 GiB, which a long measurement reaches.
-                command.args(["--quota-backend-bytes", "8589934592", "--log-level", "error"]);
-            }
+            Kind::LockNode => self.configure_lock_node(&mut command, index),
+            Kind::Etcd => self.configure_etcd(&mut command, index),
         }
-        let server = command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true).spawn();
-        server.with_context(|| format!("starting {}", self.program.display()))
+        command.stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
+        command.spawn().with_context(|| format!("starting {}", self.program.display()))
+    }
+
+    fn configure_lock_node(&self, command: &mut Command, index: usize) {
+        command.env("RUST_LOG", "error");
+        command.args(["--id", &(index + 1).to_string(), "--bootstrap"]);
+        command.args(["--peer-addr", &format!("127.0.0.1:{}", self.peer_ports[index])]);
+        for member in 0..MEMBERS {
+            let id = member + 1;
+            let peer_port = self.advertised_ports[member];
+            let client_port = self.client_ports[member];
+            command.args(["--member", &format!("{id}=127.0.0.1:{peer_port},127.0.0.1:{client_port}")]);
+        }
+    }
+
+    fn configure_etcd(&self, command: &mut Command, index: usize) {
+        let client_url = &self.urls()[index];
+        let peer_url = |member: usize| format!("http://127.0.0.1:{}", self.advertised_ports[member]);
+        let members: Vec<String> =
+            (0..MEMBERS).map(|member| format!("etcd-{member}={}", peer_url(member))).collect();
+
+        command.args(["--name", &format!("etcd-{index}"), "--initial-cluster", &members.join(",")]);
+        command.args(["--listen-client-urls", client_url, "--advertise-client-urls", client_url]);
+        command.args(["--listen-peer-urls", &format!("http://127.0.0.1:{}", self.peer_ports[index])]);
+        command.args(["--initial-advertise-peer-urls", &peer_url(index)]);
+        command.args(["--quota-backend-bytes", &ETCD_QUOTA_BYTES.to_string(), "--log-level", "error"]);
     }
 }
 
-fn metric(page: &str, name: &str) -> Option<u64> {
+/// Returns the value of an integer metric from a page in Prometheus's text format.
+fn parse_metric(page: &str, name: &str) -> Option<u64> {
     // lock-node adds a label between the name and the value.
     let line = page.lines().find(|line| line.split(['{', ' ']).next() == Some(name))?;
     line.rsplit(' ').next()?.parse().ok()

@@ -13,6 +13,8 @@ use tonic_prost::ProstCodec;
 
 /// Longer than any measurement, so that no lease has to be kept alive.
 const LEASE_TTL_S: i64 = 3_600;
+/// The lease id of a client that has not been granted one.
+const NO_LEASE: i64 = 0;
 
 #[derive(Clone, PartialEq, Message)]
 struct LeaseGrantRequest {
@@ -66,22 +68,23 @@ pub(crate) struct EtcdClient {
 }
 
 impl EtcdClient {
-    /// Connects to these members; a request goes to any of them that is reachable.
+    /// Connects to these members and obtains a lease. A request goes to any member that is reachable.
     pub(crate) async fn connect(urls: &[String]) -> anyhow::Result<Self> {
         let mut endpoints = Vec::new();
         for url in urls {
             endpoints.push(Channel::from_shared(url.clone())?.tcp_nodelay(true));
         }
-        let mut client = Self { channel: Channel::balance_list(endpoints.into_iter()), lease: 0 };
+        let mut client = Self { channel: Channel::balance_list(endpoints.into_iter()), lease: NO_LEASE };
+
         let request = LeaseGrantRequest { ttl_s: LEASE_TTL_S };
-        let granted: LeaseGrantResponse = client.call("/etcdserverpb.Lease/LeaseGrant", request).await?;
-        client.lease = granted.id;
+        let response: LeaseGrantResponse = client.call("/etcdserverpb.Lease/LeaseGrant", request).await?;
+        client.lease = response.id;
         Ok(client)
     }
 
     /// Returns the Raft term of one member. etcd's metrics do not have it.
     pub(crate) async fn term_of(url: String) -> anyhow::Result<u64> {
-        let client = Self { channel: Channel::from_shared(url)?.connect().await?, lease: 0 };
+        let client = Self { channel: Channel::from_shared(url)?.connect().await?, lease: NO_LEASE };
         let status: StatusResponse =
             client.call("/etcdserverpb.Maintenance/Status", StatusRequest {}).await?;
         Ok(status.raft_term)
@@ -101,14 +104,16 @@ impl EtcdClient {
         Ok(())
     }
 
-    async fn call<Q, A>(&self, path: &'static str, request: Q) -> anyhow::Result<A>
+    /// Calls the unary gRPC method at `path`.
+    async fn call<Req, Resp>(&self, path: &'static str, request: Req) -> anyhow::Result<Resp>
     where
-        Q: Message + 'static,
-        A: Message + Default + 'static,
+        Req: Message + 'static,
+        Resp: Message + Default + 'static,
     {
         let mut grpc = Grpc::new(self.channel.clone());
         grpc.ready().await?;
-        let codec = ProstCodec::<Q, A>::default();
-        Ok(grpc.unary(Request::new(request), PathAndQuery::from_static(path), codec).await?.into_inner())
+        let codec = ProstCodec::<Req, Resp>::default();
+        let response = grpc.unary(Request::new(request), PathAndQuery::from_static(path), codec).await?;
+        Ok(response.into_inner())
     }
 }

@@ -1,4 +1,5 @@
-//! Load generation: measures lock throughput, latency and failover time.
+//! Load generation: measures lock throughput, latency and failover time. A *cycle* is one acquire and its
+//! release.
 //!
 //! In a *closed* workload, each client begins a cycle when its last one has ended. In an *open* workload,
 //! cycles begin at random times, however slow the cluster is, like the requests of independent buyers.
@@ -19,17 +20,20 @@ use crate::etcd::EtcdClient;
 
 /// Longer than any cycle takes, with all waiters and an election.
 const CYCLE_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_AFTER: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The most clients that an open workload uses, round-robin. Each can have many cycles in flight.
-const OPEN_CLIENTS: u32 = 64;
+const OPEN_CLIENTS_MAX: u32 = 64;
 /// How many clients connect concurrently. With high latency, connecting one by one would take minutes.
 const CONNECTING_MAX: usize = 32;
 
 /// A workload, which is one row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Workload {
+    /// A closed workload without contention: each client has its own lock.
     OwnLocks { clients: u32 },
+    /// A closed workload in which all clients contend for one lock.
     OneLock { clients: u32 },
+    /// An open workload with this average arrival rate. Each cycle has its own lock.
     Open { per_s: u32 },
 }
 
@@ -49,12 +53,14 @@ pub(crate) struct Sample {
     pub(crate) cycles_per_s: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
+    /// How much the Raft term rose.
     pub(crate) elections: u64,
 }
 
 /// The start and the end of a cycle.
 type Cycle = Range<Instant>;
 
+/// A client of either kind of cluster.
 #[derive(Clone)]
 enum Client {
     LockNode(LockClient),
@@ -72,7 +78,8 @@ impl Client {
     async fn cycle(&self, name: &str) -> anyhow::Result<()> {
         match self {
             Self::LockNode(client) => {
-                Ok(client.acquire(&[name.to_owned()], CYCLE_TIMEOUT).await?.release().await?)
+                let grant = client.acquire(&[name.to_owned()], CYCLE_TIMEOUT).await?;
+                Ok(grant.release().await?)
             }
             Self::Etcd(client) => client.cycle(name).await,
         }
@@ -85,14 +92,14 @@ impl Client {
         match self {
             Self::LockNode(client) => {
                 while client.acquire(&[new_name()], CYCLE_TIMEOUT).await.is_err() {
-                    sleep(RETRY_AFTER).await;
+                    sleep(RETRY_INTERVAL).await;
                 }
             }
             // etcd's client does not retry by itself, and a request to a killed leader fails only after
             // seconds. The attempts overlap, because a timeout for each would add to etcd's time.
             Self::Etcd(client) => {
                 let mut attempts = JoinSet::new();
-                let mut ticks = interval(RETRY_AFTER);
+                let mut ticks = interval(RETRY_INTERVAL);
                 loop {
                     tokio::select! {
                         _ = ticks.tick() => {
@@ -100,7 +107,7 @@ impl Client {
                             let name = new_name();
                             attempts.spawn(async move { client.acquire(&name).await });
                         }
-                        Some(tried) = attempts.join_next() => if matches!(tried, Ok(Ok(_))) {
+                        Some(result) = attempts.join_next() => if matches!(result, Ok(Ok(_))) {
                             return;
                         }
                     }
@@ -116,25 +123,26 @@ impl Client {
     }
 }
 
-/// Runs a workload for a third of `measured` as warm-up, and then for `measured`. The same `seed` gives an
+/// Runs a workload for a third of `duration` as warm-up, and then for `duration`. The same `seed` gives an
 /// open workload the same start times.
 pub(crate) async fn run(
     cluster: &mut Cluster,
     workload: Workload,
-    measured: Duration,
+    duration: Duration,
     seed: u64,
 ) -> anyhow::Result<Sample> {
-    let count = match workload {
+    let client_count = match workload {
         Workload::OwnLocks { clients } | Workload::OneLock { clients } => clients,
-        Workload::Open { per_s } => per_s.min(OPEN_CLIENTS),
+        Workload::Open { per_s } => per_s.min(OPEN_CLIENTS_MAX),
     };
     let name = cluster.name();
     let first_term = cluster.term().await?;
-    let clients = connect_all(cluster, count).await?;
-    let begin = Instant::now() + measured / 3;
-    let end = begin + measured;
+    let clients = connect_all(cluster, client_count).await?;
+
+    let warm_up_end = Instant::now() + duration / 3;
+    let end = warm_up_end + duration;
     let cycles = match workload {
-        Workload::OwnLocks { .. } => run_closed(&clients, |at| format!("own/{at}"), end).await,
+        Workload::OwnLocks { .. } => run_closed(&clients, |index| format!("own/{index}"), end).await,
         Workload::OneLock { .. } => run_closed(&clients, |_| "same".to_owned(), end).await,
         Workload::Open { per_s } => run_open(&clients, per_s, seed, end).await,
     };
@@ -144,24 +152,26 @@ pub(crate) async fn run(
 
     // Drop the warm-up. Cycles that finish after `end` do not count for throughput, but do for latency: they
     // may be the slowest.
-    cycles.retain(|cycle| cycle.end >= begin);
-    anyhow::ensure!(!cycles.is_empty(), "{name} completed no cycle in {measured:?}");
-    let mut took_ms: Vec<f64> =
+    cycles.retain(|cycle| cycle.end >= warm_up_end);
+    anyhow::ensure!(!cycles.is_empty(), "{name} completed no cycle in {duration:?}");
+
+    let mut latencies_ms: Vec<f64> =
         cycles.iter().map(|cycle| (cycle.end - cycle.start).as_secs_f64() * 1e3).collect();
-    took_ms.sort_by(f64::total_cmp);
+    latencies_ms.sort_by(f64::total_cmp);
+    let finished_in_time = cycles.iter().filter(|cycle| cycle.end < end).count();
     Ok(Sample {
-        cycles_per_s: cycles.iter().filter(|cycle| cycle.end < end).count() as f64 / measured.as_secs_f64(),
-        p50_ms: took_ms[took_ms.len() / 2],
-        p99_ms: took_ms[took_ms.len() * 99 / 100],
+        cycles_per_s: finished_in_time as f64 / duration.as_secs_f64(),
+        p50_ms: latencies_ms[latencies_ms.len() / 2],
+        p99_ms: latencies_ms[latencies_ms.len() * 99 / 100],
         elections,
     })
 }
 
 /// Returns how long a new client needs to find the leader, open a session and complete a cycle.
 pub(crate) async fn first_cycle(cluster: &mut Cluster) -> anyhow::Result<Duration> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     connect_all(cluster, 1).await?;
-    Ok(begun.elapsed())
+    Ok(started_at.elapsed())
 }
 
 /// Kills the leader and returns how long it takes until a client that had a session is granted a lock.
@@ -170,15 +180,17 @@ pub(crate) async fn failover(cluster: &mut Cluster) -> anyhow::Result<Duration> 
     cluster.leader().await?;
     let client = Client::connect(cluster.kind(), &cluster.urls()).await?;
     client.cycle("failover").await?;
+
     let leader = cluster.leader().await?;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     cluster.kill(leader).await?;
     timeout(CYCLE_TIMEOUT, client.next_grant())
         .await
         .context("no lock was granted after the leader was killed")?;
-    let took = begun.elapsed();
+    let failover_time = started_at.elapsed();
+
     cluster.restart(leader)?;
-    Ok(took)
+    Ok(failover_time)
 }
 
 /// Returns clients that have a session and a connection to the leader.
@@ -190,15 +202,16 @@ async fn connect_all(cluster: &mut Cluster, count: u32) -> anyhow::Result<Vec<Cl
         // Connect directly to the leader, which is fastest: etcd's followers would forward each request.
         Kind::Etcd => vec![cluster.urls().swap_remove(leader)],
     };
+
     let mut clients = Vec::new();
-    for first in (0..count).step_by(CONNECTING_MAX) {
+    for batch_start in (0..count).step_by(CONNECTING_MAX) {
         let mut connecting = JoinSet::new();
-        for at in (first..count).take(CONNECTING_MAX) {
+        for index in (batch_start..count).take(CONNECTING_MAX) {
             let urls = urls.clone();
             connecting.spawn(async move {
                 let client = Client::connect(kind, &urls).await?;
                 // The first cycle opens the lock client's session.
-                client.cycle(&format!("own/{at}")).await?;
+                client.cycle(&format!("own/{index}")).await?;
                 anyhow::Ok(client)
             });
         }
@@ -209,15 +222,16 @@ async fn connect_all(cluster: &mut Cluster, count: u32) -> anyhow::Result<Vec<Cl
     Ok(clients)
 }
 
+/// Runs cycles back to back on each client until `end`. `lock_name` maps a client's index to its lock.
 async fn run_closed(
     clients: &[Client],
-    lock_of: fn(usize) -> String,
+    lock_name: fn(usize) -> String,
     end: Instant,
 ) -> anyhow::Result<Vec<Cycle>> {
-    let mut running = JoinSet::new();
-    for (at, client) in clients.iter().cloned().enumerate() {
-        running.spawn(async move {
-            let name = lock_of(at);
+    let mut tasks = JoinSet::new();
+    for (index, client) in clients.iter().cloned().enumerate() {
+        tasks.spawn(async move {
+            let name = lock_name(index);
             let mut cycles = Vec::new();
             let mut start = Instant::now();
             while start < end {
@@ -230,35 +244,39 @@ async fn run_closed(
         });
     }
     let mut cycles = Vec::new();
-    while let Some(of_client) = running.join_next().await {
-        cycles.extend(of_client??);
+    while let Some(client_cycles) = tasks.join_next().await {
+        cycles.extend(client_cycles??);
     }
     Ok(cycles)
 }
 
+/// Starts cycles at random times until `end`, `per_s` per second on average, and waits for all of them.
 async fn run_open(clients: &[Client], per_s: u32, seed: u64, end: Instant) -> anyhow::Result<Vec<Cycle>> {
     let mut rng = StdRng::seed_from_u64(seed);
-    let mut running = JoinSet::new();
+    let mut tasks = JoinSet::new();
     let mut cycles = Vec::new();
     let mut start = Instant::now();
-    for (at, client) in clients.iter().cloned().cycle().enumerate() {
+    for (index, client) in clients.iter().cloned().cycle().enumerate() {
         // The times between independent arrivals have an exponential distribution.
-        start += Duration::from_secs_f64((1.0 - rng.random::<f64>()).ln().abs() / f64::from(per_s));
+        let gap_s = (1.0 - rng.random::<f64>()).ln().abs() / f64::from(per_s);
+        start += Duration::from_secs_f64(gap_s);
         if start >= end {
             break;
         }
+
         sleep_until(start).await;
-        running.spawn(async move {
-            timeout(CYCLE_TIMEOUT, client.cycle(&format!("open/{at}"))).await??;
+        tasks.spawn(async move {
+            timeout(CYCLE_TIMEOUT, client.cycle(&format!("open/{index}"))).await??;
             // Measure from the scheduled start, or a machine stall would hide slow cycles (coordinated
             // omission).
             anyhow::Ok(start..Instant::now())
         });
-        while let Some(cycle) = running.try_join_next() {
+        while let Some(cycle) = tasks.try_join_next() {
             cycles.push(cycle??);
         }
     }
-    while let Some(cycle) = running.join_next().await {
+
+    while let Some(cycle) = tasks.join_next().await {
         cycles.push(cycle??);
     }
     Ok(cycles)

@@ -136,12 +136,13 @@ async fn main() -> anyhow::Result<()> {
     let args = Args::try_parse().unwrap_or_else(|error| removed::explain(error).exit());
     // Each client needs a connection on both sides.
     rlimit::increase_nofile_limit(u64::MAX).context("raising the open file limit")?;
+
     // Ctrl-C drops `run`, which kills the servers and deletes their data.
     tokio::select! {
         // Install the signal handler before the first server starts, or Ctrl-C could leave servers running.
         biased;
         _ = tokio::signal::ctrl_c() => anyhow::bail!("interrupted"),
-        done = run(&args) => done,
+        result = run(&args) => result,
     }
 }
 
@@ -163,8 +164,8 @@ async fn run(args: &Args) -> anyhow::Result<()> {
     if let Some(idle) = args.idle {
         tokio::time::sleep(idle).await;
         for cluster in &mut clusters {
-            let took_ms = load::first_cycle(cluster).await?.as_millis();
-            println!("first cycle of {} after {idle:?} without clients: {took_ms} ms", cluster.name());
+            let latency_ms = load::first_cycle(cluster).await?.as_millis();
+            println!("first cycle of {} after {idle:?} without clients: {latency_ms} ms", cluster.name());
         }
     }
     if args.rounds > 0 {
@@ -172,17 +173,22 @@ async fn run(args: &Args) -> anyhow::Result<()> {
     }
     println!("Build profiles: lock-node {node_profile}, lock-bench {}.", profile::NAME);
 
-    if args.failovers == 0 {
-        return Ok(());
+    if args.failovers > 0 {
+        run_failovers(args.failovers, &mut clusters).await?;
     }
-    for cluster in &mut clusters {
-        let mut took_ms = Vec::new();
-        for kill in 1..=args.failovers {
+    Ok(())
+}
+
+/// Kills each cluster's leader `kills` times, and prints the failover times.
+async fn run_failovers(kills: u32, clusters: &mut [Cluster]) -> anyhow::Result<()> {
+    for cluster in clusters {
+        let mut failovers_ms = Vec::new();
+        for kill in 1..=kills {
             let ms = load::failover(cluster).await?.as_secs_f64() * 1e3;
             eprintln!("kill {kill}: {:<9} {ms:>6.0} ms", cluster.name());
-            took_ms.push(ms);
+            failovers_ms.push(ms);
         }
-        println!("{}", report::failovers(cluster.name(), &took_ms));
+        println!("{}", report::failovers(cluster.name(), &failovers_ms));
     }
     Ok(())
 }
@@ -190,11 +196,11 @@ async fn run(args: &Args) -> anyhow::Result<()> {
 /// Starts our cluster, and then the one to compare it with, if there is one.
 async fn start_clusters(args: &Args, dir: &Path) -> anyhow::Result<Vec<Cluster>> {
     let start = |name, kind, program| Cluster::start(name, kind, program, dir, args.round_trip);
-    let mut clusters = vec![start("lock-node", Kind::LockNode, lock_node(args)?).await?];
+    let mut clusters = vec![start("lock-node", Kind::LockNode, find_lock_node(args)?).await?];
     if let Some(baseline) = &args.against {
         clusters.push(start("baseline", Kind::LockNode, baseline.clone()).await?);
     } else if !args.no_etcd {
-        match etcd(args) {
+        match find_etcd(args) {
             Some(etcd) => clusters.push(start("etcd", Kind::Etcd, etcd).await?),
             None => eprintln!("skipped: etcd was not found in PATH (set its path with --etcd)"),
         }
@@ -211,31 +217,35 @@ async fn run_rounds(args: &Args, clusters: &mut [Cluster]) -> anyhow::Result<()>
         workloads.push(Workload::OneLock { clients: args.waiters });
     }
     workloads.extend(args.rates.iter().map(|&per_s| Workload::Open { per_s }));
+
+    // Indexed by workload, then cluster, then round.
     let mut samples = vec![vec![Vec::new(); clusters.len()]; workloads.len()];
     for round in 0..args.rounds as usize {
         for (workload, samples) in workloads.iter().zip(&mut samples) {
             // Alternate which cluster goes first, to avoid an ordering bias.
-            for turn in 0..clusters.len() {
-                let at = (round + turn) % clusters.len();
-                let sample = load::run(&mut clusters[at], *workload, args.measure, round as u64).await?;
+            for offset in 0..clusters.len() {
+                let index = (round + offset) % clusters.len();
+                let sample = load::run(&mut clusters[index], *workload, args.measure, round as u64).await?;
                 eprintln!(
                     "round {}: {workload}  {:<9} {:>6.0} cycles/s",
                     round + 1,
-                    names[at],
+                    names[index],
                     sample.cycles_per_s
                 );
-                samples[at].push(sample);
+                samples[index].push(sample);
             }
         }
     }
+
     println!("{}", report::table(&names, &workloads, &samples));
     println!("{}", report::notes(&names, &workloads, &samples));
     Ok(())
 }
 
-fn lock_node(args: &Args) -> anyhow::Result<PathBuf> {
-    let beside = std::env::current_exe()?.with_file_name("lock-node");
-    let path = args.lock_node.clone().unwrap_or(beside);
+/// Returns the path given with `--lock-node`, or else the binary next to this one.
+fn find_lock_node(args: &Args) -> anyhow::Result<PathBuf> {
+    let default_path = std::env::current_exe()?.with_file_name("lock-node");
+    let path = args.lock_node.clone().unwrap_or(default_path);
     anyhow::ensure!(
         path.is_file(),
         "{} does not exist: run `{} -p lock-node`, or use --lock-node",
@@ -245,10 +255,11 @@ fn lock_node(args: &Args) -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
-fn etcd(args: &Args) -> Option<PathBuf> {
+/// Returns the path given with `--etcd`, or else the first `etcd` in `PATH`.
+fn find_etcd(args: &Args) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = || std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(|file| file.is_file());
-    args.etcd.clone().or_else(found)
+    let search_path = || std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(|file| file.is_file());
+    args.etcd.clone().or_else(search_path)
 }
 
 #[cfg(test)]

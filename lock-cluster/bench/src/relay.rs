@@ -23,18 +23,20 @@ pub(crate) fn start(member_port: u16, round_trip: Duration) -> io::Result<u16> {
     thread::spawn(move || {
         for caller in listener.incoming().flatten() {
             // An error is normal while the member is down. The caller then sees a closed connection.
-            thread::spawn(move || connect(&caller, member_port, round_trip));
+            thread::spawn(move || relay_connection(&caller, member_port, round_trip));
         }
     });
     Ok(port)
 }
 
-fn connect(caller: &TcpStream, member_port: u16, round_trip: Duration) -> io::Result<()> {
+/// Connects to the member, and forwards both directions until they have ended.
+fn relay_connection(caller: &TcpStream, member_port: u16, round_trip: Duration) -> io::Result<()> {
     // Simulate the TCP handshake, which takes one round trip.
     thread::sleep(round_trip);
     let member = TcpStream::connect((Ipv4Addr::LOCALHOST, member_port))?;
     caller.set_nodelay(true)?;
     member.set_nodelay(true)?;
+
     thread::scope(|scope| {
         scope.spawn(|| forward(caller, &member, round_trip / 2));
         forward(&member, caller, round_trip / 2);
@@ -44,18 +46,22 @@ fn connect(caller: &TcpStream, member_port: u16, round_trip: Duration) -> io::Re
 
 /// Copies one direction. An empty chunk stands for the end of the stream, which is delayed, too.
 fn forward(mut from: &TcpStream, mut to: &TcpStream, delay: Duration) {
-    let (queue, chunks) = mpsc::sync_channel(CHUNKS_MAX);
+    let (chunk_tx, chunk_rx) = mpsc::sync_channel(CHUNKS_MAX);
     thread::scope(|scope| {
         scope.spawn(move || {
             let mut buffer = vec![0; CHUNK_BYTES];
             loop {
+                // A read error counts as the end of the stream.
                 let len = from.read(&mut buffer).unwrap_or(0);
-                if queue.send((Instant::now() + delay, buffer[..len].to_vec())).is_err() || len == 0 {
+                let due = Instant::now() + delay;
+                let writer_has_stopped = chunk_tx.send((due, buffer[..len].to_vec())).is_err();
+                if writer_has_stopped || len == 0 {
                     break;
                 }
             }
         });
-        for (due, chunk) in chunks {
+
+        for (due, chunk) in chunk_rx {
             thread::sleep(due.saturating_duration_since(Instant::now()));
             if to.write_all(&chunk).is_err() {
                 break;
@@ -78,18 +84,21 @@ mod tests {
             let (stream, _) = echo.accept().unwrap();
             io::copy(&mut &stream, &mut &stream)
         });
-        let mut begun = Instant::now();
+
+        let mut started_at = Instant::now();
         let mut caller = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         caller.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        let mut answer = [0; 4];
-        for at_least in [2 * round_trip, round_trip] {
+        let mut response = [0; 4];
+        // The first exchange also pays for the handshake.
+        for latency_min in [2 * round_trip, round_trip] {
             caller.write_all(b"vote").unwrap();
-            caller.read_exact(&mut answer).unwrap();
-            assert_eq!(&answer, b"vote");
-            assert!(begun.elapsed() >= at_least);
-            begun = Instant::now();
+            caller.read_exact(&mut response).unwrap();
+            assert_eq!(&response, b"vote");
+            assert!(started_at.elapsed() >= latency_min);
+            started_at = Instant::now();
         }
+
         caller.shutdown(Shutdown::Write).unwrap();
-        assert_eq!(caller.read(&mut answer).unwrap(), 0, "the end of the stream is forwarded");
+        assert_eq!(caller.read(&mut response).unwrap(), 0, "the end of the stream is forwarded");
     }
 }

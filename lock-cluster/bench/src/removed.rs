@@ -5,7 +5,7 @@ use clap::error::{ContextKind, ErrorKind};
 /// Turns "unexpected argument" into advice, if the argument once existed.
 pub(crate) fn explain(error: clap::Error) -> clap::Error {
     let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let instead = match argument.as_str() {
+    let advice = match argument.as_str() {
         "sessions" => "use --clients; each client has its own session",
         "names" | "steady" => "use --rounds and --measure-ms for a long run, and watch the members with top",
         "--warm-up-ms" => "the warm-up is a third of --measure-ms",
@@ -21,7 +21,7 @@ pub(crate) fn explain(error: clap::Error) -> clap::Error {
     };
     clap::Error::raw(
         ErrorKind::UnknownArgument,
-        format!("{argument} was removed: {instead} (see CHANGELOG.md)\n"),
+        format!("{argument} was removed: {advice} (see CHANGELOG.md)\n"),
     )
 }
 
@@ -29,10 +29,12 @@ pub(crate) fn explain(error: clap::Error) -> clap::Error {
 mod tests {
     #[test]
     fn a_removed_argument_names_its_replacement() {
-        for (old, new) in [("sessions", "use --clients"), ("--warm-up-ms=5", "a third of --measure-ms")] {
-            let error =
-                super::explain(testkit::try_parse_flags::<crate::Args>(["lock-bench", old]).unwrap_err());
-            assert!(error.to_string().contains(new), "{error}");
+        for (argument, advice) in
+            [("sessions", "use --clients"), ("--warm-up-ms=5", "a third of --measure-ms")]
+        {
+            let parse_error = testkit::try_parse_flags::<crate::Args>(["lock-bench", argument]).unwrap_err();
+            let error = super::explain(parse_error);
+            assert!(error.to_string().contains(advice), "{error}");
         }
     }
 }

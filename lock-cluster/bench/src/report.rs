@@ -1,22 +1,36 @@
-//! The results as text: medians over the rounds, and ratios that are calculated within each round.
+//! Renders the benchmark's results: medians over the rounds, and ratios calculated within each round.
 
 use crate::load::{Sample, Workload};
+
+// Indexes into the clusters: `lock-node`, and the one that it is compared with, if any.
+const OUR_CLUSTER: usize = 0;
+const OTHER_CLUSTER: usize = 1;
 
 /// Renders the results table. `samples` is indexed by workload, then cluster, then round.
 pub(crate) fn table(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<Sample>>]) -> String {
     let p50 = "\np50 ms";
     let p99 = "\np99 ms";
-    let second = format!("{}\ncycles/s", names.get(1).unwrap_or(&"etcd"));
-    let header =
-        ["", "lock-node\ncycles/s", p50, p99, second.as_str(), p50, p99, "\nratio (lowest to highest)"];
-    let mut table = service_kit::table_of_numbers(header, 1);
+    let other_throughput = format!("{}\ncycles/s", names.get(OTHER_CLUSTER).unwrap_or(&"etcd"));
+    let header = [
+        "",
+        "lock-node\ncycles/s",
+        p50,
+        p99,
+        other_throughput.as_str(),
+        p50,
+        p99,
+        "\nratio (lowest to highest)",
+    ];
+    let text_columns = 1;
+    let mut table = service_kit::table_of_numbers(header, text_columns);
+
     for (workload, clusters) in workloads.iter().zip(samples) {
         let mut row = vec![workload.to_string()];
         for rounds in clusters {
-            let of = |metric: fn(&Sample) -> f64| median(rounds.iter().map(metric).collect());
-            row.push(format!("{:.0}", of(|sample| sample.cycles_per_s)));
-            row.push(format!("{:.2}", of(|sample| sample.p50_ms)));
-            row.push(format!("{:.2}", of(|sample| sample.p99_ms)));
+            let median_of = |metric: fn(&Sample) -> f64| median(rounds.iter().map(metric).collect());
+            row.push(format!("{:.0}", median_of(|sample| sample.cycles_per_s)));
+            row.push(format!("{:.2}", median_of(|sample| sample.p50_ms)));
+            row.push(format!("{:.2}", median_of(|sample| sample.p99_ms)));
         }
         // An open workload's rate is an input, so a throughput ratio would be meaningless.
         if let [ours, theirs] = &clusters[..]
@@ -32,38 +46,41 @@ pub(crate) fn table(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<S
 /// Renders the lines below the table: p50 latency ratios for the open workloads, and election counts.
 pub(crate) fn notes(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<Sample>>]) -> String {
     let mut lines = Vec::new();
-    let single = workloads.iter().position(|workload| *workload == Workload::OwnLocks { clients: 1 });
+    let single_client_row =
+        workloads.iter().position(|workload| *workload == Workload::OwnLocks { clients: 1 });
     for (workload, clusters) in workloads.iter().zip(samples) {
         let Workload::Open { per_s } = workload else { continue };
-        let mut compare = |at: usize, base_name: &str, base: &[Sample]| {
-            let ratio = ratio(&clusters[at], base, |sample| sample.p50_ms);
+        let mut add_comparison = |cluster: usize, base_name: &str, base: &[Sample]| {
+            let ratio = ratio(&clusters[cluster], base, |sample| sample.p50_ms);
             lines.push(format!(
                 "p50 of {} at {per_s} per second, relative to {base_name}: {ratio}",
-                names[at]
+                names[cluster]
             ));
         };
-        if let Some(single) = single {
-            for (at, base) in samples[single].iter().enumerate() {
-                compare(at, "its single client", base);
+
+        if let Some(single_client_row) = single_client_row {
+            for (cluster, base) in samples[single_client_row].iter().enumerate() {
+                add_comparison(cluster, "its single client", base);
             }
         }
-        if let Some(base) = clusters.get(1) {
-            compare(0, names[1], base);
+        if let Some(base) = clusters.get(OTHER_CLUSTER) {
+            add_comparison(OUR_CLUSTER, names[OTHER_CLUSTER], base);
         }
     }
-    for (at, name) in names.iter().enumerate() {
+
+    for (cluster, name) in names.iter().enumerate() {
         let elections: u64 =
-            samples.iter().flat_map(|clusters| &clusters[at]).map(|sample| sample.elections).sum();
+            samples.iter().flat_map(|clusters| &clusters[cluster]).map(|sample| sample.elections).sum();
         lines.push(format!("elections of {name} under load: {elections}"));
     }
     lines.join("\n")
 }
 
 /// Summarizes failover times, each measured from killing the leader to the next grant.
-pub(crate) fn failovers(name: &str, took_ms: &[f64]) -> String {
-    let longest = took_ms.iter().copied().fold(0.0, f64::max);
-    let kills = took_ms.len();
-    let median = median(took_ms.to_vec());
+pub(crate) fn failovers(name: &str, failovers_ms: &[f64]) -> String {
+    let longest = failovers_ms.iter().copied().fold(0.0, f64::max);
+    let kills = failovers_ms.len();
+    let median = median(failovers_ms.to_vec());
     format!("failover of {name}, {kills} kills: median {median:.0} ms, longest {longest:.0} ms")
 }
 
@@ -97,6 +114,8 @@ mod tests {
         };
         let samples = [vec![rounds(&[40.0, 8.0, 12.0]), rounds(&[10.0, 4.0, 6.0])]];
         let table = table(&["lock-node", "etcd"], &[Workload::OwnLocks { clients: 3 }], &samples);
+
+        // The rounds' ratios are 4, 2 and 2.
         assert!(table.ends_with("2.00x (2.00x to 4.00x)"), "{table}");
     }
 
