@@ -9,14 +9,27 @@ use ticketing_types::Strategy;
 
 use crate::RightGuess;
 use crate::guess::{Effect, Quiz};
-use crate::harness::{ATTEMPTS_MAX, Harness, SAME_CHARGE_STRATEGY, wait_until};
+use crate::harness::{ATTEMPTS_MAX, Harness, MEMBER_IDS, SAME_CHARGE_STRATEGY, wait_until};
 use crate::missed;
-use crate::projector::Part;
-use crate::terminal::time;
+use crate::projector::Phase;
+use crate::terminal::format_duration;
 use crate::words::*;
 
+/// More seats than either lab has buyers.
+const CAPACITY: u32 = 10;
+/// The buyers of lab 4, who are numbered from 1 and come one at a time.
+const BUYERS: u32 = 6;
+/// The leader is cut off from the other members between these two buyers.
+const LAST_BUYER_BEFORE_CUT: u32 = 3;
+const FIRST_BUYER_AFTER_CUT: u32 = 4;
+
+/// The right option of lab 4: "a short wait, and then a ticket".
+const GUESS_SHORT_WAIT: usize = 2;
+/// The right option of lab 7: "only the one with the condition".
+const GUESS_ONLY_CONDITION: usize = 3;
+
 /// How long the buyer of lab 7 waits for the purchase with the lock. The shop itself waits for 4 seconds.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+const LOCKED_PURCHASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Lab 4: the leader is isolated while people buy. The next purchase waits for the election, and none is
 /// lost.
@@ -26,37 +39,43 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
     if has_page {
         harness.pager.pause(START_SALE).await?;
     }
-    let old = leader(harness).await?;
-    let plan = harness.sale(Strategy::Raft, 10).await?;
-    let mut rows = vec![vec![harness.say(BUYER), harness.say(ANSWER), harness.say(TIME)]];
+
+    let old_leader = current_leader(harness).await?;
+    let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
+    let mut rows = vec![vec![harness.text(BUYER), harness.text(ANSWER), harness.text(TIME)]];
     let mut all_served = true;
-    for buyer in 1..=6 {
-        if buyer == 4 {
-            harness.isolate(old).await?;
+    for buyer in 1..=BUYERS {
+        if buyer == FIRST_BUYER_AFTER_CUT {
+            harness.isolate(old_leader).await?;
         }
+
         // If the election takes longer than the shop waits for a lock, the buyer must retry. The time
         // includes that.
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         let answer = harness.buy_with_retries(&plan.burst_order(buyer)).await;
         all_served &= answer.is_completed();
+
         // The first buyers open the shop's connections, and the last ones show that the sale continues.
         let name = match buyer {
-            3 => BEFORE_CUT,
-            4 => AFTER_CUT,
+            LAST_BUYER_BEFORE_CUT => BEFORE_CUT,
+            FIRST_BUYER_AFTER_CUT => AFTER_CUT,
             _ => continue,
         };
-        rows.push(vec![harness.say(name), harness.outcome(&answer), time(sent.elapsed())]);
+        rows.push(vec![harness.text(name), harness.outcome(&answer), format_duration(sent_at.elapsed())]);
     }
-    harness.table(&rows).await?;
+    harness.print_table(&rows).await?;
+
     // The front door probes the members only twice a second.
-    let is_replaced = wait_until(async || Ok(leader(harness).await.is_ok_and(|new| new != old))).await?;
+    let is_replaced =
+        wait_until(async || Ok(current_leader(harness).await.is_ok_and(|new| new != old_leader))).await?;
     if !is_replaced {
-        return quiz.answer(Err(missed::NO_NEW_LEADER)).await;
+        return quiz.reveal(Err(missed::NO_NEW_LEADER)).await;
     }
-    if !all_served || harness.audit(&plan).await?.sold != 6 {
-        return quiz.answer(Err(missed::NO_TICKET)).await;
+    if !all_served || harness.audit(&plan).await?.sold != i64::from(BUYERS) {
+        return quiz.reveal(Err(missed::NO_TICKET)).await;
     }
-    let right = Ok(2);
+
+    let right = Ok(GUESS_SHORT_WAIT);
     // The result would replace the logs on the shop's page, so the page gets it last.
     let effect = quiz.explain(right).await?;
     if has_page {
@@ -64,26 +83,28 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
         harness.reconnect().await?;
         harness.pager.pause(AFTER_RECONNECTING).await?;
     } else {
-        reconnect_with_tables(harness, old).await?;
+        reconnect_with_tables(harness, old_leader).await?;
     }
-    quiz.show(Part::Result(right)).await?;
+    quiz.show(Phase::Result(right)).await?;
     Ok(effect)
 }
 
 /// Prints each member's log position, before and after the old leader is reconnected.
-async fn reconnect_with_tables(harness: &Harness, old: u64) -> anyhow::Result<()> {
+async fn reconnect_with_tables(harness: &Harness, old_leader: u64) -> anyhow::Result<()> {
     harness.pager.pause(MORE).await?;
-    harness.tell(LOGS_DIFFER).await?;
+    harness.print_text(LOGS_DIFFER).await?;
     let before = statuses(harness).await?;
-    harness.table(&logs(harness, &before, Some(old))).await?;
+    harness.print_table(&log_table(harness, &before, Some(old_leader))).await?;
+
     harness.pager.pause(TO_RECONNECT).await?;
     harness.reconnect().await?;
-    let committed = |status: &Value| status["committed_index"].as_u64();
-    let goal = before.iter().filter_map(committed).max();
-    let agree =
-        wait_until(async || Ok(statuses(harness).await?.iter().all(|it| committed(it) >= goal))).await?;
-    harness.table(&logs(harness, &statuses(harness).await?, None)).await?;
-    if agree { harness.tell(LOGS_AGREE).await } else { Ok(()) }
+    let commit_index = |status: &Value| status["committed_index"].as_u64();
+    let target_index = before.iter().filter_map(commit_index).max();
+    let has_caught_up = |status: &Value| commit_index(status) >= target_index;
+    let logs_agree = wait_until(async || Ok(statuses(harness).await?.iter().all(has_caught_up))).await?;
+
+    harness.print_table(&log_table(harness, &statuses(harness).await?, None)).await?;
+    if logs_agree { harness.print_text(LOGS_AGREE).await } else { Ok(()) }
 }
 
 /// Returns the status of each member that answers.
@@ -93,66 +114,73 @@ async fn statuses(harness: &Harness) -> anyhow::Result<Vec<Value>> {
     Ok(nodes.map(|node| node["status"].clone()).filter(Value::is_object).collect())
 }
 
-fn logs(harness: &Harness, statuses: &[Value], isolated: Option<u64>) -> Vec<Vec<String>> {
-    let mut rows = vec![[LOCK_NODE, TERM, LAST_ENTRY, COMMITTED].map(|word| harness.say(word)).to_vec()];
+/// Builds a table of the members' log positions, which marks the leader and the `isolated` member.
+fn log_table(harness: &Harness, statuses: &[Value], isolated: Option<u64>) -> Vec<Vec<String>> {
+    let mut rows = vec![[LOCK_NODE, TERM, LAST_ENTRY, COMMITTED].map(|header| harness.text(header)).to_vec()];
     for status in statuses {
-        let mut row =
-            ["id", "term", "last_log_index", "committed_index"].map(|name| status[name].to_string());
+        let [mut member, term, last_index, commit_index] =
+            ["id", "term", "last_log_index", "committed_index"].map(|field| status[field].to_string());
         if status["id"].as_u64() == isolated {
-            row[0] += &format!(" {}", harness.say(CUT_OFF));
+            member += &format!(" {}", harness.text(CUT_OFF));
         } else if status["id"] == status["leader"] {
-            row[0] += &format!(" {}", harness.say(LEADER));
+            member += &format!(" {}", harness.text(LEADER));
         }
-        rows.push(row.to_vec());
+        rows.push(vec![member, term, last_index, commit_index]);
     }
     rows
 }
 
-async fn leader(harness: &Harness) -> anyhow::Result<u64> {
+async fn current_leader(harness: &Harness) -> anyhow::Result<u64> {
     harness.shop.leader().await?.context("the lock cluster has no leader")
 }
 
 /// Lab 7: no member can reach another one. A condition in the update needs no lock, so this shop still sells.
 /// The purchase with the lock has not failed: it completes when the members are connected again.
 pub(crate) async fn no_lock_needed(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let (mut rows, mut seen) = sell_without_majority(harness).await?;
+    let (mut rows, mut is_seen) = sell_without_majority(harness).await?;
     // Retry, because the shop abandons the purchase if the election is slow.
     for _ in 1..ATTEMPTS_MAX {
-        if !seen {
-            (rows, seen) = sell_without_majority(harness).await?;
+        if !is_seen {
+            (rows, is_seen) = sell_without_majority(harness).await?;
         }
     }
-    harness.table(&rows).await?;
-    Ok(seen.then_some(3).ok_or(missed::NOT_RESUMED))
+    harness.print_table(&rows).await?;
+    Ok(if is_seen { Ok(GUESS_ONLY_CONDITION) } else { Err(missed::NOT_RESUMED) })
 }
 
 /// Returns the table of lab 7, and whether it shows the effect.
 async fn sell_without_majority(harness: &Harness) -> anyhow::Result<(Vec<Vec<String>>, bool)> {
-    let plan = harness.sale(Strategy::Raft, 10).await?;
+    let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
     let order = |buyer, strategy| Order {
         strategy,
         charge_strategy: Some(SAME_CHARGE_STRATEGY),
         ..plan.burst_order(buyer)
     };
     let sold = async || anyhow::Ok(harness.shop.audit(&plan.event_id(0)).await?.sold);
-    for node in 1..=3 {
+
+    // Without a majority, Ana's conditional update succeeds, while Ben waits for the lock.
+    for node in MEMBER_IDS {
         harness.isolate(node).await?;
     }
     let (ana, _) = harness.buy(&order(0, Strategy::Atomic)).await;
-    let after_ana = sold().await?;
-    let ben = harness.shop.buy(&order(1, Strategy::Raft), ANSWER_WITHIN).await;
-    let after_ben = sold().await?;
+    let sold_after_ana = sold().await?;
+    let ben = harness.shop.buy(&order(1, Strategy::Raft), LOCKED_PURCHASE_TIMEOUT).await;
+    let sold_after_ben = sold().await?;
+
+    // With a majority, Ben's purchase completes by itself. His retry must not buy a second ticket.
     harness.reconnect().await?;
-    let later = harness.audit(&plan).await?.sold;
-    let again = harness.buy_with_retries(&order(1, Strategy::Raft)).await;
-    let last = harness.audit(&plan).await?.sold;
+    let sold_after_reconnect = harness.audit(&plan).await?.sold;
+    let ben_retry = harness.buy_with_retries(&order(1, Strategy::Raft)).await;
+    let sold_after_retry = harness.audit(&plan).await?.sold;
 
     let rows = vec![
-        vec![String::new(), harness.say(ANSWER), harness.say(SOLD_SO_FAR)],
-        vec![harness.say(CONDITION), harness.outcome(&ana), after_ana.to_string()],
-        vec![harness.say(BEN_LOCKS), harness.outcome(&ben), after_ben.to_string()],
-        vec![harness.say(RECONNECTED), String::new(), later.to_string()],
-        vec![harness.say(BEN_AGAIN), harness.outcome(&again), last.to_string()],
+        vec![String::new(), harness.text(ANSWER), harness.text(SOLD_SO_FAR)],
+        vec![harness.text(CONDITION), harness.outcome(&ana), sold_after_ana.to_string()],
+        vec![harness.text(BEN_LOCKS), harness.outcome(&ben), sold_after_ben.to_string()],
+        vec![harness.text(RECONNECTED), String::new(), sold_after_reconnect.to_string()],
+        vec![harness.text(BEN_AGAIN), harness.outcome(&ben_retry), sold_after_retry.to_string()],
     ];
-    Ok((rows, ben.is_silent() && again.is_completed() && [after_ana, after_ben, later, last] == [1, 1, 2, 2]))
+    let only_ana_bought = ben.is_silent() && sold_after_ana == 1 && sold_after_ben == 1;
+    let ben_bought_later = ben_retry.is_completed() && sold_after_reconnect == 2 && sold_after_retry == 2;
+    Ok((rows, only_ana_bought && ben_bought_later))
 }

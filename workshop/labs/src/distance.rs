@@ -1,4 +1,4 @@
-//! The second half of lab 3: the cost of network latency between the members.
+//! The second half of lab 3: the cost of network latency between the lock cluster's members.
 //!
 //! A fault delays only the messages between the members. The same sale runs at two latencies, with and
 //! without locks. The purchase without locks is the control, and is not printed: if it also slows down, the
@@ -12,15 +12,21 @@ use ticketing_types::Strategy;
 
 use crate::guess::Effect;
 use crate::harness::{ATTEMPTS_MAX, Harness};
-use crate::terminal::time;
+use crate::terminal::format_duration;
 use crate::words::{Text, UNKNOWN, words};
 use crate::{RightGuess, missed, second_half};
 
+const LAB_NUMBER: usize = 3;
 /// The round trips between the members: in one building, and on two continents.
 const NEAR: Duration = Duration::from_millis(2);
 const FAR: Duration = Duration::from_millis(80);
 /// The strategy with three locks, and the control with none.
 const STRATEGIES: [Strategy; 2] = [Strategy::Raft, Strategy::Atomic];
+/// Indexes into [`STRATEGIES`].
+const WITH_LOCKS: usize = 0;
+const CONTROL: usize = 1;
+/// The control counts as unchanged if it differs by less than this many round trips.
+const CONTROL_TOLERANCE: f64 = 0.5;
 /// The buyers of a sale, who come one by one. There is a seat for each.
 const BUYERS: u32 = 5;
 /// The minimum number of passes. The first opens connections, which would make nearby members look slow.
@@ -51,57 +57,66 @@ words! {
 /// A time is `None` if a buyer got no ticket.
 type Times = [[Option<Duration>; 2]; 2];
 
+/// Asks the second question, measures, and reveals the answer.
 pub(crate) async fn far_nodes(harness: &Harness) -> anyhow::Result<Effect> {
     if !can_delay(&harness.shop).await? {
-        harness.conclude(&harness.say(LEFT_OUT)).await?;
+        harness.conclude(&harness.text(LEFT_OUT)).await?;
         return Ok(Effect::Seen);
     }
-    let quiz = second_half::ask(harness, 3, TITLE).await?;
+
+    let quiz = second_half::ask(harness, LAB_NUMBER, TITLE).await?;
     let times = measure(harness).await?;
     let right = right_guess(&times, ABOUT_THREE);
-    quiz.answer_with(&rows(harness, &times), right).await
+    quiz.reveal_with_table(&rows(harness, &times), right).await
 }
 
 /// Whether the shop has the fault point for member latency. Older versions lack it.
 async fn can_delay(shop: &Shop) -> anyhow::Result<bool> {
     let faults = shop.faults().await?;
-    Ok(faults["points"].as_array().into_iter().flatten().any(|point| point["point"] == Shop::ROUND_TRIP))
+    let mut points = faults["points"].as_array().into_iter().flatten();
+    Ok(points.any(|point| point["point"] == Shop::ROUND_TRIP))
 }
 
+/// Runs each strategy at each latency in several passes, and keeps the fastest times.
 async fn measure(harness: &Harness) -> anyhow::Result<Times> {
     // With an owner, the shop itself ends the delay if the lab is killed.
     let owner = harness.shop.cut_owner().await.ok();
     let mut times = Times::default();
+
     for pass in 1..=ATTEMPTS_MAX {
         for (round_trip, row) in [NEAR, FAR].into_iter().zip(&mut times) {
             harness.delay_nodes(round_trip, owner.as_ref()).await?;
             for (strategy, best) in STRATEGIES.into_iter().zip(row) {
                 // Background load only adds time, so the minimum is the least noisy measurement.
                 let fastest = fastest_purchase(harness, strategy).await?;
-                *best = fastest.into_iter().chain(*best).min();
+                *best = [*best, fastest].into_iter().flatten().min();
             }
         }
         if pass >= PASSES_MIN && right_guess(&times, CLEARLY_THREE).is_ok() {
             break;
         }
     }
+
     harness.end_delay().await?;
     Ok(times)
 }
 
+/// Runs one sale. Returns its lowest latency, or `None` if a buyer got no ticket.
 async fn fastest_purchase(harness: &Harness, strategy: Strategy) -> anyhow::Result<Option<Duration>> {
     // All three services take a lock, or none does, whatever the shop's default is.
     let charge_strategy = Some(strategy.default_charge_strategy());
-    let plan = Plan { charge_strategy, ..harness.sale(strategy, BUYERS).await? };
+    let plan = Plan { charge_strategy, ..harness.create_event(strategy, BUYERS).await? };
+
     let mut times = Vec::new();
     for buyer in 0..BUYERS {
-        let (answer, took) = harness.buy(&plan.burst_order(buyer)).await;
+        let (answer, latency) = harness.buy(&plan.burst_order(buyer)).await;
         if !answer.is_completed() {
             return Ok(None);
         }
         // Truncate to milliseconds, so that the printed difference matches the printed times.
-        times.push(Duration::from_millis(took.as_millis().try_into()?));
+        times.push(Duration::from_millis(latency.as_millis().try_into()?));
     }
+
     // Payments are captured after the response. The audit waits for that, so that sales do not overlap.
     harness.audit(&plan).await?;
     Ok(times.into_iter().min())
@@ -113,22 +128,24 @@ fn right_guess([near, far]: &Times, expected: Range<f64>) -> RightGuess {
         let added = far[column]?.as_secs_f64() - near[column]?.as_secs_f64();
         Some(added / (FAR.as_secs_f64() - NEAR.as_secs_f64()))
     };
-    let with_locks = added_round_trips(0).ok_or(missed::NO_TICKET)?;
-    let control = added_round_trips(1).ok_or(missed::NO_TICKET)?;
-    missed::unless(control.abs() < 0.5, missed::CONTROL_CHANGED)?;
-    missed::unless(expected.contains(&with_locks), missed::OTHER_DIFFERENCE)?;
+    let with_locks = added_round_trips(WITH_LOCKS).ok_or(missed::NO_TICKET)?;
+    let control = added_round_trips(CONTROL).ok_or(missed::NO_TICKET)?;
+
+    missed::ensure(control.abs() < CONTROL_TOLERANCE, missed::CONTROL_CHANGED)?;
+    missed::ensure(expected.contains(&with_locks), missed::UNEXPECTED_DIFFERENCE)?;
     Ok(ONE_FOR_EACH_LOCK)
 }
 
+/// Builds the result table, which leaves out the control.
 fn rows(harness: &Harness, times: &Times) -> Vec<Vec<String>> {
     let row = |name, round_trip: Duration, purchase: Option<Duration>| {
-        let purchase = purchase.map_or(harness.say(UNKNOWN), time);
-        vec![harness.say(name), format!("{} ms", round_trip.as_millis()), purchase]
+        let purchase = purchase.map_or(harness.text(UNKNOWN), format_duration);
+        vec![harness.text(name), format!("{} ms", round_trip.as_millis()), purchase]
     };
     let [[near, _], [far, _]] = *times;
     let difference = far.zip(near).and_then(|(far, near)| far.checked_sub(near));
     vec![
-        vec![harness.say(NODES_IN), harness.say(ROUND_TRIP), harness.say(PURCHASE)],
+        vec![harness.text(NODES_IN), harness.text(ROUND_TRIP), harness.text(PURCHASE)],
         row(BUILDING, NEAR, near),
         row(CONTINENTS, FAR, far),
         row(DIFFERENCE, FAR.saturating_sub(NEAR), difference),
@@ -142,31 +159,36 @@ mod tests {
     use super::*;
     use crate::page::Page;
 
-    /// Takes the milliseconds of a purchase on two continents, with the locks and without.
+    /// Builds the times from the milliseconds at [`FAR`], with locks and without. At [`NEAR`], they are 56
+    /// and 30.
     fn times(far: [u64; 2]) -> Times {
         [[56, 30], far].map(|row| row.map(|ms| Some(Duration::from_millis(ms))))
     }
 
     #[test]
     fn the_answer_needs_three_more_round_trips_and_an_unchanged_control() {
+        // Each round trip adds 78 ms, so three make about 56 + 234 ms.
         assert_eq!(right_guess(&times([285, 33]), ABOUT_THREE), Ok(ONE_FOR_EACH_LOCK));
         assert_eq!(right_guess(&times([285, 260]), ABOUT_THREE), Err(missed::CONTROL_CHANGED));
+
+        // Zero, one and six added round trips.
         for far in [[56, 30], [134, 30], [524, 30]] {
-            assert_eq!(right_guess(&times(far), ABOUT_THREE), Err(missed::OTHER_DIFFERENCE), "{far:?}");
+            assert_eq!(right_guess(&times(far), ABOUT_THREE), Err(missed::UNEXPECTED_DIFFERENCE), "{far:?}");
         }
     }
 
     #[test]
     fn there_is_no_answer_if_a_buyer_got_no_ticket() {
         let mut times = times([285, 33]);
-        times[1][0] = None;
+        let [_, far] = &mut times;
+        far[WITH_LOCKS] = None;
         assert_eq!(right_guess(&times, ABOUT_THREE), Err(missed::NO_TICKET));
     }
 
     #[test]
     fn both_pages_have_the_second_question_within_the_limits_of_a_poll() {
         for lang in [Lang::En, Lang::Es] {
-            let page = Page::second_half(3, lang);
+            let page = Page::second_half(LAB_NUMBER, lang);
             assert!(page.question.ends_with('?'), "{}", page.question);
             assert!(page.question.len() <= 500, "{}", page.question);
             assert_eq!(page.guesses.len(), 4);

@@ -1,14 +1,15 @@
 //! The question of a lab, the learner's guess, and the explanation of the right answer.
 //!
-//! A lab answers its [`Quiz`] right after the first result that decides it. Other results come later.
+//! A lab reveals the answer to its [`Quiz`] right after the first result that decides it. Other results come
+//! later.
 
 use console::style;
 use exercises::Lang;
 
 use crate::harness::Harness;
 use crate::page::Page;
-use crate::pager::LAST_ROWS;
-use crate::projector::{Findings, Part};
+use crate::pager::CLOSING_ROWS;
+use crate::projector::{Findings, Phase};
 use crate::terminal::paragraph;
 use crate::{RightGuess, missed, options, words};
 
@@ -24,41 +25,43 @@ pub(crate) struct Quiz<'a> {
     pub(crate) harness: &'a Harness,
     pub(crate) title: String,
     pub(crate) page: Page,
+    /// The number of the option that the learner chose, if any. A is 1.
     pub(crate) guess: Option<usize>,
 }
 
 impl Quiz<'_> {
-    /// Gives the right answer, on the shop's page and in the terminal.
-    pub(crate) async fn answer(&self, right: RightGuess) -> anyhow::Result<Effect> {
-        self.show(Part::Result(right)).await?;
+    /// Reveals the right answer, on the shop's page and in the terminal.
+    pub(crate) async fn reveal(&self, right: RightGuess) -> anyhow::Result<Effect> {
+        self.show(Phase::Result(right)).await?;
         self.explain(right).await
     }
 
-    /// Answers a second question. Prints its table, which replaces the first one on the shop's page.
-    pub(crate) async fn answer_with(
+    /// Reveals the answer to a second question. Prints its table, which replaces the first one on the shop's
+    /// page.
+    pub(crate) async fn reveal_with_table(
         &self,
         rows: &[Vec<String>],
         right: RightGuess,
     ) -> anyhow::Result<Effect> {
         let findings = Findings { table: rows.to_vec().into(), ..Findings::default() };
-        self.harness.show(&findings, &self.title, &self.page, Part::Result(right)).await?;
-        self.harness.table(rows).await?;
+        self.harness.show(&findings, &self.title, &self.page, Phase::Result(right)).await?;
+        self.harness.print_table(rows).await?;
         self.explain(right).await
     }
 
-    /// Shows a part of the lab on the shop's page.
-    pub(crate) async fn show(&self, part: Part) -> anyhow::Result<()> {
-        Ok(self.harness.show(&self.harness.findings, &self.title, &self.page, part).await?)
+    /// Shows a phase of the lab on the shop's page.
+    pub(crate) async fn show(&self, phase: Phase) -> anyhow::Result<()> {
+        Ok(self.harness.show(&self.harness.findings, &self.title, &self.page, phase).await?)
     }
 
-    /// Asks until the answer names a guess, or is empty. Does not ask if there already is a guess.
+    /// Asks until the input names an option, or is empty. Does not ask if there already is a guess.
     pub(crate) async fn ask(&mut self) -> anyhow::Result<()> {
         while self.guess.is_none() {
-            let answer = self.harness.pager.ask(&prompt(&self.page, self.harness.lang)).await?;
-            if answer.is_empty() {
+            let input = self.harness.pager.ask(&prompt(&self.page, self.harness.lang)).await?;
+            if input.is_empty() {
                 break;
             }
-            self.guess = options::chosen(&answer, &self.page.guesses);
+            self.guess = options::parse_choice(&input, &self.page.guesses);
         }
         Ok(())
     }
@@ -67,18 +70,21 @@ impl Quiz<'_> {
     pub(crate) async fn explain(&self, right: RightGuess) -> anyhow::Result<Effect> {
         let verdict = verdict(&self.page, self.guess, right, self.harness.lang);
         self.harness.pager.print(&style(paragraph(&verdict)).bold().to_string()).await?;
+
         // Skip the explanation if the lock failed, because it describes a working lock.
         if right != Err(missed::LOCK_FAILED) {
-            self.harness.pager.print_above(&paragraph(&self.page.why), LAST_ROWS).await?;
+            self.harness.pager.print_above(&paragraph(&self.page.why), CLOSING_ROWS).await?;
         }
         Ok(if right.is_ok() { Effect::Seen } else { Effect::NotSeen })
     }
 }
 
+/// Formats the question with its options.
 pub(crate) fn question(page: &Page) -> String {
     format!("{}\n\n{}", paragraph(&page.question), options::list(&page.guesses))
 }
 
+/// Returns a prompt such as `Your guess? (A-C)`.
 pub(crate) fn prompt(page: &Page, lang: Lang) -> String {
     format!("{} (A-{})", words::YOUR_GUESS[lang as usize], options::letter(page.guesses.len()))
 }
@@ -89,12 +95,12 @@ fn verdict(page: &Page, guess: Option<usize>, right: RightGuess, lang: Lang) -> 
         Ok(right) => right,
         Err(reason) => return missed::explain(reason, lang),
     };
-    let words = match guess {
+    let opening = match guess {
         None => words::RIGHT_ANSWER,
         Some(guess) if guess == right => words::GUESSED_RIGHT,
         Some(_) => words::GUESSED_WRONG,
     };
-    format!("{} {}: {}.", words[lang as usize], options::letter(right), page.guesses[right - 1])
+    format!("{} {}: {}.", opening[lang as usize], options::letter(right), page.guesses[right - 1])
 }
 
 #[cfg(test)]
@@ -104,9 +110,9 @@ mod tests {
     #[test]
     fn a_missed_effect_is_explained_and_the_guess_is_not_judged() {
         for lang in [Lang::En, Lang::Es] {
-            let said = verdict(&Page::read(1, lang), Some(1), Err(missed::NO_RACE), lang);
-            assert!(said.contains(missed::NO_RACE[lang as usize]), "{said}");
-            assert!(!said.contains(words::GUESSED_WRONG[lang as usize]), "{said}");
+            let text = verdict(&Page::read(1, lang), Some(1), Err(missed::NO_RACE), lang);
+            assert!(text.contains(missed::NO_RACE[lang as usize]), "{text}");
+            assert!(!text.contains(words::GUESSED_WRONG[lang as usize]), "{text}");
         }
     }
 }

@@ -16,10 +16,11 @@ use tokio::sync::{Mutex, oneshot};
 
 const LINE_BYTES_MAX: u64 = 4096;
 /// A line that arrives within this time was typed earlier.
-const ALREADY_TYPED: Duration = Duration::from_millis(30);
+const TYPE_AHEAD_WINDOW: Duration = Duration::from_millis(30);
 
+/// The lines of stdin. The stream owns the read in progress, so a cancelled caller loses no line.
 static LINES: LazyLock<Mutex<Peekable<BoxStream<'static, String>>>> = LazyLock::new(|| {
-    let lines = stream::unfold((), |()| async { Some((read().await?, ())) });
+    let lines = stream::unfold((), |()| async { Some((read_stdin_line().await?, ())) });
     Mutex::new(lines.boxed().peekable())
 });
 
@@ -42,22 +43,24 @@ pub(crate) fn means_quit(line: &str) -> bool {
 
 /// Discards each Enter that was pressed during a wait. It would close the result before the learner has read
 /// it.
-pub(crate) async fn forget_enter() {
+pub(crate) async fn discard_pending_enters() {
     let mut lines = LINES.lock().await;
     loop {
         let empty_line = Pin::new(&mut *lines).next_if(String::is_empty);
-        let Ok(Some(_)) = tokio::time::timeout(ALREADY_TYPED, empty_line).await else { return };
+        let Ok(Some(_)) = tokio::time::timeout(TYPE_AHEAD_WINDOW, empty_line).await else { return };
     }
 }
 
-async fn read() -> Option<String> {
+/// Reads and normalizes one line. Returns `None` at the end of the input, or after an error.
+async fn read_stdin_line() -> Option<String> {
     // Read on a detached thread, so that a blocked read does not delay the exit after Ctrl-C.
-    let (sender, line) = oneshot::channel();
+    let (line_tx, line_rx) = oneshot::channel();
     thread::spawn(|| {
         let mut bytes = Vec::new();
-        if let Ok(1..) = stdin().lock().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes) {
-            let _ = sender.send(String::from_utf8_lossy(&bytes).trim().to_lowercase());
+        let byte_count = stdin().lock().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes);
+        if byte_count.is_ok_and(|count| count > 0) {
+            let _ = line_tx.send(String::from_utf8_lossy(&bytes).trim().to_lowercase());
         }
     });
-    line.await.ok()
+    line_rx.await.ok()
 }

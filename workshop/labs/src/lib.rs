@@ -9,12 +9,12 @@
 //! |---|---|
 //! | `workshop` | the guide |
 //! | `lab` | runs one lab |
-//! | `guess` | takes the guess, and answers it |
+//! | `guess` | takes the guess, and reveals the answer |
 //! | `missed` | why a lab has not shown its effect |
 //! | `sql_shop` | the shop that the learner repairs in the worksheet |
 //! | `page` | reads the pages |
 //! | `words` | the words that the labs print, in English and Spanish |
-//! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and understand a guess |
+//! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and parse a guess |
 //! | `pager` | prints the results, and waits until the learner has read them |
 //! | `harness` | the shop of a lab, and what labs do with it |
 //! | `projector` | what the shop's page and the phones show of a lab |
@@ -66,7 +66,8 @@ use page::Page;
 /// The exit status of a lab that could not run.
 pub const COULD_NOT_RUN: u8 = 3;
 
-/// The number of the guess that an experiment has confirmed, or why it has [`missed`] its effect.
+/// The outcome of an experiment: the number of the option that it confirmed (A is 1), or the reason why it
+/// [`missed`] the expected effect.
 type RightGuess = Result<usize, words::Text>;
 
 /// Flags of `last-ticket lab`.
@@ -141,21 +142,15 @@ impl LabArgs {
 /// not run.
 pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     let Some(number) = &args.number else {
-        let program = args.lang.keep_in(program());
-        for number in plan::labs() {
-            outln!("{number:>3}  {}", Page::read(number, args.lang).title);
-        }
-        outln!();
-        for (word, part) in [(words::START, plan::Part::Lab(1)), (words::AT_THE_END, plan::Part::Worksheet)] {
-            outln!("{} {}", word[args.lang as usize], part.command(&program, args.lang));
-        }
-        outln!("{}", plan::invitation(&program, args.lang));
+        list_labs(args.lang);
         return ExitCode::SUCCESS;
     };
     if number.eq_ignore_ascii_case("worksheet") {
-        out!("{}", page::worksheet(&sql_shop::command(&workshop::path_of(sql_shop::FILE)), args.lang));
+        let test_command = sql_shop::command(&workshop::path_of(sql_shop::FILE));
+        out!("{}", page::worksheet(&test_command, args.lang));
         return ExitCode::SUCCESS;
     }
+
     match run_lab(number, &args, start_shop).await {
         Ok(status) => status,
         Err(error) => {
@@ -165,27 +160,44 @@ pub async fn run(args: LabArgs, start_shop: StartShop) -> ExitCode {
     }
 }
 
+/// Prints the title of each lab, and the commands with which to start.
+fn list_labs(lang: Lang) {
+    let program = lang.keep_in(program());
+    for number in plan::labs() {
+        outln!("{number:>3}  {}", Page::read(number, lang).title);
+    }
+
+    outln!();
+    for (label, part) in [(words::START, plan::Part::Lab(1)), (words::AT_THE_END, plan::Part::Worksheet)] {
+        outln!("{} {}", label[lang as usize], part.command(&program, lang));
+    }
+    outln!("{}", plan::invitation(&program, lang));
+}
+
+/// Runs the lab whose number the user typed. With `--why` or `--commands`, only prints that part of its page.
 async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow::Result<ExitCode> {
     let lang = args.lang;
-    let say = |word: words::Text| word[lang as usize];
-    let known = number.parse().ok().filter(|number| plan::labs().contains(number));
-    let number = known.with_context(|| {
+    let localize = |text: words::Text| text[lang as usize];
+    let valid_number = number.parse().ok().filter(|number| plan::labs().contains(number));
+    let number = valid_number.with_context(|| {
         let program = program();
         let list = tr!(lang, "{program} lab", "{program} lab --lang es");
-        format!("{} {number}. `{list}` {}", say(words::NO_LAB), say(words::ALL_LABS))
+        format!("{} {number}. `{list}` {}", localize(words::NO_LAB), localize(words::ALL_LABS))
     })?;
+
     let page = Page::read(number, lang);
     if args.why || args.commands {
         outln!("{}", if args.why { terminal::paragraph(&page.why) } else { page.commands });
         return Ok(ExitCode::SUCCESS);
     }
-    let guess = args.guess.as_deref().map(|guess| offered(guess, &page, lang)).transpose()?;
+    let guess = args.guess.as_deref().map(|guess| parse_guess(guess, &page, lang)).transpose()?;
 
     outln!("{}\n\n{}", lab::title(&page, lang), guess::question(&page));
     let effect = lab::run(number, guess, args, start_shop, &shutdown::on_signal()?).await?;
+
     let lab = plan::Part::Lab(number);
     let program = lang.keep_in(program());
-    outln!("{} {} --commands", say(words::BY_HAND), lab.command(&program, lang));
+    outln!("{} {} --commands", localize(words::BY_HAND), lab.command(&program, lang));
     outln!("{}", lab.what_follows(&program, lang));
     Ok(match effect {
         Effect::Seen => ExitCode::SUCCESS,
@@ -194,10 +206,10 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
 }
 
 /// Reads the value of `--guess`.
-fn offered(guess: &str, page: &Page, lang: Lang) -> anyhow::Result<usize> {
+fn parse_guess(guess: &str, page: &Page, lang: Lang) -> anyhow::Result<usize> {
     let last = page.guesses.len();
-    let letter = options::letter(page.guesses.len());
-    options::chosen(guess, &page.guesses).context(tr!(
+    let letter = options::letter(last);
+    options::parse_choice(guess, &page.guesses).context(tr!(
         lang,
         "--guess is a letter from A to {letter}, or a number from 1 to {last}",
         "--guess es una letra de la A a la {letter}, o un número del 1 al {last}"

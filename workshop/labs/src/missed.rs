@@ -1,5 +1,5 @@
 //! The reasons why an experiment did not show its expected effect. The learner sees one instead of the
-//! answer.
+//! answer. An `UNEXPECTED_` reason means that a result differs from what the lab's page describes.
 
 use exercises::{Lang, tr};
 
@@ -20,7 +20,7 @@ pub(crate) fn explain(reason: Text, lang: Lang) -> String {
 }
 
 /// Fails with this reason unless the result is as expected.
-pub(crate) fn unless(is_as_expected: bool, reason: Text) -> Result<(), Text> {
+pub(crate) fn ensure(is_as_expected: bool, reason: Text) -> Result<(), Text> {
     if is_as_expected { Ok(()) } else { Err(reason) }
 }
 
@@ -52,7 +52,7 @@ words! {
         "Para comparar, también midió una compra sin bloqueos, a la que no afecta la distancia. Ese tiempo \
          también cambió, así que la computadora está ocupada. La diferencia de la tabla puede ser casual, \
          aunque coincida con una respuesta.";
-    OTHER_DIFFERENCE:
+    UNEXPECTED_DIFFERENCE:
         "The difference in the table is too far from three round trips. Other work on this computer can \
          change the times that much.",
         "La diferencia de la tabla se aleja demasiado de tres idas y vueltas. Otro trabajo en esta \
@@ -65,17 +65,17 @@ words! {
          expired, so this is a bug.",
         "El bloqueo de Raft falló: el líder nuevo se lo concedió a Ben mientras Ana aún lo tenía. Su \
          bloqueo no había caducado, así que es un error del programa.";
-    OTHER_FAILOVER:
+    UNEXPECTED_FAILOVER:
         "Only Redis with a lost link should have granted the lock twice, and sold two tickets if it had no \
          check. A row of the table differs from that, or is unknown.",
         "Solo Redis con el enlace cortado debía conceder el bloqueo dos veces, y vender dos boletos si no \
          tenía control. Una fila de la tabla es distinta, o se desconoce.";
-    OTHER_WRITES:
+    UNEXPECTED_WRITES:
         "Without the check, both writes should have been accepted, and with it only the first. At least \
          one of the four sales went differently, or the shop did not report its steps.",
         "Sin el control debían aceptarse las dos escrituras, y con él solo la primera. Al menos una de las \
          cuatro ventas fue distinta, o la tienda no informó de sus pasos.";
-    OTHER_CHARGES:
+    UNEXPECTED_CHARGES:
         "The first row should have two charges, and the second row one. On a busy computer, a request can \
          come too late, or time out and be repeated.",
         "La primera fila debía tener dos cobros, y la segunda uno. En una computadora ocupada, una \
@@ -85,7 +85,7 @@ words! {
          election takes too long, the shop gives his purchase up.",
         "Ana debía recibir su boleto enseguida, y Ben solo al reconectarse los miembros. Si su elección \
          tarda demasiado, la tienda abandona la compra de Ben.";
-    OTHER_CALLS:
+    UNEXPECTED_CALLS:
         "Each row should have 20 sales, and only the second one more than 20 calls. On a busy computer, a \
          lock can expire during a call, which is then repeated.",
         "Cada fila debía tener 20 ventas, y solo la segunda más de 20 llamadas. En una computadora \
@@ -105,15 +105,15 @@ words! {
          charge. The table differs from that.",
         "Justo tras la caída, Ana no debía tener respuesta ni boleto, y después debía tener un boleto y un \
          cobro. La tabla muestra otra cosa.";
-    OTHER_WAITS:
+    UNEXPECTED_WAITS:
         "Each wait should have been about as long as its session. Other work on this computer can change \
          these times.",
         "Cada espera debía durar más o menos lo que su sesión. Otro trabajo en esta computadora puede \
          cambiar estos tiempos.";
-    OTHER_SQLITE:
+    UNEXPECTED_SQLITE:
         "SQLite should have sold one ticket and refused the second write, but it did not.",
         "SQLite debía vender un boleto y rechazar la segunda escritura, pero no lo hizo.";
-    OTHER_POSTGRES:
+    UNEXPECTED_POSTGRES:
         "In at least one sale, this PostgreSQL sold another number of tickets than the lab's page \
          describes.",
         "En al menos una venta, este PostgreSQL vendió un número de boletos distinto del que describe la \

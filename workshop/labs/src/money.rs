@@ -16,46 +16,64 @@ use crate::OwnShop;
 use crate::RightGuess;
 use crate::harness::{Harness, fault};
 use crate::missed;
-use crate::terminal::time;
+use crate::terminal::format_duration;
 use crate::words::*;
+
+/// Enough seats that a duplicate purchase would get a second ticket.
+const CAPACITY: u32 = 10;
+
+/// The right option of labs 12 and 6: "98 €", twice the price.
+const GUESS_CHARGED_TWICE: usize = 2;
+/// The right option of lab 10: "another checkout instance".
+const GUESS_OTHER_INSTANCE: usize = 3;
+
+/// What the buyer of lab 12 ends up with.
+struct Totals {
+    charges: i64,
+    tickets: i64,
+}
 
 /// Lab 12: a buyer clicks twice. Checkout's lock makes one purchase of the two requests.
 pub(crate) async fn double_click(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let mut rows = vec![vec![String::new(), harness.say(CHARGES), harness.say(TICKETS)]];
+    let mut rows = vec![vec![String::new(), harness.text(CHARGES), harness.text(TICKETS)]];
     let mut results = Vec::new();
     // The database's check in the charge strategy `raft` would hide a broken lock.
     for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::RaftUnfenced)] {
-        let plan = harness.sale(Strategy::Raft, 10).await?;
+        let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
         // Both sides wait between the read and the write, so that one buyer is enough to show the race.
-        let slow = fault("checkout.critical-section", "delay=1s")?;
-        let order = Order { charge_strategy: Some(strategy), fault: Some(slow), ..plan.burst_order(0) };
+        let delay = fault("checkout.critical-section", "delay=1s")?;
+        let order = Order { charge_strategy: Some(strategy), fault: Some(delay), ..plan.burst_order(0) };
         tokio::join!(harness.buy(&order), harness.buy(&order));
         let audit = harness.audit(&plan).await?;
-        rows.push(vec![harness.say(name), statement(harness, &audit).await?, audit.sold.to_string()]);
-        results.push((charges(&audit), audit.sold));
+        rows.push(vec![harness.text(name), format_charges(harness, &audit).await?, audit.sold.to_string()]);
+        results.push(Totals { charges: charges(&audit), tickets: audit.sold });
     }
-    harness.table(&rows).await?;
+    harness.print_table(&rows).await?;
+
+    // The first result is without the lock, and the second with it.
     Ok(match results[..] {
-        [(2, 2), (1, 1)] => Ok(2),
-        [_, (_, 2..)] => Err(missed::LOCK_FAILED),
-        _ => Err(missed::OTHER_CHARGES),
+        [Totals { charges: 2, tickets: 2 }, Totals { charges: 1, tickets: 1 }] => Ok(GUESS_CHARGED_TWICE),
+        [_, Totals { tickets: 2.., .. }] => Err(missed::LOCK_FAILED),
+        _ => Err(missed::UNEXPECTED_CHARGES),
     })
 }
 
 /// Lab 6: the card is charged and the reply is lost. Only the idempotency key prevents a second charge.
 pub(crate) async fn reply_lost(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let mut rows = vec![vec![String::new(), harness.say(ANSWER), harness.say(CHARGES)]];
+    let mut rows = vec![vec![String::new(), harness.text(ANSWER), harness.text(CHARGES)]];
     let mut results = Vec::new();
     for (name, key) in [(FRESH_KEY, PaymentKey::Fresh), (STABLE_KEY, PaymentKey::Stable)] {
-        let plan = harness.sale(Strategy::Raft, 1).await?;
+        let plan = harness.create_event(Strategy::Raft, 1).await?;
         let order = Order { card: Card::CardLostReply, payment_key: Some(key), ..plan.burst_order(0) };
         let (answer, _) = harness.buy(&order).await;
         let audit = harness.audit(&plan).await?;
         results.push(charges(&audit));
-        rows.push(vec![harness.say(name), harness.outcome(&answer), statement(harness, &audit).await?]);
+        rows.push(vec![harness.text(name), harness.outcome(&answer), format_charges(harness, &audit).await?]);
     }
-    harness.table(&rows).await?;
-    Ok((results == [2, 1]).then_some(2).ok_or(missed::OTHER_CHARGES))
+    harness.print_table(&rows).await?;
+
+    // Fresh keys should charge twice, and a stable key once.
+    Ok(if results == [2, 1] { Ok(GUESS_CHARGED_TWICE) } else { Err(missed::UNEXPECTED_CHARGES) })
 }
 
 /// Counts the charges of an event that has one buyer: the first one, and those beyond it.
@@ -64,40 +82,52 @@ fn charges(audit: &AuditReport) -> i64 {
 }
 
 /// Formats the buyer's charges, such as `2 × 49.00 EUR`.
-async fn statement(harness: &Harness, audit: &AuditReport) -> anyhow::Result<String> {
+async fn format_charges(harness: &Harness, audit: &AuditReport) -> anyhow::Result<String> {
     Ok(format!("{} × {}", charges(audit), harness.shop.event(&audit.event_id).await?.price))
 }
 
 /// Lab 10: checkout dies after the card was authorized. Another instance finishes the purchase.
 pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let (shop, _) = harness.own.as_ref().context("this lab needs its own shop")?;
-    let plan = harness.sale(Strategy::Raft, 10).await?;
+    let (shop, _) = harness.own_shop.as_ref().context("this lab needs its own shop")?;
+    let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
     let (mut checkout, url) = start_checkout(shop.as_ref(), &harness.tether).await?;
+
+    // The new instance exits in the middle of the purchase.
     let fault = fault("checkout.after-authorize", "exit")?;
     let order = Order { fault: Some(fault), ..plan.burst_order(0) };
     let answer = Shop::new(&url)?.buy(&order, plan.request_timeout).await;
-    let died = Instant::now();
+    let crashed_at = Instant::now();
     checkout.wait().await?;
-    let crashed = harness.shop.audit(&plan.event_id(0)).await?;
-    let continued = harness.audit(&plan).await?;
-    let took = died.elapsed();
-    let (again, _) = harness.buy(&plan.burst_order(0)).await;
-    let last = harness.audit(&plan).await?;
+    let after_crash = harness.shop.audit(&plan.event_id(0)).await?;
+
+    // Unlike the audit above, this one waits until the purchase has ended.
+    let after_recovery = harness.audit(&plan).await?;
+    let recovery_time = crashed_at.elapsed();
+
+    // The buyer retries with the same key.
+    let (retry, _) = harness.buy(&plan.burst_order(0)).await;
+    let after_retry = harness.audit(&plan).await?;
 
     let row = |name, answer, audit: &AuditReport| {
         vec![name, answer, audit.sold.to_string(), charges(audit).to_string()]
     };
-    harness
-        .table(&[
-            vec![String::new(), harness.say(ANSWER), harness.say(TICKETS), harness.say(CHARGES)],
-            row(harness.say(CRASHED), harness.outcome(&answer), &crashed),
-            row(format!("{} {}", time(took), harness.say(CONTINUED)), String::new(), &continued),
-            row(harness.say(TRIES_AGAIN), harness.outcome(&again), &last),
-        ])
-        .await?;
-    let counts = (crashed.sold, continued.sold, last.sold, last.charged, last.double_charged);
-    let is_seen = answer.is_silent() && again.is_completed() && counts == (0, 1, 1, 1, 0);
-    Ok(is_seen.then_some(3).ok_or(missed::NOT_RECOVERED))
+    let rows = [
+        vec![String::new(), harness.text(ANSWER), harness.text(TICKETS), harness.text(CHARGES)],
+        row(harness.text(CRASHED), harness.outcome(&answer), &after_crash),
+        row(
+            format!("{} {}", format_duration(recovery_time), harness.text(CONTINUED)),
+            String::new(),
+            &after_recovery,
+        ),
+        row(harness.text(TRIES_AGAIN), harness.outcome(&retry), &after_retry),
+    ];
+    harness.print_table(&rows).await?;
+
+    let was_interrupted = answer.is_silent() && after_crash.sold == 0;
+    let has_recovered = after_recovery.sold == 1 && retry.is_completed();
+    let bought_once = after_retry.sold == 1 && after_retry.charged == 1 && after_retry.double_charged == 0;
+    let is_seen = was_interrupted && has_recovered && bought_once;
+    Ok(if is_seen { Ok(GUESS_OTHER_INSTANCE) } else { Err(missed::NOT_RECOVERED) })
 }
 
 /// Starts a third checkout as a separate process, and returns its URL.
@@ -110,6 +140,7 @@ async fn start_checkout(shop: &dyn OwnShop, tether: &Tether) -> anyhow::Result<(
         .stdout(Stdio::piped())
         .stderr(Stdio::null());
     let mut process = tether.spawn(&mut command).context("cannot start a third checkout")?;
+
     let mut lines = BufReader::new(process.stdout.take().context("stdout is a pipe")?).lines();
     let ready = lines.next_line().await?.context("the third checkout ended before it was ready")?;
     let url = ready.strip_prefix("ready ").context("the third checkout did not print its address")?;

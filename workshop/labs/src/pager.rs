@@ -15,7 +15,7 @@ use crate::{LabArgs, keyboard};
 
 /// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two
 /// for the keys.
-pub(crate) const LAST_ROWS: usize = 5;
+pub(crate) const CLOSING_ROWS: usize = 5;
 
 /// The error returned when the learner stops a lab.
 #[derive(Debug)]
@@ -27,32 +27,35 @@ impl fmt::Display for Stopped {
     }
 }
 
+/// Prints a lab's output, and tracks how much of it the learner has yet to read.
 pub(crate) struct Pager {
     lang: Lang,
     pub(crate) is_interactive: bool,
     is_in_workshop: bool,
     /// The rows that were printed since the learner last pressed Enter.
-    unread: AtomicUsize,
+    unread_rows: AtomicUsize,
 }
 
 impl Pager {
     pub(crate) fn new(args: &LabArgs) -> Self {
-        let lang = args.lang;
-        let is_interactive = args.is_interactive();
-        let is_in_workshop = args.is_in_workshop;
-        Self { lang, is_interactive, is_in_workshop, unread: AtomicUsize::new(0) }
+        Self {
+            lang: args.lang,
+            is_interactive: args.is_interactive(),
+            is_in_workshop: args.is_in_workshop,
+            unread_rows: AtomicUsize::new(0),
+        }
     }
 
     /// Prints a line or two, and never waits.
     pub(crate) fn note(&self, text: &str) {
         outln!("{}", if self.is_in_workshop { fit(text) } else { text.to_owned() });
-        self.unread.fetch_add(height(text), Relaxed);
+        self.unread_rows.fetch_add(height(text), Relaxed);
     }
 
     /// Prints each paragraph or table of a text after an empty line.
     pub(crate) async fn print(&self, text: &str) -> anyhow::Result<()> {
         for part in text.split("\n\n") {
-            self.print_above(part, height(&self.prompt(words::MORE))).await?;
+            self.print_above(part, self.prompt_height(words::MORE)).await?;
         }
         Ok(())
     }
@@ -60,13 +63,15 @@ impl Pager {
     /// Prints a paragraph that must stay visible after `rows` more rows are printed.
     pub(crate) async fn print_above(&self, text: &str, rows: usize) -> anyhow::Result<()> {
         self.make_room(1 + height(text) + rows).await?;
-        if self.unread.load(Relaxed) == 0 {
-            outln!(); // at the top, the empty line may leave the screen
+        if self.unread_rows.load(Relaxed) == 0 {
+            // A leading empty line may scroll off the screen, so it does not count as unread.
+            outln!();
         } else {
             self.note("");
         }
+
         for line in text.lines() {
-            self.make_room(height(line) + height(&self.prompt(words::MORE))).await?;
+            self.make_room(height(line) + self.prompt_height(words::MORE)).await?;
             self.note(line);
         }
         Ok(())
@@ -74,40 +79,50 @@ impl Pager {
 
     /// Waits for Enter in an interactive run. Fails with [`Stopped`] if the learner quits the workshop.
     pub(crate) async fn pause(&self, prompt: Text) -> anyhow::Result<()> {
-        self.make_room(height(&self.prompt(prompt))).await?;
-        self.wait(prompt).await
+        self.make_room(self.prompt_height(prompt)).await?;
+        self.wait_for_enter(prompt).await
     }
 
     /// Like [`Pager::pause`], but returns the learner's answer, which is empty in a non-interactive run.
     pub(crate) async fn ask(&self, prompt: &str) -> anyhow::Result<String> {
-        self.read_line(&format!("{prompt}{}", if self.is_in_workshop { " >" } else { "" })).await
+        let suffix = if self.is_in_workshop { " >" } else { "" };
+        self.read_line(&format!("{prompt}{suffix}")).await
     }
 
+    /// Waits for Enter if `rows` more rows would push unread text off the screen.
     async fn make_room(&self, rows: usize) -> anyhow::Result<()> {
-        let unread = self.unread.load(Relaxed);
-        if unread > 0 && unread + rows > layout::rows() { self.wait(words::MORE).await } else { Ok(()) }
+        let unread_rows = self.unread_rows.load(Relaxed);
+        let would_hide_unread_text = unread_rows > 0 && unread_rows + rows > layout::rows();
+        if would_hide_unread_text { self.wait_for_enter(words::MORE).await } else { Ok(()) }
     }
 
     /// Waits for Enter, ignoring any that was pressed during the experiment.
-    async fn wait(&self, prompt: Text) -> anyhow::Result<()> {
+    async fn wait_for_enter(&self, prompt: Text) -> anyhow::Result<()> {
         if self.is_interactive {
-            keyboard::forget_enter().await;
+            keyboard::discard_pending_enters().await;
         }
         self.read_line(&self.prompt(prompt)).await.map(drop)
     }
 
+    /// Prompts for a line, after which all earlier output counts as read.
     async fn read_line(&self, prompt: &str) -> anyhow::Result<String> {
         if !self.is_interactive {
             return Ok(String::new());
         }
+
         let line = keyboard::ask(prompt).await;
         if self.is_in_workshop && line.as_deref().is_none_or(keyboard::means_quit) {
             bail!(Stopped(self.lang));
         }
-        self.unread.store(0, Relaxed);
+        self.unread_rows.store(0, Relaxed);
         Ok(line.unwrap_or_default())
     }
 
+    fn prompt_height(&self, prompt: Text) -> usize {
+        height(&self.prompt(prompt))
+    }
+
+    /// Formats a prompt, after an empty line if the terminal has rows to spare.
     fn prompt(&self, prompt: Text) -> String {
         let gap = if layout::is_low() { "" } else { "\n" };
         format!("{gap}{}", console::style(paragraph(prompt[self.lang as usize])).cyan())

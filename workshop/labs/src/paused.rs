@@ -23,13 +23,27 @@ const BEN: usize = 1;
 /// The conditions that end both the shop's SQL statement and the one for learners to copy.
 const CHECKS: &str = "and fencing_token <= $token and version = $version_read";
 
-/// The sales of one seat each: the name of the row, the strategy, and the buyer who writes first.
-const SALES: [(Text, Strategy, usize); 4] = [
-    (BEN_FIRST, Strategy::RaftUnfenced, BEN),
-    (ANA_FIRST, Strategy::RaftUnfenced, ANA),
-    (BEN_FIRST_CHECKED, Strategy::Raft, BEN),
-    (ANA_FIRST_CHECKED, Strategy::Raft, ANA),
+/// The right option: "both" get a ticket.
+const GUESS_BOTH: usize = 3;
+
+/// The setup of a sale of one seat.
+#[derive(Clone, Copy)]
+struct Sale {
+    name: Text,
+    strategy: Strategy,
+    /// [`ANA`] or [`BEN`].
+    first_writer: usize,
+}
+
+const SALES: [Sale; 4] = [
+    Sale { name: BEN_FIRST, strategy: Strategy::RaftUnfenced, first_writer: BEN },
+    Sale { name: ANA_FIRST, strategy: Strategy::RaftUnfenced, first_writer: ANA },
+    Sale { name: BEN_FIRST_CHECKED, strategy: Strategy::Raft, first_writer: BEN },
+    Sale { name: ANA_FIRST_CHECKED, strategy: Strategy::Raft, first_writer: ANA },
 ];
+
+/// For each of the [`SALES`], the tickets sold and the check that rejects the second write.
+const EXPECTED_RESULTS: [(i64, Text); 4] = [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)];
 
 /// How many of the [`SALES`] have no check. They come first, and answer the question.
 const UNCHECKED: usize = 2;
@@ -41,94 +55,118 @@ type Steps = Vec<(usize, Option<Step>)>;
 type Pair = [Option<Stepper<Answer>>; 2];
 
 /// Returns the sequence of steps, each as a buyer and the breakpoint after the step.
-fn script(first: usize) -> [(usize, &'static str); 6] {
-    [(ANA, "lock"), (ANA, "read"), (BEN, "lock"), (BEN, "read"), (first, "write"), (1 - first, "write")]
+fn script(first_writer: usize) -> [(usize, &'static str); 6] {
+    let second_writer = if first_writer == ANA { BEN } else { ANA };
+    [
+        (ANA, "lock"),
+        (ANA, "read"),
+        (BEN, "lock"),
+        (BEN, "read"),
+        (first_writer, "write"),
+        (second_writer, "write"),
+    ]
 }
 
+/// Runs all sales, reveals the answer with the unchecked ones, and then explains the checks.
 pub(crate) async fn lock_expired(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
-    let plans = try_join_all(SALES.map(|(_, strategy, _)| harness.sale(strategy, 1))).await?;
+    let plans = try_join_all(SALES.map(|sale| harness.create_event(sale.strategy, 1))).await?;
     let mut pairs = SALES.map(|_| Pair::default());
-    let steps = play(harness, &plans, &mut pairs).await?;
+    let steps = run_sales(harness, &plans, &mut pairs).await?;
     // In each sale, Ben is still paused after his write.
     let sql = join_all(pairs.iter().map(async |pair| pair[BEN].as_ref()?.sql().await)).await;
     let answers = try_join_all(pairs.into_iter().flatten().flatten().map(Stepper::finish)).await?;
 
-    let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), harness.say(REFUSED_BY)]];
+    let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), harness.text(REFUSED_BY)]];
     let mut results = Vec::new();
     let mut scenes = Vec::new();
-    for (at, (name, ..)) in SALES.into_iter().enumerate() {
-        let ana = harness.outcome(&answers[2 * at + ANA]);
-        let ben = harness.outcome(&answers[2 * at + BEN]);
-        rows.push(vec![harness.say(name), ana, ben, harness.say(refused_by(&steps[at]))]);
-        let audit = harness.audit(&plans[at]).await?;
-        results.push((audit.sold, refused_by(&steps[at])));
-        let scene = projector::scene(&plans[at], &steps[at], sql[at].as_deref(), &answers[2 * at..], &audit);
-        scenes.extend(scene.map(|scene| json!({ "title": harness.say(name), "scene": scene })));
+    for (index, Sale { name, .. }) in SALES.into_iter().enumerate() {
+        // `answers` has two entries for each sale.
+        let sale_answers = &answers[2 * index..];
+        let ana = harness.outcome(&sale_answers[ANA]);
+        let ben = harness.outcome(&sale_answers[BEN]);
+        rows.push(vec![harness.text(name), ana, ben, harness.text(refused_by(&steps[index]))]);
+
+        let audit = harness.audit(&plans[index]).await?;
+        results.push((audit.sold, refused_by(&steps[index])));
+        let scene =
+            projector::scene(&plans[index], &steps[index], sql[index].as_deref(), sale_answers, &audit);
+        scenes.extend(scene.map(|scene| json!({ "title": harness.text(name), "scene": scene })));
     }
     harness.findings.scenes.get_or_init(|| scenes);
     harness.findings.table.get_or_init(|| rows.clone());
 
+    // Nothing is rejected without a check, so this table leaves out the last column.
     let unchecked: Vec<_> = rows[..=UNCHECKED].iter().map(|row| row[..3].to_vec()).collect();
-    harness.table(&unchecked).await?;
-    let is_seen = results == [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)];
-    let effect = quiz.answer(is_seen.then_some(3).ok_or(missed::OTHER_WRITES)).await?;
+    harness.print_table(&unchecked).await?;
+    let right = if results == EXPECTED_RESULTS { Ok(GUESS_BOTH) } else { Err(missed::UNEXPECTED_WRITES) };
+    let effect = quiz.reveal(right).await?;
 
     rows.drain(1..=UNCHECKED);
     show_checked(harness, &rows, &steps[UNCHECKED..]).await?;
+
     harness.pager.pause(TO_SQL).await?;
     // The last sale has the check.
-    harness
-        .pager
-        .print(&statement(sql[SALES.len() - 1].as_deref(), &quiz.page, |word| harness.say(word)))
-        .await?;
-    harness.conclude(&harness.say(SQL_ADVICE)).await?;
+    let reported_sql = sql[SALES.len() - 1].as_deref();
+    let sql_to_copy = format_statement(reported_sql, &quiz.page, |text| harness.text(text));
+    harness.pager.print(&sql_to_copy).await?;
+    harness.conclude(&harness.text(SQL_ADVICE)).await?;
     Ok(effect)
 }
 
 /// Prints the results of the two sales with the check, and then the steps of each.
 async fn show_checked(harness: &Harness, rows: &[Vec<String>], steps: &[Steps]) -> anyhow::Result<()> {
     harness.pager.pause(TO_CHECKS).await?;
-    harness.tell(TWO_CHECKS).await?;
-    harness.table(rows).await?;
-    let say = |word| harness.say(word);
-    for (at, prompt) in [TO_STEPS, TO_OTHER_STEPS].into_iter().enumerate() {
+    harness.print_text(TWO_CHECKS).await?;
+    harness.print_table(rows).await?;
+    let localize = |text| harness.text(text);
+    for (index, prompt) in [TO_STEPS, TO_OTHER_STEPS].into_iter().enumerate() {
         harness.pager.pause(prompt).await?;
-        let (name, ..) = SALES[UNCHECKED + at];
-        let table = terminal::indent(layout::steps(&timeline(&steps[at], say)));
-        harness.pager.print(&format!("{} ({}):\n{table}", say(STEPS), say(name))).await?;
+        let name = SALES[UNCHECKED + index].name;
+        let table = terminal::indent(layout::steps(&timeline(&steps[index], localize)));
+        harness.pager.print(&format!("{} ({}):\n{table}", localize(STEPS), localize(name))).await?;
     }
     Ok(())
 }
 
 /// Advances all sales in lockstep, so that the learner waits for only one lock expiry.
-async fn play(harness: &Harness, plans: &[Plan], pairs: &mut [Pair]) -> anyhow::Result<Vec<Steps>> {
+async fn run_sales(harness: &Harness, plans: &[Plan], pairs: &mut [Pair]) -> anyhow::Result<Vec<Steps>> {
     let mut steps = vec![Steps::new(); SALES.len()];
-    for turn in 0..script(ANA).len() {
-        let moves = SALES.map(|(.., first)| script(first)[turn]);
-        for (at, (buyer, step)) in moves.into_iter().enumerate() {
-            let stop =
-                if (buyer, step) == (ANA, "read") { Stop::LosingLock(step) } else { Stop::KeepingLock(step) };
-            match &pairs[at][buyer] {
+    for position in 0..script(ANA).len() {
+        let next_steps = SALES.map(|sale| script(sale.first_writer)[position]);
+        for (index, (buyer, breakpoint)) in next_steps.into_iter().enumerate() {
+            let loses_lock = buyer == ANA && breakpoint == "read";
+            let stop = if loses_lock { Stop::LosingLock(breakpoint) } else { Stop::KeepingLock(breakpoint) };
+            match &pairs[index][buyer] {
                 Some(purchase) => purchase.run_to(stop).await?,
-                None => pairs[at][buyer] = Some(send(harness, &plans[at], buyer, stop).await?),
+                None => {
+                    pairs[index][buyer] = Some(start_purchase(harness, &plans[index], buyer, stop).await?)
+                }
             }
         }
+
         try_join_all(pairs.iter().flatten().flatten().map(|purchase| purchase.wait(WAIT_MAX))).await?;
-        for (at, (buyer, _)) in moves.into_iter().enumerate() {
-            let purchase = pairs[at][buyer].as_ref().expect("it was sent above");
-            steps[at].push((buyer, purchase.step().await?));
+        for (index, (buyer, _)) in next_steps.into_iter().enumerate() {
+            let purchase = pairs[index][buyer].as_ref().expect("it was sent above");
+            steps[index].push((buyer, purchase.step().await?));
         }
     }
     Ok(steps)
 }
 
-async fn send(harness: &Harness, plan: &Plan, buyer: usize, stop: Stop) -> anyhow::Result<Stepper<Answer>> {
+/// Sends a purchase that pauses at the breakpoint `stop`.
+async fn start_purchase(
+    harness: &Harness,
+    plan: &Plan,
+    buyer: usize,
+    stop: Stop,
+) -> anyhow::Result<Stepper<Answer>> {
     let shop = harness.shop.clone();
     let order = plan.burst_order(buyer as u32);
     let purchase = |headers| async move { buy_with_retries(&shop, &order, headers).await };
     Ok(Stepper::start(&harness.shop, stop, purchase).await?)
 }
 
+/// Names the check that rejected a sale's second write.
 fn refused_by(steps: &Steps) -> Text {
     match steps[..] {
         [.., (_, Some(Step::Written)), (_, Some(Step::Written))] => NOTHING,
@@ -139,36 +177,47 @@ fn refused_by(steps: &Steps) -> Text {
 }
 
 /// Returns a table with a column for each buyer, as the judge of the exercises prints it.
-fn timeline(steps: &Steps, say: impl Fn(Text) -> String) -> Vec<Vec<String>> {
+fn timeline(steps: &Steps, localize: impl Fn(Text) -> String) -> Vec<Vec<String>> {
     let mut lines = Vec::new();
-    let mut tokens = [say(UNKNOWN), say(UNKNOWN)];
+    let mut tokens = [localize(UNKNOWN), localize(UNKNOWN)];
     let mut versions = tokens.clone();
     for &(buyer, step) in steps {
-        let write =
-            format!("{}: token {}, {} {}", say(WRITES), tokens[buyer], say(VERSION_IS), versions[buyer]);
+        let write = format!(
+            "{}: token {}, {} {}",
+            localize(WRITES),
+            tokens[buyer],
+            localize(VERSION_IS),
+            versions[buyer]
+        );
         let mut add = |buyer: usize, text: String| lines.push((buyer, text));
         match step {
             Some(Step::Locked { token }) => {
-                tokens[buyer] = token.map_or(say(UNKNOWN), |token| token.to_string());
+                tokens[buyer] = token.map_or(localize(UNKNOWN), |token| token.to_string());
                 // Ana is still paused in her critical section, so Ben's grant proves that her lock expired.
                 if buyer == BEN && matches!(steps[1], (ANA, Some(Step::ReadStock { .. }))) {
-                    add(ANA, say(EXPIRES));
+                    add(ANA, localize(EXPIRES));
                 }
-                add(buyer, format!("{}: token {}", say(LOCKS), tokens[buyer]));
+                add(buyer, format!("{}: token {}", localize(LOCKS), tokens[buyer]));
             }
             Some(Step::ReadStock { available, version }) => {
                 versions[buyer] = version.to_string();
                 add(
                     buyer,
-                    format!("{}: {available} {}, {} {version}", say(READS), say(FREE), say(VERSION_IS)),
+                    format!(
+                        "{}: {available} {}, {} {version}",
+                        localize(READS),
+                        localize(FREE),
+                        localize(VERSION_IS)
+                    ),
                 );
             }
-            Some(Step::Written) => add(buyer, format!("{write}\n{}", say(ACCEPTED))),
-            Some(Step::RefusedToken) => add(buyer, format!("{write}\n{}", say(OLD_TOKEN))),
-            Some(Step::RefusedChange) => add(buyer, format!("{write}\n{}", say(OLD_VERSION))),
-            Some(Step::ReadKey { .. } | Step::Unlocked) | None => add(buyer, say(NO_STEP)),
+            Some(Step::Written) => add(buyer, format!("{write}\n{}", localize(ACCEPTED))),
+            Some(Step::RefusedToken) => add(buyer, format!("{write}\n{}", localize(OLD_TOKEN))),
+            Some(Step::RefusedChange) => add(buyer, format!("{write}\n{}", localize(OLD_VERSION))),
+            Some(Step::ReadKey { .. } | Step::Unlocked) | None => add(buyer, localize(NO_STEP)),
         }
     }
+
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into()]];
     for (number, (buyer, text)) in (1_u32..).zip(lines) {
         let mut row = vec![number.to_string(), String::new(), String::new()];
@@ -182,13 +231,15 @@ fn timeline(steps: &Steps, say: impl Fn(Text) -> String) -> Vec<Vec<String>> {
 ///
 /// The shop's own statement writes the number that it has read. That is safe only because each of its writers
 /// raises the version.
-fn statement(reported: Option<&str>, page: &Page, say: impl Fn(Text) -> String) -> String {
+fn format_statement(reported: Option<&str>, page: &Page, localize: impl Fn(Text) -> String) -> String {
     let has_checks = reported.is_some_and(|sql| sql.trim_end().ends_with(CHECKS));
     let origin = if has_checks { SQL_REPORTED } else { SQL_UNKNOWN };
+
+    // Put each clause, assignment and condition on its own line.
     let sql = page.sql.split_whitespace().collect::<Vec<_>>().join(" ");
     let sql = sql.replace(" set ", "\n  set ").replace(", ", ",\n      ").replace(" where ", "\n  where ");
     let sql = sql.replace(" and ", "\n    and ").replace("between 1\n    and", "between 1 and");
-    format!("{}\n\n  {sql}", terminal::paragraph(&say(origin)))
+    format!("{}\n\n  {sql}", terminal::paragraph(&localize(origin)))
 }
 
 #[cfg(test)]
@@ -197,8 +248,8 @@ mod tests {
 
     use super::*;
 
-    fn english(word: Text) -> String {
-        word[0].to_owned()
+    fn english(text: Text) -> String {
+        text[0].to_owned()
     }
 
     #[test]
@@ -209,10 +260,10 @@ mod tests {
         assert_eq!(cells, [NO_STEP[0], NO_STEP[0], "locks: token 7", NO_STEP[0]]);
 
         let page = Page::read(5, Lang::En);
-        let fallback = statement(None, &page, english);
+        let fallback = format_statement(None, &page, english);
         assert!(fallback.contains("is unknown"), "{fallback}");
         assert!(fallback.contains("and version = $version_read"), "{fallback}");
-        assert!(statement(Some("update other"), &page, english).contains("is unknown"));
-        assert!(statement(Some(page.sql), &page, english).starts_with(SQL_REPORTED[0]));
+        assert!(format_statement(Some("update other"), &page, english).contains("is unknown"));
+        assert!(format_statement(Some(page.sql), &page, english).starts_with(SQL_REPORTED[0]));
     }
 }

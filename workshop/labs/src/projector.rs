@@ -1,4 +1,5 @@
-//! What a lab sends to the shop's page (`PUT /v1/lab`). The shop also asks the phones the lab's question.
+//! Builds the body of `PUT /v1/lab`, which shows a lab on the shop's web page, for example on a projector.
+//! The shop also sends the lab's question to the audience's phones, as a poll.
 
 use std::sync::OnceLock;
 
@@ -12,11 +13,13 @@ use crate::page::Page;
 use crate::words::RIGHT_ON_PAGE;
 use crate::{RightGuess, missed};
 
+/// The steps of a purchase in a scene: lock, read, write, unlock and charge.
+const SCENE_STEPS: usize = 5;
 /// The fields that an older shop without polls rejects.
 const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
 
-/// What the page shows of a lab.
-pub(crate) enum Part {
+/// How far a lab has got, which decides what the web page shows.
+pub(crate) enum Phase {
     Question,
     /// The phones can no longer answer. The page shows the question, or the live log of the members.
     Experiment {
@@ -35,22 +38,24 @@ pub(crate) struct Findings {
     pub(crate) scenes: OnceLock<Vec<Value>>,
 }
 
-/// Returns the body that shows this part.
-pub(crate) fn body(title: &str, page: &Page, part: Part, findings: &Findings, lang: Lang) -> Value {
+/// Returns the body that shows this phase.
+pub(crate) fn body(title: &str, page: &Page, phase: Phase, findings: &Findings, lang: Lang) -> Value {
     // The page replaces these numbers with letters.
     let guesses: Vec<_> =
         (1..).zip(&page.guesses).map(|(number, guess)| format!("{number}. {guess}")).collect();
     let mut lab = json!({ "title": title, "question": page.question, "guesses": guesses });
-    match part {
-        Part::Question => {}
-        Part::Experiment { shows_log } => {
+
+    match phase {
+        Phase::Question => {}
+        Phase::Experiment { shows_log } => {
             lab["is_running"] = json!(true);
             lab["shows_log"] = json!(shows_log);
         }
-        Part::Result(right) => {
+        Phase::Result(right) => {
             // An experiment can miss its effect before it has a table, and the shop rejects `null` here.
             lab["result"] = json!(findings.table.get().cloned().unwrap_or_default());
             lab["scenes"] = json!(findings.scenes.get_or_init(Vec::new));
+            // The shop counts the options from 0.
             lab["right"] = json!(right.ok().map(|number| number - 1));
             lab["why"] = json!(verdict(page, right, lang));
         }
@@ -86,20 +91,25 @@ pub(crate) fn scene(
     audit: &AuditReport,
 ) -> Option<Value> {
     let column = |buyer: usize| {
-        let mut own = Vec::new();
-        let mut numbers = [None; 5];
-        for (number, &(_, step)) in (1_u32..).zip(steps).filter(|(_, (of, _))| *of == buyer) {
+        let mut buyer_steps = Vec::new();
+        // The place of each of this buyer's steps among those of both buyers, from 1.
+        let mut numbers = [None; SCENE_STEPS];
+        for (number, &(actor, step)) in (1_u32..).zip(steps) {
+            if actor != buyer {
+                continue;
+            }
             let step = step?;
             numbers[step.position()] = Some(number);
-            own.push(step);
+            buyer_steps.push(step);
         }
+
         let answer = &answers[buyer];
         let answer =
             if answer.is_completed() { "ticket" } else { answer.slug.as_deref().unwrap_or("pending") };
         // The first buyer's lock expired, since the second acquired it during her critical section.
         let keep_alive = if buyer == 0 { "expired" } else { "normal" };
         Some(json!({
-            "started": numbers.len(), "steps": own, "numbers": numbers, "sql": sql, "next_sql": sql,
+            "started": numbers.len(), "steps": buyer_steps, "numbers": numbers, "sql": sql, "next_sql": sql,
             "keep_alive": keep_alive, "loses_reply": false, "answer": answer,
         }))
     };
@@ -120,14 +130,15 @@ pub(crate) fn scene(
 mod tests {
     use super::*;
 
-    fn body_of(part: Part) -> Value {
-        body("Lab 1", &Page::read(1, Lang::En), part, &Findings::default(), Lang::En)
+    fn body_of(phase: Phase) -> Value {
+        body("Lab 1", &Page::read(1, Lang::En), phase, &Findings::default(), Lang::En)
     }
 
     #[test]
     fn a_run_without_its_effect_names_no_right_answer() {
-        assert_eq!(body_of(Part::Result(Ok(1)))["right"], 0);
-        let lab = body_of(Part::Result(Err(missed::NO_RACE)));
+        assert_eq!(body_of(Phase::Result(Ok(1)))["right"], 0);
+
+        let lab = body_of(Phase::Result(Err(missed::NO_RACE)));
         assert!(lab["right"].is_null());
         assert!(lab["why"].as_str().unwrap().contains(missed::NO_RACE[0]), "{lab}");
     }
@@ -135,8 +146,8 @@ mod tests {
     #[test]
     fn an_older_shop_gets_only_the_fields_that_it_knows() {
         let known = ["title", "question", "guesses", "result", "why", "shows_log"];
-        for part in [Part::Experiment { shows_log: false }, Part::Result(Ok(1))] {
-            let lab = for_older_shop(body_of(part));
+        for phase in [Phase::Experiment { shows_log: false }, Phase::Result(Ok(1))] {
+            let lab = for_older_shop(body_of(phase));
             assert!(lab.as_object().unwrap().keys().all(|name| known.contains(&name.as_str())), "{lab}");
         }
     }

@@ -16,13 +16,24 @@ use crate::guess::{Effect, Quiz};
 use crate::harness::{ATTEMPTS_MAX, Harness, SAME_CHARGE_STRATEGY};
 use crate::interleavings;
 use crate::missed;
-use crate::terminal::{paragraph, time};
+use crate::terminal::{format_duration, paragraph};
 use crate::words::*;
 
+/// The seats of a round, as [`Harness::run_round`] sells them.
+const ROUND_SEATS: i64 = crate::harness::ROUND_SEATS as i64;
+/// The seats and the concurrent buyers of lab 2.
+const MUTEX_SEATS: usize = 10;
+const MUTEX_BUYERS: u32 = 40;
+const HOLD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The buyers of lab 3 who come one after the other.
 const SINGLE_BUYERS: u32 = 9;
 /// A broken lock can pass one round by chance, so the lock must pass this many. The first failure counts.
 const LOCKED_ROUNDS: u32 = 3;
+
+/// The right option of lab 2: "10 with one, more than 10 with two".
+const GUESS_TWO_OVERSELL: usize = 2;
+/// The right option of lab 3: "exactly 10".
+const GUESS_EXACTLY_TEN: usize = 2;
 
 /// Lab 1: without a lock, several buyers get the same seat.
 ///
@@ -30,48 +41,64 @@ const LOCKED_ROUNDS: u32 = 3;
 pub(crate) async fn no_lock(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     let round = provoke_race(harness, Strategy::None).await?;
     print_rounds(harness, &[(NO_LOCK, &round)]).await?;
-    let seen = missed::unless(round.oversold > 0, missed::NO_RACE);
-    let effect = quiz.answer(seen.map(|()| guess_for_sold(round.sold))).await?;
+    let seen = missed::ensure(round.oversold > 0, missed::NO_RACE);
+    let effect = quiz.reveal(seen.map(|()| guess_for_sold(round.sold))).await?;
 
     harness.pager.pause(MORE).await?;
-    let mut introduction = harness.say(ALL_ORDERS);
+    print_interleavings(harness).await?;
+    Ok(effect)
+}
+
+/// Prints each order in which two buyers can read and write, and how many of those oversell.
+async fn print_interleavings(harness: &Harness) -> anyhow::Result<()> {
+    let mut introduction = harness.text(ALL_ORDERS);
     let mut orders = interleavings::all(harness.lang);
+    // Abbreviate the names, so that the table fits a narrow terminal.
     if layout::width() < layout::TEXT_WIDTH {
         introduction += " A = Ana, B = Ben.";
-        for step in orders.iter_mut().flat_map(|(steps, _)| steps) {
+        for step in orders.iter_mut().flat_map(|order| &mut order.steps) {
             *step = step.replace("Ana", "A").replace("Ben", "B");
         }
     }
     harness.pager.print(&paragraph(&introduction)).await?;
-    let twice = orders.iter().filter(|(_, sold)| *sold == 2).count();
+
+    let oversold_count = orders.iter().filter(|order| order.sold > 1).count();
     let count = orders.len();
-    let mut rows = vec![[vec![String::new(); 4], vec![harness.say(TICKETS)]].concat()];
-    rows.extend(orders.into_iter().map(|(steps, sold)| [steps, vec![sold.to_string()]].concat()));
-    harness.table(&rows).await?;
-    harness.conclude(&format!("{} {}", harness.of(twice, count), harness.say(SELL_TWICE))).await?;
-    Ok(effect)
+    let mut header = vec![String::new(); interleavings::STEP_COUNT];
+    header.push(harness.text(TICKETS));
+    let mut rows = vec![header];
+    for order in orders {
+        let mut row = order.steps;
+        row.push(order.sold.to_string());
+        rows.push(row);
+    }
+    harness.print_table(&rows).await?;
+    harness.conclude(&format!("{} {}", harness.ratio(oversold_count, count), harness.text(SELL_TWICE))).await
 }
 
 /// Lab 2: a mutex protects one instance, not two.
 pub(crate) async fn mutex(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let one = reserve(harness, 1).await?;
-    let mut two = reserve(harness, 2).await?;
+    let held_with_one = reserve(harness, 1).await?;
+    let mut held_with_two = reserve(harness, 2).await?;
     for _ in 1..ATTEMPTS_MAX {
-        if two <= 10 {
-            two = reserve(harness, 2).await?;
+        if held_with_two <= MUTEX_SEATS {
+            held_with_two = reserve(harness, 2).await?;
         }
     }
-    harness
-        .table(&[
-            vec![String::new(), harness.say(SEATS_HELD)],
-            vec![harness.say(ONE_INSTANCE), harness.of(one, 10)],
-            vec![harness.say(TWO_INSTANCES), harness.of(two, 10)],
-        ])
-        .await?;
-    Ok(match (one, two) {
-        (10, 11..) => Ok(2),
-        (10, _) => Err(missed::NO_RACE),
-        _ => Err(missed::NOT_TEN),
+
+    let rows = [
+        vec![String::new(), harness.text(SEATS_HELD)],
+        vec![harness.text(ONE_INSTANCE), harness.ratio(held_with_one, MUTEX_SEATS)],
+        vec![harness.text(TWO_INSTANCES), harness.ratio(held_with_two, MUTEX_SEATS)],
+    ];
+    harness.print_table(&rows).await?;
+
+    Ok(if held_with_one != MUTEX_SEATS {
+        Err(missed::NOT_TEN)
+    } else if held_with_two <= MUTEX_SEATS {
+        Err(missed::NO_RACE)
+    } else {
+        Ok(GUESS_TWO_OVERSELL)
     })
 }
 
@@ -79,10 +106,10 @@ pub(crate) async fn mutex(harness: &Harness) -> anyhow::Result<RightGuess> {
 async fn reserve(harness: &Harness, instances: usize) -> anyhow::Result<usize> {
     let urls = harness.shop.instances("inventory").await?;
     let urls = urls.get(..instances).context("the shop needs two instances of inventory")?;
-    let inventory = Peer::new(&http_client(), "inventory", urls, Duration::from_secs(30))?;
+    let inventory = Peer::new(&http_client(), "inventory", urls, HOLD_TIMEOUT)?;
 
-    let plan = harness.sale(Strategy::Process, 10).await?;
-    let holds = (0..40).map(async |buyer| {
+    let plan = harness.create_event(Strategy::Process, MUTEX_SEATS as u32).await?;
+    let holds = (0..MUTEX_BUYERS).map(async |buyer| {
         let order = plan.burst_order(buyer);
         let hold = PlaceHold { buyer: order.buyer, items: order.items, ttl_ms: None };
         let call = inventory.put(format!("/v1/holds/{}", order.idempotency_key)).json(&hold);
@@ -97,22 +124,23 @@ async fn reserve(harness: &Harness, instances: usize) -> anyhow::Result<usize> {
 
 /// Lab 3: a lock that all instances share, and its price.
 pub(crate) async fn distributed_lock(harness: &Harness) -> anyhow::Result<RightGuess> {
-    harness.tell(CROWD).await?;
+    harness.print_text(CROWD).await?;
     let sold = compare_with_lock(harness, Strategy::None, [NO_LOCK, LOCK]).await?;
+
     let wait = median_wait(harness).await?;
-    let took = time(wait);
+    let took = format_duration(wait);
     let result = tr!(
         harness.lang,
         "In another sale, buyers came one at a time. A typical one waited {took} for the lock.",
         "En otra venta, los compradores llegaron de uno en uno. Uno típico esperó el bloqueo {took}."
     );
     harness.pager.print(&paragraph(&result)).await?;
-    Ok(sold.and(Ok(2)))
+    Ok(sold.and(Ok(GUESS_EXACTLY_TEN)))
 }
 
 /// Returns how long a buyer waits for a lock that no other buyer wants.
 async fn median_wait(harness: &Harness) -> anyhow::Result<Duration> {
-    let plan = harness.sale(Strategy::Raft, SINGLE_BUYERS).await?;
+    let plan = harness.create_event(Strategy::Raft, SINGLE_BUYERS).await?;
     let plan = Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan };
     let mut waits_ms = Vec::new();
     for buyer in 0..SINGLE_BUYERS {
@@ -128,7 +156,7 @@ pub(crate) async fn released_early(harness: &Harness) -> anyhow::Result<RightGue
     Ok(sold.map(guess_for_sold))
 }
 
-/// The guesses of labs 1 and 8: exactly 10 tickets, 11 to 20, or more.
+/// Returns the option of labs 1 and 8 that matches this ticket count: exactly 10, 11 to 20, or more.
 fn guess_for_sold(sold: i64) -> usize {
     match sold {
         ..=10 => 1,
@@ -142,43 +170,49 @@ fn guess_for_sold(sold: i64) -> usize {
 async fn compare_with_lock(
     harness: &Harness,
     racy: Strategy,
-    names: [Text; 2],
+    [racy_name, locked_name]: [Text; 2],
 ) -> anyhow::Result<Result<i64, Text>> {
-    let raced = provoke_race(harness, racy).await?;
+    let racy_round = provoke_race(harness, racy).await?;
     // The database's check in `raft` would hide a broken lock.
-    let mut locked = harness.round(Strategy::RaftUnfenced).await?;
+    let mut locked_round = harness.run_round(Strategy::RaftUnfenced).await?;
     for _ in 1..LOCKED_ROUNDS {
-        if locked.sold == 10 {
-            locked = harness.round(Strategy::RaftUnfenced).await?;
+        if locked_round.sold == ROUND_SEATS {
+            locked_round = harness.run_round(Strategy::RaftUnfenced).await?;
         }
     }
-    print_rounds(harness, &[(names[0], &raced), (names[1], &locked)]).await?;
-    Ok(missed::unless(locked.oversold == 0, missed::LOCK_FAILED)
-        .and(missed::unless(locked.sold == 10, missed::NOT_TEN))
-        .and(missed::unless(raced.oversold > 0, missed::NO_RACE))
-        .map(|()| raced.sold))
+    print_rounds(harness, &[(racy_name, &racy_round), (locked_name, &locked_round)]).await?;
+
+    Ok(if locked_round.oversold != 0 {
+        Err(missed::LOCK_FAILED)
+    } else if locked_round.sold != ROUND_SEATS {
+        Err(missed::NOT_TEN)
+    } else if racy_round.oversold > 0 {
+        Ok(racy_round.sold)
+    } else {
+        Err(missed::NO_RACE)
+    })
 }
 
 /// Runs up to [`ATTEMPTS_MAX`] rounds until one oversells, and returns the last one.
 async fn provoke_race(harness: &Harness, strategy: Strategy) -> anyhow::Result<RoundReport> {
-    let mut round = harness.round(strategy).await?;
+    let mut round = harness.run_round(strategy).await?;
     for _ in 1..ATTEMPTS_MAX {
         if round.oversold == 0 {
-            round = harness.round(strategy).await?;
+            round = harness.run_round(strategy).await?;
         }
     }
     Ok(round)
 }
 
 async fn print_rounds(harness: &Harness, rounds: &[(Text, &RoundReport)]) -> anyhow::Result<()> {
-    let mut rows = vec![vec![String::new(), harness.say(SEATS), harness.say(SOLD), harness.say(OVERSOLD)]];
+    let mut rows = vec![vec![String::new(), harness.text(SEATS), harness.text(SOLD), harness.text(OVERSOLD)]];
     for &(name, round) in rounds {
         rows.push(vec![
-            harness.say(name),
+            harness.text(name),
             round.capacity.to_string(),
             round.sold.to_string(),
             round.oversold.to_string(),
         ]);
     }
-    harness.table(&rows).await
+    harness.print_table(&rows).await
 }

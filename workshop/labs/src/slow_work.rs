@@ -1,7 +1,8 @@
 //! The second half of lab 7: with slow work between the read and the write, a lock saves work.
 //!
-//! The work is a delay at a fault point of inventory, and inventory counts each time that it runs. The delay
-//! travels in a header of the lab's purchases, so other buyers of the shop are not delayed.
+//! The work stands for a paid call to another service. It is a delay at a fault point of inventory, and
+//! inventory counts each time that it runs. The delay travels in a header of the lab's purchases, so other
+//! buyers of the shop are not delayed.
 
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
@@ -13,8 +14,9 @@ use crate::missed;
 use crate::second_half;
 use crate::words::{SOLD, Text, UNKNOWN, words};
 
-const POINT: &str = "inventory.critical-section";
-const WORK: &str = "delay=50ms";
+const LAB_NUMBER: usize = 7;
+const FAULT_POINT: &str = "inventory.critical-section";
+const WORK_DELAY: &str = "delay=50ms";
 /// There is a seat for each buyer.
 const BUYERS: u32 = 20;
 
@@ -56,54 +58,68 @@ words! {
 
 struct Sale {
     sold: i64,
-    /// `None` if an instance has not reported its count.
+    /// How often the slow work ran. `None` if an instance has not reported its count.
     calls: Option<u64>,
 }
 
 impl Sale {
-    /// Whether all seats were sold, with more calls than sales or with one call each.
-    fn shows(&self, repeated_calls: bool) -> bool {
-        let once = u64::from(BUYERS);
+    /// Whether all seats were sold, with one call each.
+    fn has_one_call_each(&self) -> bool {
+        self.is_sold_out() && self.calls == Some(u64::from(BUYERS))
+    }
+
+    /// Whether all seats were sold, with more calls than tickets.
+    fn has_extra_calls(&self) -> bool {
+        self.is_sold_out() && self.calls.is_some_and(|calls| calls > u64::from(BUYERS))
+    }
+
+    fn is_sold_out(&self) -> bool {
         self.sold == i64::from(BUYERS)
-            && self.calls.is_some_and(|calls| if repeated_calls { calls > once } else { calls == once })
     }
 }
 
+/// Asks the second question, runs the [`SALES`], and ends with advice on choosing a protection.
 pub(crate) async fn lock_saves_calls(harness: &Harness) -> anyhow::Result<Effect> {
-    let quiz = second_half::ask(harness, 7, TITLE).await?;
-    let mut rows = vec![vec![String::new(), harness.say(SOLD), harness.say(CALLS)]];
+    let quiz = second_half::ask(harness, LAB_NUMBER, TITLE).await?;
+
+    let mut rows = vec![vec![String::new(), harness.text(SOLD), harness.text(CALLS)]];
     let mut is_seen = true;
     let mut right = None;
-    for (name, strategy, at_once) in SALES {
-        let repeats_calls = !strategy.takes_lock() && at_once > 1;
-        let mut sale = sell(harness, strategy, at_once).await?;
+    for (name, strategy, concurrency) in SALES {
+        let expects_extra_calls = !strategy.takes_lock() && concurrency > 1;
+        let is_as_expected =
+            |sale: &Sale| if expects_extra_calls { sale.has_extra_calls() } else { sale.has_one_call_each() };
+
+        let mut sale = sell(harness, strategy, concurrency).await?;
         // On a busy computer, a request can time out. Extra calls are never retried, because that could
         // hide a broken lock.
         for _ in 1..ATTEMPTS_MAX {
-            if !sale.shows(repeats_calls) && !sale.shows(true) {
-                sale = sell(harness, strategy, at_once).await?;
+            if !is_as_expected(&sale) && !sale.has_extra_calls() {
+                sale = sell(harness, strategy, concurrency).await?;
             }
         }
-        is_seen &= sale.shows(repeats_calls);
-        if repeats_calls {
+
+        is_seen &= is_as_expected(&sale);
+        if expects_extra_calls {
             right = sale.calls.map(guess_for_calls);
         }
-        let calls = sale.calls.map_or(harness.say(UNKNOWN), |calls| calls.to_string());
-        rows.push(vec![harness.say(name), sale.sold.to_string(), calls]);
+        let calls = sale.calls.map_or(harness.text(UNKNOWN), |calls| calls.to_string());
+        rows.push(vec![harness.text(name), sale.sold.to_string(), calls]);
     }
-    let right = right.filter(|_| is_seen).ok_or(missed::OTHER_CALLS);
-    let effect = quiz.answer_with(&rows, right).await?;
+
+    let right = right.filter(|_| is_seen).ok_or(missed::UNEXPECTED_CALLS);
+    let effect = quiz.reveal_with_table(&rows, right).await?;
     if effect == Effect::Seen {
         // This is the last lab that compares protections.
         harness.pager.pause(TO_ADVICE).await?;
-        harness.tell(ALWAYS).await?;
-        harness.tell(ROW_LOCK).await?;
-        harness.conclude(&harness.say(DISTRIBUTED_LOCK)).await?;
+        harness.print_text(ALWAYS).await?;
+        harness.print_text(ROW_LOCK).await?;
+        harness.conclude(&harness.text(DISTRIBUTED_LOCK)).await?;
     }
     Ok(effect)
 }
 
-/// The guesses: exactly 20 calls, 21 to 40, or more.
+/// Returns the option that matches this number of calls: exactly 20, 21 to 40, or more.
 fn guess_for_calls(calls: u64) -> usize {
     match calls {
         ..=20 => 1,
@@ -112,21 +128,23 @@ fn guess_for_calls(calls: u64) -> usize {
     }
 }
 
-async fn sell(harness: &Harness, strategy: Strategy, at_once: u32) -> anyhow::Result<Sale> {
-    let mut plan = harness.sale(strategy, BUYERS).await?;
+async fn sell(harness: &Harness, strategy: Strategy, concurrency: u32) -> anyhow::Result<Sale> {
+    let mut plan = harness.create_event(strategy, BUYERS).await?;
     plan.charge_strategy = Some(SAME_CHARGE_STRATEGY);
-    plan.fault = Some(fault(POINT, WORK)?);
+    plan.fault = Some(fault(FAULT_POINT, WORK_DELAY)?);
+
     let before = harness.shop.faults().await?;
     let buy = async |buyer| drop(harness.buy_with_retries(&plan.burst_order(buyer)).await);
-    stream::iter(0..BUYERS).for_each_concurrent(at_once as usize, &buy).await;
+    stream::iter(0..BUYERS).for_each_concurrent(concurrency as usize, &buy).await;
     let sold = harness.audit(&plan).await?.sold;
-    Ok(Sale { sold, calls: calls_between(&before, &harness.shop.faults().await?) })
+    let after = harness.shop.faults().await?;
+    Ok(Sale { sold, calls: calls_between(&before, &after) })
 }
 
 /// Returns how often the work ran between two responses to `GET /v1/faults`.
 fn calls_between(before: &Value, after: &Value) -> Option<u64> {
     let count = |faults: &Value| {
-        let point = faults["points"].as_array()?.iter().find(|point| point["point"] == POINT)?;
+        let point = faults["points"].as_array()?.iter().find(|point| point["point"] == FAULT_POINT)?;
         point["fired"].as_u64()
     };
     // The sums omit unreachable instances, so they are comparable only if those are the same.
@@ -144,17 +162,18 @@ mod tests {
 
     #[test]
     fn the_calls_are_unknown_if_an_instance_falls_silent_or_loses_its_count() {
-        let faults = |fired: u64, silent: &[&str]| {
+        let faults = |fired: u64, unreachable: &[&str]| {
             json!({
-                "points": [{ "point": POINT, "fired": fired }],
-                "unreachable": silent
+                "points": [{ "point": FAULT_POINT, "fired": fired }],
+                "unreachable": unreachable
             })
         };
         assert_eq!(calls_between(&faults(7, &[]), &faults(27, &[])), Some(20));
         assert_eq!(calls_between(&faults(7, &[]), &faults(27, &["inventory-2"])), None);
         assert_eq!(calls_between(&faults(7, &[]), &faults(3, &[])), None);
+
         let unknown = Sale { sold: BUYERS.into(), calls: None };
-        assert!(!unknown.shows(true));
-        assert!(!unknown.shows(false));
+        assert!(!unknown.has_extra_calls());
+        assert!(!unknown.has_one_call_each());
     }
 }

@@ -17,7 +17,8 @@ pub(crate) const FILE: &str = "sql-shop.py";
 /// The test command as written in the file and the worksheet. The learner's copies get [`command`] instead.
 pub(crate) const PLAIN_COMMAND: &str = "python3 sql-shop.py loadtest race";
 
-const REPAIR: &str = r#"
+/// The Python lines that repair the shop.
+const SOLUTION_CODE: &str = r#"
     take = "update stock set seats = seats - 1 where id = 1 and seats >= 1"
     if db.execute(take).rowcount == 0:
         return None"#;
@@ -60,21 +61,24 @@ pub(crate) fn loadtest() -> String {
     if crate::is_run_by_cargo() {
         return service_kit::profile::cargo("run") + " --bin loadtest --";
     }
+
+    // `loadtest` is in the same folder as this program, whose path may be quoted for the shell.
     let program = plan::program();
     let (folder, closing_quote) = program.rsplit_once("last-ticket").unwrap_or_default();
     format!("{folder}loadtest{closing_quote}")
 }
 
-/// Returns a hint. `step` is from 1 to [`HINTS`].
-pub(crate) fn hint(step: usize, lang: Lang) -> String {
-    let text = HINT_TEXTS[step - 1][lang as usize];
-    paragraph(&tr!(lang, "Hint {step} of {HINTS}: {text}", "Pista {step} de {HINTS}: {text}"))
+/// Returns a hint. `number` is from 1 to [`HINTS`].
+pub(crate) fn hint(number: usize, lang: Lang) -> String {
+    let text = HINT_TEXTS[number - 1][lang as usize];
+    paragraph(&tr!(lang, "Hint {number} of {HINTS}: {text}", "Pista {number} de {HINTS}: {text}"))
 }
 
+/// Returns the solution, and where to put it.
 pub(crate) fn solution(lang: Lang) -> String {
     tr!(
         lang,
-        "Replace the line of the update with these lines:{REPAIR}",
-        "Reemplaza la línea del update por estas líneas:{REPAIR}"
+        "Replace the line of the update with these lines:{SOLUTION_CODE}",
+        "Reemplaza la línea del update por estas líneas:{SOLUTION_CODE}"
     )
 }

@@ -3,6 +3,7 @@
 /// English and Spanish, in the order of [`exercises::Lang`].
 pub(crate) type Text = [&'static str; 2];
 
+/// Defines a [`Text`] constant for each `NAME: "English", "Spanish";`.
 macro_rules! words {
     ($($name:ident: $en:literal, $es:literal;)+) => { $(pub(crate) const $name: Text = [$en, $es];)+ };
 }
@@ -45,6 +46,7 @@ words! {
     NO_LOCK_NODES: "this lab calls the lock cluster, and needs its token in LOCK_CLIENT_TOKEN if it has one",
         "este laboratorio llama al clúster de bloqueo, y necesita su token en LOCK_CLIENT_TOKEN si lo tiene";
     STOPPED: "it was stopped", "se detuvo";
+
     // Table headers
     OF: "of", "de";
     SEATS: "seats", "asientos";
@@ -64,6 +66,7 @@ words! {
     TERM: "term", "mandato";
     LAST_ENTRY: "last entry", "última entrada";
     COMMITTED: "committed up to", "confirmado hasta";
+
     // Row labels
     CUT_OFF: "(isolated)", "(aislado)";
     LEADER: "(leader)", "(líder)";
@@ -96,6 +99,7 @@ words! {
     CONTINUED: "later", "después";
     TRIES_AGAIN: "Ana tries again", "Ana lo intenta otra vez";
     SESSION: "session of", "sesión de";
+
     // Outcomes and steps
     TICKET: "ticket", "boleto";
     SOLD_OUT: "sold out", "agotado";
@@ -114,7 +118,8 @@ words! {
     OLD_TOKEN: "→ refused: old token", "→ rechazada: token antiguo";
     OLD_VERSION: "→ refused: old version", "→ rechazada: versión antigua";
     NO_STEP: "unknown: no step was reported", "desconocido: paso sin informe";
-    // Texts of individual labs
+
+    // Lab 5
     STEPS: "The steps that the shop reported", "Los pasos según la tienda";
     TO_CHECKS: "Press Enter to add these two checks.", "Pulsa Enter para añadir estos dos controles.";
     TWO_CHECKS: "Now the database checks each write: it compares the token and the version with those in \
@@ -135,6 +140,8 @@ words! {
          again.",
         "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, obtén el bloqueo y \
          lee otra vez.";
+
+    // Lab 1
     ALL_ORDERS: "The smallest race has one seat and two buyers. Each reads and writes the number of free \
          seats. These are all orders of their steps.",
         "La carrera más pequeña tiene un asiento y dos compradores. Cada uno lee y escribe el número de \
@@ -143,9 +150,13 @@ words! {
          They happen only if the two come at nearly the same moment.",
         "secuencias venden el asiento dos veces: aquellas en las que los dos leen antes de que uno \
          escriba. Solo ocurren si los dos llegan casi a la vez.";
+
+    // Lab 3
     CROWD: "First, 100 buyers come at once. Without a lock, many read the same number of free seats.",
         "Primero llegan 100 compradores a la vez. Sin bloqueo, muchos leen el mismo número de asientos \
          libres.";
+
+    // Lab 4
     BEFORE_RECONNECTING: "Look at the log on the page: the new entry of the isolated member stays dashed.\n\
          Press Enter to reconnect it.",
         "Mira el registro en la página: la entrada nueva del miembro aislado sigue con borde discontinuo.\n\
@@ -163,6 +174,8 @@ words! {
     TO_RECONNECT: "Press Enter to reconnect the member.", "Pulsa Enter para reconectar el miembro.";
     LOGS_AGREE: "The member has taken the entries of the new leader.",
         "El miembro tomó las entradas del líder nuevo.";
+
+    // Lab 9
     ONE_LOCK: "Second half: one lock for everything", "Segunda parte: un bloqueo para todo";
     FOUR_EVENTS: "One lock for everything also prevents deadlocks, but it has a price. Four buyers want \
          four different events, and each holds a lock for half a second.",
@@ -172,6 +185,8 @@ words! {
          0.5 = 2 seconds. Lock only what you write.",
         "Con un bloqueo para todos los eventos, cada comprador espera a los demás, y eso tarda al menos 4 \
          × 0.5 = 2 segundos. Pide solo el bloqueo de lo que escribes.";
+
+    // Lab 11
     COMPILING: "Compiling article.go …", "Compilando article.go …";
     GET_GO:
         "Install Go (https://go.dev/dl) to see the same with article.go. The version with etcd is in \

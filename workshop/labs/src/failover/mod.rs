@@ -19,7 +19,7 @@ use anyhow::Context as _;
 use ticketing_types::Strategy;
 
 use self::redis_pair::{RedisPair, Setup};
-use self::sale::{Lock, Sale, Service, sell};
+use self::sale::{Link, LockOutcome, LockService, Sale, sell};
 use self::shop::SeparateShop;
 use self::words::*;
 use crate::guess::Effect;
@@ -28,20 +28,21 @@ use crate::missed;
 use crate::second_half::{heading, not_seen};
 use crate::words::{TICKETS, Text, UNKNOWN};
 
-/// The TTL far exceeds [`SALE_MAX`], so lock expiry can never explain a second holder.
+/// The TTL far exceeds [`SALE_TIMEOUT`], so lock expiry can never explain a second holder.
 const LOCK_TTL: Duration = Duration::from_secs(300);
-const SALE_MAX: Duration = Duration::from_secs(100);
+const SALE_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// The sales, and the results that the explanation describes.
 const SALES: [(Text, Sale); 5] = [
-    (REDIS_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
-    (REDIS_CUT, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(2) }),
-    (RAFT_INTACT, Sale { ana: Lock::Granted, ben: Lock::Taken, tickets: Some(1) }),
-    (RAFT_CUT, Sale { ana: Lock::NotGranted, ben: Lock::Granted, tickets: Some(1) }),
-    (REDIS_CHECKED, Sale { ana: Lock::Granted, ben: Lock::Granted, tickets: Some(1) }),
+    (REDIS_INTACT, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Taken, tickets: Some(1) }),
+    (REDIS_CUT, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Granted, tickets: Some(2) }),
+    (RAFT_INTACT, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Taken, tickets: Some(1) }),
+    (RAFT_CUT, Sale { ana: LockOutcome::NotGranted, ben: LockOutcome::Granted, tickets: Some(1) }),
+    (REDIS_CHECKED, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Granted, tickets: Some(1) }),
 ];
 
-enum Run {
+/// The outcome of one attempt to run all [`SALES`].
+enum Attempt {
     Sold([Sale; 5]),
     RedisDoesNotStart(anyhow::Error),
 }
@@ -50,23 +51,25 @@ enum Run {
 /// lab's result.
 pub(crate) async fn redis_or_raft(harness: &Harness) -> anyhow::Result<Effect> {
     let Some(program) = redis_pair::installed() else {
-        return leave_out(harness, &harness.say(GET_REDIS)).await;
+        return skip(harness, &harness.text(GET_REDIS)).await;
     };
     heading(harness, TITLE).await?;
-    harness.tell(STEPS).await?;
-    let mut run = sell_all(harness, &program).await;
+    harness.print_text(STEPS).await?;
+
+    let mut attempt = sell_all(harness, &program).await;
     // On a busy machine, a request can time out. Only inconclusive runs are retried.
     for _ in 1..ATTEMPTS_MAX {
-        match &run {
-            Ok(Run::Sold(sales)) if is_final(sales) => break,
-            Ok(Run::RedisDoesNotStart(_)) => break,
-            _ => run = sell_all(harness, &program).await,
+        match &attempt {
+            Ok(Attempt::Sold(sales)) if is_final(sales) => break,
+            Ok(Attempt::RedisDoesNotStart(_)) => break,
+            _ => attempt = sell_all(harness, &program).await,
         }
     }
-    let sales = match run? {
-        Run::Sold(sales) => sales,
-        Run::RedisDoesNotStart(why) => {
-            return leave_out(harness, &format!("{} {why:#}", harness.say(NO_START))).await;
+
+    let sales = match attempt? {
+        Attempt::Sold(sales) => sales,
+        Attempt::RedisDoesNotStart(error) => {
+            return skip(harness, &format!("{} {error:#}", harness.text(NO_START))).await;
         }
     };
     report(harness, &sales).await
@@ -77,84 +80,94 @@ fn is_final(sales: &[Sale; 5]) -> bool {
     sales.iter().all(Sale::is_known) || judge(sales) == Err(missed::LOCK_LOST)
 }
 
+/// Checks the results against [`SALES`]. A lost Raft lock takes precedence over any other difference.
 fn judge(sales: &[Sale; 5]) -> Result<(), Text> {
     let [_, _, raft_intact, ..] = sales;
-    missed::unless(!raft_intact.has_two_holders(), missed::LOCK_LOST)?;
-    missed::unless(*sales == SALES.map(|(_, sale)| sale), missed::OTHER_FAILOVER)
+    missed::ensure(!raft_intact.has_two_holders(), missed::LOCK_LOST)?;
+    missed::ensure(*sales == SALES.map(|(_, sale)| sale), missed::UNEXPECTED_FAILOVER)
 }
 
 /// Prints the sales without a check, and then the one with it.
 async fn report(harness: &Harness, sales: &[Sale; 5]) -> anyhow::Result<Effect> {
-    let mut rows = rows(sales, |word| harness.say(word));
+    let mut rows = rows(sales, |text| harness.text(text));
     if let Err(reason) = judge(sales) {
-        harness.table(&rows).await?;
+        harness.print_table(&rows).await?;
         return not_seen(harness, reason).await;
     }
-    let checked = rows.remove(SALES.len());
+
+    // The header is row 0, so this removes the last sale.
+    let checked_row = rows.remove(SALES.len());
     harness.pager.pause(TO_RESULT).await?;
-    harness.table(&rows).await?;
-    harness.tell(WHY).await?;
-    harness.tell(WHY_RAFT).await?;
-    harness.tell(WHY_ERROR).await?;
+    harness.print_table(&rows).await?;
+    harness.print_text(WHY).await?;
+    harness.print_text(WHY_RAFT).await?;
+    harness.print_text(WHY_ERROR).await?;
 
     harness.pager.pause(TO_CHECK).await?;
-    harness.tell(CHECK).await?;
-    harness.table(&[rows[0].clone(), checked]).await?;
-    harness.conclude(&harness.say(WHY_CHECK)).await?;
+    harness.print_text(CHECK).await?;
+    harness.print_table(&[rows[0].clone(), checked_row]).await?;
+    harness.conclude(&harness.text(WHY_CHECK)).await?;
     Ok(Effect::Seen)
 }
 
-async fn sell_all(harness: &Harness, program: &Path) -> anyhow::Result<Run> {
+/// Runs all [`SALES`] in a new shop. Each Redis sale gets new servers, because its failover kills the
+/// primary.
+async fn sell_all(harness: &Harness, program: &Path) -> anyhow::Result<Attempt> {
     let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     let folder = folder.context("cannot create a temporary folder")?;
     let password = uuid::Uuid::new_v4().to_string();
     let setup = Setup { program, folder: folder.path(), password, tether: &harness.tether };
     let pair = match RedisPair::start(&setup).await {
         Ok(pair) => pair,
-        Err(why) => return Ok(Run::RedisDoesNotStart(why)),
+        Err(error) => return Ok(Attempt::RedisDoesNotStart(error)),
     };
     let shop = SeparateShop::start(folder.path(), &setup.primary_url()?, &harness.tether).await?;
-    let with_redis = async |mut pair: RedisPair, strategy, loses_link| {
-        let sale = sell(&shop, Service::Redis { pair: &mut pair, strategy, loses_link }).await?;
+
+    let with_redis = async |mut pair: RedisPair, strategy, link| {
+        let sale = sell(&shop, LockService::Redis { pair: &mut pair, strategy, link }).await?;
         pair.stop().await.map(|()| sale)
     };
     let redis = async {
-        let intact = with_redis(pair, Strategy::Redis, false).await?;
-        let cut = with_redis(RedisPair::start(&setup).await?, Strategy::Redis, true).await?;
-        let checked = with_redis(RedisPair::start(&setup).await?, Strategy::RedisChecked, true).await?;
+        let intact = with_redis(pair, Strategy::Redis, Link::Intact).await?;
+        let cut = with_redis(RedisPair::start(&setup).await?, Strategy::Redis, Link::Cut).await?;
+        let checked = with_redis(RedisPair::start(&setup).await?, Strategy::RedisChecked, Link::Cut).await?;
         anyhow::Ok([intact, cut, checked])
     };
+
     // The sales with Redis need no lock cluster, so they run during its election.
-    let (redis, raft_intact) = tokio::join!(Box::pin(redis), Box::pin(sell(&shop, Service::RaftIntact)));
+    let (redis, raft_intact) = tokio::join!(Box::pin(redis), Box::pin(sell(&shop, LockService::RaftIntact)));
     let raft_intact = raft_intact?;
-    let raft_cut = async { sell(&shop, Service::RaftCut { leader: shop.leader(None).await? }).await };
+    let raft_cut = async { sell(&shop, LockService::RaftCut { leader: shop.leader(None).await? }).await };
     let raft_cut = Box::pin(raft_cut).await;
     shop.stop().await?;
+
     // An error causes a retry, which would discard the evidence of a lost lock.
     let ([intact, cut, checked], raft_cut) = if raft_intact.has_two_holders() {
         (redis.unwrap_or_default(), raft_cut.unwrap_or_default())
     } else {
         (redis?, raft_cut?)
     };
-    Ok(Run::Sold([intact, cut, raft_intact, raft_cut, checked]))
+    Ok(Attempt::Sold([intact, cut, raft_intact, raft_cut, checked]))
 }
 
-async fn leave_out(harness: &Harness, reason: &str) -> anyhow::Result<Effect> {
-    harness.conclude(&format!("{} {reason}", harness.say(LEFT_OUT))).await?;
+/// Tells the learner why the comparison is skipped. That does not fail the lab.
+async fn skip(harness: &Harness, reason: &str) -> anyhow::Result<Effect> {
+    harness.conclude(&format!("{} {reason}", harness.text(LEFT_OUT))).await?;
     Ok(Effect::Seen)
 }
 
-fn rows(sales: &[Sale], say: impl Fn(Text) -> String) -> Vec<Vec<String>> {
+/// Builds the result table. `sales` are in the order of [`SALES`].
+fn rows(sales: &[Sale], localize: impl Fn(Text) -> String) -> Vec<Vec<String>> {
     let lock = |lock| match lock {
-        Lock::Granted => say(GRANTED),
-        Lock::Taken => say(TAKEN),
-        Lock::NotGranted => say(NOT_GRANTED),
-        Lock::Unknown => say(UNKNOWN),
+        LockOutcome::Granted => localize(GRANTED),
+        LockOutcome::Taken => localize(TAKEN),
+        LockOutcome::NotGranted => localize(NOT_GRANTED),
+        LockOutcome::Unknown => localize(UNKNOWN),
     };
-    let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), say(TICKETS)]];
+    let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), localize(TICKETS)]];
     for ((name, _), sale) in SALES.into_iter().zip(sales) {
-        let tickets = sale.tickets.map_or(say(UNKNOWN), |tickets| tickets.to_string());
-        rows.push(vec![say(name), lock(sale.ana), lock(sale.ben), tickets]);
+        let tickets = sale.tickets.map_or(localize(UNKNOWN), |tickets| tickets.to_string());
+        rows.push(vec![localize(name), lock(sale.ana), lock(sale.ben), tickets]);
     }
     rows
 }
@@ -165,9 +178,13 @@ mod tests {
 
     #[test]
     fn a_sale_without_evidence_is_unknown() {
-        assert_eq!(rows(&[Sale::default()], |word| word[0].into())[1][1..], ["unknown"; 3]);
+        let table = rows(&[Sale::default()], |[english, _]| english.into());
+
+        let cells_after_label = &table[1][1..];
+        assert_eq!(cells_after_label, ["unknown"; 3]);
     }
 
+    /// Returns the expected results, with `sale` in place of the Raft sale with intact links.
     fn with_raft_intact(sale: Sale) -> [Sale; 5] {
         SALES.map(|(name, expected)| if name == RAFT_INTACT { sale } else { expected })
     }
@@ -175,7 +192,8 @@ mod tests {
     #[test]
     fn two_holders_of_the_raft_lock_are_a_failure_that_is_never_retried() {
         for tickets in [Some(2), Some(1), None] {
-            let sales = with_raft_intact(Sale { ana: Lock::Granted, ben: Lock::Granted, tickets });
+            let sales =
+                with_raft_intact(Sale { ana: LockOutcome::Granted, ben: LockOutcome::Granted, tickets });
             assert_eq!(judge(&sales), Err(missed::LOCK_LOST));
             assert!(is_final(&sales));
         }
@@ -183,13 +201,15 @@ mod tests {
 
     #[test]
     fn the_lock_is_neither_blamed_nor_credited_if_ana_may_no_longer_hold_it() {
-        for (ana, ben, tickets) in [
-            (Lock::Unknown, Lock::Granted, Some(2)),
-            (Lock::Unknown, Lock::Taken, Some(1)),
-            (Lock::Granted, Lock::Unknown, Some(2)),
-        ] {
+        // Ana's lock, Ben's lock, tickets sold
+        let cases = [
+            (LockOutcome::Unknown, LockOutcome::Granted, Some(2)),
+            (LockOutcome::Unknown, LockOutcome::Taken, Some(1)),
+            (LockOutcome::Granted, LockOutcome::Unknown, Some(2)),
+        ];
+        for (ana, ben, tickets) in cases {
             let sales = with_raft_intact(Sale { ana, ben, tickets });
-            assert_eq!(judge(&sales), Err(missed::OTHER_FAILOVER));
+            assert_eq!(judge(&sales), Err(missed::UNEXPECTED_FAILOVER));
             assert!(!is_final(&sales));
         }
     }
@@ -198,7 +218,7 @@ mod tests {
     fn the_pages_have_the_table_that_the_lab_requires() {
         let pages = [include_str!("../../en/lab-04.md"), include_str!("../../es/lab-04.md")];
         for (lang, page) in pages.into_iter().enumerate() {
-            for row in rows(&SALES.map(|(_, sale)| sale), |word| word[lang].into()) {
+            for row in rows(&SALES.map(|(_, sale)| sale), |text| text[lang].into()) {
                 assert!(page.contains(&row.join(" | ")), "{row:?}");
             }
         }

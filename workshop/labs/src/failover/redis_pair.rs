@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::harness::wait_until;
 
+/// The servers' names, which are also the file names of their sockets.
 const PRIMARY: &str = "primary";
 const REPLICA: &str = "replica";
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(30));
@@ -28,8 +29,9 @@ const TIMEOUT: Option<Duration> = Some(Duration::from_secs(30));
 /// Returns the program `redis-server`, if it is in the `PATH`.
 pub(super) fn installed() -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    let found = std::env::split_paths(&path).map(|dir| dir.join("redis-server")).find(|it| it.is_file());
-    std::path::absolute(found?).ok()
+    let mut candidates = std::env::split_paths(&path).map(|dir| dir.join("redis-server"));
+    let program = candidates.find(|candidate| candidate.is_file())?;
+    std::path::absolute(program).ok()
 }
 
 /// What all servers of one lab have in common. Only one pair can use it at a time.
@@ -59,9 +61,10 @@ pub(super) struct RedisPair {
     folder: PathBuf,
     primary: Server,
     replica: Server,
+    /// The task that forwards the replication traffic.
     link: AbortOnDropHandle<()>,
     /// Stays open after the cut. Otherwise another program could get the port that the replica calls.
-    _port: Arc<TcpListener>,
+    _listener: Arc<TcpListener>,
 }
 
 impl RedisPair {
@@ -69,10 +72,14 @@ impl RedisPair {
     pub(super) async fn start(setup: &Setup<'_>) -> anyhow::Result<Self> {
         let primary = Server::start(setup, PRIMARY).await?;
         let replica = Server::start(setup, REPLICA).await?;
-        let port = Arc::new(TcpListener::bind("127.0.0.1:0").await?);
-        let link = AbortOnDropHandle::new(tokio::spawn(forward(port.clone(), setup.folder.join(PRIMARY))));
-        replica.call::<()>(&["replicaof", "127.0.0.1", &port.local_addr()?.port().to_string()]).await?;
-        let pair = Self { folder: setup.folder.to_owned(), primary, replica, link, _port: port };
+
+        let listener = Arc::new(TcpListener::bind("127.0.0.1:0").await?);
+        let link =
+            AbortOnDropHandle::new(tokio::spawn(forward(listener.clone(), setup.folder.join(PRIMARY))));
+        let port = listener.local_addr()?.port().to_string();
+        replica.call::<()>(&["replicaof", "127.0.0.1", &port]).await?;
+
+        let pair = Self { folder: setup.folder.to_owned(), primary, replica, link, _listener: listener };
         pair.wait_for_replica().await?;
         Ok(pair)
     }
@@ -82,7 +89,9 @@ impl RedisPair {
         // WAIT covers the writes up to the last one on the same connection.
         let has_copy = async || {
             self.primary.call::<()>(&["incr", "marker"]).await?;
-            Ok(self.primary.call::<u32>(&["wait", "1", "100"]).await? == 1)
+            // Wait for 1 replica, for up to 100 ms.
+            let synced_replicas: u32 = self.primary.call(&["wait", "1", "100"]).await?;
+            Ok(synced_replicas == 1)
         };
         ensure!(wait_until(has_copy).await?, "the Redis replica does not follow its primary");
         Ok(())
@@ -94,17 +103,18 @@ impl RedisPair {
         let _cancelled = (&mut self.link).await;
     }
 
-    /// Returns the holder of a lock at the primary, if the lock cannot expire within this time.
-    pub(super) async fn holder_for(&self, lock: &str, time: Duration) -> anyhow::Result<Option<String>> {
-        let left_ms: i64 = self.primary.call(&["pttl", lock]).await?;
+    /// Returns the holder of a lock at the primary, if the lock cannot expire within `duration`.
+    pub(super) async fn holder_for(&self, lock: &str, duration: Duration) -> anyhow::Result<Option<String>> {
+        let ttl_ms: i64 = self.primary.call(&["pttl", lock]).await?;
         let holder: Option<String> = self.primary.call(&["get", lock]).await?;
-        if left_ms > time.as_millis() as i64 { Ok(holder) } else { Ok(None) }
+        if ttl_ms > duration.as_millis() as i64 { Ok(holder) } else { Ok(None) }
     }
 
     /// Kills the primary, promotes the replica, and moves it to the primary's socket path.
     pub(super) async fn fail_over(&mut self) -> anyhow::Result<()> {
         self.primary.process.kill().await?;
         self.replica.call::<()>(&["replicaof", "no", "one"]).await?;
+        // Reset the statistics, so that `has_kept` sees only the commands after the failover.
         self.replica.call::<()>(&["config", "resetstat"]).await?;
         Ok(fs::rename(self.folder.join(REPLICA), self.folder.join(PRIMARY))?)
     }
@@ -112,8 +122,9 @@ impl RedisPair {
     /// Whether a client has asked for the lock since the failover, and this holder has kept it.
     pub(super) async fn has_kept(&self, lock: &str, holder: &str) -> anyhow::Result<bool> {
         let commands: InfoDict = self.replica.call(&["info", "commandstats"]).await?;
-        let now: Option<String> = self.replica.call(&["get", lock]).await?;
-        Ok(commands.contains_key(&"cmdstat_set") && now.as_deref() == Some(holder))
+        let current_holder: Option<String> = self.replica.call(&["get", lock]).await?;
+        let was_requested = commands.contains_key(&"cmdstat_set");
+        Ok(was_requested && current_holder.as_deref() == Some(holder))
     }
 
     /// Waits until both servers have ended, so that the next pair can use their sockets.
@@ -124,20 +135,22 @@ impl RedisPair {
 }
 
 /// Connects the replica with the primary.
-async fn forward(port: Arc<TcpListener>, primary: PathBuf) {
-    while let Ok((mut replica, _)) = port.accept().await {
+async fn forward(listener: Arc<TcpListener>, primary: PathBuf) {
+    while let Ok((mut replica, _)) = listener.accept().await {
         if let Ok(mut primary) = UnixStream::connect(&primary).await {
             let _closed = copy_bidirectional(&mut replica, &mut primary).await;
         }
     }
 }
 
+/// A `redis-server` process, and the lab's connection to it.
 struct Server {
     process: Child,
     connection: MultiplexedConnection,
 }
 
 impl Server {
+    /// Starts a server, and waits until it responds to a ping.
     async fn start(setup: &Setup<'_>, name: &str) -> anyhow::Result<Self> {
         let Setup { program, folder, password, tether } = setup;
         let config = folder.join(name).with_extension("conf");
@@ -149,6 +162,7 @@ impl Server {
              save \"\"\ndbfilename {name}.rdb\nrepl-diskless-sync no\n"
         );
         fs::write(&config, settings)?;
+
         let output = File::create(&log)?;
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(program);
@@ -164,6 +178,7 @@ impl Server {
             let mut connection = client.get_multiplexed_async_connection_with_config(&timeouts).await?;
             redis::cmd("ping").exec_async(&mut connection).await.map(|()| connection)
         };
+
         // Fails at once if the path is too long for a socket.
         std::os::unix::net::SocketAddr::from_pathname(folder.join(name)).context("TMPDIR is too long")?;
         tokio::select! {
@@ -178,8 +193,9 @@ impl Server {
         Ok(Self { process, connection: connect().await.context("redis-server does not answer")? })
     }
 
-    async fn call<T: FromRedisValue>(&self, words: &[&str]) -> anyhow::Result<T> {
-        let answer = redis::cmd(words[0]).arg(&words[1..]).query_async(&mut self.connection.clone()).await;
-        answer.with_context(|| format!("the Redis command `{}` failed", words[0]))
+    /// Runs a Redis command, given as its name and arguments.
+    async fn call<T: FromRedisValue>(&self, command: &[&str]) -> anyhow::Result<T> {
+        let reply = redis::cmd(command[0]).arg(&command[1..]).query_async(&mut self.connection.clone()).await;
+        reply.with_context(|| format!("the Redis command `{}` failed", command[0]))
     }
 }

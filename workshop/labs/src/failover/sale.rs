@@ -1,4 +1,4 @@
-//! One sale of the last seat during a failover. [`sell`] has the steps, which are the same for Redis and for
+//! One sale of the last seat during a failover. [`sell`] runs the steps, which are the same for Redis and for
 //! Raft.
 //!
 //! Each step begins when the servers have reported the end of the step before it. So a slow computer cannot
@@ -10,14 +10,18 @@ use buyers::held_lock::{GrantHistory, grant_history};
 use service_kit::CallError;
 use ticketing_types::{ProblemKind, Strategy};
 
-use super::SALE_MAX;
+use super::SALE_TIMEOUT;
 use super::redis_pair::RedisPair;
 use super::shop::{SeparateShop, has_lock};
-use crate::harness::{WAIT_MAX, wait_until};
+use crate::harness::{MEMBER_IDS, WAIT_MAX, wait_until};
+
+/// The two buyers.
+const ANA: u32 = 0;
+const BEN: u32 = 1;
 
 /// What the lock service did with a buyer's request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Lock {
+pub(super) enum LockOutcome {
     Granted,
     /// The other buyer has it.
     Taken,
@@ -27,45 +31,61 @@ pub(super) enum Lock {
     Unknown,
 }
 
+/// The result of a sale. By default, everything is unknown.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Sale {
-    pub(super) ana: Lock,
-    pub(super) ben: Lock,
+    pub(super) ana: LockOutcome,
+    pub(super) ben: LockOutcome,
     /// `None` if a request's outcome is unknown.
     pub(super) tickets: Option<usize>,
 }
 
 impl Sale {
     pub(super) fn has_two_holders(&self) -> bool {
-        self.ana == Lock::Granted && self.ben == Lock::Granted
+        self.ana == LockOutcome::Granted && self.ben == LockOutcome::Granted
     }
 
     pub(super) fn is_known(&self) -> bool {
-        self.ana != Lock::Unknown && self.ben != Lock::Unknown && self.tickets.is_some()
+        self.ana != LockOutcome::Unknown && self.ben != LockOutcome::Unknown && self.tickets.is_some()
     }
 }
 
+/// The state of the replication link between the Redis servers when Ana asks for the lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Link {
+    Intact,
+    Cut,
+}
+
 /// The lock service of a sale.
-pub(super) enum Service<'a> {
-    Redis { pair: &'a mut RedisPair, strategy: Strategy, loses_link: bool },
+pub(super) enum LockService<'a> {
+    Redis {
+        pair: &'a mut RedisPair,
+        strategy: Strategy,
+        link: Link,
+    },
+    /// The lock cluster, with all members connected when Ana asks.
     RaftIntact,
-    RaftCut { leader: u64 },
+    /// The lock cluster, with all members partitioned when Ana asks. `leader` led it before that.
+    RaftCut {
+        leader: u64,
+    },
 }
 
-/// Runs a sale. Its result is unknown if it takes longer than [`SALE_MAX`].
-pub(super) async fn sell(shop: &SeparateShop, service: Service<'_>) -> anyhow::Result<Sale> {
-    tokio::time::timeout(SALE_MAX, steps(shop, service)).await.unwrap_or(Ok(Sale::default()))
+/// Runs a sale. Its result is unknown if it takes longer than [`SALE_TIMEOUT`].
+pub(super) async fn sell(shop: &SeparateShop, service: LockService<'_>) -> anyhow::Result<Sale> {
+    tokio::time::timeout(SALE_TIMEOUT, run_steps(shop, service)).await.unwrap_or(Ok(Sale::default()))
 }
 
-async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<Sale> {
-    let plan = shop.last_seat(service.strategy()).await?;
+async fn run_steps(shop: &SeparateShop, mut service: LockService<'_>) -> anyhow::Result<Sale> {
+    let plan = shop.create_one_seat_event(service.strategy()).await?;
     let lock = format!("event/{}", plan.event_id(0));
 
     // 1. In some sales, the leader loses its link to the followers.
     service.cut_link(shop).await?;
 
     // 2. Ana asks for the lock, once. If she gets it, she reads the stock and waits.
-    let ana = shop.ask(&plan, 0, Duration::ZERO).await?;
+    let ana = shop.start_buyer(&plan, ANA, Duration::ZERO).await?;
     ana.wait(WAIT_MAX).await?;
     let ana_has_ended = ana.has_ended();
     let holder = service.lasting_holder(shop, &lock).await?;
@@ -74,43 +94,50 @@ async fn steps(shop: &SeparateShop, mut service: Service<'_>) -> anyhow::Result<
     service.fail_over(shop).await?;
 
     // 4. Ben asks. His instance may need a retry to find the new leader.
-    let ben = shop.ask(&plan, 1, SALE_MAX).await?;
+    let ben = shop.start_buyer(&plan, BEN, SALE_TIMEOUT).await?;
     let is_taken = async || service.has_kept(shop, &lock, holder.as_deref()).await;
     wait_until(async || Ok(has_lock(&ben).await? || ben.has_ended() || is_taken().await?)).await?;
-    let ben_outcome = match (has_lock(&ben).await?, is_taken().await?) {
-        (true, false) if !service.may_have_ended(shop, &lock, holder.as_deref()).await? => Lock::Granted,
-        (false, true) => Lock::Taken,
-        _ => Lock::Unknown,
+    let ben_has_lock = has_lock(&ben).await?;
+    let ana_kept_lock = is_taken().await?;
+    let ben_took_over = ben_has_lock && !ana_kept_lock;
+    let ben_outcome = if ben_took_over && !service.may_have_ended(shop, &lock, holder.as_deref()).await? {
+        LockOutcome::Granted
+    } else if ana_kept_lock && !ben_has_lock {
+        LockOutcome::Taken
+    } else {
+        LockOutcome::Unknown
     };
     // Checked after Ben, because a stall can end her breakpoint, and then she releases the lock.
     let ana_has_lock = has_lock(&ana).await? && holder.is_some();
 
     // 5. Each buyer who has the lock writes.
-    let answers = [ana.finish().await?, ben.finish().await?];
-    let ana_outcome = match &answers[0] {
-        _ if ana_has_lock => Lock::Granted,
+    let ana_result = ana.finish().await?;
+    let ben_result = ben.finish().await?;
+    let ana_outcome = match &ana_result {
+        _ if ana_has_lock => LockOutcome::Granted,
         // A stall can make her request fail even with intact links, and then no lock was tested.
-        _ if matches!(service, Service::RaftIntact) => Lock::Unknown,
+        _ if matches!(service, LockService::RaftIntact) => LockOutcome::Unknown,
         Err(error) if ana_has_ended && error.slug() == ProblemKind::LockUnavailable.slug() => {
-            Lock::NotGranted
+            LockOutcome::NotGranted
         }
-        _ => Lock::Unknown,
+        _ => LockOutcome::Unknown,
     };
-    Ok(Sale { ana: ana_outcome, ben: ben_outcome, tickets: tickets(&answers) })
+    Ok(Sale { ana: ana_outcome, ben: ben_outcome, tickets: count_tickets(&[ana_result, ben_result]) })
 }
 
-fn tickets(answers: &[Result<usize, CallError>]) -> Option<usize> {
-    let count = |answer: &Result<usize, CallError>| match answer {
+/// Adds up the buyers' tickets. Returns `None` if an error leaves open whether a ticket was sold.
+fn count_tickets(results: &[Result<usize, CallError>]) -> Option<usize> {
+    let count = |result: &Result<usize, CallError>| match result {
         Ok(tickets) => Some(*tickets),
         Err(error) => match ProblemKind::from_slug(error.slug()) {
             Some(ProblemKind::SoldOut | ProblemKind::LockUnavailable) => Some(0),
             _ => None,
         },
     };
-    answers.iter().map(count).sum()
+    results.iter().map(count).sum()
 }
 
-impl Service<'_> {
+impl LockService<'_> {
     /// With `redis` and `raft-unfenced`, the database accepts every write.
     fn strategy(&self) -> Strategy {
         match self {
@@ -119,37 +146,39 @@ impl Service<'_> {
         }
     }
 
+    /// Stops replication, in the sales that call for it.
     async fn cut_link(&mut self, shop: &SeparateShop) -> anyhow::Result<()> {
         match self {
-            Self::Redis { loses_link: false, .. } | Self::RaftIntact => {}
+            Self::Redis { link: Link::Intact, .. } | Self::RaftIntact => {}
             Self::Redis { pair, .. } => pair.cut_link().await,
             // The followers are also cut off from each other. Otherwise they could elect a leader before Ana
             // asks.
             Self::RaftCut { .. } => {
-                for node in 1..=3 {
-                    shop.door.cut_off(node, None).await?;
+                for node in MEMBER_IDS {
+                    shop.front_door.cut_off(node, None).await?;
                 }
             }
         }
         Ok(())
     }
 
+    /// Takes the leader out of service, and waits until a follower has replaced it.
     async fn fail_over(&mut self, shop: &SeparateShop) -> anyhow::Result<()> {
         match self {
-            Self::Redis { pair, loses_link, .. } => {
-                if !*loses_link {
+            Self::Redis { pair, link, .. } => {
+                if *link == Link::Intact {
                     pair.wait_for_replica().await?;
                 }
                 pair.fail_over().await
             }
             Self::RaftIntact => {
                 let leader = shop.leader(None).await?;
-                shop.door.cut_off(leader, None).await?;
+                shop.front_door.cut_off(leader, None).await?;
                 shop.leader(Some(leader)).await.map(drop)
             }
             Self::RaftCut { leader } => {
-                for follower in (1..=3).filter(|node| node != leader) {
-                    shop.door.reconnect(follower).await?;
+                for follower in MEMBER_IDS.into_iter().filter(|node| node != leader) {
+                    shop.front_door.reconnect(follower).await?;
                 }
                 shop.leader(Some(*leader)).await.map(drop)
             }
@@ -159,7 +188,7 @@ impl Service<'_> {
     /// Returns the holder according to the old leader, if its lock cannot expire during this sale.
     async fn lasting_holder(&self, shop: &SeparateShop, lock: &str) -> anyhow::Result<Option<String>> {
         match self {
-            Self::Redis { pair, .. } => pair.holder_for(lock, SALE_MAX).await,
+            Self::Redis { pair, .. } => pair.holder_for(lock, SALE_TIMEOUT).await,
             Self::RaftIntact => Ok(shop.raft_lock(lock).await?.token),
             // Without a quorum, a member cannot even serve a read.
             Self::RaftCut { .. } => Ok(None),
@@ -176,7 +205,7 @@ impl Service<'_> {
     ) -> anyhow::Result<bool> {
         let (Self::RaftIntact, Some(token)) = (self, holder) else { return Ok(false) };
         let token = token.parse()?;
-        let logs = shop.door.raft_logs().await?;
+        let logs = shop.front_door.raft_logs().await?;
         let mut histories = logs.iter().map(|log| grant_history(&log.entries, lock, token));
         Ok(!histories.any(|history| matches!(history, GrantHistory::GrantedTwice(_))))
     }
@@ -200,8 +229,8 @@ mod tests {
 
     #[test]
     fn a_buyer_without_an_answer_may_have_a_ticket() {
-        let silent = CallError::Unknown { peer: "inventory", reason: "timeout".into(), answer: None };
-        assert_eq!(tickets(&[Ok(1), Err(silent)]), None);
-        assert_eq!(tickets(&[Ok(1), Ok(1)]), Some(2));
+        let timeout = CallError::Unknown { peer: "inventory", reason: "timeout".into(), answer: None };
+        assert_eq!(count_tickets(&[Ok(1), Err(timeout)]), None);
+        assert_eq!(count_tickets(&[Ok(1), Ok(1)]), Some(2));
     }
 }

@@ -1,4 +1,4 @@
-//! The shop of this experiment, and its two buyers.
+//! The shop of lab 4's failover experiment, and its two buyers, Ana and Ben.
 //!
 //! The shop is a separate process with a cleared environment, so it uses only the lab's Redis and databases.
 //! Ana and Ben each call their own inventory instance: within one instance, Ben would queue behind Ana
@@ -25,15 +25,17 @@ use crate::harness::wait_until;
 /// With port 0, the system chooses a free one.
 const FREE_PORTS: &str = "--port=0 --checkout-ports=0,0 --inventory-ports=0,0 --billing-ports=0,0 \
                           --gateway-port=0 --lock-client-ports=0,0,0 --lock-peer-ports=0,0,0";
-const TIMEOUT: Duration = Duration::from_secs(40);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A shop in a child process. Dropping it kills the process.
 pub(super) struct SeparateShop {
     process: Child,
-    pub(super) door: Shop,
+    /// A client for the shop's public API.
+    pub(super) front_door: Shop,
 }
 
 impl SeparateShop {
+    /// Runs this executable as a shop with its data in `folder`, and waits until it prints its URL.
     pub(super) async fn start(folder: &Path, redis_url: &str, tether: &Tether) -> anyhow::Result<Self> {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let mut command = Command::new(std::env::current_exe()?);
@@ -41,6 +43,7 @@ impl SeparateShop {
         command.arg(format!("--session-ttl-ms={}", LOCK_TTL.as_millis()));
         command.env_clear().envs([("REDIS_URL", redis_url), ("RUST_LOG", "off")]).stdout(Stdio::piped());
         let mut process = tether.spawn(&mut command).context("cannot start a second shop")?;
+
         let mut lines = BufReader::new(process.stdout.as_mut().context("stdout is a pipe")?).lines();
         let url = loop {
             let line = lines.next_line().await?.context("the second shop ended before it was ready")?;
@@ -48,7 +51,7 @@ impl SeparateShop {
                 break url.to_owned();
             }
         };
-        Ok(Self { process, door: Shop::new(&url)? })
+        Ok(Self { process, front_door: Shop::new(&url)? })
     }
 
     pub(super) async fn stop(mut self) -> anyhow::Result<()> {
@@ -56,28 +59,37 @@ impl SeparateShop {
     }
 
     /// Creates an event with one seat.
-    pub(super) async fn last_seat(&self, strategy: Strategy) -> anyhow::Result<Plan> {
+    pub(super) async fn create_one_seat_event(&self, strategy: Strategy) -> anyhow::Result<Plan> {
         let plan = Plan { capacity: 1, storm: None, ..Plan::new(RunId::fresh(), strategy) };
-        self.door.prepare(&plan).await?;
+        self.front_door.prepare(&plan).await?;
         Ok(plan)
     }
 
     /// Starts the request of buyer 0 or 1. It is retried for `retry_for` while the lock service is
     /// unavailable.
-    pub(super) async fn ask(&self, plan: &Plan, buyer: u32, retry_for: Duration) -> anyhow::Result<Buyer> {
-        let urls = self.door.instances("inventory").await?;
+    pub(super) async fn start_buyer(
+        &self,
+        plan: &Plan,
+        buyer: u32,
+        retry_for: Duration,
+    ) -> anyhow::Result<Buyer> {
+        let urls = self.front_door.instances("inventory").await?;
         let url =
             urls.into_iter().nth(buyer as usize).context("the shop needs two instances of inventory")?;
         let instance = Shop::new(&url)?.without_retries();
-        let inventory = Peer::new(&http_client(), "inventory", &[url], TIMEOUT)?;
+        let inventory = Peer::new(&http_client(), "inventory", &[url], REQUEST_TIMEOUT)?;
+
         let order = plan.burst_order(buyer);
         let context = CallContext::with_strategy(plan.strategy);
         let path = format!("/v1/holds/{}", order.idempotency_key);
         let hold = PlaceHold { buyer: order.buyer, items: order.items, ttl_ms: None };
+
+        // The stepper supplies the headers that tie the request to its breakpoint.
         let request = |mut headers: HeaderMap| async move {
             headers.extend(HeaderMap::from(&context));
             inventory.put(&path).json(&hold).context(headers).retry_for::<HoldView>(retry_for).await?;
-            let confirmed = inventory.post(path + "/confirm").retry_for::<ConfirmedHold>(TIMEOUT).await?;
+            let confirmed =
+                inventory.post(path + "/confirm").retry_for::<ConfirmedHold>(REQUEST_TIMEOUT).await?;
             Ok(confirmed.body.tickets.len())
         };
         Ok(Stepper::start(&instance, Stop::KeepingLock("read"), request).await?)
@@ -85,7 +97,7 @@ impl SeparateShop {
 
     /// Reads a lock from the lock cluster. The read is linearizable, so a deposed leader cannot answer it.
     pub(super) async fn raft_lock(&self, name: &str) -> anyhow::Result<RaftLock> {
-        let lock: Value = self.door.get("reading a lock", &format!("/v1/locks/{name}")).await?;
+        let lock: Value = self.front_door.get("reading a lock", &format!("/v1/locks/{name}")).await?;
         let token = lock["holder"]["fencing_token"].as_u64();
         Ok(RaftLock {
             token: token.map(|token| token.to_string()),
@@ -93,20 +105,24 @@ impl SeparateShop {
         })
     }
 
-    /// Waits until the lock cluster has a leader other than `old`, and returns it.
-    pub(super) async fn leader(&self, old: Option<u64>) -> anyhow::Result<u64> {
-        let found = std::sync::OnceLock::new();
-        let look = async || {
+    /// Waits until the lock cluster has a leader other than `old_leader`, and returns it.
+    pub(super) async fn leader(&self, old_leader: Option<u64>) -> anyhow::Result<u64> {
+        let new_leader = std::sync::OnceLock::new();
+        let has_new_leader = async || {
             // A cached topology could name the leader from before Ana's grant.
-            let topology: Value = self.door.get("reading the leader", "/v1/topology?fresh=true").await?;
-            let leader = topology["cluster"]["leader"].as_u64();
-            Ok(leader.is_some_and(|id| leader != old && found.set(id).is_ok()))
+            let topology: Value =
+                self.front_door.get("reading the leader", "/v1/topology?fresh=true").await?;
+            match topology["cluster"]["leader"].as_u64() {
+                Some(id) if Some(id) != old_leader => Ok(new_leader.set(id).is_ok()),
+                _ => Ok(false),
+            }
         };
-        wait_until(look).await?;
-        found.into_inner().context("the lock cluster has elected no leader")
+        wait_until(has_new_leader).await?;
+        new_leader.into_inner().context("the lock cluster has elected no leader")
     }
 }
 
+/// The state of one lock in the lock cluster.
 pub(super) struct RaftLock {
     /// The holder's fencing token, which identifies its grant.
     pub(super) token: Option<String>,

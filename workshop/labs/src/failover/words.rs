@@ -23,6 +23,8 @@ words! {
          libre.\n\
          La base de datos acepta toda escritura. Espera …";
     TO_RESULT: "Press Enter to see the result.", "Pulsa Enter para ver el resultado.";
+
+    // Row labels and cells
     REDIS_INTACT: "Redis, link intact", "Redis, con enlace";
     REDIS_CUT: "Redis, link cut", "Redis, sin enlace";
     RAFT_INTACT: "Raft, links intact", "Raft, con enlaces";
@@ -31,6 +33,8 @@ words! {
     GRANTED: "gets the lock", "recibe el bloqueo";
     TAKEN: "must wait", "debe esperar";
     NOT_GRANTED: "gets an error", "recibe un error";
+
+    // The explanation
     WHY: "Redis grants a lock first, and copies it later. With the link, the copy arrived in time, so Ben \
          had to wait. Without it, the new leader did not know Ana's lock, and granted it again.",
         "Redis concede el bloqueo primero y lo copia después. Con el enlace, la copia llegó a tiempo, y \
@@ -44,6 +48,8 @@ words! {
          then the only holder.",
         "Sin ningún enlace no había mayoría, así que la petición de Ana se rindió a los 4 segundos. Después, \
          Ben fue el único titular.";
+
+    // The sale with a checked write
     TO_CHECK: "Press Enter to repair the sale with Redis.", "Pulsa Enter para reparar la venta con Redis.";
     CHECK: "Now the database checks each write, and refuses it if the seat has changed since the read.",
         "Ahora la base de datos controla cada escritura, y la rechaza si el asiento cambió desde la \
@@ -52,6 +58,8 @@ words! {
          too, because a lock can expire.",
         "Los dos recibieron el bloqueo, pero la base de datos rechazó la escritura de Ben. Raft también \
          necesita este control, porque un bloqueo puede caducar.";
+
+    // When Redis is unavailable
     LEFT_OUT:
         "Left out: the second half, in which Raft and Redis lose their leaders while a buyer holds a lock. \
          Its page is workshop/labs/en/lab-04.md.",

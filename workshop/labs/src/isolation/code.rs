@@ -1,4 +1,7 @@
 //! The ways to sell a seat that lab 13 compares, with their SQL.
+//!
+//! A "counter" approach keeps the number of free seats in the event's row. A "count" approach counts the
+//! tickets instead, and a "statement" approach counts and inserts in one statement.
 
 use sqlx_postgres::PgConnection;
 
@@ -27,14 +30,16 @@ pub(super) const UNIQUE: &str = "alter table ticket add unique (event_id, seat)"
 const CHECK: &str = "alter table event add check (available >= 0)";
 
 /// One way to sell a seat, shown as one row in the lab's tables.
-pub(super) struct Code {
+pub(super) struct Approach {
     pub(super) name: Text,
+    /// A statement that adds a constraint to the tables before the sales.
     pub(super) constraint: Option<&'static str>,
     steps: Steps,
     /// The expected number of tickets at each of the [`LEVELS`]. Every run on PostgreSQL checks them.
-    pub(super) known: [i64; 3],
+    pub(super) expected_tickets: [i64; 3],
 }
 
+/// What a buyer does inside the transaction.
 enum Steps {
     /// Reads the free seats with this statement, and writes that number minus one.
     Counter(&'static str),
@@ -48,63 +53,75 @@ enum Steps {
 
 const COUNTER: Steps = Steps::Counter(READ);
 const COUNTING: Steps = Steps::Count { locks_event: false };
+const LOCKED_COUNTER: Steps = Steps::Counter(READ_AND_LOCK);
+const LOCKED_COUNTING: Steps = Steps::Count { locks_event: true };
+const LOCKED_STATEMENT: Steps = Steps::Statement(LOCK_AND_INSERT_IF_FREE);
 
 /// The page's three tables: typical code, its fixes in recommended order, and fixes that can fail.
 #[rustfmt::skip]
-pub(super) static CODES: [[Code; 3]; 3] = [
+pub(super) static APPROACHES: [[Approach; 3]; 3] = [
+    // name, steps, constraint, expected tickets at each isolation level
     [
-        code(["counter", "contador"], COUNTER, None, [2, 1, 1]),
-        code(["count", "conteo"], COUNTING, None, [2, 2, 1]),
-        code(["statement", "sentencia"], Steps::Statement(INSERT_IF_FREE), None, [2, 2, 1]),
+        approach(["counter", "contador"], COUNTER, None, [2, 1, 1]),
+        approach(["count", "conteo"], COUNTING, None, [2, 2, 1]),
+        approach(["statement", "sentencia"], Steps::Statement(INSERT_IF_FREE), None, [2, 2, 1]),
     ],
     [
-        code(["counter + condition", "contador + condición"], Steps::Condition, None, [1, 1, 1]),
-        code(["count + unique", "conteo + unique"], COUNTING, Some(UNIQUE), [1, 1, 1]),
-        code(["counter + for update", "contador + for update"], Steps::Counter(READ_AND_LOCK), None, [1, 1, 1]),
+        approach(["counter + condition", "contador + condición"], Steps::Condition, None, [1, 1, 1]),
+        approach(["count + unique", "conteo + unique"], COUNTING, Some(UNIQUE), [1, 1, 1]),
+        approach(["counter + for update", "contador + for update"], LOCKED_COUNTER, None, [1, 1, 1]),
     ],
     [
-        code(["counter + check", "contador + check"], COUNTER, Some(CHECK), [2, 1, 1]),
-        code(["count + for update", "conteo + for update"], Steps::Count { locks_event: true }, None, [1, 2, 1]),
-        code(["statement + for update", "sentencia + for update"], Steps::Statement(LOCK_AND_INSERT_IF_FREE), None, [2, 2, 1]),
+        approach(["counter + check", "contador + check"], COUNTER, Some(CHECK), [2, 1, 1]),
+        approach(["count + for update", "conteo + for update"], LOCKED_COUNTING, None, [1, 2, 1]),
+        approach(["statement + for update", "sentencia + for update"], LOCKED_STATEMENT, None, [2, 2, 1]),
     ],
 ];
 
-const fn code(name: Text, steps: Steps, constraint: Option<&'static str>, known: [i64; 3]) -> Code {
-    Code { name, constraint, steps, known }
+const fn approach(
+    name: Text,
+    steps: Steps,
+    constraint: Option<&'static str>,
+    expected_tickets: [i64; 3],
+) -> Approach {
+    Approach { name, constraint, steps, expected_tickets }
 }
 
-impl Code {
-    /// Inserts a ticket if the code finds a free seat. The caller begins and ends the transaction.
-    pub(super) async fn buy(&self, buyer: &mut PgConnection, event: &str) -> sqlx::Result<()> {
+impl Approach {
+    /// Inserts a ticket if this approach finds a free seat. The caller begins and ends the transaction.
+    pub(super) async fn buy(&self, connection: &mut PgConnection, event: &str) -> sqlx::Result<()> {
         let query = |sql: &'static str| sqlx::query(sql).bind(event);
-        let number = |sql: &'static str| sqlx::query_scalar::<_, i64>(sql).bind(event);
+        let query_number = |sql: &'static str| sqlx::query_scalar::<_, i64>(sql).bind(event);
+
+        // Only the "count" approaches give the ticket a seat number.
         let seat = match self.steps {
             Steps::Counter(read) => {
-                let available = number(read).fetch_one(&mut *buyer).await?;
+                let available = query_number(read).fetch_one(&mut *connection).await?;
                 if available < 1 {
                     return Ok(());
                 }
-                query(WRITE).bind(available - 1).execute(&mut *buyer).await?;
+                query(WRITE).bind(available - 1).execute(&mut *connection).await?;
                 None
             }
             Steps::Condition => {
-                if query(WRITE_IF_FREE).execute(&mut *buyer).await?.rows_affected() == 0 {
+                let update = query(WRITE_IF_FREE).execute(&mut *connection).await?;
+                if update.rows_affected() == 0 {
                     return Ok(());
                 }
                 None
             }
             Steps::Count { locks_event } => {
                 if locks_event {
-                    query(READ_AND_LOCK).execute(&mut *buyer).await?;
+                    query(READ_AND_LOCK).execute(&mut *connection).await?;
                 }
-                let sold = number(COUNT).fetch_one(&mut *buyer).await?;
+                let sold = query_number(COUNT).fetch_one(&mut *connection).await?;
                 if sold >= 1 {
                     return Ok(());
                 }
                 Some(sold + 1)
             }
-            Steps::Statement(insert) => return query(insert).execute(buyer).await.map(drop),
+            Steps::Statement(insert) => return query(insert).execute(connection).await.map(drop),
         };
-        query(INSERT).bind(seat).execute(buyer).await.map(drop)
+        query(INSERT).bind(seat).execute(connection).await.map(drop)
     }
 }

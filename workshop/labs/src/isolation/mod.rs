@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `code` | the ways to sell a seat, with their SQL |
 //! | `postgres`, `sqlite` | run them in a fixed order of steps |
-//! | `installed` | finds and starts an installed PostgreSQL |
+//! | `installed` | starts an installed PostgreSQL |
 //! | `report`, `words` | print the results |
 
 mod code;
@@ -36,7 +36,7 @@ use postgres::Measured;
 use report::Results;
 
 /// The guess "both get a ticket".
-const BOTH: usize = 3;
+const GUESS_BOTH: usize = 3;
 
 /// The flag that `lab` and `workshop` share. It does not read `DATABASE_URL`, which may belong to another
 /// project.
@@ -57,6 +57,7 @@ enum Postgres {
     NotStarted(anyhow::Error),
 }
 
+/// Runs the sales in a task of `tasks`, and prints their results.
 pub(crate) async fn transactions(
     harness: &Harness,
     quiz: &Quiz<'_>,
@@ -67,6 +68,7 @@ pub(crate) async fn transactions(
     // cleaned up.
     let stop = CancellationToken::new();
     let _stop_on_drop = stop.clone().drop_guard();
+
     let url = args.database.database_url.clone();
     let lang = harness.lang;
     let sales = tasks.spawn(async move {
@@ -79,46 +81,66 @@ pub(crate) async fn transactions(
         };
         anyhow::Ok((postgres, sqlite::race().await?))
     });
-    let (postgres, (1, Some(refusal))) = sales.await?? else {
-        return quiz.answer(Err(missed::OTHER_SQLITE)).await;
+    let (postgres, sqlite_sale) = sales.await??;
+    let sqlite::Sale { tickets: 1, busy_error: Some(sqlite_error) } = sqlite_sale else {
+        return quiz.reveal(Err(missed::UNEXPECTED_SQLITE)).await;
     };
 
     let reason = match postgres {
-        Postgres::Measured(measured) => {
-            let results = Results::measured(harness, &measured);
-            results.print_question_result().await?;
-            let right = is_as_explained(&measured).then_some(BOTH).ok_or(missed::OTHER_POSTGRES);
-            let effect = quiz.answer(right).await?;
-            if effect == Effect::Seen {
-                results.print_typical_code().await?;
-                results.print_repairs().await?;
-            }
-            if args.details {
-                results.print_details(&measured.controls, &refusal).await?;
-            }
-            return Ok(effect);
-        }
-        Postgres::NotInstalled => harness.say(words::NOT_INSTALLED),
-        Postgres::NotStarted(error) => format!("{} {error}", harness.say(words::NOT_STARTED)),
+        Postgres::Measured(measured) => return report_measured(quiz, args, &measured, &sqlite_error).await,
+        Postgres::NotInstalled => harness.text(words::NOT_INSTALLED),
+        Postgres::NotStarted(error) => format!("{} {error}", harness.text(words::NOT_STARTED)),
     };
-    let results = Results::recorded(harness);
-    harness.tell(words::NOT_MEASURED).await?;
+    report_recorded(quiz, &reason, &sqlite_error).await
+}
+
+/// Prints the results from PostgreSQL, and reveals the answer.
+async fn report_measured(
+    quiz: &Quiz<'_>,
+    args: &LabArgs,
+    measured: &Measured,
+    sqlite_error: &str,
+) -> anyhow::Result<Effect> {
+    let results = Results::measured(quiz.harness, measured);
     results.print_question_result().await?;
-    let effect = quiz.answer(Ok(BOTH)).await?;
-    results.print_typical_code().await?;
-    results.print_repairs().await?;
-    report::without_postgres(harness, &reason, &refusal).await?;
+    let right = if is_as_explained(measured) { Ok(GUESS_BOTH) } else { Err(missed::UNEXPECTED_POSTGRES) };
+    let effect = quiz.reveal(right).await?;
+
+    if effect == Effect::Seen {
+        results.print_typical_code().await?;
+        results.print_repairs().await?;
+    }
+    if args.details {
+        results.print_details(&measured.controls, sqlite_error).await?;
+    }
     Ok(effect)
 }
 
+/// Prints recorded results instead, followed by the `reason` why PostgreSQL was unavailable.
+async fn report_recorded(quiz: &Quiz<'_>, reason: &str, sqlite_error: &str) -> anyhow::Result<Effect> {
+    let harness = quiz.harness;
+    let results = Results::recorded(harness);
+    harness.print_text(words::NOT_MEASURED).await?;
+    results.print_question_result().await?;
+    let effect = quiz.reveal(Ok(GUESS_BOTH)).await?;
+    results.print_typical_code().await?;
+    results.print_repairs().await?;
+    report::without_postgres(harness, reason, sqlite_error).await?;
+    Ok(effect)
+}
+
+/// Runs the sales on the server of `--database-url`.
 async fn on_given_server(url: &str, lang: Lang, stop: &CancellationToken) -> anyhow::Result<Measured> {
     let is_postgres = ["postgres://", "postgresql://"].iter().any(|scheme| url.starts_with(scheme));
     ensure!(is_postgres, words::NOT_POSTGRES[lang as usize]);
+
     let connect = || connect_to_postgres(url);
     let connections = async { anyhow::Ok([connect().await?, connect().await?, connect().await?]) };
-    postgres::measure(stop.run_until_cancelled(connections).await.context(Stopped(lang))??, lang, stop).await
+    let connections = stop.run_until_cancelled(connections).await.context(Stopped(lang))??;
+    postgres::measure(connections, lang, stop).await
 }
 
+/// Runs the sales on a temporary server, if PostgreSQL is installed and starts.
 async fn on_own_server(lang: Lang, stop: &CancellationToken) -> anyhow::Result<Postgres> {
     let Some(bin) = service_db::installed_postgres() else { return Ok(Postgres::NotInstalled) };
     let (server, connections) = match OwnServer::start(&bin).await {
@@ -130,8 +152,9 @@ async fn on_own_server(lang: Lang, stop: &CancellationToken) -> anyhow::Result<P
     measured.map(Postgres::Measured)
 }
 
+/// Whether each sale sold as many tickets as the lab's explanation says.
 fn is_as_explained(measured: &Measured) -> bool {
-    let known = code::CODES.iter().flatten().flat_map(|code| code.known);
-    measured.races.iter().flatten().map(|sale| sale.tickets).eq(known)
-        && measured.controls.iter().all(|sale| sale.tickets == 1)
+    let expected_tickets = code::APPROACHES.iter().flatten().flat_map(|approach| approach.expected_tickets);
+    let measured_tickets = measured.races.iter().flatten().map(|sale| sale.tickets);
+    measured_tickets.eq(expected_tickets) && measured.controls.iter().all(|sale| sale.tickets == 1)
 }

@@ -5,24 +5,25 @@ use std::ops::Range;
 
 use exercises::tr;
 
-use super::code::{self, CODES, LEVELS};
+use super::code::{self, APPROACHES, LEVELS};
 use super::postgres::{Measured, Sale};
 use super::words;
 use crate::harness::Harness;
 use crate::terminal::{self, paragraph};
 use crate::words::{MORE, TICKETS, Text};
 
-/// Each table's rows, as indexes into the flattened [`CODES`].
+/// Each table's rows, as indexes into the flattened [`APPROACHES`].
 const COUNTER: Range<usize> = 0..1;
 const COUNTING: Range<usize> = 1..3;
 const REPAIRS: Range<usize> = 3..6;
 const MISTAKES: Range<usize> = 6..9;
 
+/// The PostgreSQL results, formatted as table cells.
 pub(super) struct Results<'a> {
     harness: &'a Harness,
     /// The label that tells the learner where a table's figures come from.
     server: String,
-    /// For each of the [`CODES`], a cell for each of the [`LEVELS`].
+    /// For each of the [`APPROACHES`], a cell for each of the [`LEVELS`].
     cells: Vec<Vec<String>>,
 }
 
@@ -34,99 +35,115 @@ impl<'a> Results<'a> {
 
     /// Uses the recorded results, for when PostgreSQL is unavailable.
     pub(super) fn recorded(harness: &'a Harness) -> Self {
-        let known = CODES.as_flattened().iter().map(|code| code.known);
-        let cells = known.map(|row| row.map(|tickets| tickets.to_string()).to_vec()).collect();
-        Self { harness, server: harness.say(words::RECORDED), cells }
+        let expected_tickets = APPROACHES.as_flattened().iter().map(|approach| approach.expected_tickets);
+        let cells = expected_tickets.map(|row| row.map(|tickets| tickets.to_string()).to_vec()).collect();
+        Self { harness, server: harness.text(words::RECORDED), cells }
     }
 
     /// Prints the one sale that decides the guess. The shop's page gets all usual ways to buy.
     pub(super) async fn print_question_result(&self) -> anyhow::Result<()> {
         let Self { harness, server, cells } = self;
-        let mut projected = self.rows(COUNTER.start..COUNTING.end, &LEVELS);
-        projected[0][0] = tr!(harness.lang, "tickets on {server}", "boletos en {server}");
-        harness.findings.table.get_or_init(|| projected);
+        let mut web_table = self.rows(COUNTER.start..COUNTING.end, &LEVELS);
+        web_table[0][0] = tr!(harness.lang, "tickets on {server}", "boletos en {server}");
+        harness.findings.table.get_or_init(|| web_table);
 
-        sql(harness, words::ORDER, &[code::READ, code::WRITE]).await?;
-        let heads = vec![server.clone(), harness.say(TICKETS)];
-        harness.table(&[heads, vec![harness.say(words::ONE_SEAT), cells[0][0].clone()]]).await
+        print_sql(harness, words::ORDER, &[code::READ, code::WRITE]).await?;
+        let header = vec![server.clone(), harness.text(TICKETS)];
+        let tickets_at_default_level = cells[COUNTER.start][0].clone();
+        let row = vec![harness.text(words::ONE_SEAT), tickets_at_default_level];
+        harness.print_table(&[header, row]).await
     }
 
+    /// Explains the isolation levels, and prints how the unprotected approaches fare at each.
     pub(super) async fn print_typical_code(&self) -> anyhow::Result<()> {
         let harness = self.harness;
         harness.pager.pause(words::TO_LEVELS).await?;
-        harness.tell(words::LEVELS).await?;
-        self.table(words::COUNTER, COUNTER, &LEVELS).await?;
-        harness.tell(words::ERROR_40001).await?;
+        harness.print_text(words::LEVELS).await?;
+        self.print_table(words::COUNTER, COUNTER, &LEVELS).await?;
+        harness.print_text(words::ERROR_40001).await?;
 
         harness.pager.pause(words::TO_COUNTING).await?;
-        sql(harness, words::COUNT, &[code::COUNT, code::INSERT]).await?;
-        sql(harness, words::STATEMENT, &[code::INSERT_IF_FREE]).await?;
-        self.table(words::SOLD, COUNTING, &LEVELS).await?;
-        harness.tell(words::WHY_COUNTING).await
+        print_sql(harness, words::COUNT, &[code::COUNT, code::INSERT]).await?;
+        print_sql(harness, words::STATEMENT, &[code::INSERT_IF_FREE]).await?;
+        self.print_table(words::SOLD, COUNTING, &LEVELS).await?;
+        harness.print_text(words::WHY_COUNTING).await
     }
 
+    /// Prints the SQL of the three repairs, and their results at the default level.
     pub(super) async fn print_repairs(&self) -> anyhow::Result<()> {
         let harness = self.harness;
         harness.pager.pause(words::TO_REPAIRS).await?;
-        sql(harness, words::CONDITION, &[code::WRITE_IF_FREE]).await?;
-        sql(harness, words::CONSTRAINT, &[code::UNIQUE]).await?;
-        sql(harness, words::ROW_LOCK, &[code::READ_AND_LOCK]).await?;
+        print_sql(harness, words::CONDITION, &[code::WRITE_IF_FREE]).await?;
+        print_sql(harness, words::CONSTRAINT, &[code::UNIQUE]).await?;
+        print_sql(harness, words::ROW_LOCK, &[code::READ_AND_LOCK]).await?;
+
         harness.pager.pause(words::TO_RESULT).await?;
-        self.table(words::SOLD, REPAIRS, &LEVELS[..1]).await?;
-        harness.tell(words::ERROR_23505).await?;
-        harness.conclude(&harness.say(words::SEE_PAGE)).await
+        let default_level = &LEVELS[..1];
+        self.print_table(words::SOLD, REPAIRS, default_level).await?;
+        harness.print_text(words::ERROR_23505).await?;
+        harness.conclude(&harness.text(words::SEE_PAGE)).await
     }
 
-    /// Prints the results for `--details`. `refusal` is Ben's error message from SQLite.
-    pub(super) async fn print_details(&self, controls: &[Sale], refusal: &str) -> anyhow::Result<()> {
+    /// Prints the results for `--details`. `sqlite_error` is Ben's error message from SQLite.
+    pub(super) async fn print_details(&self, controls: &[Sale], sqlite_error: &str) -> anyhow::Result<()> {
         let harness = self.harness;
         harness.pager.pause(MORE).await?;
-        self.table(words::REPAIRED, REPAIRS, &LEVELS).await?;
-        harness.tell(words::WHY_REPAIRED).await?;
+        self.print_table(words::REPAIRED, REPAIRS, &LEVELS).await?;
+        harness.print_text(words::WHY_REPAIRED).await?;
 
         harness.pager.pause(words::TO_MISTAKES).await?;
-        self.table(words::MISTAKES, MISTAKES, &LEVELS).await?;
-        harness.tell(words::WHY_MISTAKES).await?;
+        self.print_table(words::MISTAKES, MISTAKES, &LEVELS).await?;
+        harness.print_text(words::WHY_MISTAKES).await?;
 
         harness.pager.pause(MORE).await?;
-        on_sqlite(harness, refusal).await?;
-        harness.conclude(&control(harness, controls)).await
+        print_sqlite_result(harness, sqlite_error).await?;
+        harness.conclude(&describe_controls(harness, controls)).await
     }
 
     /// Prints a table with its caption, as one part, so that the pager keeps them on one screen.
-    async fn table(&self, caption: Text, codes: Range<usize>, levels: &[&str]) -> anyhow::Result<()> {
-        let mut rows = self.rows(codes, levels);
+    async fn print_table(
+        &self,
+        caption: Text,
+        approaches: Range<usize>,
+        levels: &[&str],
+    ) -> anyhow::Result<()> {
+        let mut rows = self.rows(approaches, levels);
         // With two lines for each level, the table fits into 60 columns.
         for level in &mut rows[0][1..] {
             *level = level.replace(' ', "\n");
         }
-        let caption = paragraph(&self.harness.say(caption));
+        let caption = paragraph(&self.harness.text(caption));
         self.harness.pager.print(&format!("{caption}\n{}", terminal::table(&rows))).await
     }
 
     /// Builds a table. `levels` must be a prefix of [`LEVELS`].
-    fn rows(&self, codes: Range<usize>, levels: &[&str]) -> Vec<Vec<String>> {
-        let mut heads = vec![self.server.clone()];
-        heads.extend(levels.iter().copied().map(String::from));
-        let mut rows = vec![heads];
-        for at in codes {
-            let name = self.harness.say(CODES.as_flattened()[at].name);
-            rows.push([&[name], &self.cells[at][..levels.len()]].concat());
+    fn rows(&self, approaches: Range<usize>, levels: &[&str]) -> Vec<Vec<String>> {
+        let mut header = vec![self.server.clone()];
+        header.extend(levels.iter().copied().map(String::from));
+        let mut rows = vec![header];
+        for index in approaches {
+            let name = self.harness.text(APPROACHES.as_flattened()[index].name);
+            rows.push([&[name], &self.cells[index][..levels.len()]].concat());
         }
         rows
     }
 }
 
 /// Prints why the lab had no PostgreSQL, what SQLite did, and how to get PostgreSQL.
-pub(super) async fn without_postgres(harness: &Harness, reason: &str, refusal: &str) -> anyhow::Result<()> {
+pub(super) async fn without_postgres(
+    harness: &Harness,
+    reason: &str,
+    sqlite_error: &str,
+) -> anyhow::Result<()> {
     harness.pager.pause(MORE).await?;
     harness.pager.print(&paragraph(reason)).await?;
-    on_sqlite(harness, refusal).await?;
-    harness.conclude(&harness.say(words::GET_POSTGRES)).await
+    print_sqlite_result(harness, sqlite_error).await?;
+    harness.conclude(&harness.text(words::GET_POSTGRES)).await
 }
 
-fn control(harness: &Harness, sales: &[Sale]) -> String {
-    let oversold = harness.of(sales.iter().filter(|sale| sale.tickets > 1).count(), sales.len());
+/// Summarizes the control sales, whose transactions did not overlap.
+fn describe_controls(harness: &Harness, sales: &[Sale]) -> String {
+    let oversold = harness.ratio(sales.iter().filter(|sale| sale.tickets > 1).count(), sales.len());
     tr!(
         harness.lang,
         "For comparison, the lab repeated counter, count and statement at each of the three levels, but Ben \
@@ -136,17 +153,18 @@ fn control(harness: &Harness, sales: &[Sale]) -> String {
     )
 }
 
-async fn on_sqlite(harness: &Harness, refusal: &str) -> anyhow::Result<()> {
+async fn print_sqlite_result(harness: &Harness, sqlite_error: &str) -> anyhow::Result<()> {
     let text = tr!(
         harness.lang,
-        "On SQLite, the counter sold 1 ticket, and Ben got the error \"{refusal}\". So SQLite hides this \
-         bug, unless Ben reads outside of the transaction.",
-        "En SQLite, el contador vendió 1 boleto, y Ben recibió el error «{refusal}». Así SQLite oculta este \
-         fallo, salvo que Ben lea fuera de la transacción."
+        "On SQLite, the counter sold 1 ticket, and Ben got the error \"{sqlite_error}\". So SQLite hides \
+         this bug, unless Ben reads outside of the transaction.",
+        "En SQLite, el contador vendió 1 boleto, y Ben recibió el error «{sqlite_error}». Así SQLite \
+         oculta este fallo, salvo que Ben lea fuera de la transacción."
     );
     harness.pager.print(&paragraph(&text)).await
 }
 
+/// Formats the ticket count with the SQLSTATE of Ben's error, if any: `1 (40001)`.
 fn cell(sale: &Sale) -> String {
     match &sale.error {
         Some(error) => format!("{} ({error})", sale.tickets),
@@ -154,7 +172,7 @@ fn cell(sale: &Sale) -> String {
     }
 }
 
-async fn sql(harness: &Harness, caption: Text, statements: &[&str]) -> anyhow::Result<()> {
+async fn print_sql(harness: &Harness, caption: Text, statements: &[&str]) -> anyhow::Result<()> {
     let statements = terminal::indent(statements.join(";\n"));
-    harness.pager.print(&format!("{}\n{statements}", paragraph(&harness.say(caption)))).await
+    harness.pager.print(&format!("{}\n{statements}", paragraph(&harness.text(caption)))).await
 }

@@ -1,13 +1,17 @@
-//! The words of lab 13, in English and Spanish.
+//! The texts of lab 13 (isolation levels), in English and Spanish. A `TO_` text is the prompt that leads to
+//! the next screen.
 
 use crate::words::{Text, words};
 
 words! {
+    // The sale that answers the question
     ORDER: "Ana runs this code, and then Ben does, before her commit. A buyer who reads a free seat gets a \
          ticket, and writes one less.",
         "Ana ejecuta este código, y después Ben, antes del commit de ella. Quien lee un asiento libre \
          recibe un boleto, y escribe uno menos.";
     ONE_SEAT: "1 seat, 2 buyers", "1 asiento, 2 compradores";
+
+    // The isolation levels
     TO_LEVELS: "Press Enter to try stricter settings.", "Pulsa Enter para probar ajustes más estrictos.";
     LEVELS: "The isolation level says what a transaction sees of the others:\n\
          - read committed (the default): each statement sees what was committed before it began.\n\
@@ -26,6 +30,8 @@ words! {
          error 40001. He retries his whole transaction, and finds the seat sold.",
         "Ben cambia la fila que cambió Ana, así que los dos niveles más estrictos lo detienen con el error \
          40001. Repite toda su transacción y encuentra el asiento vendido.";
+
+    // Two other ways to buy
     TO_COUNTING: "Press Enter to try two other ways to buy.",
         "Pulsa Enter para probar otras dos formas de comprar.";
     COUNT: "Other shops have no counter. The code \"count\" counts the tickets, and inserts one if a seat \
@@ -41,6 +47,8 @@ words! {
         "Ben no ve el boleto de Ana antes de su commit, ni con una sola sentencia. Cada uno inserta una \
          fila nueva, así que repeatable read no ve un conflicto. Solo serializable nota que ninguno vio el \
          boleto del otro.";
+
+    // The repairs
     TO_REPAIRS: "Press Enter to repair the code.",
         "Pulsa Enter para reparar el código.";
     CONDITION: "Three repairs work at the default level. The first subtracts from the stored value, with a \
@@ -66,6 +74,8 @@ words! {
          funciona si cada boleto tiene el número de un asiento real.";
     SEE_PAGE: "Some similar repairs only look right: see workshop/labs/en/lab-13.md.",
         "Otros arreglos solo parecen correctos: mira workshop/labs/es/lab-13.md.";
+
+    // Only with `--details`
     REPAIRED: "The three repairs at each level:", "Los tres arreglos en cada nivel:";
     WHY_REPAIRED: "At the stricter levels, Ben may not change or lock the row that Ana has changed, so he \
          must retry. Serializable also reports the error of the constraint as 40001.",
@@ -86,6 +96,8 @@ words! {
          luego cuenta. Con read committed, ve el boleto de Ana. Con repeatable read, ve los datos de antes \
          de su espera.\n\n\
          sentencia: el bloqueo y el conteo son una sola sentencia, que ve los datos de antes de su espera.";
+
+    // When PostgreSQL is unavailable
     NOT_INSTALLED: "The lab found no PostgreSQL, so it ran only on SQLite.",
         "El laboratorio no encontró PostgreSQL, así que solo usó SQLite.";
     NOT_STARTED: "The lab ran only on SQLite, because the installed PostgreSQL did not start:",

@@ -1,4 +1,6 @@
 //! The screen of an exercise: it judges the learner's program at each save, and gives hints.
+//!
+//! A solved exercise gets a tick (✓) in the step list, and loses it if a later version fails.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,9 +25,9 @@ struct Help {
 
 /// What the learner can ask for after a verdict.
 #[derive(Clone, Copy)]
-enum Key {
+enum Action {
     Leave(Move),
-    Again,
+    Rerun,
     Hint,
     Solution,
 }
@@ -42,22 +44,26 @@ pub(super) async fn show(
     // Do not repeat this on each save: an editor may briefly remove the file, and a starter must not replace
     // it.
     task.write_starters().map_err(anyhow::Error::msg)?;
+
     let mut help = Help::default();
     loop {
         let sources = task.sources();
         let columns = layout::columns();
         let footer = help.hints(&task).pop().unwrap_or_default();
         View { body: description(&task), footer, ..step.view() }.draw(0, lang);
-        let mut typed = None;
+
+        // Run the judge, and start over if the learner saves meanwhile.
+        let mut pending_key = None;
         let (judgement, old_runtime) = tokio::select! {
             result = task.judge_with_cause() => result,
             () = sources.changed() => continue,
-            next = wait_for_leave_key(step.screen, &mut typed) => return Ok(next),
+            next = wait_for_leave_key(step.screen, &mut pending_key) => return Ok(next),
         };
         // If a file was saved just now, the verdict may describe a mix of two versions.
         if sources.have_changed() {
             continue;
         }
+
         match judgement {
             Judgement::Solved(_) => {
                 step.tick()?;
@@ -67,12 +73,15 @@ pub(super) async fn show(
             // Without a verdict, the tick is unchanged.
             Judgement::Unknown(_) | Judgement::Undecided(_) => {}
         }
-        let judged = Judged { step: &step, task: &task, language, judgement: &judgement, old_runtime };
+
+        // Show the verdict until there is a reason to judge again.
+        let verdict_screen =
+            VerdictScreen { step: &step, task: &task, language, judgement: &judgement, old_runtime };
         tokio::select! {
             () = sources.changed() => {}
             // Rerun after a resize, because the judge laid out its table for the old width.
-            () = async { while layout::columns() == columns { resized().await } } => {}
-            next = judged.answer_keys(typed, &mut help) => match next {
+            () = width_changed(columns) => {}
+            next = verdict_screen.handle_keys(pending_key, &mut help) => match next {
                 Some(next) => return Ok(next),
                 None => task.write_starters().map_err(anyhow::Error::msg)?,
             },
@@ -80,16 +89,26 @@ pub(super) async fn show(
     }
 }
 
+/// Waits until the terminal is no longer `columns` wide.
+async fn width_changed(columns: usize) {
+    while layout::columns() == columns {
+        resized().await;
+    }
+}
+
 impl Help {
     /// Returns the hints up to the latest one. After the last hint, the key gives the first one again.
     fn hints(&self, task: &Task) -> Vec<String> {
-        let latest = self.hints_given.checked_sub(1).map_or(0, |earlier| earlier % HINTS + 1);
+        if self.hints_given == 0 {
+            return Vec::new();
+        }
+        let latest = (self.hints_given - 1) % HINTS + 1;
         (1..=latest).map(|step| coloured(&task.hint(step), Color::Cyan)).collect()
     }
 }
 
 /// The screen after a judgement.
-struct Judged<'a> {
+struct VerdictScreen<'a> {
     step: &'a Step<'a>,
     task: &'a Task,
     language: Language,
@@ -98,53 +117,60 @@ struct Judged<'a> {
     old_runtime: Option<OldRuntime>,
 }
 
-impl Judged<'_> {
+impl VerdictScreen<'_> {
     /// Gives help on request, until the learner leaves the screen. Returns `None` to rerun the judge.
-    async fn answer_keys(&self, typed: Option<String>, help: &mut Help) -> Option<Move> {
+    async fn handle_keys(&self, pending_key: Option<String>, help: &mut Help) -> Option<Move> {
         let screen = self.step.screen;
         let lang = self.step.progress.lang();
-        let mut key = typed.and_then(|text| self.key(Input::Text(text)).ok());
+        let mut action = pending_key.and_then(|text| self.parse_action(Input::Text(text)).ok());
         loop {
-            match key {
-                Some(Key::Leave(next)) => return Some(next),
-                Some(Key::Again) => return None,
-                Some(Key::Hint) => *help = Help { hints_given: help.hints_given + 1, shows_solution: false },
-                Some(Key::Solution) => help.shows_solution = true,
+            match action {
+                Some(Action::Leave(next)) => return Some(next),
+                Some(Action::Rerun) => return None,
+                Some(Action::Hint) => {
+                    *help = Help { hints_given: help.hints_given + 1, shows_solution: false }
+                }
+                Some(Action::Solution) => help.shows_solution = true,
                 None => {}
             }
-            key = Some(screen.ask(lang, || self.view(help, key), |input| self.key(input)).await);
+            action =
+                Some(screen.ask(lang, || self.view(help, action), |input| self.parse_action(input)).await);
         }
     }
 
-    fn key(&self, input: Input) -> Result<Key, String> {
+    fn parse_action(&self, input: Input) -> Result<Action, String> {
         match input {
-            Input::Move(next) => Ok(Key::Leave(next)),
-            Input::Enter if matches!(self.judgement, Judgement::Solved(_)) => Ok(Key::Leave(Move::Forward)),
-            Input::Enter => Ok(Key::Again),
-            Input::Text(key) if HINT_KEYS.contains(&key.as_str()) => Ok(Key::Hint),
-            Input::Text(key) if SOLUTION_KEYS.contains(&key.as_str()) => Ok(Key::Solution),
+            Input::Move(next) => Ok(Action::Leave(next)),
+            Input::Enter if matches!(self.judgement, Judgement::Solved(_)) => {
+                Ok(Action::Leave(Move::Forward))
+            }
+            Input::Enter => Ok(Action::Rerun),
+            Input::Text(key) if HINT_KEYS.contains(&key.as_str()) => Ok(Action::Hint),
+            Input::Text(key) if SOLUTION_KEYS.contains(&key.as_str()) => Ok(Action::Solution),
             Input::Text(_) => Err(explain_keys(self.step.progress.lang())),
         }
     }
 
     /// Shows everything if it fits. If not, the newest text comes first, and the latest hint is on each page.
-    fn view(&self, help: &Help, last_key: Option<Key>) -> View {
+    fn view(&self, help: &Help, last_action: Option<Action>) -> View {
         let Self { step, task, judgement, .. } = *self;
         let description = description(task);
         let verdict = verdict(judgement);
-        let (solution, hints) = match help.shows_solution {
-            true => (task.solution().replace("\n\n\n", "\n\n"), Vec::new()),
-            false => (String::new(), help.hints(task)),
+        let (solution, hints) = if help.shows_solution {
+            (task.solution().replace("\n\n\n", "\n\n"), Vec::new())
+        } else {
+            (String::new(), help.hints(task))
         };
+
         let mut view = View {
             body: paragraphs([&description, &verdict, &solution].into_iter().chain(&hints)),
             footer: paragraph(&status_line(self)),
-            prompt: step.keys(&own_keys(judgement, help.hints_given, step.progress.lang())),
+            prompt: step.keys(&exercise_keys(judgement, help.hints_given, step.progress.lang())),
             ..step.view()
         };
         if !view.fits() {
-            view.body = paragraphs(match last_key {
-                Some(Key::Solution) => [&solution, &verdict, &description],
+            view.body = paragraphs(match last_action {
+                Some(Action::Solution) => [&solution, &verdict, &description],
                 _ => [&verdict, &solution, &description],
             });
             if let Some(hint) = hints.last() {
@@ -159,6 +185,7 @@ fn description(task: &Task) -> String {
     format!("{}\n{}", paragraph(task.description()), task.calls())
 }
 
+/// Joins the non-empty texts with blank lines.
 pub(super) fn paragraphs<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
     let texts = texts.into_iter().map(|text| text.trim_end()).filter(|text| !text.is_empty());
     texts.collect::<Vec<_>>().join("\n\n")
@@ -166,17 +193,18 @@ pub(super) fn paragraphs<'a>(texts: impl IntoIterator<Item = &'a String>) -> Str
 
 /// Waits for a key that leaves the screen, so that the learner is not stuck behind an endless loop.
 ///
-/// Keeps the last other key in `typed`, to be answered after the verdict.
-async fn wait_for_leave_key(screen: &Screen, typed: &mut Option<String>) -> Move {
+/// Keeps the last other key in `pending_key`, to be answered after the verdict.
+async fn wait_for_leave_key(screen: &Screen, pending_key: &mut Option<String>) -> Move {
     loop {
         match screen.input().await {
             Input::Move(next) => return next,
-            Input::Text(text) => *typed = Some(text),
+            Input::Text(text) => *pending_key = Some(text),
             Input::Enter => {}
         }
     }
 }
 
+/// Wraps and colours the judge's message.
 fn verdict(judgement: &Judgement) -> String {
     let (text, colour) = match judgement {
         Judgement::Solved(text) => (text, Color::Green),
@@ -195,16 +223,16 @@ pub(super) fn coloured(text: &str, colour: Color) -> String {
 }
 
 /// Returns the footer: the exercise's status and what to do next. The verdict itself may be on another page.
-fn status_line(judged: &Judged<'_>) -> String {
-    let Judged { step, task, language, judgement, .. } = *judged;
+fn status_line(verdict_screen: &VerdictScreen<'_>) -> String {
+    let VerdictScreen { step, task, language, judgement, .. } = *verdict_screen;
     let lang = step.progress.lang();
     let state = match judgement {
-        Judgement::Solved(_) => return step.done(),
+        Judgement::Solved(_) => return step.done_message(),
         Judgement::NotYet(_) => style(tr!(lang, "✗ Not solved.", "✗ Sin resolver.")).red(),
         Judgement::Unknown(_) => style(tr!(lang, "? Could not run.", "? No se pudo ejecutar.")).yellow(),
         Judgement::Undecided(_) => style(tr!(lang, "? Unknown.", "? Desconocido.")).yellow(),
     };
-    let advice = match judged.old_runtime {
+    let advice = match verdict_screen.old_runtime {
         Some(_) => tr!(lang, "Your code is not the cause.", "La causa no es tu código."),
         None => advice(step, task, language),
     };
@@ -219,10 +247,11 @@ fn status_line(judged: &Judged<'_>) -> String {
     text
 }
 
+/// Tells the learner what to do about an unsolved exercise.
 fn advice(step: &Step<'_>, task: &Task, language: Language) -> String {
     let lang = step.progress.lang();
     let runner = language.runner();
-    let file = style(step.folder.name_of(&task.file())).bold();
+    let file = style(step.folder.display_path(&task.file())).bold();
     if !is_installed(runner) {
         tr!(
             lang,
@@ -247,7 +276,8 @@ fn advice(step: &Step<'_>, task: &Task, language: Language) -> String {
     }
 }
 
-fn own_keys(judgement: &Judgement, hints_given: usize, lang: Lang) -> String {
+/// Lists the keys to offer. A failing exercise offers the solution only after the last hint.
+fn exercise_keys(judgement: &Judgement, hints_given: usize, lang: Lang) -> String {
     match judgement {
         Judgement::Solved(_) => tr!(lang, "Enter continue · ! our solution", "Enter continuar · ! solución"),
         Judgement::Unknown(_) | Judgement::Undecided(_) => {

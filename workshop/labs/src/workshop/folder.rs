@@ -16,9 +16,9 @@ use super::progress::{Progress, Saved};
 
 pub(super) const PROGRESS_FILE: &str = "workshop-progress.txt";
 pub(super) const DAMAGED_FILE: &str = "workshop-progress.damaged.txt";
-const OWN_FOLDER: &str = "my-workshop";
+const DEFAULT_FOLDER: &str = "my-workshop";
 /// A complete file has less than 500 bytes.
-const FILE_BYTES_MAX: u64 = 1 << 16;
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The working directory, locked against a second workshop.
 pub(super) struct Folder {
@@ -26,6 +26,7 @@ pub(super) struct Folder {
     pub(super) path: PathBuf,
     /// Its path from the folder in which the workshop was started.
     relative_path: PathBuf,
+    /// The open directory, whose file lock lasts until this is dropped.
     _lock: File,
 }
 
@@ -35,11 +36,13 @@ pub(super) fn choose() -> &'static Path {
     if is_in_compose() {
         return Path::new("."); // Compose has mounted the host's `my-workshop` here
     }
-    // A folder that cannot be read counts as empty, and an entry that cannot be read is skipped.
+
+    // A folder counts as empty if it has only hidden files or cannot be read. Unreadable entries are skipped.
     let mut entries = fs::read_dir(".").into_iter().flatten().filter_map(Result::ok);
     let is_empty = entries.all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."));
     let has_starters = Language::value_variants().iter().any(|language| language.has_starters());
-    Path::new(if is_empty || has_starters || Path::new(PROGRESS_FILE).exists() { "." } else { OWN_FOLDER })
+    let uses_current_folder = is_empty || has_starters || Path::new(PROGRESS_FILE).exists();
+    Path::new(if uses_current_folder { "." } else { DEFAULT_FOLDER })
 }
 
 /// Returns the path at which a workshop that is started in the current folder keeps this file.
@@ -47,6 +50,7 @@ pub(crate) fn path_of(file: &str) -> String {
     join(choose(), file)
 }
 
+/// Joins a path for display, without a leading `./`.
 fn join(folder: &Path, file: &str) -> String {
     folder.join(file).to_string_lossy().trim_start_matches("./").to_owned()
 }
@@ -62,15 +66,19 @@ pub(super) fn read(folder: &Path, lang: Lang) -> anyhow::Result<Saved> {
             .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes))
             .with_context(|| tr!(lang, "Cannot read {name}", "No se puede leer {name}"))?;
     }
+
     let mut saved = Progress::parse(&String::from_utf8_lossy(&bytes));
+    // The workshop never saves an empty file.
     saved.is_damaged |= bytes.is_empty() && path.exists();
     Ok(saved)
 }
 
 impl Folder {
+    /// Creates the folder, makes it the working directory, and locks it.
     pub(super) fn enter(relative_path: &Path, lang: Lang) -> anyhow::Result<Self> {
         let path = std::path::absolute(relative_path).with_context(|| cannot_write(relative_path, lang))?;
-        let on_host = is_in_compose().then_some(Path::new(OWN_FOLDER));
+        // Under Compose, messages must name the host's folder, not the container's.
+        let host_path = is_in_compose().then_some(Path::new(DEFAULT_FOLDER));
         let open = || {
             fs::create_dir_all(&path)?;
             std::env::set_current_dir(&path)?;
@@ -79,25 +87,33 @@ impl Folder {
             NamedTempFile::new_in(".").map_err(|error| error.kind())?;
             File::open(".")
         };
-        let shown_path = on_host.unwrap_or(&path).to_owned();
+        let shown_path = host_path.unwrap_or(&path).to_owned();
         let lock = open().with_context(|| cannot_write(&shown_path, lang))?;
+
         // Any other error means that this file system has no locks. The workshop works there, too.
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             let path = shown_path.display();
             // A container continues when its terminal is closed.
-            let how =
+            let quit_hint =
                 if is_in_compose() { ":\n  docker compose kill --remove-orphans workshop" } else { "." };
             bail!(tr!(
                 lang,
-                "A workshop is already running in {path}.\nContinue in its terminal, or quit it first{how}",
-                "Ya hay un taller en marcha en {path}.\nContinúa en su terminal, o ciérralo primero{how}"
+                "A workshop is already running in {path}.\n\
+                 Continue in its terminal, or quit it first{quit_hint}",
+                "Ya hay un taller en marcha en {path}.\n\
+                 Continúa en su terminal, o ciérralo primero{quit_hint}"
             ));
         }
-        Ok(Self { path: shown_path, relative_path: on_host.unwrap_or(relative_path).to_owned(), _lock: lock })
+
+        Ok(Self {
+            path: shown_path,
+            relative_path: host_path.unwrap_or(relative_path).to_owned(),
+            _lock: lock,
+        })
     }
 
     /// Returns the path under which the learner finds a file of this folder.
-    pub(super) fn name_of(&self, file: &str) -> String {
+    pub(super) fn display_path(&self, file: &str) -> String {
         join(&self.relative_path, file)
     }
 
@@ -122,7 +138,7 @@ impl Folder {
     pub(super) fn create(&self, name: &str, text: &str, lang: Lang) -> anyhow::Result<()> {
         match exercises::create_file(name, text) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-            written => written.with_context(|| cannot_write(&self.path, lang)),
+            result => result.with_context(|| cannot_write(&self.path, lang)),
         }
     }
 }

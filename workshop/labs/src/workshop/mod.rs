@@ -94,7 +94,7 @@ impl WorkshopArgs {
 ///
 /// Call it from `main` only: it installs signal handlers, and may change the working directory.
 pub async fn run(args: WorkshopArgs, start_shop: StartShop) -> ExitCode {
-    match open(&args, start_shop).await {
+    match try_run(&args, start_shop).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             errln!("{error:#}");
@@ -103,22 +103,25 @@ pub async fn run(args: WorkshopArgs, start_shop: StartShop) -> ExitCode {
     }
 }
 
-async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> {
-    let place = folder::choose();
+/// Loads the progress and shows the screens. Without a terminal, only prints the step list.
+async fn try_run(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> {
+    let folder_path = folder::choose();
     let program = crate::program();
-    let saved = folder::read(place, args.lang.unwrap_or_else(Lang::of_locale))?;
+    let saved = folder::read(folder_path, args.lang.unwrap_or_else(Lang::of_locale))?;
     let mut progress = args.apply(saved.progress);
     if !stdin().is_terminal() || !kit_output::stdout().is_terminal() {
         step_list::print(&progress, saved.is_damaged, &program);
         return Ok(());
     }
-    let screen = Screen { stop: stop_at_signal()? };
-    let folder = Folder::enter(place, progress.lang())?;
+
+    let screen = Screen { stop: cancel_on_signal()? };
+    let folder = Folder::enter(folder_path, progress.lang())?;
     if saved.is_damaged && welcome::repair(&screen, &folder, &progress).await? == Move::Quit {
         return Ok(());
     }
     let language = welcome::language(&screen, &folder, &mut progress, args.timeout).await;
     let Some(language) = language else { return Ok(()) };
+
     run_screens(&screen, &folder, &mut progress, language, args, start_shop).await?;
     outln!("\n{}", goodbye(&progress, &workshop_command(&program)));
     Ok(())
@@ -126,12 +129,16 @@ async fn open(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<()> 
 
 /// Returns the exit message, with the command that resumes the workshop.
 fn goodbye(progress: &Progress, command: &str) -> String {
-    let offer = |text: Text| format!("{}\n  {command}", paragraph(text[progress.lang() as usize]));
-    let has_open_steps = progress.open().next().is_some();
-    match (has_open_steps, progress.plan) {
-        (true, _) => offer(SAVED),
-        (false, Plan::Short) => format!("{}\n\n{} --plan whole", offer(LAST_STEP), offer(AFTER_SHORT_PLAN)),
-        (false, Plan::Whole) => offer(LAST_STEP),
+    let with_command = |text: Text| format!("{}\n  {command}", paragraph(text[progress.lang() as usize]));
+    let has_unfinished_steps = progress.unfinished().next().is_some();
+    if has_unfinished_steps {
+        return with_command(SAVED);
+    }
+    match progress.plan {
+        Plan::Short => {
+            format!("{}\n\n{} --plan whole", with_command(LAST_STEP), with_command(AFTER_SHORT_PLAN))
+        }
+        Plan::Whole => with_command(LAST_STEP),
     }
 }
 
@@ -149,6 +156,7 @@ async fn run_screens(
         // The learner can also select a part outside her plan, by typing its name.
         let part = if let Move::To(chosen) = next { chosen } else { progress.current() };
         folder.save(progress)?;
+
         let step = Step { screen, folder, progress, part };
         next = match (next, part) {
             (Move::Quit, _) => return Ok(()),
@@ -157,10 +165,11 @@ async fn run_screens(
             (_, Part::Exercise(number)) => exercise::show(step, number, language, args.timeout).await?,
             (_, Part::Worksheet) => worksheet::show(step).await?,
         };
+
         match next {
-            Move::Forward => progress.at = progress.open_after(part),
-            Move::Back => progress.at = progress.before(part),
-            Move::To(chosen) => progress.at = chosen,
+            Move::Forward => progress.position = progress.next_unfinished(part),
+            Move::Back => progress.position = progress.before(part),
+            Move::To(chosen) => progress.position = chosen,
             Move::StepList | Move::Quit => {}
         }
     }
@@ -168,7 +177,7 @@ async fn run_screens(
 
 /// Returns a token that Ctrl-C cancels. A closed terminal does so too, because the learner's programs must
 /// end with it.
-fn stop_at_signal() -> anyhow::Result<CancellationToken> {
+fn cancel_on_signal() -> anyhow::Result<CancellationToken> {
     let stop = service_kit::shutdown::on_signal()?;
     for kind in [SignalKind::hangup(), SignalKind::quit()] {
         let mut signal = signal(kind)?;

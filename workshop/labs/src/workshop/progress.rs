@@ -13,6 +13,9 @@ use clap::ValueEnum;
 use exercises::plan::{Part, SHORT, WHOLE};
 use exercises::{Lang, Language, tr};
 
+/// Some editors put this at the start of a file.
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 /// Which parts the workshop has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Plan {
@@ -22,14 +25,16 @@ pub(super) enum Plan {
     Short,
 }
 
+/// A learner's choices and results. A [`Part`] is a lab, an exercise or the worksheet.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Progress {
-    /// `None` until the learner chooses one. Until then, the locale decides.
+    /// The display language. Until the learner chooses one, the locale decides.
     pub(super) lang: Option<Lang>,
+    /// The programming language of the exercises.
     pub(super) language: Option<Language>,
     pub(super) plan: Plan,
     /// Where the learner continues.
-    pub(super) at: Part,
+    pub(super) position: Part,
     /// The labs that have shown their effect, and the exercises that the judge has passed.
     pub(super) done: Vec<Part>,
 }
@@ -42,25 +47,28 @@ pub(super) struct Saved {
 }
 
 impl Progress {
+    /// Parses a progress file, skipping invalid lines.
     pub(super) fn parse(text: &str) -> Saved {
         let mut progress =
-            Self { lang: None, language: None, plan: Plan::Whole, at: WHOLE[0], done: Vec::new() };
+            Self { lang: None, language: None, plan: Plan::Whole, position: WHOLE[0], done: Vec::new() };
         let mut is_damaged = false;
-        let text = text.trim_start_matches('\u{feff}').to_lowercase();
+        let text = text.trim_start_matches(BYTE_ORDER_MARK).to_lowercase();
         for line in text.split(['\r', '\n']).filter(|line| !line.trim().is_empty()) {
-            is_damaged |= progress.read_line(line).is_none();
+            is_damaged |= progress.apply_line(line).is_none();
         }
         Saved { progress, is_damaged }
     }
 
-    fn read_line(&mut self, line: &str) -> Option<()> {
+    /// Applies one `key: value` line. Returns `None` if it is invalid.
+    fn apply_line(&mut self, line: &str) -> Option<()> {
         let (key, value) = line.split_once(':')?;
         let value = value.trim();
+        let ignore_case = true;
         match key.trim() {
-            "lang" => self.lang = Some(Lang::from_str(value, true).ok()?),
-            "language" => self.language = Some(Language::from_str(value, true).ok()?),
-            "plan" => self.plan = Plan::from_str(value, true).ok()?,
-            "at" => self.at = part_named(value)?,
+            "lang" => self.lang = Some(Lang::from_str(value, ignore_case).ok()?),
+            "language" => self.language = Some(Language::from_str(value, ignore_case).ok()?),
+            "plan" => self.plan = Plan::from_str(value, ignore_case).ok()?,
+            "at" => self.position = part_named(value)?,
             "done" => self.done.push(part_named(value).filter(|part| *part != Part::Worksheet)?),
             _ => return None,
         }
@@ -78,33 +86,42 @@ impl Progress {
         }
     }
 
-    /// Returns the part with which the learner continues. After a change of the plan, `at` may not be in it.
+    /// Returns the part with which the learner continues. After a change of the plan, `position` may not be
+    /// in it.
     pub(super) fn current(&self) -> Part {
-        if self.parts().contains(&self.at) { self.at } else { self.open_after(self.at) }
+        if self.parts().contains(&self.position) {
+            self.position
+        } else {
+            self.next_unfinished(self.position)
+        }
     }
 
     /// Returns the place of a part in the plan, from 1. This is the only number that the learner sees.
-    pub(super) fn step_of(&self, part: Part) -> usize {
-        self.parts().iter().take_while(|it| **it != part).count() + 1
+    pub(super) fn step_number(&self, part: Part) -> usize {
+        self.parts().iter().take_while(|other| **other != part).count() + 1
     }
 
-    /// Returns the labs and exercises of the plan that have no tick.
-    pub(super) fn open(&self) -> impl Iterator<Item = Part> {
+    /// Returns the labs and exercises of the plan that are not done.
+    pub(super) fn unfinished(&self) -> impl Iterator<Item = Part> {
         self.parts().iter().copied().filter(|part| *part != Part::Worksheet && !self.done.contains(part))
     }
 
-    /// Returns the next part without a tick. The worksheet never gets one.
-    pub(super) fn open_after(&self, part: Part) -> Part {
-        let mut later = WHOLE.iter().copied().skip_while(|it| *it != part).skip(1);
-        later.find(|it| self.open().any(|open| open == *it)).unwrap_or(Part::Worksheet)
+    /// Returns the plan's next part that is not done, or else the worksheet, which never counts as done.
+    pub(super) fn next_unfinished(&self, part: Part) -> Part {
+        let mut later = WHOLE.iter().copied().skip_while(|other| *other != part).skip(1);
+        later
+            .find(|other| self.unfinished().any(|unfinished| unfinished == *other))
+            .unwrap_or(Part::Worksheet)
     }
 
+    /// Returns the plan's previous part, or `part` itself if there is none.
     pub(super) fn before(&self, part: Part) -> Part {
-        let earlier = WHOLE.iter().copied().take_while(|it| *it != part);
-        earlier.filter(|it| self.parts().contains(it)).last().unwrap_or(part)
+        let earlier = WHOLE.iter().copied().take_while(|other| *other != part);
+        earlier.filter(|other| self.parts().contains(other)).last().unwrap_or(part)
     }
 }
 
+/// Writes the format that [`Progress::parse`] reads.
 impl fmt::Display for Progress {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let choices = [
@@ -117,7 +134,8 @@ impl fmt::Display for Progress {
                 writeln!(out, "{key}: {}", value.get_name())?;
             }
         }
-        writeln!(out, "at: {}", name(self.at, Lang::En))?;
+
+        writeln!(out, "at: {}", name(self.position, Lang::En))?;
         let done = WHOLE.iter().filter(|part| self.done.contains(part));
         for part in done {
             writeln!(out, "done: {}", name(*part, Lang::En))?;
@@ -137,8 +155,8 @@ fn name(part: Part, lang: Lang) -> String {
 
 /// Returns the part with this name, in either language.
 pub(super) fn part_named(text: &str) -> Option<Part> {
-    let letters = |text: &str| text.replace(char::is_whitespace, "");
-    let has_name = |part, lang| letters(&name(part, lang)) == letters(text);
+    let without_spaces = |text: &str| text.replace(char::is_whitespace, "");
+    let has_name = |part, lang| without_spaces(&name(part, lang)) == without_spaces(text);
     WHOLE.iter().copied().find(|&part| has_name(part, Lang::En) || has_name(part, Lang::Es))
 }
 
@@ -159,9 +177,9 @@ mod tests {
 
     #[test]
     fn a_damaged_line_costs_no_other_line() {
-        for line in
-            ["done: lab 99", "done: worksheet", "at: exercise 0", "language: cobol", "\0\0", "<<<<<<<"]
-        {
+        let damaged_lines =
+            ["done: lab 99", "done: worksheet", "at: exercise 0", "language: cobol", "\0\0", "<<<<<<<"];
+        for line in damaged_lines {
             let saved = Progress::parse(&FILE.replace("plan:", &format!("{line}\nplan:")));
             assert_eq!(saved.progress.to_string(), FILE, "{line}");
             assert!(saved.is_damaged, "{line}");

@@ -14,10 +14,12 @@ use crate::keyboard;
 use crate::page::Page;
 use crate::terminal::paragraph;
 
+const NEXT_PAGE_KEYS: [&str; 4] = ["m", "more", "más", "mas"];
+
 /// Where the learner wants to go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Move {
-    /// To the next step without a tick.
+    /// To the next step that is not done.
     Forward,
     Back,
     To(Part),
@@ -29,16 +31,16 @@ pub(super) enum Move {
 pub(super) enum Input {
     Move(Move),
     Enter,
-    /// The screen decides what it means.
+    /// Any other text, which the current screen interprets.
     Text(String),
 }
 
 impl Input {
     /// Interprets the input on a screen that has only the common keys.
-    pub(super) fn into_move(self, at_enter: Move, lang: Lang) -> Result<Move, String> {
+    pub(super) fn into_move(self, on_enter: Move, lang: Lang) -> Result<Move, String> {
         match self {
             Self::Move(next) => Ok(next),
-            Self::Enter => Ok(at_enter),
+            Self::Enter => Ok(on_enter),
             Self::Text(_) => Err(explain_keys(lang)),
         }
     }
@@ -79,21 +81,23 @@ impl Screen {
         view: impl Fn() -> View,
         parse: impl Fn(Input) -> Result<T, String>,
     ) -> T {
-        let mut turns = 0;
+        let mut page_turns = 0;
         let mut advice = None;
         loop {
+            // Subscribe before drawing, so that no resize is missed.
             let resized = resized();
             let mut view = view();
             if let Some(advice) = advice.take() {
                 view.prompt = format!("{}\n{}", style(advice).yellow(), view.prompt);
             }
-            view.draw(turns, lang);
+            view.draw(page_turns, lang);
+
             let input = tokio::select! {
                 input = self.input() => input,
                 () = resized => continue,
             };
             match input {
-                Input::Text(text) if ["m", "more", "más", "mas"].contains(&text.as_str()) => turns += 1,
+                Input::Text(text) if NEXT_PAGE_KEYS.contains(&text.as_str()) => page_turns += 1,
                 input => match parse(input) {
                     Ok(answer) => return answer,
                     Err(text) => advice = Some(text),
@@ -103,10 +107,10 @@ impl Screen {
     }
 
     /// Prompts without redrawing, until the learner leaves the screen.
-    pub(super) async fn ask_below(&self, keys: &str, at_enter: Move, lang: Lang) -> Move {
+    pub(super) async fn ask_below(&self, keys: &str, on_enter: Move, lang: Lang) -> Move {
         loop {
             out!("{}", prompt(keys));
-            match self.input().await.into_move(at_enter, lang) {
+            match self.input().await.into_move(on_enter, lang) {
                 Ok(next) => return next,
                 Err(advice) => outln!("{advice}"),
             }
@@ -137,14 +141,15 @@ impl Step<'_> {
     /// Returns a view that has only the heading of this step.
     pub(super) fn view(&self) -> View {
         let lang = self.progress.lang();
-        let steps = self.progress.parts().len();
-        let step = self.progress.step_of(self.part);
+        let step_count = self.progress.parts().len();
+        let step = self.progress.step_number(self.part);
         let kind = kind(self.part, lang);
-        let place = match self.progress.parts().contains(&self.part) {
-            true => tr!(lang, "step {step} of {steps}", "paso {step} de {steps}"),
-            false => tr!(lang, "not in your plan", "fuera de tu plan"),
+        let position = if self.progress.parts().contains(&self.part) {
+            tr!(lang, "step {step} of {step_count}", "paso {step} de {step_count}")
+        } else {
+            tr!(lang, "not in your plan", "fuera de tu plan")
         };
-        let notes = [format!("{kind} · {place}"), place];
+        let notes = [format!("{kind} · {position}"), position];
         View { heading: heading(&title(self.part, lang), &notes), ..View::default() }
     }
 
@@ -153,31 +158,32 @@ impl Step<'_> {
         if !self.progress.done.contains(&self.part) {
             self.progress.done.push(self.part);
         }
-        self.progress.at = self.progress.open_after(self.part);
+        self.progress.position = self.progress.next_unfinished(self.part);
         self.folder.save(self.progress)
     }
 
+    /// Saves that this step is not done, and that the learner continues with it.
     pub(super) fn untick(&mut self) -> anyhow::Result<()> {
         self.progress.done.retain(|part| *part != self.part);
-        self.progress.at = self.part;
+        self.progress.position = self.part;
         self.folder.save(self.progress)
     }
 
-    /// Returns the line that ends a step with a tick.
-    pub(super) fn done(&self) -> String {
+    /// Returns the line that confirms a finished step and names the next one.
+    pub(super) fn done_message(&self) -> String {
         let lang = self.progress.lang();
-        let step = self.progress.step_of(self.progress.at);
-        let title = title(self.progress.at, lang);
+        let step = self.progress.step_number(self.progress.position);
+        let title = title(self.progress.position, lang);
         let done = style(tr!(lang, "✓ Done.", "✓ Hecho.")).green().bold();
         paragraph(&tr!(lang, "{done} Next is step {step}: {title}", "{done} Sigue el paso {step}: {title}"))
     }
 
     /// Returns the keys of this step, and those that all steps have.
-    pub(super) fn keys(&self, own: &str) -> String {
+    pub(super) fn keys(&self, step_keys: &str) -> String {
         keys(&tr!(
             self.progress.lang(),
-            "{own} · < back · l list · q quit",
-            "{own} · < volver · l lista · q salir"
+            "{step_keys} · < back · l list · q quit",
+            "{step_keys} · < volver · l lista · q salir"
         ))
     }
 }

@@ -15,8 +15,11 @@ use crate::pager::height;
 /// The body's minimum height. A terminal with less room scrolls.
 const BODY_ROWS_MIN: usize = 4;
 /// The columns after the keys: ` > `, and the key that the learner types.
-const ANSWER_COLUMNS: usize = 4;
+const INPUT_COLUMNS: usize = 4;
+/// The ANSI sequences that move the cursor to the top left and erase the screen.
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
+/// The parts of a screen, from top to bottom.
 #[derive(Default)]
 pub(super) struct View {
     pub(super) heading: String,
@@ -32,35 +35,41 @@ pub(super) struct View {
 impl View {
     /// Returns whether the body needs one page only.
     pub(super) fn fits(&self) -> bool {
-        rows_of(self.body.lines()) <= self.room()
+        rows_of(self.body.lines()) <= self.available_rows()
     }
 
-    /// Clears the screen and draws the view. `turns` counts how often the learner has paged forward.
-    pub(super) fn draw(&self, turns: usize, lang: Lang) {
-        let mut body = if self.fits() { self.body.clone() } else { self.page(turns, lang) };
-        if rows_of(body.lines()) < self.room() {
+    /// Clears the screen and draws the view. `page_turns` counts how often the learner has paged forward.
+    pub(super) fn draw(&self, page_turns: usize, lang: Lang) {
+        let mut body = if self.fits() { self.body.clone() } else { self.page(page_turns, lang) };
+        if rows_of(body.lines()) < self.available_rows() {
             body.push('\n');
         }
+
         let can_clear = std::env::var("TERM").is_ok_and(|terminal| terminal != "dumb");
-        let clear = if can_clear { "\x1b[H\x1b[2J" } else { "\n" };
+        let clear = if can_clear { CLEAR_SCREEN } else { "\n" };
         out!("{clear}{}\n{body}\n{}", fit(&self.heading), fit(&self.bottom()));
     }
 
-    fn page(&self, turns: usize, lang: Lang) -> String {
-        let pages = pages(&self.body, self.room() - 1);
+    /// Returns one page of the body, wrapping around after the last.
+    fn page(&self, page_turns: usize, lang: Lang) -> String {
+        // One row is needed for the "more" line.
+        let pages = pages(&self.body, self.available_rows() - 1);
         let first = pages.iter().position(|page| page.contains(self.focus)).unwrap_or_default();
-        let number = (first + turns) % pages.len() + 1;
-        let all = pages.len();
-        let more = tr!(lang, "m more (page {number} of {all})", "m más (página {number} de {all})");
+        let number = (first + page_turns) % pages.len() + 1;
+        let page_count = pages.len();
+        let more =
+            tr!(lang, "m more (page {number} of {page_count})", "m más (página {number} de {page_count})");
         format!("{}\n… {}", pages[number - 1], keys(&more))
     }
 
+    /// Returns the footer and the prompt.
     fn bottom(&self) -> String {
         let footer: String = self.footer.lines().flat_map(|line| [line, "\n"]).collect();
         if self.prompt.is_empty() { footer } else { footer + &prompt(&self.prompt) }
     }
 
-    fn room(&self) -> usize {
+    /// Returns how many rows are left for the body.
+    fn available_rows(&self) -> usize {
         layout::rows().saturating_sub(height(&self.heading) + height(&self.bottom())).max(BODY_ROWS_MIN)
     }
 }
@@ -71,11 +80,16 @@ fn pages(text: &str, rows: usize) -> Vec<String> {
     let mut pages: Vec<Vec<&str>> = Vec::new();
     for paragraph in text.split("\n\n") {
         let mut lines: Vec<_> = paragraph.lines().collect();
-        let continues =
-            |page: &mut Vec<&str>| rows_of(&*page) + rows_of(&lines) < rows || rows_of(&*page) < rows / 2;
-        if let Some(page) = pages.pop_if(continues) {
+        let should_continue = |page: &mut Vec<&str>| {
+            let used_rows = rows_of(&*page);
+            let paragraph_fits = used_rows + rows_of(&lines) < rows;
+            paragraph_fits || used_rows < rows / 2
+        };
+        if let Some(page) = pages.pop_if(should_continue) {
             lines = [page, vec![""], lines].concat();
         }
+
+        // Each page takes as many lines as fit, and at least one.
         while !lines.is_empty() {
             let fitting = (1..=lines.len()).take_while(|&count| rows_of(&lines[..count]) <= rows).last();
             pages.push(lines.drain(..fitting.unwrap_or(1)).collect());
@@ -92,12 +106,12 @@ fn rows_of(lines: impl IntoIterator<Item = impl AsRef<str>>) -> usize {
 
 /// Returns a title, with the first of `notes` that fits aligned to the right.
 pub(super) fn heading(title: &str, notes: &[String]) -> String {
-    let room = layout::width().saturating_sub(display_width(title) + 1);
-    let note = notes.iter().find(|note| display_width(note) < room).map_or("", String::as_str);
+    let note_width = layout::width().saturating_sub(display_width(title) + 1);
+    let note = notes.iter().find(|note| display_width(note) < note_width).map_or("", String::as_str);
     if layout::is_low() {
-        style(format!("{title} {note:>room$}")).bold().underlined().to_string()
+        style(format!("{title} {note:>note_width$}")).bold().underlined().to_string()
     } else {
-        format!("{} {note:>room$}\n{}", style(title).bold(), style("─".repeat(layout::width())).dim())
+        format!("{} {note:>note_width$}\n{}", style(title).bold(), style("─".repeat(layout::width())).dim())
     }
 }
 
@@ -107,7 +121,7 @@ pub(super) fn keys(text: &str) -> String {
     for (key, effect) in text.split(" · ").filter_map(|key| key.split_once(' ')) {
         let key = format!("[{}] {effect}", style(key).cyan().bold());
         match lines.last_mut() {
-            Some(line) if display_width(&format!("{line}  {key}")) + ANSWER_COLUMNS <= layout::columns() => {
+            Some(line) if display_width(&format!("{line}  {key}")) + INPUT_COLUMNS <= layout::columns() => {
                 line.extend(["  ", &key]);
             }
             _ => lines.push(key),

@@ -13,13 +13,14 @@ use super::view::{View, heading, keys};
 use crate::options;
 use crate::terminal::paragraph;
 
+/// The programming languages and their names. Rust is last, so that [`choose`] can leave it out.
 const LANGUAGES: [(Language, &str); 3] =
     [(Language::Python, "Python"), (Language::JavaScript, "JavaScript"), (Language::Rust, "Rust")];
 
-/// An answer on the first screen: the language of the code, or that of the texts.
+/// What the learner chooses on the first screen.
 enum Choice {
-    Code(Language),
-    Texts(Lang),
+    ProgrammingLanguage(Language),
+    DisplayLanguage(Lang),
     Quit,
 }
 
@@ -40,9 +41,9 @@ pub(super) async fn language(
 ) -> Option<Language> {
     loop {
         let language = choose(screen, folder, progress).await?;
-        let old = screen.stop.run_until_cancelled(OldRuntime::find(language, timeout)).await?;
-        let Some(old) = old else { return Some(language) };
-        match warn(screen, &old, progress.lang()).await {
+        let old_runtime = screen.stop.run_until_cancelled(OldRuntime::find(language, timeout)).await?;
+        let Some(old_runtime) = old_runtime else { return Some(language) };
+        match warn_about_runtime(screen, &old_runtime, progress.lang()).await {
             Decision::Continue => return Some(language),
             Decision::OtherLanguage => progress.language = None,
             Decision::Quit => return None,
@@ -50,10 +51,10 @@ pub(super) async fn language(
     }
 }
 
-async fn warn(screen: &Screen, old: &OldRuntime, lang: Lang) -> Decision {
+async fn warn_about_runtime(screen: &Screen, old_runtime: &OldRuntime, lang: Lang) -> Decision {
     let view = || View {
         heading: heading(&workshop_title(lang), &[]),
-        body: paragraph(&old.in_workshop(lang)),
+        body: paragraph(&old_runtime.in_workshop(lang)),
         footer: tr!(lang, "The labs work in any case.", "Los laboratorios funcionan de todos modos."),
         prompt: keys(&tr!(
             lang,
@@ -79,34 +80,41 @@ async fn choose(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Op
         let lang = progress.lang();
         let parse = |input| match input {
             Input::Move(Move::Quit) => Ok(Choice::Quit),
-            Input::Text(answer) => choice_of(&answer, offered).ok_or_else(|| not_offered(lang)),
+            Input::Text(text) => parse_choice(&text, offered).ok_or_else(|| not_offered(lang)),
             Input::Move(_) | Input::Enter => Err(not_offered(lang)),
         };
         match screen.ask(lang, || greeting(folder, offered, lang), parse).await {
-            Choice::Code(language) => progress.language = Some(language),
-            Choice::Texts(lang) => progress.lang = Some(lang),
+            Choice::ProgrammingLanguage(language) => progress.language = Some(language),
+            Choice::DisplayLanguage(lang) => progress.lang = Some(lang),
             Choice::Quit => return None,
         }
     }
     progress.language
 }
 
-fn choice_of(answer: &str, offered: &[(Language, &str)]) -> Option<Choice> {
-    if let Ok(lang) = Lang::from_str(answer, true) {
-        return Some(Choice::Texts(lang));
+/// Parses a display language such as `es`, or one of the `offered` programming languages.
+fn parse_choice(text: &str, offered: &[(Language, &str)]) -> Option<Choice> {
+    let ignore_case = true;
+    if let Ok(lang) = Lang::from_str(text, ignore_case) {
+        return Some(Choice::DisplayLanguage(lang));
     }
+
     let names: Vec<_> = offered.iter().map(|(_, name)| *name).collect();
-    let language = match options::chosen(answer, &names) {
+    let language = match options::parse_choice(text, &names) {
         Some(number) => offered[number - 1].0,
-        None => Language::from_str(answer, true).ok()?,
+        None => Language::from_str(text, ignore_case).ok()?,
     };
-    offered.iter().any(|(it, _)| *it == language).then_some(Choice::Code(language))
+    offered
+        .iter()
+        .any(|(candidate, _)| *candidate == language)
+        .then_some(Choice::ProgrammingLanguage(language))
 }
 
 fn not_offered(lang: Lang) -> String {
     tr!(lang, "That is not in the list.", "Eso no está en la lista.")
 }
 
+/// Builds the first screen: an introduction, and the programming languages to choose from.
 fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
     let opening = tr!(
         lang,
@@ -124,6 +132,7 @@ fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
          el mismo error en un programa corto, y un juez lo prueba cada vez que guardas.{gap}Puedes salir \
          cuando quieras y continuar después. Tus archivos estarán en:"
     );
+
     let question =
         tr!(lang, "In which language do you want to write?", "¿En qué lenguaje quieres programar?");
     let names = offered.iter().map(|&(language, name)| match language.runner() {
@@ -135,6 +144,7 @@ fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
         ),
     });
     let list = options::list(&names.collect::<Vec<_>>());
+
     let keys = keys(&tr!(lang, "es en español · q quit", "en in English · q salir"));
     let (first, last) = if offered.len() == 2 { ("A", "B") } else { ("A, B", "C") };
     let introduction = if layout::is_low() { introduction } else { format!("{opening}{gap}{introduction}") };
@@ -151,6 +161,7 @@ fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
     }
 }
 
+/// Whether the `PATH` has a file with this name.
 pub(super) fn is_installed(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
