@@ -57,12 +57,13 @@ async fn main() -> anyhow::Result<()> {
 
     // The member cancels this token if it fails, for example because its disk is full.
     let shutdown = CancellationToken::new();
-    let member = match args.node.into_setup(false)? {
+    let enable_faults = false;
+    let member = match args.node.into_setup(enable_faults)? {
         Some(setup) => Some(HostedNode::start_from(setup, &shutdown).await?),
         None => None,
     };
 
-    // The client needs the URLs of all members, also if this process hosts one: only the leader grants locks.
+    // The client needs the URLs of all members, even if this process hosts one: only the leader grants locks.
     let mut protection = if args.safe { Protection::Database } else { Protection::None };
     if !args.lock.is_empty() {
         let mut config = ClientConfig::new(args.lock);

@@ -21,30 +21,36 @@ const TABLES: &str = "
 
 /// Longer than a session lives (5 s), so that a buyer can outwait a holder that has died.
 const LOCK_WAIT: Duration = Duration::from_secs(30);
-const ATTEMPTS: usize = 6;
+/// How long a statement waits for another connection's SQLite lock.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
+const ATTEMPTS_MAX: usize = 6;
 /// Stands for slow work between the read and the write, such as asking another service for a price.
-const WORK: Duration = Duration::from_millis(5);
+const WORK_DURATION: Duration = Duration::from_millis(5);
 
 pub struct Shop {
     db: SqlitePool,
     protection: Protection,
-    pause: Mutex<Option<String>>,
+    /// The buyer of `--pause`, until the process has paused once.
+    pause_buyer: Mutex<Option<String>>,
 }
 
+/// What protects a purchase from the race.
 pub enum Protection {
     None,
     Database,
     DatabaseAndLock(LockClient),
 }
 
-/// The name of a purchase.
+/// Identifies a purchase: the buyer, and the idempotency key that each retry repeats.
 #[derive(Clone, Copy)]
 pub struct Purchase<'a> {
     pub buyer: &'a str,
     pub key: &'a str,
 }
 
+/// How a purchase request ended.
 pub enum Outcome {
+    /// The buyer has the ticket with this id.
     Ticket(i64),
     SoldOut,
     Cancelled,
@@ -52,24 +58,34 @@ pub enum Outcome {
     LockLost,
 }
 
-/// The result of one try to decide a purchase.
+/// The number of tickets sold, and of free seats.
+pub struct Counts {
+    pub sold: i64,
+    pub free: i64,
+}
+
+/// The result of one attempt to decide a purchase, that is, to sell it a seat or mark it as sold out.
 #[derive(PartialEq)]
-enum Write {
-    /// By this request, or by another copy of it.
+enum Attempt {
+    /// This request, or another copy of it, has decided the purchase.
     Decided,
     /// No seat is free, or the token is no longer ours.
     Refused,
 }
 
 impl Shop {
-    pub async fn open(file: &Path, protection: Protection, pause: Option<String>) -> anyhow::Result<Self> {
+    pub async fn open(
+        file: &Path,
+        protection: Protection,
+        pause_buyer: Option<String>,
+    ) -> anyhow::Result<Self> {
         let options = SqliteConnectOptions::new().filename(file).create_if_missing(true);
-        let db = SqlitePool::connect_with(options.busy_timeout(Duration::from_secs(30))).await?;
+        let db = SqlitePool::connect_with(options.busy_timeout(BUSY_TIMEOUT)).await?;
         // Makes commits faster, and is stored in the file. If two instances set it at once, one gets an
         // error.
         let _ = sqlx::raw_sql("pragma journal_mode = wal").execute(&db).await;
         sqlx::raw_sql(TABLES).execute(&db).await?;
-        Ok(Self { db, protection, pause: Mutex::new(pause) })
+        Ok(Self { db, protection, pause_buyer: Mutex::new(pause_buyer) })
     }
 
     /// Sells one seat. After an error the outcome is unknown: the buyer repeats the purchase with the same
@@ -78,26 +94,28 @@ impl Shop {
         if let Protection::None = self.protection {
             return self.sell_with_race(purchase).await;
         }
-        for _ in 0..ATTEMPTS {
+
+        for _ in 0..ATTEMPTS_MAX {
             // The answer always comes from the stored purchase, so each copy of a request gets the same one.
             if let Some(outcome) = self.save(purchase).await? {
                 return Ok(outcome);
             }
+
             let Protection::DatabaseAndLock(locks) = &self.protection else {
-                if self.take_seat(purchase, None).await? == Write::Refused {
-                    self.refuse(purchase).await?;
+                if self.take_seat(purchase, None).await? == Attempt::Refused {
+                    self.mark_sold_out(purchase).await?;
                 }
                 continue;
             };
+
             // Dropping the grant releases the lock: at the end of this block, after an error, or if the buyer
             // disconnects.
             let grant = locks.acquire(&["stock".to_owned()], LOCK_WAIT).await?;
-            if self.sell(purchase, &grant).await? == Write::Refused {
+            if self.sell(purchase, &grant).await? == Attempt::Refused {
                 // A cluster that has lost its data counts from 1 again. This makes it continue above the
                 // stored token.
-                locks.raise_token_floor(
-                    sqlx::query_scalar("select token from stock").fetch_one(&self.db).await?,
-                );
+                let stored_token = sqlx::query_scalar("select token from stock").fetch_one(&self.db).await?;
+                locks.raise_token_floor(stored_token);
             }
         }
         Ok(Outcome::LockLost)
@@ -107,6 +125,7 @@ impl Shop {
     async fn save(&self, Purchase { buyer, key }: Purchase<'_>) -> sqlx::Result<Option<Outcome>> {
         let insert = sqlx::query("insert into purchase values ($1, $2, 'new') on conflict do nothing");
         insert.bind(buyer).bind(key).execute(&self.db).await?;
+
         let read = sqlx::query_as(
             "select status, id from purchase left join ticket using (buyer, key) where buyer = $1 \
              and key = $2",
@@ -119,64 +138,66 @@ impl Shop {
         })
     }
 
-    async fn take_seat(&self, purchase: Purchase<'_>, token: Option<i64>) -> anyhow::Result<Write> {
+    /// Takes a seat and issues the ticket in one transaction. A fencing `token` must match the stored one.
+    async fn take_seat(&self, purchase: Purchase<'_>, token: Option<i64>) -> anyhow::Result<Attempt> {
         self.pause_if_asked(purchase.buyer, token.unwrap_or(0))?;
         let mut transaction = self.db.begin().await?;
         if change_status(&mut *transaction, purchase, "new", "sold").await? {
-            // Relative to the stored value, and with its condition on the same row. So it is right beside any
-            // other writer.
+            // The update subtracts from the stored value and checks the same row, so it is safe with any
+            // concurrent writer.
             let take = "update stock set seats = seats - 1 where id = 1 and seats >= 1 \
                 and (token = $1 or $1 is null)";
             if sqlx::query(take).bind(token).execute(&mut *transaction).await?.rows_affected() == 0 {
                 transaction.rollback().await?;
-                return Ok(Write::Refused);
+                return Ok(Attempt::Refused);
             }
             let insert = sqlx::query("insert into ticket (buyer, key) values ($1, $2)");
             insert.bind(purchase.buyer).bind(purchase.key).execute(&mut *transaction).await?;
         }
         transaction.commit().await?;
-        Ok(Write::Decided)
+        Ok(Attempt::Decided)
     }
 
     /// Stores the refusal, so that a late copy of the request cannot buy a seat that comes back.
-    async fn refuse(&self, purchase: Purchase<'_>) -> sqlx::Result<()> {
+    async fn mark_sold_out(&self, purchase: Purchase<'_>) -> sqlx::Result<()> {
         change_status(&self.db, purchase, "new", "refused").await.map(drop)
     }
 
     /// The critical section.
-    async fn sell(&self, purchase: Purchase<'_>, grant: &Grant) -> anyhow::Result<Write> {
+    async fn sell(&self, purchase: Purchase<'_>, grant: &Grant) -> anyhow::Result<Attempt> {
         let token = i64::try_from(grant.fencing_token())?;
 
         // 1. Store the token BEFORE the read. From now on, step 4 of each earlier holder fails. If only step
         //    4 stored it, an earlier holder could still write between our read and our write.
         let claim = sqlx::query("update stock set token = $1 where id = 1 and token < $1").bind(token);
         if claim.execute(&self.db).await?.rows_affected() == 0 {
-            return Ok(Write::Refused);
+            return Ok(Attempt::Refused);
         }
 
         // 2. Read. Another copy of the request may have decided while this one waited.
         let read =
             "select seats from stock, purchase where id = 1 and buyer = $1 and key = $2 and status = 'new'";
         let read = sqlx::query_scalar::<_, i64>(read).bind(purchase.buyer).bind(purchase.key);
-        if let None | Some(0) = read.fetch_optional(&self.db).await? {
-            self.refuse(purchase).await?;
-            return Ok(Write::Decided);
+        let free_seats = read.fetch_optional(&self.db).await?;
+        if matches!(free_seats, None | Some(0)) {
+            self.mark_sold_out(purchase).await?;
+            return Ok(Attempt::Decided);
         }
 
         // 3. Work. The check after it only saves a write. It protects nothing, because a pause can begin
         //    right after it.
-        tokio::time::sleep(WORK).await;
+        tokio::time::sleep(WORK_DURATION).await;
         if grant.is_lost() {
-            return Ok(Write::Refused);
+            return Ok(Attempt::Refused);
         }
 
         // 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers
         //    it, too.
-        let write = self.take_seat(purchase, Some(token)).await?;
-        if write == Write::Refused {
+        let attempt = self.take_seat(purchase, Some(token)).await?;
+        if attempt == Attempt::Refused {
             println!("refused the late write of {:?} with token {token}", purchase.buyer);
         }
-        Ok(write)
+        Ok(attempt)
     }
 
     /// Returns whether the purchase is cancelled now. Only the request that changes the status returns the
@@ -200,15 +221,18 @@ impl Shop {
         let read = sqlx::query_as(
             "select (select id from ticket where buyer = $1 and key = $2), seats from stock where id = 1",
         );
-        let (earlier, seats): (Option<i64>, i64) = read.bind(buyer).bind(key).fetch_one(&self.db).await?;
-        if let Some(id) = earlier {
+        let (existing_ticket, seats): (Option<i64>, i64) =
+            read.bind(buyer).bind(key).fetch_one(&self.db).await?;
+        if let Some(id) = existing_ticket {
             return Ok(Outcome::Ticket(id));
         }
         if seats == 0 {
             return Ok(Outcome::SoldOut);
         }
-        tokio::time::sleep(WORK).await;
+
+        tokio::time::sleep(WORK_DURATION).await;
         self.pause_if_asked(buyer, 0)?;
+
         let mut transaction = self.db.begin().await?;
         sqlx::query("update stock set seats = $1 where id = 1")
             .bind(seats - 1)
@@ -233,14 +257,18 @@ impl Shop {
     }
 
     /// Returns the number of tickets, and of free seats.
-    pub async fn count(&self) -> sqlx::Result<(i64, i64)> {
-        sqlx::query_as("select (select count(*) from ticket), seats from stock").fetch_one(&self.db).await
+    pub async fn count(&self) -> sqlx::Result<Counts> {
+        let read = sqlx::query_as("select (select count(*) from ticket), seats from stock");
+        let (sold, free): (i64, i64) = read.fetch_one(&self.db).await?;
+        Ok(Counts { sold, free })
     }
 
     /// Stops all threads, as a long garbage collection or a frozen machine does. Leave this out of your own
     /// service.
     fn pause_if_asked(&self, buyer: &str, token: i64) -> std::io::Result<()> {
-        if self.pause.lock().is_ok_and(|mut pause| pause.take_if(|name| name == buyer).is_some()) {
+        let should_pause =
+            self.pause_buyer.lock().is_ok_and(|mut pending| pending.take_if(|name| name == buyer).is_some());
+        if should_pause {
             println!("paused before the write of {buyer:?} with token {token}");
             signal_hook::low_level::raise(signal_hook::consts::SIGSTOP)?;
         }
@@ -248,7 +276,7 @@ impl Shop {
     }
 }
 
-/// Returns `false` if the purchase has another status than `old`.
+/// Changes a purchase's status from `old` to `new`. Returns `false` if its status was not `old`.
 async fn change_status(
     db: impl SqliteExecutor<'_>,
     purchase: Purchase<'_>,
@@ -256,6 +284,6 @@ async fn change_status(
     new: &str,
 ) -> sqlx::Result<bool> {
     let change = sqlx::query("update purchase set status = $1 where buyer = $2 and key = $3 and status = $4");
-    Ok(change.bind(new).bind(purchase.buyer).bind(purchase.key).bind(old).execute(db).await?.rows_affected()
-        == 1)
+    let result = change.bind(new).bind(purchase.buyer).bind(purchase.key).bind(old).execute(db).await?;
+    Ok(result.rows_affected() == 1)
 }
