@@ -15,26 +15,31 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns a description of the outcome.
+/// Runs the job under the lock `report` of the cluster at `urls`, and returns a description of the outcome.
 pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'static str> {
     let mut config = ClientConfig::new(urls);
+
     // How long the lock outlives this process. A short TTL frees it sooner after a crash, and a long one
     // survives longer pauses and outages.
     config.ttl = Duration::from_secs(10);
     config.label = "the nightly report".to_owned();
+
     // Use one client for the whole program; clones share its session.
     let client = LockClient::connect(config).await?;
 
-    let grant = match client.acquire(&["report".to_owned()], Duration::from_secs(5)).await {
+    let lock_wait = Duration::from_secs(5);
+    let grant = match client.acquire(&["report".to_owned()], lock_wait).await {
         Ok(grant) => grant,
         Err(LockError::WaitTimeout) => return Ok("another process does it"),
         Err(error) => return Err(error.into()),
     };
+
     let outcome = tokio::select! {
         () = work(grant.fencing_token()) => "done",
         // An expiry is reported before another client can get the lock. Stop writing at once.
         () = grant.lost() => "the lock was lost on the way",
     };
+
     // Dropping the grant would also release it, but without waiting for the result.
     if !grant.is_lost() {
         grant.release().await?;
@@ -43,6 +48,8 @@ pub(crate) async fn run(urls: impl Iterator<Item = String>) -> anyhow::Result<&'
     Ok(outcome)
 }
 
+/// Stands in for the job. The fencing token is a number that grows with each grant.
+///
 /// A lock alone does not stop a process that was paused for a minute from writing when it continues. So every
 /// write checks the token. That process can also write between our read and our write, so the write also
 /// checks the version that was read. For the seats of an event (docs/how-it-works.md explains it):

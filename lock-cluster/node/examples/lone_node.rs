@@ -20,16 +20,18 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the grant's fencing token.
+/// Starts the member, and acquires one lock. Returns the fencing token, a number that grows with each grant.
 pub(crate) async fn run(data_dir: &Path) -> anyhow::Result<u64> {
-    // Listens on free loopback ports.
+    // The member listens on free loopback ports.
     let node = Node::start(NodeConfig::alone(data_dir)).await?;
     println!("the lock service is at {}", node.client_url());
 
     let client = LockClient::connect(ClientConfig::new([node.client_url()])).await?;
-    let grant = client.acquire(&["report/2026".to_owned()], Duration::from_secs(10)).await?;
+    let lock_wait = Duration::from_secs(10);
+    let grant = client.acquire(&["report/2026".to_owned()], lock_wait).await?;
     let token = grant.fencing_token();
     println!("held, with fencing token {token}");
+
     // Do the work here. Each write must check the token and the version that was read: `client.rs` has the
     // SQL.
     grant.release().await?;

@@ -14,6 +14,9 @@ use std::time::Duration;
 use lock_client::{ClientConfig, LockClient};
 use lock_node::{Member, Node, NodeConfig};
 
+/// How long an acquire may wait for its locks.
+const LOCK_WAIT: Duration = Duration::from_secs(10);
+
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     // Each entry is ID=PEER_ADDR,CLIENT_ADDR. These avoid the default ports, which a running shop may be
@@ -32,31 +35,33 @@ pub(crate) async fn run(members: &[Member], data_dir: &Path) -> anyhow::Result<(
     let mut nodes = Vec::new();
     for member in members {
         let dir = data_dir.join(member.id.to_string());
-        nodes.push(Node::start(NodeConfig::member(member.id, members, dir)?).await?);
+        let config = NodeConfig::member(member.id, members, dir)?;
+        nodes.push(Node::start(config).await?);
     }
 
     // A client gets the URLs of all members, and finds the leader.
     let client = LockClient::connect(ClientConfig::new(nodes.iter().map(Node::client_url))).await?;
     let names = ["seat/12".to_owned(), "seat/13".to_owned()];
-    let before = client.acquire(&names, Duration::from_secs(10)).await?;
+    let grant_before = client.acquire(&names, LOCK_WAIT).await?;
 
-    // Stops the leader. The other members elect a new one within about a second.
-    let leader = nodes[0].service().status().leader;
-    if let Some(at) = nodes.iter().position(|node| Some(node.service().status().id) == leader) {
-        nodes.remove(at).shutdown().await;
+    // Stop the leader. The other members elect a new one within about a second.
+    let leader_id = nodes[0].service().status().leader;
+    if let Some(index) = nodes.iter().position(|node| Some(node.service().status().id) == leader_id) {
+        nodes.remove(index).shutdown().await;
     }
 
     // The locks survive the failover, and the next grant has a higher token.
-    assert!(!before.is_lost());
-    let after = client.acquire(&["seat/14".to_owned()], Duration::from_secs(10)).await?;
-    let tokens = (before.fencing_token(), after.fencing_token());
-    println!("granted {} before and {} after the leader went away", tokens.0, tokens.1);
-    before.release().await?;
-    after.release().await?;
+    assert!(!grant_before.is_lost());
+    let grant_after = client.acquire(&["seat/14".to_owned()], LOCK_WAIT).await?;
+    let token_before = grant_before.fencing_token();
+    let token_after = grant_after.fencing_token();
+    println!("granted {token_before} before and {token_after} after the leader went away");
+    grant_before.release().await?;
+    grant_after.release().await?;
 
     client.close().await;
     for node in nodes {
         node.shutdown().await;
     }
-    Ok(tokens)
+    Ok((token_before, token_after))
 }
