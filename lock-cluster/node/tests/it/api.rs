@@ -1,4 +1,6 @@
 //! Test support: a plain HTTP client that exposes raw statuses and bodies.
+//!
+//! A *problem* is a JSON error response, and its *slug*, such as `lock-held`, names the kind of error.
 
 use std::time::{Duration, Instant};
 
@@ -11,11 +13,15 @@ use uuid::Uuid;
 
 use crate::cluster::BEFORE_EXPIRY;
 
+/// The pause after all nodes were tried without success.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
 /// An HTTP response.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
     pub(crate) retry_after: Option<String>,
+    /// `Null` if the body is empty or is not JSON.
     pub(crate) body: Value,
 }
 
@@ -25,17 +31,20 @@ impl Reply {
         self.body["type"].as_str().and_then(|kind| kind.strip_prefix("/problems/")).unwrap_or_default()
     }
 
+    /// Asserts the status, and returns the body.
     #[track_caller]
     pub(crate) fn expect(self, status: u16) -> Value {
         assert_eq!(self.status.as_u16(), status, "{}", self.body);
         self.body
     }
 
+    /// Asserts that the response is a well-formed problem with this status and slug, and returns the body.
     #[track_caller]
     pub(crate) fn expect_problem(self, status: u16, slug: &str) -> Value {
-        assert_eq!((self.status.as_u16(), self.slug()), (status, slug), "{}", self.body);
-        for member in ["title", "detail", "instance"] {
-            assert!(self.body[member].is_string(), "a problem has a {member}: {}", self.body);
+        assert_eq!(self.status.as_u16(), status, "{}", self.body);
+        assert_eq!(self.slug(), slug, "{}", self.body);
+        for field in ["title", "detail", "instance"] {
+            assert!(self.body[field].is_string(), "a problem has a {field}: {}", self.body);
         }
         assert_eq!(self.body["status"], status);
         if status == 503 || status == 429 {
@@ -50,7 +59,8 @@ impl Reply {
 pub(crate) struct Api {
     http: Client,
     urls: Vec<String>,
-    /// A lone member holds no elections, so only a stall excuses an unknown outcome.
+    /// Whether the cluster has only one member. It then holds no elections, so an unknown outcome fails the
+    /// test unless the machine has stalled.
     pub(crate) is_lone_member: bool,
 }
 
@@ -61,7 +71,7 @@ impl Api {
     }
 
     /// Sends one request, without retries.
-    pub(crate) async fn once(
+    pub(crate) async fn send_once(
         &self,
         method: Method,
         url: &str,
@@ -71,31 +81,38 @@ impl Api {
         if let Some(body) = body {
             request = request.json(body);
         }
-        read(request.send().await?).await
+        read_reply(request.send().await?).await
     }
 
     /// Tries all nodes until the leader responds. With several members, it retries even without a machine
     /// stall, because the tests provoke elections by starting, stopping and partitioning members.
     pub(crate) async fn retry_at_leader(&self, method: Method, path: &str, body: Option<&Value>) -> Reply {
-        // Not `eventually`: its closure borrows, and such a future cannot be spawned.
-        let begun = Instant::now();
-        let watch = testkit::StallWatch::start();
+        // This loop avoids `eventually`, whose borrowing closure would keep the future from being spawned.
+        let started = Instant::now();
+        let stall_watch = testkit::StallWatch::start();
         loop {
             for url in &self.urls {
-                let Ok(reply) = self.once(method.clone(), &format!("{url}{path}"), body).await else {
+                let Ok(reply) = self.send_once(method.clone(), &format!("{url}{path}"), body).await else {
                     continue;
                 };
-                if !matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown" | "shutting-down") {
+                let is_transient =
+                    matches!(reply.slug(), "not-leader" | "no-leader" | "outcome-unknown" | "shutting-down");
+                if !is_transient {
                     return reply;
                 }
+
                 if self.is_lone_member && reply.slug() == "outcome-unknown" {
-                    assert!(watch.excuses(&format!("{method} {path} has an unknown outcome")), "{reply:?}");
+                    assert!(
+                        stall_watch.excuses(&format!("{method} {path} has an unknown outcome")),
+                        "{reply:?}"
+                    );
                 } else if reply.slug() != "not-leader" {
                     eprintln!("repeated, because {method} {url}{path} got {}", reply.slug());
                 }
             }
-            assert!(begun.elapsed() < DEADLINE, "no node answers {method} {path}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+
+            assert!(started.elapsed() < DEADLINE, "no node answers {method} {path}");
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -112,27 +129,32 @@ impl Api {
         Session { api: self.clone(), id }
     }
 
-    /// A request with its path exactly as written, which URL libraries do not allow.
-    pub(crate) async fn raw(&self, url: &str, method: &str, path: &str) -> (u16, String) {
+    /// Sends a request with its path exactly as written, which URL libraries do not allow. Returns the status
+    /// and the whole response, including its headers.
+    pub(crate) async fn send_raw(&self, url: &str, method: &str, path: &str) -> (u16, String) {
         let addr = url.strip_prefix("http://").expect("a plain URL");
         let mut stream = TcpStream::connect(addr).await.expect("the node listens");
         let request = format!("{method} {path} HTTP/1.1\r\nhost: {addr}\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("it is sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("it is answered");
-        let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status line");
-        (status, answer)
+
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("it is answered");
+        let status =
+            response.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status line");
+        (status, response)
     }
 }
 
-async fn read(response: reqwest::Response) -> reqwest::Result<Reply> {
+/// Reads a response, and asserts that an error has the content type of a problem.
+async fn read_reply(response: reqwest::Response) -> reqwest::Result<Reply> {
     let status = response.status();
     let header =
         |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
-    let (retry_after, content_type) = (header("retry-after"), header("content-type"));
-    let body = response.bytes().await?;
-    let body =
-        if body.is_empty() { Value::Null } else { serde_json::from_slice(&body).unwrap_or(Value::Null) };
+    let retry_after = header("retry-after");
+    let content_type = header("content-type");
+    let bytes = response.bytes().await?;
+    let body: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
+
     if status.is_client_error() || status.is_server_error() {
         assert_eq!(content_type.as_deref(), Some("application/problem+json"), "{status} {body}");
     }
@@ -161,7 +183,7 @@ impl Session {
     }
 
     /// Acquires the locks, asserts that they are granted, and returns the fencing token.
-    pub(crate) async fn granted(&self, acquire_id: u64, names: &[&str], wait_ms: u64) -> u64 {
+    pub(crate) async fn expect_grant(&self, acquire_id: u64, names: &[&str], wait_ms: u64) -> u64 {
         let body = self.acquire(acquire_id, names, wait_ms).await.expect(201);
         assert_eq!(body["acquire_id"], acquire_id);
         assert_eq!(body["names"], json!(names));
@@ -169,11 +191,11 @@ impl Session {
     }
 
     pub(crate) async fn release(&self, acquire_id: u64) -> Reply {
-        self.api
-            .retry_at_leader(Method::DELETE, &format!("{}/acquisitions/{acquire_id}", self.path()), None)
-            .await
+        let path = format!("{}/acquisitions/{acquire_id}", self.path());
+        self.api.retry_at_leader(Method::DELETE, &path, None).await
     }
 
+    /// Renews the session. The cluster may then forget its responses up to the acquire id `acknowledged`.
     pub(crate) async fn keep_alive(&self, acknowledged: Option<u64>) -> Reply {
         let body = json!({ "acknowledged": acknowledged });
         self.api.retry_at_leader(Method::POST, &format!("{}/keep-alive", self.path()), Some(&body)).await
@@ -185,7 +207,7 @@ impl Session {
 }
 
 /// How many acquires wait for a lock.
-pub(crate) async fn waiters(api: &Api, name: &str) -> usize {
+pub(crate) async fn waiter_count(api: &Api, name: &str) -> usize {
     let lock = api.get(&format!("/v1/locks/{name}")).await.expect(200);
     lock["waiters"].as_array().expect("a list").len()
 }
@@ -193,7 +215,7 @@ pub(crate) async fn waiters(api: &Api, name: &str) -> usize {
 /// Waits until exactly `count` acquires wait for a lock.
 pub(crate) async fn until_waiters(api: &Api, name: &str, count: usize) {
     eventually(BEFORE_EXPIRY, &format!("{count} waiters for {name}"), async || {
-        (waiters(api, name).await == count).then_some(())
+        (waiter_count(api, name).await == count).then_some(())
     })
     .await;
 }

@@ -12,35 +12,39 @@ use tokio::net::TcpListener;
 use crate::cluster::{TTL, WAIT};
 use crate::proxy::Proxy;
 
-struct Balanced {
+/// Three members behind a round-robin proxy. A client that follows a redirect to the leader gets no response.
+struct BalancedCluster {
     cluster: LockCluster,
     /// Where the members really listen.
-    urls: Vec<String>,
+    member_urls: Vec<String>,
     balancer: Proxy,
     /// The client address that the members advertise. It never responds.
     _unreachable: TcpListener,
 }
 
-impl Balanced {
+impl BalancedCluster {
     async fn start() -> Self {
         let unreachable = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let urls = Mutex::new(Vec::new());
+        let member_urls = Mutex::new(Vec::new());
         let cluster = LockCluster::start_with(3, |config| {
-            urls.lock().unwrap().push(format!("http://{}", config.client_addr));
+            member_urls.lock().unwrap().push(format!("http://{}", config.client_addr));
             config.enable_faults = true;
             for member in &mut config.members {
                 member.client_addr = unreachable.local_addr().unwrap().to_string();
             }
         })
         .await;
-        let urls = urls.into_inner().unwrap();
-        Self { cluster, balancer: Proxy::round_robin(&urls).await, urls, _unreachable: unreachable }
+
+        let member_urls = member_urls.into_inner().unwrap();
+        let balancer = Proxy::round_robin(&member_urls).await;
+        Self { cluster, balancer, member_urls, _unreachable: unreachable }
     }
 
     fn config(&self, ttl: Duration) -> ClientConfig {
         ClientConfig { ttl, ..ClientConfig::new([self.balancer.url()]) }
     }
 
+    /// Connects a new client through the load balancer, and acquires the lock `name`.
     async fn hold(&self, name: &str, ttl: Duration) -> (LockClient, Grant) {
         let client = LockClient::connect(self.config(ttl)).await.unwrap();
         let grant = client.acquire(&[name.to_owned()], WAIT).await.unwrap();
@@ -51,9 +55,11 @@ impl Balanced {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_find_the_leader_also_during_a_rolling_restart() {
-    let mut balanced = Balanced::start().await;
+    let mut balanced = BalancedCluster::start().await;
+
     // The second client begins at the member after the leader.
     let holders = [balanced.hold("a", TTL).await, balanced.hold("b", TTL).await];
+
     for at in 0..3 {
         balanced.cluster.stop(at).await;
         for (client, _) in &holders {
@@ -61,8 +67,10 @@ async fn clients_find_the_leader_also_during_a_rolling_restart() {
         }
         balanced.cluster.launch(at).await;
     }
-    let tool = ClusterClient::new(balanced.config(TTL)).unwrap();
-    assert_eq!(tool.locks("", 10).await.unwrap().locks.len(), 2);
+
+    // Both locks are still held.
+    let cluster_client = ClusterClient::new(balanced.config(TTL)).unwrap();
+    assert_eq!(cluster_client.locks("", 10).await.unwrap().locks.len(), 2);
 }
 
 /// A partitioned leader holds a command for 10 seconds, which is longer than this session has left.
@@ -70,20 +78,26 @@ async fn clients_find_the_leader_also_during_a_rolling_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_alive() {
     let ttl = Duration::from_secs(14);
-    let balanced = Balanced::start().await;
+    let balanced = BalancedCluster::start().await;
     let (_client, grant) = balanced.hold("a", ttl).await;
+
+    // Hold back the next keep-alive until it is due, after a third of the TTL.
     let pause = grant.pause_keep_alive();
-    let deadline = grant.deadline();
+    let old_deadline = grant.deadline();
     tokio::time::sleep(ttl / 3).await;
-    let leader = &balanced.urls[balanced.cluster.leader().await];
+
+    // Partition the leader from all members, and then let the keep-alive go.
+    let leader_url = &balanced.member_urls[balanced.cluster.leader().await];
     for id in 1..=3 {
-        let cut = testkit::http_client().put(format!("{leader}/v1/faults/raft.peer/{id}"));
-        cut.json(&json!({ "effect": "error=503" })).send().await.unwrap().error_for_status().unwrap();
+        let request = testkit::http_client().put(format!("{leader_url}/v1/faults/raft.peer/{id}"));
+        request.json(&json!({ "effect": "error=503" })).send().await.unwrap().error_for_status().unwrap();
     }
     drop(pause);
+
+    // Only a successful keep-alive moves the deadline.
     eventually(DEADLINE, "a keep-alive at the new leader", async || {
         assert!(!grant.is_lost());
-        (grant.deadline() > deadline + ttl / 4).then_some(())
+        (grant.deadline() > old_deadline + ttl / 4).then_some(())
     })
     .await;
 }

@@ -1,4 +1,7 @@
 //! Test support: extends `testkit`'s cluster with an admin client, sessions and fault injection.
+//!
+//! The nodes run inside the test's process. A parameter named `at` is a node's zero-based index, and the node
+//! at index 0 has id 1.
 
 use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};
@@ -19,8 +22,8 @@ use crate::api::{Api, Session};
 /// The deadline for a condition that a one-minute timeout would make true anyway. For example, a waiter that
 /// was cancelled must leave the queue before [`WAIT_MAX`] is over.
 pub(crate) const BEFORE_EXPIRY: Duration = Duration::from_secs(40);
-/// A session with a time to live of a few seconds must have ended after this time.
-pub(crate) const EXPIRES_WITHIN: Duration = Duration::from_secs(30);
+/// The deadline for the expiry of a session whose TTL is a few seconds.
+pub(crate) const EXPIRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The wait for a lock that must be granted. `testkit::DEADLINE` would exceed [`WAIT_MAX`].
 pub(crate) const WAIT: Duration = Duration::from_secs(40);
 /// The longest lock wait that the cluster allows.
@@ -29,7 +32,7 @@ pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);
 pub(crate) const TTL: Duration = Duration::from_secs(300);
 pub(crate) const ADMIN_TOKEN: &str = "let me in";
 
-/// A [`LockCluster`] with secrets and faults.
+/// A [`LockCluster`] with a peer secret, an admin token, and fault injection enabled.
 pub(crate) struct Cluster {
     nodes: LockCluster,
     pub(crate) api: Api,
@@ -49,6 +52,7 @@ impl DerefMut for Cluster {
 }
 
 impl Cluster {
+    /// Starts `size` members, and waits for a leader.
     pub(crate) async fn start(size: usize) -> Self {
         Self::start_with_guests(size, 0).await
     }
@@ -60,7 +64,7 @@ impl Cluster {
         cluster
     }
 
-    /// For a test that needs the same leader throughout: see [`LockCluster::make_steady`].
+    /// Starts a cluster with a long election timeout, for a test that needs the same leader throughout.
     pub(crate) async fn start_steady(size: usize) -> Self {
         let mut cluster = Self::stopped(size, 0);
         cluster.make_steady();
@@ -68,6 +72,7 @@ impl Cluster {
         cluster
     }
 
+    /// Configures the nodes without starting them.
     fn stopped(founders: usize, guests: usize) -> Self {
         let nodes = LockCluster::stopped(founders, guests, |config| {
             config.peer_secret = Secret::new("a secret of peers");
@@ -80,10 +85,10 @@ impl Cluster {
     }
 
     /// Starts a guest on an empty disk and adds it to the cluster.
-    pub(crate) async fn join(&mut self, at: usize, voter: bool) {
+    pub(crate) async fn join(&mut self, at: usize, role: JoinAs) {
         self.launch(at).await;
         let Member { id, peer_addr, client_addr } = self.member(at).clone();
-        let member = AddMember { id, peer_addr, client_addr, voter };
+        let member = AddMember { id, peer_addr, client_addr, voter: role == JoinAs::Voter };
         self.admin().add_member(&member).await.expect("it is taken in");
     }
 
@@ -96,7 +101,7 @@ impl Cluster {
         }
     }
 
-    /// The voters, as the leader knows them.
+    /// Returns the ids of the voters, as the leader knows them.
     pub(crate) async fn voters(&self) -> Vec<u64> {
         let leader = self.leader().await;
         let members = self.node(leader).service().status().members;
@@ -106,19 +111,21 @@ impl Cluster {
 
     /// Opens a session over plain HTTP, as a curl user would.
     pub(crate) async fn session(&self) -> Session {
-        self.session_with(TTL).await
+        self.session_with_ttl(TTL).await
     }
 
-    pub(crate) async fn session_with(&self, ttl: Duration) -> Session {
+    pub(crate) async fn session_with_ttl(&self, ttl: Duration) -> Session {
         self.api.open_session(ttl).await
     }
 
+    /// Connects a Rust client, which sends its own keep-alives.
     pub(crate) async fn client(&self, label: &str, ttl: Duration) -> LockClient {
         let config =
             ClientConfig { urls: self.urls(), ttl, label: label.to_owned(), ..ClientConfig::default() };
         LockClient::connect(config).await.expect("a client")
     }
 
+    /// Returns a client that has the admin token.
     pub(crate) fn admin(&self) -> ClusterClient {
         let mut config = ClientConfig::new(self.urls());
         config.token = Some(ADMIN_TOKEN.to_owned());
@@ -127,51 +134,73 @@ impl Cluster {
 
     /// Releases ids that were never acquired, so that the cluster has to remember them. This is much faster
     /// than over HTTP.
-    pub(crate) async fn use_up(&self, session: &Session, ids: impl Iterator<Item = u64>) {
-        let (service, session_id) = (self.node(self.leader().await).service(), SessionId::new(session.id));
+    pub(crate) async fn use_up_acquire_ids(&self, session: &Session, ids: impl Iterator<Item = u64>) {
+        let leader = self.leader().await;
+        let service = self.node(leader).service();
+        let session_id = SessionId::new(session.id);
+
         let release = |id| service.propose(Command::Release { session_id, acquire_id: AcquireId::new(id) });
-        for answer in join_all(ids.map(release)).await {
-            answer.expect("an answer");
+        for result in join_all(ids.map(release)).await {
+            result.expect("an answer");
         }
     }
 
-    /// Arms a fault point of a node.
+    /// Injects a fault at one of a node's fault points, which `src/faults.rs` lists.
     pub(crate) async fn arm(&self, at: usize, point: &str, effect: Value) {
         let url = format!("{}/v1/faults/{point}", self.url(at));
-        let reply = self.api.once(Method::PUT, &url, Some(&effect)).await;
+        let reply = self.api.send_once(Method::PUT, &url, Some(&effect)).await;
         reply.expect("the node answers").expect(200);
     }
 
-    /// Disarms a fault point of a node.
+    /// Removes the fault that [`Self::arm`] injected.
     pub(crate) async fn disarm(&self, at: usize, point: &str) {
         let url = format!("{}/v1/faults/{point}", self.url(at));
-        let reply = self.api.once(Method::DELETE, &url, None).await;
+        let reply = self.api.send_once(Method::DELETE, &url, None).await;
         reply.expect("the node answers").expect(204);
     }
 
     /// Returns the leader's counts of sessions, locks and waiters.
-    pub(crate) async fn counts(&self) -> (usize, usize, usize) {
+    pub(crate) async fn counts(&self) -> Counts {
         let leader = self.leader().await;
         let status = self.node(leader).service().status();
-        (status.sessions, status.locks, status.waiters)
+        Counts { sessions: status.sessions, locks: status.locks, waiters: status.waiters }
     }
 
-    /// Waits until nothing is held or waited for.
-    pub(crate) async fn nothing_is_left(&self) {
+    /// Waits until no lock is held or waited for. Sessions may remain open.
+    pub(crate) async fn until_all_locks_free(&self) {
         eventually(BEFORE_EXPIRY, "no lock and no waiter", async || {
-            let (_, locks, waiters) = self.counts().await;
-            ((locks, waiters) == (0, 0)).then_some(())
+            let counts = self.counts().await;
+            (counts.locks == 0 && counts.waiters == 0).then_some(())
         })
         .await;
     }
 }
 
-/// Returns the flags with which the program `lock-node` bootstraps a cluster as the member `at`. Its files
-/// are in `dirs/<id>`.
-pub(crate) fn founder_flags(members: &[Member], at: usize, dirs: &Path) -> Vec<OsString> {
+/// How much state the cluster holds.
+#[derive(PartialEq, Eq)]
+pub(crate) struct Counts {
+    pub(crate) sessions: usize,
+    pub(crate) locks: usize,
+    pub(crate) waiters: usize,
+}
+
+impl Counts {
+    pub(crate) const ZERO: Self = Self { sessions: 0, locks: 0, waiters: 0 };
+}
+
+/// The role of a new member. A learner replicates the log, but does not vote.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum JoinAs {
+    Voter,
+    Learner,
+}
+
+/// Returns the flags with which the `lock-node` binary bootstraps a cluster as the member `at`. Its data
+/// directory is `root_dir/<id>`.
+pub(crate) fn founder_flags(members: &[Member], at: usize, root_dir: &Path) -> Vec<OsString> {
     let id = members[at].id.to_string();
     let mut flags = Vec::from(["--id", &id, "--bootstrap", "--data-dir"].map(OsString::from));
-    flags.push(dirs.join(&id).into());
+    flags.push(root_dir.join(&id).into());
     for Member { id, peer_addr, client_addr } in members {
         flags.extend(["--member".into(), format!("{id}={peer_addr},{client_addr}").into()]);
     }

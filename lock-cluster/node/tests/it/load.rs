@@ -15,7 +15,8 @@ use crate::cluster::Cluster;
 /// Short enough that sessions need keep-alives during the changes, and long enough for elections on a busy
 /// machine.
 const TTL: Duration = Duration::from_secs(20);
-const NAMES: usize = 4;
+/// There are fewer locks than workers, so the workers contend.
+const SHARED_LOCKS: usize = 4;
 const WORKERS: usize = if thorough::enabled!() { 8 } else { 5 };
 
 /// Sessions that each hold one lock throughout, and workers that contend for the same few locks.
@@ -29,27 +30,40 @@ pub(crate) struct Load {
 /// Checks and counts the workers' critical sections.
 #[derive(Default)]
 struct Checker {
-    /// For each name: whether a worker is inside, and the highest token.
-    names: Mutex<BTreeMap<String, (bool, u64)>>,
+    /// The shared locks, by name.
+    locks: Mutex<BTreeMap<String, ObservedLock>>,
     grants: AtomicU64,
     violations: Mutex<Vec<String>>,
 }
 
+/// What the workers have seen of one lock.
+#[derive(Default)]
+struct ObservedLock {
+    /// Whether a worker is in the critical section.
+    is_held: bool,
+    highest_token: u64,
+}
+
 impl Checker {
+    /// Records the start of a critical section. An overlap, or a token that has not increased, is a
+    /// violation.
     fn enter(&self, name: &str, token: u64) {
-        let mut names = self.names.lock().expect("no panic in here");
-        let (inside, highest) = names.entry(name.to_owned()).or_default();
-        if *inside || token <= *highest {
-            let what = format!("{name} was granted with token {token}: inside {inside}, highest {highest}");
-            self.violations.lock().expect("no panic in here").push(what);
+        let mut locks = self.locks.lock().expect("no panic in here");
+        let ObservedLock { is_held, highest_token } = locks.entry(name.to_owned()).or_default();
+        if *is_held || token <= *highest_token {
+            let violation =
+                format!("{name} was granted with token {token}: inside {is_held}, highest {highest_token}");
+            self.violations.lock().expect("no panic in here").push(violation);
         }
-        (*inside, *highest) = (true, token);
+
+        *is_held = true;
+        *highest_token = token;
         self.grants.fetch_add(1, Ordering::Relaxed);
     }
 
     fn leave(&self, name: &str) {
-        if let Some((inside, _)) = self.names.lock().expect("no panic in here").get_mut(name) {
-            *inside = false;
+        if let Some(lock) = self.locks.lock().expect("no panic in here").get_mut(name) {
+            lock.is_held = false;
         }
     }
 }
@@ -63,12 +77,15 @@ impl Load {
             let grant = client.acquire(&[format!("own/{number}")], TTL).await.expect("granted");
             holders.push((client, grant));
         }
-        let (stop, checker) = (Arc::new(AtomicBool::new(false)), Arc::new(Checker::default()));
+
+        let stop = Arc::new(AtomicBool::new(false));
+        let checker = Arc::new(Checker::default());
         let mut workers = Vec::new();
         for number in 0..WORKERS {
             let client = cluster.client(&format!("worker {number}"), TTL).await;
-            let (stop, checker) = (stop.clone(), checker.clone());
-            workers.push(tokio::spawn(async move { work(&client, number, &stop, &checker).await }));
+            let stop = stop.clone();
+            let checker = checker.clone();
+            workers.push(tokio::spawn(async move { run_worker(&client, number, &stop, &checker).await }));
         }
         Self { holders, workers, stop, checker }
     }
@@ -89,28 +106,31 @@ impl Load {
         for worker in self.workers {
             worker.await.expect("no worker panics");
         }
-        let mut highest = 0;
+
         for (client, grant) in self.holders {
             assert!(!grant.is_lost(), "the session that holds {:?} was lost", grant.names());
-            highest = highest.max(grant.fencing_token());
             grant.release().await.expect("still held, and now released");
             client.close().await;
         }
+
         let violations = self.checker.violations.lock().expect("no panic in here").clone();
         assert_eq!(violations, Vec::<String>::new());
         self.checker.grants.load(Ordering::Relaxed)
     }
 }
 
-async fn work(client: &LockClient, number: usize, stop: &AtomicBool, checker: &Checker) {
-    let mut turn = number;
+/// Acquires the shared locks in rotation until `stop` is set. The worker's `number` decides where it starts.
+async fn run_worker(client: &LockClient, number: usize, stop: &AtomicBool, checker: &Checker) {
+    let mut iteration = number;
     while !stop.load(Ordering::Relaxed) {
-        turn += 1;
-        let name = format!("shared/{}", turn % NAMES);
+        iteration += 1;
+        let name = format!("shared/{}", iteration % SHARED_LOCKS);
         // A failed acquire, such as a timeout, is not a violation.
         let Ok(grant) = client.acquire(std::slice::from_ref(&name), TTL).await else {
             continue;
         };
+
+        // Yield inside the critical section, so that a second holder would have a chance to enter.
         checker.enter(&name, grant.fencing_token());
         tokio::task::yield_now().await;
         assert!(!grant.is_lost(), "a worker's session was lost");

@@ -1,4 +1,7 @@
 //! The Rust client's connection handling: multiplexing, lost responses and reconnects.
+//!
+//! A *pipe* is an HTTP connection that was upgraded to the binary protocol. It multiplexes many calls, and
+//! each response carries the id of its request.
 
 use std::time::Duration;
 
@@ -11,17 +14,18 @@ use crate::api::until_waiters;
 use crate::cluster::{BEFORE_EXPIRY, Cluster, TTL, WAIT, WAIT_MAX};
 use crate::proxy::Proxy;
 
+/// Returns the name of the lock that the tests contend for, as the list that `acquire` takes.
 fn gate() -> Vec<String> {
     vec!["gate".to_owned()]
 }
 
-async fn client(url: String) -> LockClient {
+async fn connect(url: String) -> LockClient {
     let config = ClientConfig { ttl: TTL, ..ClientConfig::new([url]) };
     LockClient::connect(config).await.expect("a client")
 }
 
 /// Waits until the lock `gate` is held, and returns its fencing token.
-async fn holders_token(cluster: &Cluster) -> u64 {
+async fn wait_for_holder(cluster: &Cluster) -> u64 {
     eventually(DEADLINE, "a client to hold the gate", async || {
         let lock = cluster.api.get("/v1/locks/gate").await.expect(200);
         lock["holder"]["fencing_token"].as_u64()
@@ -30,8 +34,8 @@ async fn holders_token(cluster: &Cluster) -> u64 {
 }
 
 /// Returns the number of open pipes on node `at`.
-async fn pipes(cluster: &Cluster, at: usize) -> u64 {
-    let (_, metrics) = cluster.api.raw(&cluster.url(at), "GET", "/metrics").await;
+async fn pipe_count(cluster: &Cluster, at: usize) -> u64 {
+    let (_, metrics) = cluster.api.send_raw(&cluster.url(at), "GET", "/metrics").await;
     let line = metrics.lines().find(|line| line.starts_with("lock_pipes{"));
     let count = line.and_then(|line| line.rsplit(' ').next()?.parse().ok());
     count.expect("pipes are counted")
@@ -43,26 +47,28 @@ async fn all_calls_of_a_client_share_one_pipe() {
     let (cluster, client) = repeat_until("one pipe is open", async || {
         let cluster = Cluster::start_steady(3).await;
         let client = cluster.client("a client", TTL).await;
-        let mut holding = Vec::new();
+        let mut tasks = Vec::new();
         for number in 0..100 {
             let client = client.clone();
-            holding.push(tokio::spawn(async move {
+            tasks.push(tokio::spawn(async move {
                 let grant = client.acquire(&[format!("own/{number}")], WAIT).await;
                 grant.expect("granted").release().await.expect("released");
             }));
         }
-        for held in holding {
-            held.await.expect("no one fails");
+        for task in tasks {
+            task.await.expect("no one fails");
         }
-        let open = pipes(&cluster, cluster.leader().await).await;
-        cluster.nothing_is_left().await;
-        (open == 1).then_some((cluster, client))
+
+        let open_pipes = pipe_count(&cluster, cluster.leader().await).await;
+        cluster.until_all_locks_free().await;
+        (open_pipes == 1).then_some((cluster, client))
     })
     .await;
+
     let leader = cluster.leader().await;
     drop(client);
     eventually(BEFORE_EXPIRY, "it ends with its client", async || {
-        (pipes(&cluster, leader).await == 0).then_some(())
+        (pipe_count(&cluster, leader).await == 0).then_some(())
     })
     .await;
 }
@@ -72,11 +78,13 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
     // A client opens a second pipe if the first one is silent, as it is during a stall.
     repeat_until("one pipe is open", async || {
         let cluster = Cluster::start(1).await;
-        let client = client(cluster.url(0)).await;
+        let client = connect(cluster.url(0)).await;
         let grant = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
+
+        // Cancel an acquire while it waits.
         let names = gate();
         tokio::select! {
-            answer = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {answer:?}"),
+            result = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {result:?}"),
             () = until_waiters(&cluster.api, "gate", 1) => {}
         }
         until_waiters(&cluster.api, "gate", 0).await;
@@ -86,8 +94,8 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
         for micros in (0..20_000).step_by(400) {
             let _ = timeout(Duration::from_micros(micros), client.acquire(&gate(), WAIT)).await;
         }
-        cluster.nothing_is_left().await;
-        (pipes(&cluster, 0).await == 1).then_some(())
+        cluster.until_all_locks_free().await;
+        (pipe_count(&cluster, 0).await == 1).then_some(())
     })
     .await;
 }
@@ -96,36 +104,44 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
 async fn a_retry_after_a_lost_response_gets_the_same_grant() {
     let cluster = Cluster::start(1).await;
     let proxy = Proxy::to(&cluster.url(0)).await;
-    let client = client(proxy.url()).await;
+    let client = connect(proxy.url()).await;
+
     // Open the session and its pipe before injecting the fault.
-    let first = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
-    first.release().await.expect("released");
-    proxy.mute(true);
-    let asking = tokio::spawn({
+    let warm_up = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
+    warm_up.release().await.expect("released");
+
+    // The cluster grants the lock, but the client gets no response.
+    proxy.drop_responses(true);
+    let acquire_task = tokio::spawn({
         let client = client.clone();
         async move { client.acquire(&gate(), WAIT).await }
     });
-    let token = holders_token(&cluster).await;
-    assert!(!asking.is_finished());
-    proxy.mute(false);
-    proxy.cut();
-    let grant = asking.await.expect("no panic").expect("granted");
+    let token = wait_for_holder(&cluster).await;
+    assert!(!acquire_task.is_finished());
+
+    // A disconnect makes the client retry.
+    proxy.drop_responses(false);
+    proxy.disconnect_all();
+    let grant = acquire_task.await.expect("no panic").expect("granted");
     assert_eq!(grant.fencing_token(), token);
     grant.release().await.expect("released");
-    cluster.nothing_is_left().await;
+    cluster.until_all_locks_free().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unknown_outcome_is_retried() {
     let cluster = Cluster::start(1).await;
-    let client = client(cluster.url(0)).await;
-    let first = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
-    first.release().await.expect("released");
+    let client = connect(cluster.url(0)).await;
+    let warm_up = client.acquire(&gate(), Duration::ZERO).await.expect("granted");
+    warm_up.release().await.expect("released");
+
+    // The node commits the acquire, but reports an unknown outcome until the fault is removed.
     cluster.arm(0, "lock.after-commit", json!({ "effect": "drop-reply" })).await;
-    let asking = tokio::spawn(async move { client.acquire(&gate(), WAIT).await });
-    let token = holders_token(&cluster).await;
+    let acquire_task = tokio::spawn(async move { client.acquire(&gate(), WAIT).await });
+    let token = wait_for_holder(&cluster).await;
     cluster.disarm(0, "lock.after-commit").await;
-    let grant = asking.await.expect("no panic").expect("granted");
+
+    let grant = acquire_task.await.expect("no panic").expect("granted");
     assert_eq!(grant.fencing_token(), token);
 }
 
@@ -133,25 +149,27 @@ async fn an_unknown_outcome_is_retried() {
 async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
     let cluster = Cluster::start(1).await;
     let holder = cluster.session().await;
-    holder.granted(1, &["gate"], 0).await;
+    holder.expect_grant(1, &["gate"], 0).await;
     let proxy = Proxy::to(&cluster.url(0)).await;
-    let client = client(proxy.url()).await;
-    let waiting = tokio::spawn({
+    let client = connect(proxy.url()).await;
+    let waiter_task = tokio::spawn({
         let client = client.clone();
         async move { client.acquire(&gate(), WAIT_MAX).await }
     });
     until_waiters(&cluster.api, "gate", 1).await;
+
     for _ in 0..3 {
-        let before = proxy.accepted();
-        proxy.cut();
-        eventually(DEADLINE, "a new pipe", async || (proxy.accepted() > before).then_some(())).await;
+        let accepted_before = proxy.accepted();
+        proxy.disconnect_all();
+        eventually(DEADLINE, "a new pipe", async || (proxy.accepted() > accepted_before).then_some(())).await;
         // The disconnect abandons the acquire, and the client queues again.
         until_waiters(&cluster.api, "gate", 1).await;
     }
+
     holder.release(1).await.expect(204);
-    let grant = waiting.await.expect("no panic").expect("granted");
+    let grant = waiter_task.await.expect("no panic").expect("granted");
     grant.release().await.expect("released");
-    cluster.nothing_is_left().await;
+    cluster.until_all_locks_free().await;
 }
 
 /// The client retries for four seconds before it reports this.
@@ -160,48 +178,59 @@ async fn a_pipe_that_breaks_under_a_waiter_is_replaced() {
 async fn a_server_without_pipes_is_reported_by_its_url() {
     let proxy = Proxy::to(&format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])).await;
     proxy.reject_upgrades();
-    let refused = client(proxy.url()).await.acquire(&gate(), Duration::ZERO).await;
-    let Err(LockError::Unavailable { detail }) = &refused else { panic!("{refused:?}") };
+
+    let result = connect(proxy.url()).await.acquire(&gate(), Duration::ZERO).await;
+    let Err(LockError::Unavailable { detail }) = &result else { panic!("{result:?}") };
     assert!(detail.contains(&proxy.url()), "{detail}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_a_batching_delay_a_release_waits_and_is_answered_only_when_the_lock_is_free() {
+    /// How long the leader holds back a release, to batch it with other commands.
+    const RELEASE_DELAY: Duration = Duration::from_millis(20);
     let cluster = Cluster::start(3).await;
     let config = ClientConfig { ttl: TTL, ..ClientConfig::new((0..3).map(|at| cluster.url(at))) };
     let client = LockClient::connect_with_batching_delay(config).await.expect("a client");
-    let mut were_delayed = 0;
+
+    let mut delayed_releases = 0;
     for _ in 0..10 {
         let grant = client.acquire(&gate(), WAIT).await.expect("granted");
-        let began = std::time::Instant::now();
+        let started = std::time::Instant::now();
         grant.release().await.expect("released");
-        were_delayed += u32::from(began.elapsed() >= Duration::from_millis(20));
+        if started.elapsed() >= RELEASE_DELAY {
+            delayed_releases += 1;
+        }
         assert_eq!(cluster.api.get("/v1/locks").await.expect(200)["locks"], json!([]));
     }
-    // A command of the leader itself can end a delay.
-    assert!(were_delayed >= 8, "{were_delayed}");
+
+    // Allow two exceptions, because one of the leader's own commands can end a delay early.
+    assert!(delayed_releases >= 8, "{delayed_releases}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_on_a_blackholed_connection_reconnects_and_keeps_its_queue_position() {
     let cluster = Cluster::start(1).await;
     let proxy = Proxy::to(&cluster.url(0)).await;
-    let (direct, behind_firewall) = (client(cluster.url(0)).await, client(proxy.url()).await);
-    let held = direct.acquire(&gate(), Duration::ZERO).await.expect("granted");
-    let kept = behind_firewall.acquire(&["yard".to_owned()], Duration::ZERO).await.expect("granted");
-    let wait = |client: LockClient| tokio::spawn(async move { client.acquire(&gate(), WAIT_MAX).await });
-    let first = wait(behind_firewall.clone());
+    let direct = connect(cluster.url(0)).await;
+    let behind_firewall = connect(proxy.url()).await;
+    let gate_grant = direct.acquire(&gate(), Duration::ZERO).await.expect("granted");
+    let yard_grant = behind_firewall.acquire(&["yard".to_owned()], Duration::ZERO).await.expect("granted");
+
+    let spawn_waiter =
+        |client: LockClient| tokio::spawn(async move { client.acquire(&gate(), WAIT_MAX).await });
+    let first_waiter = spawn_waiter(behind_firewall.clone());
     until_waiters(&cluster.api, "gate", 1).await;
-    let second = wait(direct.clone());
+    let second_waiter = spawn_waiter(direct.clone());
     until_waiters(&cluster.api, "gate", 2).await;
 
+    // The first waiter's grant is sent over a connection that silently drops it.
     proxy.blackhole();
-    let token = held.fencing_token();
-    held.release().await.expect("released");
-    let grant = first.await.expect("no panic").expect("granted");
-    assert_eq!(proxy.given_up(), 0, "it has not waited for the end of the silent connection");
+    let token = gate_grant.fencing_token();
+    gate_grant.release().await.expect("released");
+    let grant = first_waiter.await.expect("no panic").expect("granted");
+    assert_eq!(proxy.blackholed_closed(), 0, "it has not waited for the end of the silent connection");
     assert_eq!(grant.fencing_token(), token + 2, "the next one after the yard");
     grant.release().await.expect("released");
-    drop(second.await.expect("no panic").expect("granted"));
-    kept.release().await.expect("it was not lost");
+    drop(second_waiter.await.expect("no panic").expect("granted"));
+    yard_grant.release().await.expect("it was not lost");
 }

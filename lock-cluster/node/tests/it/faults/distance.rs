@@ -1,4 +1,7 @@
 //! Members that are far apart or have a slow disk, and what they report about it.
+//!
+//! The tests inject latency at the fault points that `src/faults.rs` lists: `raft.round-trip` delays the
+//! network, and `raft.append` the disk. The node at index `at` has the id `at + 1`.
 
 use std::time::{Duration, Instant};
 
@@ -13,23 +16,26 @@ impl Cluster {
     async fn until_measured(&self, at: usize, round_trip_ms: f64) {
         let cluster_client = self.cluster_client();
         eventually(DEADLINE, "the round trips", async || {
-            let measured = cluster_client.node_status_of(&self.url(at)).await.ok()?.round_trips;
-            (measured.iter().filter(|it| it.round_trip_ms >= round_trip_ms).count() == 2).then_some(())
+            let round_trips = cluster_client.node_status_of(&self.url(at)).await.ok()?.round_trips;
+            let matching_peers =
+                round_trips.iter().filter(|peer| peer.round_trip_ms >= round_trip_ms).count();
+            (matching_peers == 2).then_some(())
         })
         .await;
     }
 
-    /// Waits until a node has logged these words, and returns the lines that have them.
-    async fn until_logged(&self, at: usize, words: &str) -> Vec<String> {
-        eventually(DEADLINE, words, async || {
-            let log = std::fs::read_to_string(self.log(at)).unwrap();
-            let lines = Vec::from_iter(log.lines().filter(|line| line.contains(words)).map(str::to_owned));
+    /// Waits until a node has logged `message`, and returns the lines that contain it.
+    async fn until_logged(&self, at: usize, message: &str) -> Vec<String> {
+        eventually(DEADLINE, message, async || {
+            let log = std::fs::read_to_string(self.log_file(at)).unwrap();
+            let lines = Vec::from_iter(log.lines().filter(|line| line.contains(message)).map(str::to_owned));
             (!lines.is_empty()).then_some(lines)
         })
         .await
     }
 }
 
+/// Adds this latency between all members, and asserts that they grant locks before and after a failover.
 async fn assert_grants_and_fails_over(cluster: Cluster, round_trip_ms: u32) {
     for at in 0..3 {
         cluster.arm(at, "raft.round-trip", &format!("delay={round_trip_ms}ms")).await;
@@ -37,16 +43,19 @@ async fn assert_grants_and_fails_over(cluster: Cluster, round_trip_ms: u32) {
     for at in 0..3 {
         cluster.until_measured(at, round_trip_ms.into()).await;
     }
+
+    // A grant needs a quorum, so it takes at least one round trip.
     let mut config = cluster.client_config();
     config.ttl = TTL;
-    let (client, began) = (LockClient::connect(config).await.unwrap(), Instant::now());
-    let before = client.acquire(&["before".to_owned()], WAIT_MAX).await.unwrap();
-    assert!(began.elapsed() >= Duration::from_millis(round_trip_ms.into()));
+    let client = LockClient::connect(config).await.unwrap();
+    let started = Instant::now();
+    let grant_before = client.acquire(&["before".to_owned()], WAIT_MAX).await.unwrap();
+    assert!(started.elapsed() >= Duration::from_millis(round_trip_ms.into()));
 
     cluster.signal(cluster.leader().await, "KILL");
-    let after = client.acquire(&["after".to_owned()], WAIT_MAX).await.unwrap();
-    assert!(after.fencing_token() > before.fencing_token());
-    before.release().await.expect("the lock has survived the election");
+    let grant_after = client.acquire(&["after".to_owned()], WAIT_MAX).await.unwrap();
+    assert!(grant_after.fencing_token() > grant_before.fencing_token());
+    grant_before.release().await.expect("the lock has survived the election");
 }
 
 #[thorough::only]
@@ -58,8 +67,8 @@ async fn members_300_ms_apart_grant_locks_and_replace_their_leader() {
 #[thorough::only]
 #[tokio::test]
 async fn raising_max_round_trip_makes_a_slower_network_work() {
-    let setting = |_| vec![("LOCK_NODE_MAX_ROUND_TRIP".to_owned(), "1100ms".to_owned())];
-    assert_grants_and_fails_over(Cluster::start_with(setting).await, 1_100).await;
+    let environment = |_| vec![("LOCK_NODE_MAX_ROUND_TRIP".to_owned(), "1100ms".to_owned())];
+    assert_grants_and_fails_over(Cluster::start_with(environment).await, 1_100).await;
 }
 
 #[thorough::only]
@@ -68,6 +77,7 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
+
     // A follower whose disk stalls before its first entry does not know the other members.
     cluster.until_measured(follower, 0.0).await;
     cluster.arm(follower, "raft.round-trip", "delay=500ms").await;
@@ -76,13 +86,16 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let _grant = client.acquire(&["gate".to_owned()], WAIT_MAX).await.unwrap();
 
     eventually(BEFORE_EXPIRY, "the follower not to be ready", async || {
-        let answer = cluster.http.get(format!("{}/readyz", cluster.url(follower))).send().await.ok()?;
-        (answer.status() == 503 && answer.text().await.ok()?.contains("ms for the disk")).then_some(())
+        let response = cluster.http.get(format!("{}/readyz", cluster.url(follower))).send().await.ok()?;
+        (response.status() == 503 && response.text().await.ok()?.contains("ms for the disk")).then_some(())
     })
     .await;
+
+    // Each warning is logged once, and names the flag to change.
     let slow_member = format!("member {} responds slowly: a round trip took ", leader + 1);
-    for words in [slow_member, format!("the disk of member {} has stalled", follower + 1)] {
-        let lines = cluster.until_logged(follower, &words).await;
+    let stalled_disk = format!("the disk of member {} has stalled", follower + 1);
+    for message in [slow_member, stalled_disk] {
+        let lines = cluster.until_logged(follower, &message).await;
         assert_eq!(lines.len(), 1, "{lines:#?}");
         assert!(lines[0].contains("--max-round-trip"), "{lines:#?}");
     }
@@ -104,10 +117,14 @@ async fn the_log_gives_the_time_of_a_slow_write() {
 #[tokio::test]
 async fn a_leader_that_can_send_but_not_receive_is_replaced() {
     let cluster = Cluster::start().await;
-    let deaf = cluster.leader().await;
-    cluster.until_measured((deaf + 1) % 3, 0.0).await;
+    let old_leader = cluster.leader().await;
+    cluster.until_measured((old_leader + 1) % 3, 0.0).await;
+
+    // Create a one-way partition, in which the leader receives nothing.
     for id in 1..=3 {
-        cluster.arm(deaf, &format!("raft.peer/{id}"), "drop-reply").await;
+        cluster.arm(old_leader, &format!("raft.peer/{id}"), "drop-reply").await;
     }
-    eventually(DEADLINE, "another leader", async || (cluster.leader().await != deaf).then_some(())).await;
+
+    eventually(DEADLINE, "another leader", async || (cluster.leader().await != old_leader).then_some(()))
+        .await;
 }

@@ -1,4 +1,7 @@
-//! A leader that is frozen for twice the time to live, and then resumes.
+//! A leader that is frozen for twice the session TTL, and then resumes.
+//!
+//! The other members replace it meanwhile. When it resumes, it must neither serve stale reads nor expire the
+//! sessions whose keep-alives it has missed.
 
 use std::time::Duration;
 
@@ -17,9 +20,9 @@ const TTL: Duration = Duration::from_secs(6);
 /// Sessions that each hold a lock throughout the test.
 const BYSTANDERS: usize = 5;
 /// Requests that wait in the sockets of the frozen leader.
-const PENDING: usize = 8;
-/// Requests that it receives afterwards.
-const LATER: usize = 40;
+const PENDING_READS: usize = 8;
+/// Requests that the old leader receives after it resumes.
+const LATER_READS: usize = 40;
 
 /// `cluster_tests::network` tests the reads of a replaced leader without the long wait.
 #[thorough::only]
@@ -27,8 +30,8 @@ const LATER: usize = 40;
 async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_holder() {
     let cluster = Cluster::start().await;
     let gate = ["gate".to_owned()];
-    let holder = client(&cluster, "old holder", TTL).await;
-    let old = holder.acquire(&gate, WAIT).await.unwrap();
+    let old_holder = client(&cluster, "old holder", TTL).await;
+    let old_grant = old_holder.acquire(&gate, WAIT).await.unwrap();
     let mut bystanders: Vec<(LockClient, Grant)> = Vec::new();
     for number in 0..BYSTANDERS {
         let bystander = client(&cluster, "bystander", TTL).await;
@@ -36,44 +39,49 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
         bystanders.push((bystander, grant));
     }
 
+    // Freeze the leader, and send it reads that it will find when it resumes.
     let leader = cluster.leader().await;
     cluster.freeze(leader);
-    let frozen = Instant::now();
-    let mut pending = JoinSet::new();
-    for _ in 0..PENDING {
-        pending.spawn(who_holds(cluster.url(leader), DEADLINE));
+    let frozen_at = Instant::now();
+    let mut pending_reads = JoinSet::new();
+    for _ in 0..PENDING_READS {
+        pending_reads.spawn(read_lock(cluster.url(leader), DEADLINE));
     }
-    let before = old.fencing_token();
-    old.release().await.expect("released at the new leader");
-    let next = client(&cluster, "new holder", TTL).await;
-    let new = next.acquire(&gate, WAIT).await.expect("granted by the new leader");
-    assert!(new.fencing_token() > before);
-    sleep_until(frozen + TTL * 2).await;
 
+    // Meanwhile, the lock changes hands at the new leader.
+    let old_token = old_grant.fencing_token();
+    old_grant.release().await.expect("released at the new leader");
+    let new_holder = client(&cluster, "new holder", TTL).await;
+    let new_grant = new_holder.acquire(&gate, WAIT).await.expect("granted by the new leader");
+    assert!(new_grant.fencing_token() > old_token);
+    sleep_until(frozen_at + TTL * 2).await;
+
+    // Every read that succeeds at the old leader must show the new holder.
     cluster.thaw(leader);
-    let mut refused = 0;
-    let mut check = |answer: Option<(StatusCode, Value)>| match answer {
+    let mut failed_reads = 0;
+    let mut assert_not_stale = |response: Option<(StatusCode, Value)>| match response {
         Some((StatusCode::OK, lock)) => {
-            assert_eq!(lock["holder"]["fencing_token"], new.fencing_token(), "a stale answer: {lock}");
+            assert_eq!(lock["holder"]["fencing_token"], new_grant.fencing_token(), "a stale answer: {lock}");
         }
         // Any other response is acceptable, and so is a timeout.
-        _ => refused += 1,
+        _ => failed_reads += 1,
     };
-    while let Some(answer) = pending.join_next().await {
-        check(answer.unwrap());
+    while let Some(response) = pending_reads.join_next().await {
+        assert_not_stale(response.unwrap());
     }
-    for _ in 0..LATER {
-        check(who_holds(cluster.url(leader), Duration::from_secs(3)).await);
+    for _ in 0..LATER_READS {
+        assert_not_stale(read_lock(cluster.url(leader), Duration::from_secs(3)).await);
     }
-    println!("{refused} of {} questions were not answered with a holder", PENDING + LATER);
+    println!("{failed_reads} of {} questions were not answered with a holder", PENDING_READS + LATER_READS);
 
     // Wait until anything that the old leader proposed is committed or discarded.
-    let settled = Instant::now() + TTL / 3;
-    sleep_until(settled).await;
+    sleep_until(Instant::now() + TTL / 3).await;
     for (_, grant) in &bystanders {
         assert!(!grant.is_lost(), "{grant:?} was lost");
     }
-    assert!(!new.is_lost());
+    assert!(!new_grant.is_lost());
+
+    // The bystanders and both holders still have their sessions.
     let leader = cluster.leader().await;
     let status = cluster.status(leader).await.unwrap();
     assert_eq!(status.sessions, BYSTANDERS + 2, "no session was ended: {status:?}");
@@ -91,22 +99,23 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_
     let holder = client(&cluster, "holder", cluster::TTL).await;
     let held = holder.acquire(&gate, WAIT).await.unwrap();
     let waiter = client(&cluster, "waiter", cluster::TTL).await;
-    let waiting = tokio::spawn(async move { waiter.acquire(&gate, WAIT_MAX).await });
+    let waiter_task = tokio::spawn(async move { waiter.acquire(&gate, WAIT_MAX).await });
     until_waiters(&cluster, "gate", 1).await;
 
     let leader = cluster.leader().await;
     cluster.freeze(leader);
-    let before = held.fencing_token();
+    let old_token = held.fencing_token();
     held.release().await.expect("released at the new leader");
-    let granted = timeout(BEFORE_EXPIRY, waiting).await.expect("the waiter moves on");
+
+    let granted = timeout(BEFORE_EXPIRY, waiter_task).await.expect("the waiter moves on");
     let granted = granted.unwrap().expect("granted by the new leader");
-    assert_eq!(granted.fencing_token(), before + 1, "it has kept its place in the queue");
+    assert_eq!(granted.fencing_token(), old_token + 1, "it has kept its place in the queue");
     cluster.thaw(leader);
 }
 
 /// Reads the lock from one node, without following the leader.
-async fn who_holds(url: String, within: Duration) -> Option<(StatusCode, Value)> {
-    let http = Client::builder().no_proxy().timeout(within).build().ok()?;
-    let answer = http.get(format!("{url}/v1/locks/gate")).send().await.ok()?;
-    Some((answer.status(), answer.json().await.ok()?))
+async fn read_lock(url: String, request_timeout: Duration) -> Option<(StatusCode, Value)> {
+    let http = Client::builder().no_proxy().timeout(request_timeout).build().ok()?;
+    let response = http.get(format!("{url}/v1/locks/gate")).send().await.ok()?;
+    Some((response.status(), response.json().await.ok()?))
 }

@@ -37,11 +37,13 @@ const ADMIN_TOKEN: &str = "let me in";
 /// The request timeout. If a node is frozen during a request, the test needs time left to ask another.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Three `lock-node` processes, numbered from 0; node 0 has the id 1.
+/// Three `lock-node` processes. `at` is a node's zero-based index, and the node at index 0 has id 1.
 pub(crate) struct Cluster {
+    /// Holds the nodes' data directories and log files.
     dir: TempDir,
     members: Vec<Member>,
     nodes: Vec<Child>,
+    /// Which nodes are frozen. [`Self::status`] skips them, because a request would hang.
     frozen: [AtomicBool; 3],
     http: reqwest::Client,
 }
@@ -57,14 +59,16 @@ impl Cluster {
         let dir = tempfile::tempdir().unwrap();
         let mut cluster =
             Self { dir, members: lock_members(3), nodes: Vec::new(), frozen: Default::default(), http };
+
         for at in 0..cluster.members.len() {
             let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-node"));
             command.args(founder_flags(&cluster.members, at, cluster.dir())).arg("--enable-faults");
             command.env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN).envs(environment(at));
-            let log = File::create(cluster.log(at)).unwrap();
+            let log = File::create(cluster.log_file(at)).unwrap();
             command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).kill_on_drop(true);
             cluster.nodes.push(command.spawn().unwrap());
         }
+
         cluster.leader().await;
         cluster
     }
@@ -73,7 +77,8 @@ impl Cluster {
         self.dir.path()
     }
 
-    fn log(&self, at: usize) -> PathBuf {
+    /// Returns the file that receives a node's stdout and stderr.
+    fn log_file(&self, at: usize) -> PathBuf {
         self.dir().join(format!("node-{at}.log"))
     }
 
@@ -116,42 +121,46 @@ impl Cluster {
         if self.frozen[at].load(Ordering::Relaxed) {
             return None;
         }
-        let answer = self.http.get(format!("{}/v1/cluster", self.url(at))).send().await;
-        answer.ok()?.json().await.ok()
+        let response = self.http.get(format!("{}/v1/cluster", self.url(at))).send().await;
+        response.ok()?.json().await.ok()
     }
 
     /// Waits for a leader. If two nodes claim to lead, returns the one with the higher term.
     async fn leader(&self) -> usize {
         eventually(DEADLINE, "a leader", async || {
-            let mut leader = None;
+            let mut claims = Vec::new();
             for at in 0..self.nodes.len() {
-                let status = self.status(at).await.filter(|status| status.role == Role::Leader);
-                leader = leader.max(status.map(|status| (status.term, at)));
+                let Some(status) = self.status(at).await else { continue };
+                if status.role == Role::Leader {
+                    claims.push((status.term, at));
+                }
             }
-            leader.map(|(_, at)| at)
+            let (_term, leader) = claims.into_iter().max()?;
+            Some(leader)
         })
         .await
     }
 
-    /// Arms a fault point of a node.
+    /// Injects a fault at one of a node's fault points, which `src/faults.rs` lists.
     async fn arm(&self, at: usize, point: &str, effect: &str) {
         let url = format!("{}/v1/faults/{point}", self.url(at));
         let rule = json!({ "effect": effect, "percent": 100, "seed": 0 });
-        let answer = self.http.put(url).bearer_auth(ADMIN_TOKEN).json(&rule).send().await.unwrap();
-        assert!(answer.status().is_success(), "{answer:?}");
+        let response = self.http.put(url).bearer_auth(ADMIN_TOKEN).json(&rule).send().await.unwrap();
+        assert!(response.status().is_success(), "{response:?}");
     }
 
+    /// Removes the fault that [`Self::arm`] injected.
     async fn disarm(&self, at: usize, point: &str) {
         let url = format!("{}/v1/faults/{point}", self.url(at));
-        let answer = self.http.delete(url).bearer_auth(ADMIN_TOKEN).send().await.unwrap();
-        assert!(answer.status().is_success(), "{answer:?}");
+        let response = self.http.delete(url).bearer_auth(ADMIN_TOKEN).send().await.unwrap();
+        assert!(response.status().is_success(), "{response:?}");
     }
 
     /// Waits until the leader reports no sessions, locks and waiters.
     async fn until_nothing_is_left(&self) {
         eventually(DEADLINE, "nothing to be left", async || {
             let status = self.status(self.leader().await).await?;
-            ((status.sessions, status.locks, status.waiters) == (0, 0, 0)).then_some(())
+            (status.sessions == 0 && status.locks == 0 && status.waiters == 0).then_some(())
         })
         .await;
     }

@@ -16,8 +16,8 @@ use crate::cluster::BEFORE_EXPIRY;
 #[derive(Clone)]
 pub(crate) struct RawSession {
     session: Session,
-    /// Taken just before the session was opened.
-    pub(crate) opened: Instant,
+    /// The time just before the session was opened. The session must live at least one TTL from then.
+    pub(crate) opened_at: Instant,
 }
 
 impl RawSession {
@@ -35,8 +35,8 @@ impl RawSession {
     }
 
     async fn open_with(api: Api, ttl: Duration) -> Self {
-        let opened = Instant::now();
-        Self { session: api.open_session(ttl).await, opened }
+        let opened_at = Instant::now();
+        Self { session: api.open_session(ttl).await, opened_at }
     }
 
     /// Sends an acquire with id 1, and returns the response.
@@ -46,7 +46,7 @@ impl RawSession {
     }
 }
 
-/// A client that keeps its session alive.
+/// Connects a client that keeps its session alive.
 pub(crate) async fn client(cluster: &Cluster, label: &str, ttl: Duration) -> LockClient {
     let config = ClientConfig { ttl, label: label.to_owned(), ..cluster.client_config() };
     LockClient::connect(config).await.unwrap()
@@ -56,17 +56,18 @@ pub(crate) async fn client(cluster: &Cluster, label: &str, ttl: Duration) -> Loc
 pub(crate) async fn until_waiters(cluster: &Cluster, name: &str, count: usize) {
     let cluster_client = cluster.cluster_client();
     eventually(BEFORE_EXPIRY, &format!("{count} waiters for {name}"), async || {
-        let lock = cluster_client.lock(name).await.ok().flatten();
-        lock.filter(|lock| lock.waiters_total == count).map(drop)
+        let lock = cluster_client.lock(name).await.ok().flatten()?;
+        (lock.waiters_total == count).then_some(())
     })
     .await;
 }
 
 /// Waits until a lock is free, and returns when that was seen.
-pub(crate) async fn until_free(cluster: &Cluster, name: &str, within: Duration) -> Instant {
+pub(crate) async fn until_free(cluster: &Cluster, name: &str, timeout: Duration) -> Instant {
     let cluster_client = cluster.cluster_client();
-    eventually(within, &format!("{name} to be free"), async || {
-        matches!(cluster_client.lock(name).await, Ok(None)).then(Instant::now)
+    eventually(timeout, &format!("{name} to be free"), async || {
+        let is_free = matches!(cluster_client.lock(name).await, Ok(None));
+        is_free.then(Instant::now)
     })
     .await
 }

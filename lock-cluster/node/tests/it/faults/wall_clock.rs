@@ -1,4 +1,7 @@
 //! Nodes whose wall clocks jump by an hour. (`lockctl` has the same test for a client.)
+//!
+//! Session expiry must not depend on the wall clock: a session with keep-alives survives each jump, and one
+//! without them still expires, but not before its TTL.
 
 use std::fs;
 use std::path::Path;
@@ -8,11 +11,13 @@ use testkit::WallClock;
 
 use super::Cluster;
 use super::raw_session::{RawSession, client, until_free};
-use crate::cluster::{EXPIRES_WITHIN, WAIT};
+use crate::cluster::{EXPIRY_TIMEOUT, WAIT};
 
-const TTL: Duration = Duration::from_secs(3);
+/// The TTL of the sessions that get no keep-alives.
+const DEAD_TTL: Duration = Duration::from_secs(3);
 /// The TTL of the session that is kept alive.
-const TTL_LIVING: Duration = Duration::from_secs(30);
+const LIVE_TTL: Duration = Duration::from_secs(30);
+const HOUR_S: i64 = 3_600;
 
 /// The simulation's `no_wall_clock_is_read` checks the same in the source code.
 #[thorough::only]
@@ -20,26 +25,33 @@ const TTL_LIVING: Duration = Duration::from_secs(30);
 async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_one() {
     let dir = tempfile::tempdir().unwrap();
     let clocks: Option<Vec<_>> = (0..3).map(|at| WallClock::new(&dir.path().join(format!("{at}")))).collect();
+
+    // Without `libfaketime`, the test is reported as skipped.
     let Some(clocks) = clocks else { return };
     let cluster = Cluster::start_with(|at| {
         let mut environment = clocks[at].environment();
+
+        // Log each response, so that the log has a recent timestamp.
         environment.push(("RUST_LOG".to_owned(), "info,service_kit=debug".to_owned()));
         environment
     })
     .await;
-    let living = client(&cluster, "living", TTL_LIVING).await;
-    let grant = living.acquire(&["own".to_owned()], WAIT).await.unwrap();
+    let live_client = client(&cluster, "living", LIVE_TTL).await;
+    let grant = live_client.acquire(&["own".to_owned()], WAIT).await.unwrap();
 
-    for offset_s in [3_600, -3_600, 0] {
+    for offset_s in [HOUR_S, -HOUR_S, 0] {
         let leader = cluster.leader().await;
-        let dead = RawSession::open(&cluster, TTL).await;
-        let (status, _) = dead.acquire("dead", Duration::ZERO).await;
+        let dead_session = RawSession::open(&cluster, DEAD_TTL).await;
+        let (status, _) = dead_session.acquire("dead", Duration::ZERO).await;
         assert!(status.is_success(), "{status}");
+
         clocks[leader].set(offset_s);
-        let lived = until_free(&cluster, "dead", EXPIRES_WITHIN).await - dead.opened;
-        assert!(lived >= TTL, "offset {offset_s} s: the session ended early, after {lived:?}");
+        let lifetime = until_free(&cluster, "dead", EXPIRY_TIMEOUT).await - dead_session.opened_at;
+        assert!(lifetime >= DEAD_TTL, "offset {offset_s} s: the session ended early, after {lifetime:?}");
         assert!(!grant.is_lost(), "offset {offset_s} s: a live session was lost");
-        let logged_s = last_logged_s(&cluster.log(leader)).expect("the node logs its answers");
+
+        // Check that the jump has really reached the node.
+        let logged_s = last_logged_s(&cluster.log_file(leader)).expect("the node logs its answers");
         assert!(WallClock::shows(logged_s, offset_s), "the clock of the leader did not jump");
     }
     grant.release().await.unwrap();
@@ -48,11 +60,11 @@ async fn a_node_whose_wall_clock_jumps_ends_no_live_session_and_keeps_no_dead_on
 /// Returns the time of the last log line, in Unix seconds.
 fn last_logged_s(log: &Path) -> Option<i64> {
     let text = String::from_utf8_lossy(&fs::read(log).ok()?).into_owned();
-    let stamp = |line: &str| {
+    let parse_timestamp = |line: &str| {
         let (_, time) = line.split_once(r#""timestamp":""#)?;
         let time = time.get(.."2026-01-01T00:00:00".len())?;
         let time = chrono::NaiveDateTime::parse_from_str(time, "%Y-%m-%dT%H:%M:%S").ok()?;
         Some(time.and_utc().timestamp())
     };
-    text.lines().rev().find_map(stamp)
+    text.lines().rev().find_map(parse_timestamp)
 }

@@ -1,54 +1,64 @@
 //! Members whose data directory is restored from an older copy, or is deleted while they run.
+//!
+//! Such a member has forgotten entries that it acknowledged, so fencing tokens could repeat if it kept
+//! running. A [`Fleet`] is a cluster of `lock-node` processes, which the tests address by zero-based index.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a verdict")]
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use testkit::repeat_until;
+use lock_api::{AddMember, Role};
+use lock_client::ClusterClient;
+use lock_node::Member;
+use testkit::{DEADLINE, eventually, repeat_until};
 
-use super::*;
+use super::{ADMIN_TOKEN, Fleet};
 
+/// The file that marks a data directory as an older copy, and keeps its member from starting on it again.
 const STALE_MARKER: &str = "older-copy-may-repeat-fencing-tokens";
 
-fn copy(from: &Path, to: &Path) {
+fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        match file.file_type().unwrap().is_dir() {
-            true => copy(&file.path(), &to.join(file.file_name())),
-            false => drop(fs::copy(file.path(), to.join(file.file_name())).unwrap()),
+        let target = to.join(file.file_name());
+        if file.file_type().unwrap().is_dir() {
+            copy_dir(&file.path(), &target);
+        } else {
+            fs::copy(file.path(), target).unwrap();
         }
     }
 }
 
-fn log_file(dir: &Path) -> PathBuf {
+/// Returns a file of the write-ahead log in the data directory `dir`.
+fn wal_file(dir: &Path) -> PathBuf {
     let mut files = fs::read_dir(dir.join("log")).unwrap().map(|file| file.unwrap().path());
     files.find(|file| !file.ends_with("LOCK")).unwrap()
 }
 
 impl Fleet {
-    fn copy_of(&self, at: usize, name: &str) -> PathBuf {
-        let path = self.dirs.path().join(name);
-        copy(&self.dir(at), &path);
+    /// Copies a node's data directory to a sibling called `name`, and returns the copy's path.
+    fn back_up(&self, at: usize, name: &str) -> PathBuf {
+        let path = self.root_dir.path().join(name);
+        copy_dir(&self.data_dir(at), &path);
         path
     }
 
-    fn put_back(&self, at: usize, from: &Path) {
-        fs::remove_dir_all(self.dir(at)).unwrap();
-        copy(from, &self.dir(at));
-    }
-
-    pub(super) async fn status(&self, at: usize) -> lock_api::ClusterStatus {
-        ClusterClient::new(self.client_config(None)).unwrap().status_of(&self.url(at)).await.unwrap()
+    /// Replaces a node's data directory with a copy of `from`.
+    fn restore(&self, at: usize, from: &Path) {
+        fs::remove_dir_all(self.data_dir(at)).unwrap();
+        copy_dir(from, &self.data_dir(at));
     }
 
     /// Grants a lock, and waits until the leader knows that this follower has it.
-    async fn grants_with(&self, follower: usize) {
+    async fn grant_and_replicate_to(&self, follower: usize) {
         self.assert_grants().await;
         eventually(DEADLINE, "the follower to acknowledge", async || {
             let status = self.status(self.leader().await).await;
-            let has_it = |it: &lock_api::Replication| it.id == self.members[follower].id && it.lag == 0;
-            (status.leader == Some(self.members[follower].id) || status.replication.iter().any(has_it))
-                .then_some(())
+            let id = self.members[follower].id;
+            let is_leader = status.leader == Some(id);
+            let has_caught_up = status.replication.iter().any(|peer| peer.id == id && peer.lag == 0);
+            (is_leader || has_caught_up).then_some(())
         })
         .await;
     }
@@ -61,17 +71,18 @@ impl Fleet {
     async fn restore_follower(&mut self, follower: usize, older: &Path) -> Option<PathBuf> {
         let leader = self.leader().await;
         let before = self.status(leader).await;
-        if leader == follower || before.role != lock_api::Role::Leader {
+        if leader == follower || before.role != Role::Leader {
             return None;
         }
-        self.grants_with(follower).await;
-        self.kill(follower).await;
-        let newest = self.copy_of(follower, "newest");
 
-        self.put_back(follower, older);
+        self.grant_and_replicate_to(follower).await;
+        self.kill(follower).await;
+        let newest = self.back_up(follower, "newest");
+
+        self.restore(follower, older);
         self.start(follower, &[]);
         let had_election = eventually(DEADLINE, "the older copy to stop", async || {
-            let has_stopped = !self.runs(follower);
+            let has_stopped = !self.is_running(follower);
             let had_election = self.status(leader).await.term != before.term;
             (has_stopped || had_election).then_some(had_election)
         })
@@ -79,12 +90,14 @@ impl Fleet {
         if had_election { None } else { Some(newest) }
     }
 
-    /// Asserts that the member exits with status 1, and that its final error contains all of `words`.
-    async fn fails_with(&mut self, at: usize, words: &[&str]) {
+    /// Asserts that the member exits with status 1, and that its final error contains all of `phrases`.
+    async fn assert_fails_with(&mut self, at: usize, phrases: &[&str]) {
         assert_eq!(self.wait_for_exit(at).await.code(), Some(1));
         let log = self.log(at);
-        let error = log.rsplit_once("Error: ").expect("an error").1;
-        assert!(words.iter().all(|words| error.contains(words)), "{error}");
+        let (_, error) = log.rsplit_once("Error: ").expect("an error");
+        for phrase in phrases {
+            assert!(error.contains(phrase), "{error}");
+        }
     }
 }
 
@@ -92,42 +105,46 @@ impl Fleet {
 async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
     let (mut fleet, restored, newest) = repeat_until("the leader stays the same", async || {
         let mut fleet = Fleet::new();
-        fleet.set("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
+        fleet.set_env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
         fleet.start_all().await;
         let restored = (fleet.leader().await + 1) % 3;
-        fleet.grants_with(restored).await;
+        fleet.grant_and_replicate_to(restored).await;
         fleet.kill(restored).await;
-        let older = fleet.copy_of(restored, "older");
+        let older = fleet.back_up(restored, "older");
         fleet.start_all().await;
         let newest = fleet.restore_follower(restored, &older).await?;
         Some((fleet, restored, newest))
     })
     .await;
+
     let Member { id, peer_addr, client_addr } = fleet.members[restored].clone();
-    fleet.fails_with(restored, &["an older copy", &format!("lockctl members remove {id}")]).await;
+    fleet.assert_fails_with(restored, &["an older copy", &format!("lockctl members remove {id}")]).await;
     fleet.assert_grants().await;
 
     // It still refuses to start, although no peer remembers its newer data any more.
     fleet.kill_all().await;
     fleet.start(restored, &[]);
     fleet
-        .fails_with(restored, &["an older copy", "put it back", "lockctl members remove", STALE_MARKER])
+        .assert_fails_with(
+            restored,
+            &["an older copy", "put it back", "lockctl members remove", STALE_MARKER],
+        )
         .await;
 
     // The marker remains if the newest data is copied over the directory.
-    fs::copy(fleet.dir(restored).join(STALE_MARKER), newest.join(STALE_MARKER)).unwrap();
-    fleet.put_back(restored, &newest);
+    fs::copy(fleet.data_dir(restored).join(STALE_MARKER), newest.join(STALE_MARKER)).unwrap();
+    fleet.restore(restored, &newest);
     fleet.start_all().await;
-    fleet.grants_with(restored).await;
+    fleet.grant_and_replicate_to(restored).await;
 
     // Follow the recovery steps from the error message.
     let cluster = ClusterClient::new(fleet.client_config(Some(ADMIN_TOKEN))).unwrap();
     fleet.kill(restored).await;
     cluster.remove_member(id).await.unwrap();
-    fs::remove_dir_all(fleet.dir(restored)).unwrap();
+    fs::remove_dir_all(fleet.data_dir(restored)).unwrap();
     fleet.start(restored, &[]);
-    cluster.add_member(&lock_api::AddMember { id, peer_addr, client_addr, voter: true }).await.unwrap();
-    fleet.grants_with(restored).await;
+    cluster.add_member(&AddMember { id, peer_addr, client_addr, voter: true }).await.unwrap();
+    fleet.grant_and_replicate_to(restored).await;
 }
 
 #[thorough::only]
@@ -137,20 +154,21 @@ async fn an_operator_can_force_an_older_copy_to_start() {
         let mut fleet = Fleet::new();
         fleet.start_all().await;
         let restored = (fleet.leader().await + 1) % 3;
-        fleet.grants_with(restored).await;
-        let older = fleet.copy_of(restored, "older");
+        fleet.grant_and_replicate_to(restored).await;
+        let older = fleet.back_up(restored, "older");
         fleet.restore_follower(restored, &older).await?;
         Some((fleet, restored))
     })
     .await;
-    let mark = fleet.dir(restored).join(STALE_MARKER);
-    let step = format!("stop all members, and delete the file {}", mark.display());
-    fleet.fails_with(restored, &["fencing tokens can repeat", &step]).await;
+
+    let marker = fleet.data_dir(restored).join(STALE_MARKER);
+    let advice = format!("stop all members, and delete the file {}", marker.display());
+    fleet.assert_fails_with(restored, &["fencing tokens can repeat", &advice]).await;
 
     fleet.kill_all().await;
-    fs::remove_file(mark).unwrap();
+    fs::remove_file(marker).unwrap();
     fleet.start_all().await;
-    fleet.grants_with(restored).await;
+    fleet.grant_and_replicate_to(restored).await;
 }
 
 /// The next leader has never replicated to this member, so it knows its progress only from probes.
@@ -159,25 +177,27 @@ async fn a_leader_on_an_older_copy_stops_too() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     let restored = fleet.leader().await;
-    let older = fleet.copy_of(restored, "older");
+    let older = fleet.back_up(restored, "older");
     fleet.assert_grants().await;
+
     // A changed round-trip time shows that another probe has completed. Wait for two, because the first may
     // have been in flight before the grant.
-    let (cluster, witness) = (ClusterClient::new(fleet.client_config(None)).unwrap(), (restored + 1) % 3);
-    let mut times = Vec::new();
+    let cluster = ClusterClient::new(fleet.client_config(None)).unwrap();
+    let witness = (restored + 1) % 3;
+    let mut probes = Vec::new();
     eventually(DEADLINE, "two more reports", async || {
         let round_trips = cluster.node_status_of(&fleet.url(witness)).await.unwrap().round_trips;
-        times.extend(round_trips.into_iter().filter(|to| to.id == fleet.members[restored].id));
-        times.dedup();
-        (times.len() > 2).then_some(())
+        probes.extend(round_trips.into_iter().filter(|peer| peer.id == fleet.members[restored].id));
+        probes.dedup();
+        (probes.len() > 2).then_some(())
     })
     .await;
     fleet.kill(restored).await;
     fleet.assert_grants().await;
 
-    fleet.put_back(restored, &older);
+    fleet.restore(restored, &older);
     fleet.start(restored, &[]);
-    fleet.fails_with(restored, &["an older copy"]).await;
+    fleet.assert_fails_with(restored, &["an older copy"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -185,14 +205,18 @@ async fn a_whole_cluster_can_be_restored_while_it_is_stopped() {
     let mut fleet = Fleet::new();
     fleet.start_all().await;
     fleet.kill_all().await;
-    let copies = [0, 1, 2].map(|at| fleet.copy_of(at, &format!("copy-{at}")));
+
+    let copies = [0, 1, 2].map(|at| fleet.back_up(at, &format!("copy-{at}")));
     fleet.start_all().await;
     fleet.assert_grants().await;
     fleet.kill_all().await;
-    copies.iter().enumerate().for_each(|(at, older)| fleet.put_back(at, older));
+
+    for (at, older) in copies.iter().enumerate() {
+        fleet.restore(at, older);
+    }
     fleet.start_all().await;
     for at in 0..3 {
-        fleet.grants_with(at).await;
+        fleet.grant_and_replicate_to(at).await;
     }
 }
 
@@ -203,73 +227,88 @@ async fn a_member_stops_when_its_directory_is_deleted_emptied_or_replaced() {
         |dir| fs::remove_file(dir.join("identity")).unwrap(),
         // Overwrite the log with a backup: by rename as rsync does, and in place as cp does.
         |dir| {
-            fs::copy(log_file(&dir.with_file_name("backup")), dir.join("new")).unwrap();
-            fs::rename(dir.join("new"), log_file(dir)).unwrap();
+            fs::copy(wal_file(&dir.with_file_name("backup")), dir.join("new")).unwrap();
+            fs::rename(dir.join("new"), wal_file(dir)).unwrap();
         },
-        |dir| _ = fs::copy(log_file(&dir.with_file_name("backup")), log_file(dir)).unwrap(),
+        |dir| _ = fs::copy(wal_file(&dir.with_file_name("backup")), wal_file(dir)).unwrap(),
+        // Delete the log's data files.
         |dir| {
             let files = fs::read_dir(dir.join("log")).unwrap().map(|file| file.unwrap().path());
             files.filter(|file| !file.ends_with("LOCK")).for_each(|file| fs::remove_file(file).unwrap());
         },
+        // Swap the directory for a copy of itself.
         |dir| {
-            copy(dir, &dir.with_extension("new"));
+            copy_dir(dir, &dir.with_extension("new"));
             fs::rename(dir, dir.with_extension("old")).unwrap();
             fs::rename(dir.with_extension("new"), dir).unwrap();
         },
     ];
+
     futures::future::join_all(damages.map(async |damage| {
-        let mut fleet = Fleet::of(1);
+        let mut fleet = Fleet::with_size(1);
         fleet.start_all().await;
-        fleet.copy_of(0, "backup");
+        fleet.back_up(0, "backup");
         fleet.assert_grants().await;
         // Restart, so that the watchdog records the log's current length.
         fleet.kill_all().await;
         fleet.start_all().await;
-        damage(&fleet.dir(0));
-        fleet.fails_with(0, &["deleted, emptied or replaced", &fleet.dir(0).display().to_string()]).await;
+
+        damage(&fleet.data_dir(0));
+        fleet
+            .assert_fails_with(0, &["deleted, emptied or replaced", &fleet.data_dir(0).display().to_string()])
+            .await;
     }))
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_continues_when_files_without_data_come_and_go() {
-    let mut fleet = Fleet::of(1);
+    let mut fleet = Fleet::with_size(1);
     fleet.start_all().await;
-    let dir = fleet.dir(0);
+    let dir = fleet.data_dir(0);
     let changes: [fn(&Path); 2] = [
+        // Add a temporary file, and replace the identity with an identical copy.
         |dir| {
             fs::write(dir.join("snapshots/.tmp"), "").unwrap();
             fs::copy(dir.join("identity"), dir.join("new")).unwrap();
             fs::rename(dir.join("new"), dir.join("identity")).unwrap();
         },
+        // Delete the snapshot folder, which has no snapshot yet, and the lock file.
         |dir| {
             fs::remove_dir_all(dir.join("snapshots")).unwrap();
             fs::remove_file(dir.join("log/LOCK")).unwrap();
         },
     ];
+
     for change in changes {
         change(&dir);
         // The watchdog checks twice a second.
-        let stops =
-            testkit::found_within(Duration::from_millis(1_200), async || (!fleet.runs(0)).then_some(()));
+        let stops = testkit::found_within(Duration::from_millis(1_200), async || {
+            (!fleet.is_running(0)).then_some(())
+        });
         assert!(stops.await.is_none(), "{}", fleet.log(0));
         fleet.assert_grants().await;
     }
-    let mut second = Fleet::of(1);
-    std::os::unix::fs::symlink(&dir, second.dir(0)).unwrap();
+
+    // Even though the lock file was deleted, a second process cannot use the directory.
+    let mut second = Fleet::with_size(1);
+    std::os::unix::fs::symlink(&dir, second.data_dir(0)).unwrap();
     second.start(0, &[]);
-    second.fails_with(0, &["already locked by another process"]).await;
+    second.assert_fails_with(0, &["already locked by another process"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_that_an_earlier_release_has_marked_as_an_older_copy_works_again() {
-    let mut fleet = Fleet::of(1);
+    let mut fleet = Fleet::with_size(1);
     fleet.start_all().await;
     fleet.assert_grants().await;
     fleet.kill_all().await;
-    let file = fleet.dir(0).join("identity");
+
+    // An earlier release put its marker on the last line of the identity file.
+    let file = fleet.data_dir(0).join("identity");
     let intact = fs::read_to_string(&file).unwrap();
     fs::write(&file, format!("{intact}older copy\n")).unwrap();
+
     fleet.start_all().await;
     fleet.assert_grants().await;
     assert_eq!(fs::read_to_string(&file).unwrap(), intact);
@@ -284,23 +323,22 @@ async fn a_member_syncs_the_log_that_it_finds_before_it_answers() {
         Err(_) if cfg!(target_os = "linux") => return testkit::skip("strace; apt-get install strace"),
         Err(_) => return testkit::skip_on_this_system("strace"),
     }
-    let mut fleet = Fleet::of(2);
+
+    let mut fleet = Fleet::with_size(2);
     fleet.start_all().await;
     let follower = 1 - fleet.leader().await;
     fleet.assert_grants().await;
     fleet.kill_all().await;
 
-    let (node, mut traced) = (fleet.command(follower, &[]), testkit::command("strace"));
-    let node = node.as_std();
-    // With -D, the member is the test's child. The calls appear in its log, each with its file.
-    traced
-        .args(["-D", "-f", "-y", "-e", "trace=fsync,fdatasync"])
-        .arg(node.get_program())
-        .args(node.get_args());
-    traced.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    // With -D, the member is the test's child. The calls appear in its log, and -y adds their `<file>`.
+    let mut traced = testkit::command("strace");
+    traced.args(["-D", "-f", "-y", "-e", "trace=fsync,fdatasync"]);
+    fleet.wrap_command(follower, &mut traced);
     fs::remove_file(fleet.log_file(follower)).unwrap();
     fleet.spawn(follower, traced);
     fleet.until_logged(&[follower], "member of the lock cluster started").await;
+
     let log = fleet.log(follower);
-    assert!(log.split("member of the lock cluster started").next().unwrap().contains(".wal>"), "{log}");
+    let startup_log = log.split("member of the lock cluster started").next().unwrap();
+    assert!(startup_log.contains(".wal>"), "{log}");
 }

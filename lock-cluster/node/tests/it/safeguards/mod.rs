@@ -1,4 +1,4 @@
-//! The program under hostile clients, wrong tokens and failing disks.
+//! The `lock-node` binary under hostile clients, wrong tokens and failing disks.
 //!
 //! Nodes are processes here, because the tests look at their logs, their open files and their exit codes.
 
@@ -13,8 +13,8 @@ mod tokens;
 
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
 
+use lock_api::ClusterStatus;
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_node::Member;
 use tempfile::TempDir;
@@ -27,35 +27,37 @@ const PEER_SECRET: &str = "only-the-members-know";
 const ADMIN_TOKEN: &str = "what-administrators-say";
 const CLIENT_TOKEN: &str = "what-clients-say";
 
-/// A cluster of `lock-node` processes, each with a log file.
+/// A cluster of `lock-node` processes, each with a log file. `at` is a node's zero-based index.
 struct Fleet {
     members: Vec<Member>,
-    dirs: TempDir,
+    /// Holds the nodes' data directories and log files.
+    root_dir: TempDir,
+    /// `None` while a node is stopped.
     nodes: Vec<Option<Child>>,
     /// Environment variables for the nodes that are started from now on.
-    settings: Vec<(String, String)>,
+    environment: Vec<(String, String)>,
     /// The open-file limit for the nodes that are started from now on.
     open_files_max: Option<u64>,
 }
 
 impl Fleet {
-    /// Three nodes that are not started yet.
+    /// Prepares three nodes, without starting them.
     fn new() -> Self {
-        Self::of(3)
+        Self::with_size(3)
     }
 
-    fn of(size: usize) -> Self {
+    fn with_size(size: usize) -> Self {
         Self {
             members: lock_members(size),
-            dirs: tempfile::tempdir().expect("a temporary directory"),
+            root_dir: tempfile::tempdir().expect("a temporary directory"),
             nodes: (0..size).map(|_| None).collect(),
-            settings: vec![("LOCK_NODE_PEER_SECRET".to_owned(), PEER_SECRET.to_owned())],
+            environment: vec![("LOCK_NODE_PEER_SECRET".to_owned(), PEER_SECRET.to_owned())],
             open_files_max: None,
         }
     }
 
-    fn set(&mut self, variable: &str, value: &str) {
-        self.settings.push((variable.to_owned(), value.to_owned()));
+    fn set_env(&mut self, variable: &str, value: &str) {
+        self.environment.push((variable.to_owned(), value.to_owned()));
     }
 
     /// Starts the stopped nodes, and waits until all know a leader.
@@ -66,15 +68,17 @@ impl Fleet {
             }
         }
         for at in 0..self.nodes.len() {
-            self.ready(at).await;
+            self.until_ready(at).await;
         }
     }
 
+    /// Starts a node with these additional flags. Does not wait until it is ready.
     fn start(&mut self, at: usize, flags: &[String]) {
         let command = self.command(at, flags);
         self.spawn(at, command);
     }
 
+    /// Runs `command` as the node `at`, and appends its stderr to that node's log file.
     fn spawn(&mut self, at: usize, mut command: Command) {
         let log = std::fs::File::options().create(true).append(true).open(self.log_file(at));
         command
@@ -85,6 +89,7 @@ impl Fleet {
         self.nodes[at] = Some(command.spawn().expect("it starts"));
     }
 
+    /// Builds a node's command line. With an open-file limit, a shell sets the limit and then runs the node.
     fn command(&self, at: usize, flags: &[String]) -> Command {
         let program = env!("CARGO_BIN_EXE_lock-node");
         let mut command = match self.open_files_max {
@@ -96,13 +101,22 @@ impl Fleet {
             }
         };
         command
-            .args(founder_flags(&self.members, at, self.dirs.path()))
+            .args(founder_flags(&self.members, at, self.root_dir.path()))
             .args(["--log-format", "json"])
             .args(flags)
-            .envs(self.settings.iter().map(|(variable, value)| (variable, value)));
+            .envs(self.environment.iter().map(|(variable, value)| (variable, value)));
         command
     }
 
+    /// Appends a node's command line and environment to `wrapper`, a program such as `sh` that runs the node.
+    fn wrap_command(&self, at: usize, wrapper: &mut Command) {
+        let node = self.command(at, &[]);
+        let node = node.as_std();
+        wrapper.arg(node.get_program()).args(node.get_args());
+        wrapper.envs(node.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    }
+
+    /// Kills a node with SIGKILL.
     async fn kill(&mut self, at: usize) {
         let mut node = self.nodes[at].take().expect("it runs");
         node.kill().await.expect("it is killed");
@@ -117,16 +131,16 @@ impl Fleet {
     /// Waits for a node to exit by itself.
     async fn wait_for_exit(&mut self, at: usize) -> ExitStatus {
         let mut node = self.nodes[at].take().expect("it runs");
-        let ended = tokio::time::timeout(DEADLINE, node.wait()).await;
-        ended.expect("it ends").expect("it can be waited for")
+        let result = tokio::time::timeout(DEADLINE, node.wait()).await;
+        result.expect("it ends").expect("it can be waited for")
     }
 
-    fn runs(&mut self, at: usize) -> bool {
+    fn is_running(&mut self, at: usize) -> bool {
         let node = self.nodes[at].as_mut().expect("it was started");
         node.try_wait().expect("it can be asked for").is_none()
     }
 
-    async fn ready(&self, at: usize) {
+    async fn until_ready(&self, at: usize) {
         testkit::wait_ready(DEADLINE, &self.url(at)).await;
     }
 
@@ -143,12 +157,12 @@ impl Fleet {
         self.members.iter().map(Member::client_url).collect()
     }
 
-    fn dir(&self, at: usize) -> PathBuf {
-        self.dirs.path().join(self.members[at].id.to_string())
+    fn data_dir(&self, at: usize) -> PathBuf {
+        self.root_dir.path().join(self.members[at].id.to_string())
     }
 
     fn log_file(&self, at: usize) -> PathBuf {
-        self.dirs.path().join(format!("{}.log", self.members[at].id))
+        self.root_dir.path().join(format!("{}.log", self.members[at].id))
     }
 
     /// Returns a node's log output.
@@ -156,10 +170,10 @@ impl Fleet {
         std::fs::read_to_string(self.log_file(at)).unwrap_or_default()
     }
 
-    /// Waits until one of these nodes has logged these words.
-    async fn until_logged(&self, nodes: &[usize], words: &str) {
-        eventually(DEADLINE, words, async || {
-            nodes.iter().any(|at| self.log(*at).contains(words)).then_some(())
+    /// Waits until one of these nodes has logged `message`.
+    async fn until_logged(&self, nodes: &[usize], message: &str) {
+        eventually(DEADLINE, message, async || {
+            nodes.iter().any(|at| self.log(*at).contains(message)).then_some(())
         })
         .await;
     }
@@ -179,7 +193,12 @@ impl Fleet {
     /// Waits for a leader, and returns its index.
     async fn leader(&self) -> usize {
         let cluster = ClusterClient::new(self.client_config(Some(ADMIN_TOKEN))).expect("a client");
-        crate::process::leader(&cluster, DEADLINE).await
+        crate::process::wait_for_leader(&cluster, DEADLINE).await
+    }
+
+    async fn status(&self, at: usize) -> ClusterStatus {
+        let cluster = ClusterClient::new(self.client_config(None)).expect("a client");
+        cluster.status_of(&self.url(at)).await.expect("a status")
     }
 
     /// Asserts that the cluster grants locks.

@@ -1,4 +1,4 @@
-//! Tokens of clients and administrators, and secrets that never appear in logs.
+//! Authentication with the bearer tokens of clients and administrators. No secret may appear in the output.
 
 use lock_client::{ClusterClient, LockClient};
 use reqwest::Method;
@@ -11,26 +11,28 @@ use crate::cluster::WAIT;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_shown() {
-    let mut fleet = Fleet::of(1);
-    fleet.set("LOCK_NODE_CLIENT_TOKEN", CLIENT_TOKEN);
-    fleet.set("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
-    fleet.set("RUST_LOG", "debug");
+    let mut fleet = Fleet::with_size(1);
+    fleet.set_env("LOCK_NODE_CLIENT_TOKEN", CLIENT_TOKEN);
+    fleet.set_env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
+    fleet.set_env("RUST_LOG", "debug");
     fleet.start_all().await;
 
-    let session = format!("/v1/sessions/{}", Uuid::new_v4());
-    let acquisitions = format!("{session}/acquisitions");
+    // Without a token, the API is closed, but the health checks and the OpenAPI document stay open.
+    let session_path = format!("/v1/sessions/{}", Uuid::new_v4());
+    let acquisitions_path = format!("{session_path}/acquisitions");
     let api = Api::new(fleet.urls());
-    for (method, path) in [
-        (Method::PUT, session.as_str()),
-        (Method::DELETE, session.as_str()),
-        (Method::POST, acquisitions.as_str()),
+    let protected_routes = [
+        (Method::PUT, session_path.as_str()),
+        (Method::DELETE, session_path.as_str()),
+        (Method::POST, acquisitions_path.as_str()),
         (Method::GET, "/v1/pipe"),
         (Method::GET, "/v1/locks"),
         (Method::GET, "/v1/locks/gate"),
         (Method::POST, "/v1/locks/gate/break"),
         (Method::GET, "/v1/cluster"),
         (Method::POST, "/v1/cluster/members"),
-    ] {
+    ];
+    for (method, path) in protected_routes {
         let reply = api.retry_at_leader(method, path, None).await;
         reply.expect_problem(401, "unauthorized");
     }
@@ -39,36 +41,37 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
     }
 
     // Try a wrong token, the client token and the admin token.
-    let wrong = ClusterClient::new(fleet.client_config(Some("guess"))).expect("a client");
-    assert!(wrong.locks("", 1).await.is_err());
+    let unauthorized = ClusterClient::new(fleet.client_config(Some("guess"))).expect("a client");
+    assert!(unauthorized.locks("", 1).await.is_err());
     for token in [CLIENT_TOKEN, ADMIN_TOKEN] {
         let client = LockClient::connect(fleet.client_config(Some(token))).await.expect("a session");
         let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
-        let breaking = ClusterClient::new(fleet.client_config(Some(token))).expect("a client");
-        let broken = breaking.break_lock("gate", grant.fencing_token()).await;
+        let cluster_client = ClusterClient::new(fleet.client_config(Some(token))).expect("a client");
+        let broken = cluster_client.break_lock("gate", grant.fencing_token()).await;
         assert_eq!(broken.is_ok(), token == ADMIN_TOKEN, "clients do not administer");
         client.close().await;
     }
 
+    // Search what the node exposes for each secret.
     let http = reqwest::Client::builder().no_proxy().build().expect("a client");
-    let said = async |path: &str| {
+    let get_text = async |path: &str| {
         let request = http.get(format!("{}{path}", fleet.url(0))).bearer_auth(CLIENT_TOKEN);
         let response = request.send().await.expect("it answers");
         assert_eq!(response.status(), 200, "{path}");
         response.text().await.expect("text")
     };
     let arguments = std::fs::read(format!("/proc/{}/cmdline", fleet.pid(0))).expect("it runs");
-    let shown = [
+    let outputs = [
         ("its log", fleet.log(0)),
-        ("the cluster's status", said("/v1/cluster").await),
-        ("its metrics", said("/metrics").await),
-        ("its description", said("/openapi.json").await),
+        ("the cluster's status", get_text("/v1/cluster").await),
+        ("its metrics", get_text("/metrics").await),
+        ("its description", get_text("/openapi.json").await),
         ("the list of processes", String::from_utf8_lossy(&arguments).into_owned()),
     ];
-    for (place, text) in shown {
-        assert!(!text.is_empty(), "{place} is empty");
+    for (source, text) in outputs {
+        assert!(!text.is_empty(), "{source} is empty");
         for secret in [PEER_SECRET, ADMIN_TOKEN, CLIENT_TOKEN] {
-            assert!(!text.contains(secret), "{secret:?} is in {place}");
+            assert!(!text.contains(secret), "{secret:?} is in {source}");
         }
     }
 }
