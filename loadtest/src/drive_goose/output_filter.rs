@@ -22,7 +22,8 @@ const DASHBOARD_WAIT_PREFIX: &str = "Run finished.";
 /// Restores stdout and stderr on drop. Do not spawn a process while it exists, because the child would keep
 /// the pipes open.
 pub(crate) struct OutputFilter {
-    /// The pipes of stdout and stderr. An `Option`, so that `drop` can drain them before it reads the flag.
+    /// The pipes of stdout and stderr. An `Option`, so that `drop` can drain them before it reads
+    /// `has_triggered_killswitch`.
     pipes: Option<[Pipe; 2]>,
     /// Whether the filter ended goose's wait for Ctrl-C with the killswitch, goose's global stop flag.
     has_triggered_killswitch: Arc<AtomicBool>,

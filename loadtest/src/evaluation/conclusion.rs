@@ -97,7 +97,7 @@ impl State {
         }
     }
 
-    /// Whether this verdict makes `sale` and `compare` exit with a non-zero status.
+    /// Whether this verdict makes `sale` and `compare` exit with a non-zero status, even without `--strict`.
     pub(crate) fn is_problem(self) -> bool {
         matches!(self, Self::Fail | Self::Unknown | Self::Incomplete)
     }

@@ -19,7 +19,7 @@ use super::conclusion::{Check, State};
 use crate::cli::parse;
 use crate::measurements::stats::{RunStats, STATUS_NO_RESPONSE, rate};
 
-/// A number that a threshold can use from the audit, which cross-checks the shop's databases after the sale.
+/// An audit count that a threshold can use. The audit cross-checks the shop's databases after the sale.
 #[derive(Debug)]
 pub(crate) struct AuditCount {
     name: &'static str,

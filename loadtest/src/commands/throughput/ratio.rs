@@ -30,7 +30,7 @@ impl Ratio {
             return Some(Self { mean, standard_error: None });
         }
 
-        // To first order, the standard error of the logarithms is the relative error of the mean.
+        // To first order, the standard error of `mean_log` is the relative error of `mean`.
         let variance = log_ratios.iter().map(|log| (log - mean_log).powi(2)).sum::<f64>() / (rounds - 1.0);
         let relative_error = (variance / rounds).sqrt();
         Some(Self { mean, standard_error: Some(mean * relative_error) })

@@ -118,7 +118,7 @@ fn values(series: &TimeSeries, read: impl Fn(&Interval) -> Option<f64>) -> Vec<O
 
 /// Builds a chart from `lines`, placing each value at the middle of its interval.
 fn draw(series: &TimeSeries, title: &'static str, unit: &'static str, lines: &[Line]) -> Chart {
-    let all_values = lines.iter().flat_map(|interval| &interval.values).flatten().copied();
+    let all_values = lines.iter().flat_map(|line| &line.values).flatten().copied();
     let y = if unit == MILLISECONDS {
         Axis::with_fractions(unit, all_values)
     } else {

@@ -63,7 +63,7 @@ pub(super) fn create(config: &mut GooseConfiguration) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the first of `preferred`, `wanted-2`, `wanted-3` … that is new or empty.
+/// Returns the first of `preferred`, `preferred-2`, `preferred-3` … that is new or empty.
 fn create_unused_folder(preferred: &Path) -> std::io::Result<PathBuf> {
     if let Some(parent) = preferred.parent() {
         fs::create_dir_all(parent)?;
