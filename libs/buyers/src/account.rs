@@ -1,7 +1,7 @@
-//! [`Account`]: counts a burst's buyers by outcome.
+//! [`Account`]: counts the buyers of a [`Burst`] by outcome, for a round's report.
 //!
 //! Retries and double clicks give a buyer several requests, so response counts do not add up to the number of
-//! buyers. Here each buyer counts exactly once, by its most conclusive response.
+//! buyers. Here each buyer counts exactly once, by its most conclusive response ([`Answer`]).
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,9 @@ pub struct Account {
 enum Outcome {
     /// Another request with the same idempotency key is still running.
     InProgress,
+    /// No final response, for example 202, 503 or a timeout.
     NotServed,
+    /// A final rejection other than "sold out", such as a declined card.
     Refused,
     SoldOut,
     Ticket,
@@ -44,19 +46,21 @@ impl Account {
     pub fn of(burst: &Burst) -> Self {
         let mut account = Self::default();
         burst.for_each_buyer(|requests| {
+            let answers = requests.iter().map(|request| request.answer);
             // On a tie, `max_by_key` picks the latest request.
-            let answer = requests.iter().map(|it| it.answer).max_by_key(|it| Outcome::of(it));
-            let answer = answer.expect("a buyer has a request");
+            let answer = answers.max_by_key(|answer| Outcome::of(answer)).expect("a buyer has a request");
             account.count(answer);
+
             if answer.is_final()
-                && let Some(failed) = first_retried(requests)
+                && let Some(failure) = first_retried_failure(requests)
             {
-                *account.retried.entry(failed.label()).or_default() += 1;
+                *account.retried.entry(failure.label()).or_default() += 1;
             }
         });
         account
     }
 
+    /// Counts one buyer, whose most conclusive response is `answer`.
     fn count(&mut self, answer: &Answer) {
         let count = match Outcome::of(answer) {
             Outcome::Ticket => &mut self.with_ticket,
@@ -71,15 +75,9 @@ impl Account {
     pub fn add(&mut self, other: &Self) {
         self.with_ticket += other.with_ticket;
         self.sold_out += other.sold_out;
-        for (sums, counts) in [
-            (&mut self.refused, &other.refused),
-            (&mut self.unserved, &other.unserved),
-            (&mut self.retried, &other.retried),
-        ] {
-            for (label, count) in counts {
-                *sums.entry(label.clone()).or_default() += count;
-            }
-        }
+        add_counts(&mut self.refused, &other.refused);
+        add_counts(&mut self.unserved, &other.unserved);
+        add_counts(&mut self.retried, &other.retried);
     }
 
     /// Returns the total number of buyers.
@@ -103,18 +101,27 @@ impl Account {
     }
 }
 
+fn add_counts(totals: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
+    for (label, count) in counts {
+        *totals.entry(label.clone()).or_default() += count;
+    }
+}
+
 /// Returns the first failure after which a buyer sent another request. "In progress" is not a failure: it
 /// is the correct response to a double click.
-fn first_retried<'a>(requests: &[Request<'a>]) -> Option<&'a Answer> {
+fn first_retried_failure<'a>(requests: &[Request<'a>]) -> Option<&'a Answer> {
     let last_sent_ms = requests.last()?.sent_ms;
-    let mut failed = requests.iter().filter(|request| Outcome::of(request.answer) == Outcome::NotServed);
-    failed.find(|request| request.answered_ms() <= last_sent_ms).map(|request| request.answer)
+    let mut failures = requests.iter().filter(|request| Outcome::of(request.answer) == Outcome::NotServed);
+    let retried = failures.find(|request| request.answered_ms() <= last_sent_ms)?;
+    Some(retried.answer)
 }
 
 impl Outcome {
     fn of(answer: &Answer) -> Self {
+        if answer.is_completed() {
+            return Self::Ticket;
+        }
         match answer.problem_kind() {
-            _ if answer.is_completed() => Self::Ticket,
             Some(ProblemKind::SoldOut) => Self::SoldOut,
             Some(ProblemKind::PurchaseInProgress) => Self::InProgress,
             _ if answer.is_final() => Self::Refused,
@@ -136,7 +143,7 @@ mod tests {
     use crate::{Plan, Record, RunId};
 
     /// Each case has a buyer's responses in order, the one that counts, and why a served buyer had to retry.
-    const BUYERS: [(&[&str], &str, Option<&str>); 11] = [
+    const CASES: [(&[&str], &str, Option<&str>); 11] = [
         (&["201"], "201", None),
         (&["201", "201"], "201", None),
         (&["409 purchase-in-progress", "201"], "201", None),
@@ -150,6 +157,14 @@ mod tests {
         (&["409 purchase-in-progress"], "409 purchase-in-progress", None),
     ];
 
+    /// Returns the response that has this label, such as `409 sold-out`.
+    fn parse_label(label: &str) -> Answer {
+        let mut words = label.split(' ');
+        let status = words.next().unwrap().parse().ok();
+        let slug = words.next().map(str::to_owned);
+        Answer { status, slug, ..Answer::default() }
+    }
+
     #[test]
     fn the_second_click_of_a_double_click_is_not_a_retry() {
         let order = Plan::new(RunId::named("a"), Strategy::Raft).burst_order(0);
@@ -157,6 +172,8 @@ mod tests {
             let answer = Answer { status: Some(status), ..Answer::default() };
             Record::new(&order, 0, Duration::from_millis(sent_ms), Duration::from_millis(5), answer)
         };
+
+        // The second click is sent 4 ms before the first one fails.
         let account = Account::of(&Burst::of(vec![click(0, 503), click(1, 201)]));
         assert_eq!(account, Account { with_ticket: 1, ..Account::default() });
     }
@@ -165,43 +182,48 @@ mod tests {
     fn each_buyer_counts_once_with_full_or_compact_records() {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
         for seed in 0..200 {
-            let mut random = StdRng::seed_from_u64(seed);
-            let buyers = random.random_range(0..40);
-            let mut expected = BTreeMap::new();
+            let mut rng = StdRng::seed_from_u64(seed);
+            let buyers = rng.random_range(0..40);
+
+            // Give each buyer a random case, and tally the expected labels.
+            let mut outcomes = BTreeMap::new();
             let mut retried = BTreeMap::new();
             let mut records = Vec::new();
             for buyer in 0..buyers {
-                let (answers, counted, failed) = BUYERS.choose(&mut random).unwrap();
-                if let Some(label) = failed {
+                let (responses, outcome, retry_cause) = CASES.choose(&mut rng).unwrap();
+                if let Some(label) = retry_cause {
                     *retried.entry(label.to_string()).or_insert(0) += 1;
                 }
-                *expected.entry(counted.to_string()).or_insert(0) += 1;
-                for (attempt, label) in (0..).zip(*answers) {
-                    let slug = label.get(4..).map(str::to_owned);
-                    let answer = Answer { status: label[..3].parse().ok(), slug, ..Answer::default() };
-                    let [sent, latency] = [attempt.into(), 1].map(Duration::from_millis);
-                    records.push(Record::new(&plan.burst_order(buyer), attempt, sent, latency, answer));
+                *outcomes.entry(outcome.to_string()).or_insert(0) += 1;
+
+                let order = plan.burst_order(buyer);
+                for (attempt, label) in (0..).zip(*responses) {
+                    let sent = Duration::from_millis(u64::from(attempt));
+                    let latency = Duration::from_millis(1);
+                    records.push(Record::new(&order, attempt, sent, latency, parse_label(label)));
                 }
             }
-            records.shuffle(&mut random);
+            records.shuffle(&mut rng);
             let expected = Account {
-                with_ticket: expected.remove("201").unwrap_or(0),
-                sold_out: expected.remove("409 sold-out").unwrap_or(0),
-                refused: expected.remove_entry("409 hold-expired").into_iter().collect(),
-                unserved: expected,
+                with_ticket: outcomes.remove("201").unwrap_or(0),
+                sold_out: outcomes.remove("409 sold-out").unwrap_or(0),
+                refused: outcomes.remove_entry("409 hold-expired").into_iter().collect(),
+                unserved: outcomes,
                 retried,
             };
-            let whole = Burst::of(records.clone());
-            let mut brief = Burst::default();
+
+            let full = Burst::of(records.clone());
+            let mut compact = Burst::default();
             for record in records {
-                brief.add_briefly(record);
+                compact.add_briefly(record);
             }
-            assert_eq!(Account::of(&whole), expected, "seed {seed}");
-            assert_eq!(Account::of(&brief), expected, "seed {seed}");
+
+            assert_eq!(Account::of(&full), expected, "seed {seed}");
+            assert_eq!(Account::of(&compact), expected, "seed {seed}");
             assert_eq!(expected.buyers(), u64::from(buyers));
-            assert_eq!(brief.served_after_ms(), whole.served_after_ms());
-            assert_eq!(brief.wall, whole.wall);
-            assert!(!brief.records.iter().any(|record| record.answer.is_sold_out()));
+            assert_eq!(compact.served_after_ms(), full.served_after_ms());
+            assert_eq!(compact.wall, full.wall);
+            assert!(!compact.records.iter().any(|record| record.answer.is_sold_out()));
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Parses and classifies the response to a purchase request, or the transport error.
+//! [`Answer`]: the response to a purchase request, or its transport error. [`Record`] adds buyer and timing.
 //!
+//! The shop's JSON error responses are called *problems*, and a *slug* such as `sold-out` names their kind.
 //! Reports count responses by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`,
-//! `timeout`. Without a response, only the audit can tell what happened.
+//! `timeout`. Without a response, only the audit of the shop's databases can tell what happened.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use ticketing_types::{ChargeStrategy, ProblemKind, PurchaseId, header};
 use crate::Order;
 
 /// The shortest pause before a retry, whatever `Retry-After` says.
-const PAUSE_MIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The longest pause before a retry that is meant to race with other requests.
 const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -45,12 +46,16 @@ pub struct Answer {
 /// The fields of a purchase or a problem.
 #[derive(Deserialize)]
 struct Body {
+    /// A problem's type, which ends with its slug: `/problems/sold-out`.
     #[serde(rename = "type")]
-    problem: Option<String>,
+    problem_type: Option<String>,
     detail: Option<String>,
+    /// The id of a purchase.
     id: Option<PurchaseId>,
+    /// The purchase that a problem refers to.
     #[serde(alias = "purchase_id")]
     purchase: Option<PurchaseId>,
+    /// Untyped, because a problem has its numeric HTTP status under the same key.
     #[serde(rename = "status")]
     purchase_status: Option<serde_json::Value>,
     #[serde(default)]
@@ -66,10 +71,12 @@ impl Answer {
             Ok(response) => response,
             Err(error) => return Self::from_transport_error(&error),
         };
+
         let status = response.status().as_u16();
-        let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok());
-        let replayed = header(header::IDEMPOTENT_REPLAYED) == Some("true");
-        let retry_after_s = header("retry-after").and_then(|v| v.trim().parse().ok());
+        let header_text = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
+        let replayed = header_text(header::IDEMPOTENT_REPLAYED) == Some("true");
+        let retry_after_s = header_text("retry-after").and_then(|value| value.trim().parse().ok());
+
         match response.bytes().await {
             Ok(body) => Self::parse(status, replayed, retry_after_s, &body),
             Err(error) => Self::from_transport_error(&error),
@@ -79,16 +86,16 @@ impl Answer {
     /// Parses a response body. If it is neither a purchase nor a problem, the body's fields stay empty.
     pub fn parse(status: u16, replayed: bool, retry_after_s: Option<u64>, body: &[u8]) -> Self {
         let mut answer = Self { status: Some(status), replayed, retry_after_s, ..Self::default() };
-        if let Ok(body) = serde_json::from_slice::<Body>(body) {
-            answer.slug = body.problem.as_deref().and_then(|t| t.rsplit('/').next()).map(str::to_owned);
-            answer.detail = body.detail;
-            answer.purchase_id = body.id.or(body.purchase);
-            answer.purchase_status =
-                body.purchase_status.and_then(|status| serde_json::from_value(status).ok());
-            answer.tickets = body.tickets;
-            answer.charge_strategy = body.charge_strategy;
-            answer.timings = body.timings;
-        }
+        let Ok(body) = serde_json::from_slice::<Body>(body) else { return answer };
+
+        let slug = body.problem_type.as_deref().and_then(|path| path.rsplit('/').next());
+        answer.slug = slug.map(str::to_owned);
+        answer.detail = body.detail;
+        answer.purchase_id = body.id.or(body.purchase);
+        answer.purchase_status = body.purchase_status.and_then(|status| serde_json::from_value(status).ok());
+        answer.tickets = body.tickets;
+        answer.charge_strategy = body.charge_strategy;
+        answer.timings = body.timings;
         answer
     }
 
@@ -128,12 +135,13 @@ impl Answer {
     ///
     /// The pause honours `Retry-After`, but ends with the budget, so the buyer then makes one last attempt.
     pub fn retry_pause_within(&self, budget_left: Duration) -> Option<Duration> {
-        let is_open = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));
-        if !is_open || budget_left.is_zero() {
+        // The only 409 that is not final is `purchase-in-progress`.
+        let is_retryable = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));
+        if !is_retryable || budget_left.is_zero() {
             return None;
         }
-        let wanted = Duration::from_secs(self.retry_after_s.unwrap_or(0)).max(PAUSE_MIN);
-        Some(wanted.min(budget_left))
+        let pause = Duration::from_secs(self.retry_after_s.unwrap_or(0)).max(RETRY_PAUSE_MIN);
+        Some(pause.min(budget_left))
     }
 
     /// Returns a pause of at most a second, for an experiment whose retries must overlap with other work.
@@ -149,14 +157,15 @@ impl Answer {
     /// Whether the outcome is final, so that a retry would get the same response.
     pub fn is_final(&self) -> bool {
         match self.status {
+            // A sale, a declined payment or an unprocessable request.
             Some(201 | 402 | 422) => true,
             Some(409) => self.problem_kind() != Some(ProblemKind::PurchaseInProgress),
             _ => false,
         }
     }
 
-    /// Whether invariant I9 allows this response under contention: a sale, a rejection, or 202 or 503 with
-    /// `Retry-After`.
+    /// Whether the shop may give this response under contention (invariant I9): a sale, a rejection, or 202
+    /// or 503 with `Retry-After`.
     pub fn is_allowed(&self) -> bool {
         match self.status {
             Some(201 | 402 | 409 | 422) => true,
@@ -224,12 +233,14 @@ mod tests {
         let body = br#"{"id":"p-1","status":"completed","buyer":"a","items":[{"event_id":"e","quantity":1}],
             "tickets":[{"id":"t-1","event_id":"e"}],"amount":{"amount_minor":1,"currency":"EUR"},
             "timings":{"total_ms":9.0,"lock_wait_ms":4.5,"section_ms":1.0,"payment_ms":2.0}}"#;
+
         let answer = Answer::parse(201, true, None, body);
+
         assert_eq!(answer.label(), "201 replayed");
         assert_eq!(answer.purchase_id.as_ref().map(PurchaseId::as_str), Some("p-1"));
         assert_eq!(answer.purchase_status, Some(PurchaseStatus::Completed));
         assert_eq!(answer.tickets.len(), 1);
-        assert_eq!(answer.timings.map(|t| t.lock_wait_ms), Some(4.5));
+        assert_eq!(answer.timings.map(|timings| timings.lock_wait_ms), Some(4.5));
     }
 
     #[test]
@@ -255,7 +266,8 @@ mod tests {
         assert_eq!(overloaded.retry_pause_within(seconds(10)), Some(seconds(10)));
         assert_eq!(overloaded.retry_pause_within(Duration::ZERO), None);
         assert_eq!(overloaded.retry_pause(), Some(seconds(1)));
-        assert_eq!(Answer::default().retry_pause_within(seconds(60)), Some(PAUSE_MIN));
+
+        assert_eq!(Answer::default().retry_pause_within(seconds(60)), Some(RETRY_PAUSE_MIN));
         assert_eq!(problem(409, "sold-out", Some(25)).retry_pause_within(seconds(60)), None);
     }
 
@@ -271,8 +283,8 @@ mod tests {
     async fn a_refused_connection_is_not_a_timeout() {
         let client = service_kit::http_client();
         // Port 1 on loopback: nothing listens there.
-        let refused = Answer::read(client.get("http://127.0.0.1:1/").send().await).await;
-        assert_eq!(refused.label(), "connection-refused");
-        assert!(refused.is_silent());
+        let answer = Answer::read(client.get("http://127.0.0.1:1/").send().await).await;
+        assert_eq!(answer.label(), "connection-refused");
+        assert!(answer.is_silent());
     }
 }

@@ -1,9 +1,10 @@
 //! The burst: all buyers prepare their purchase, wait for each other, and send it at the same moment.
 //!
-//! Before that, the first of them [open their connections](line_up).
+//! This is the step of a round that provokes the race for the seats. So that the purchases arrive together,
+//! the first buyers [open their connections](line_up) in advance.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
@@ -33,7 +34,7 @@ pub struct Burst {
     pub records: Vec<Record>,
     /// The sold-out requests that [`Burst::add_briefly`] stored in compact form.
     pub sold_out: Vec<Request<'static>>,
-    /// From the first request to the last response.
+    /// The wall-clock time from the first request to the last response.
     pub wall: Duration,
 }
 
@@ -50,8 +51,8 @@ pub struct Request<'a> {
 impl Burst {
     /// Creates the result of a burst that ended with its last response.
     pub fn of(records: Vec<Record>) -> Self {
-        let last_ms = records.iter().map(Record::answered_ms).fold(0.0, f64::max);
-        Self { records, sold_out: Vec::new(), wall: Duration::from_secs_f64(last_ms / 1000.0) }
+        let last_response_ms = records.iter().map(Record::answered_ms).fold(0.0, f64::max);
+        Self { records, sold_out: Vec::new(), wall: Duration::from_secs_f64(last_response_ms / 1000.0) }
     }
 
     /// Adds a request.
@@ -88,9 +89,9 @@ impl Burst {
         let mut buyers = Vec::new();
         self.for_each_buyer(|requests| {
             let first = requests[0];
-            let finals = requests.iter().filter(|request| request.answer.is_final());
-            let times = finals.map(|request| request.answered_ms() - first.sent_ms);
-            buyers.push((first.index, times.reduce(f64::min)));
+            let final_requests = requests.iter().filter(|request| request.answer.is_final());
+            let elapsed_ms = final_requests.map(|request| request.answered_ms() - first.sent_ms);
+            buyers.push((first.index, elapsed_ms.reduce(f64::min)));
         });
         buyers.into_iter().collect()
     }
@@ -123,7 +124,8 @@ pub async fn line_up(shop: &Shop, plan: &Plan) {
     // The front door serves this route itself. A proxied request would make it keep an upstream connection
     // open as well.
     let url = format!("{}/healthz", shop.base());
-    let requests = (0..(plan.buyers * plan.clicks).min(WARM_CONNECTIONS_MAX)).map(async |_| {
+    let connections = (plan.buyers * plan.clicks).min(WARM_CONNECTIONS_MAX);
+    let requests = (0..connections).map(async |_| {
         // A connection returns to the pool only after the response body has been read.
         shop.http().get(&url).timeout(LINE_UP_TIMEOUT).send().await?.bytes().await
     });
@@ -134,56 +136,60 @@ pub async fn line_up(shop: &Shop, plan: &Plan) {
 /// Releases the buyers of the plan at the same moment. They do not retry.
 pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Burst {
     line_up(shop, plan).await;
+
     let orders = plan.burst_orders();
     progress.enter(Phase::Burst, orders.len() as u64);
-    let buyers = orders.into_iter().map(|order| once(shop, order, 0, plan.request_timeout));
-    Burst::of(all_at_once(buyers.collect(), progress).await)
+    let buyers = orders.into_iter().map(|order| single_request_buyer(shop, order, 0, plan.request_timeout));
+    Burst::of(run_simultaneously(buyers.collect(), progress).await)
 }
 
-/// A finished request with its timing and response.
-pub(crate) struct Sent {
+/// A request with its timing and response. It becomes a [`Record`] once the earliest send time is known.
+pub(crate) struct FinishedRequest {
     pub(crate) order: Order,
     /// Which of the buyer's requests this is, from 0.
     pub(crate) attempt: u32,
-    pub(crate) at: Instant,
+    pub(crate) sent_at: Instant,
     pub(crate) latency: Duration,
     pub(crate) answer: Answer,
 }
 
 /// Runs one buyer's requests, and reports each response to the [`Progress`].
-pub(crate) type Buyer = Box<dyn FnOnce(Progress) -> BoxFuture<'static, Vec<Sent>> + Send>;
+pub(crate) type BuyerTask = Box<dyn FnOnce(Progress) -> BoxFuture<'static, Vec<FinishedRequest>> + Send>;
 
-/// A buyer who sends an order once.
-pub(crate) fn once(shop: &Shop, order: Order, attempt: u32, timeout: Duration) -> Buyer {
+/// Returns a buyer who sends an order once. The request is built now, so that it is ready at the start.
+pub(crate) fn single_request_buyer(shop: &Shop, order: Order, attempt: u32, timeout: Duration) -> BuyerTask {
     let request = shop.purchase(&order, timeout);
     Box::new(move |progress| {
         Box::pin(async move {
-            let at = Instant::now();
+            let sent_at = Instant::now();
             let answer = Answer::read(request.send().await).await;
             progress.answered(&answer);
-            vec![Sent { order, attempt, at, latency: at.elapsed(), answer }]
+            vec![FinishedRequest { order, attempt, sent_at, latency: sent_at.elapsed(), answer }]
         })
     })
 }
 
 /// Starts all buyers at the same moment, and returns a record of each request. Dropping the future aborts the
 /// buyers.
-pub(crate) async fn all_at_once(buyers: Vec<Buyer>, progress: &Progress) -> Vec<Record> {
-    let start = std::sync::Arc::new(Barrier::new(buyers.len()));
+pub(crate) async fn run_simultaneously(buyers: Vec<BuyerTask>, progress: &Progress) -> Vec<Record> {
+    let barrier = Arc::new(Barrier::new(buyers.len()));
     let mut tasks = JoinSet::new();
     for buyer in buyers {
-        let start = start.clone();
+        let barrier = barrier.clone();
         let progress = progress.clone();
         tasks.spawn(async move {
-            start.wait().await;
+            barrier.wait().await;
             buyer(progress).await
         });
     }
-    let sent: Vec<Sent> = tasks.join_all().await.into_iter().flatten().collect();
-    let first = sent.iter().map(|sent| sent.at).min().unwrap_or_else(Instant::now);
-    let record =
-        |sent: Sent| Record::new(&sent.order, sent.attempt, sent.at - first, sent.latency, sent.answer);
-    let mut records: Vec<_> = sent.into_iter().map(record).collect();
+    let requests: Vec<FinishedRequest> = tasks.join_all().await.into_iter().flatten().collect();
+
+    // The times in a record are relative to the earliest request.
+    let first_sent_at = requests.iter().map(|request| request.sent_at).min().unwrap_or_else(Instant::now);
+    let mut records = Vec::with_capacity(requests.len());
+    for FinishedRequest { order, attempt, sent_at, latency, answer } in requests {
+        records.push(Record::new(&order, attempt, sent_at - first_sent_at, latency, answer));
+    }
     records.sort_by_key(|record| (record.group, record.index, record.attempt));
     records
 }

@@ -1,4 +1,6 @@
-//! Collects the inputs for a round's verdict, so that `judge` needs no I/O.
+//! [`Evidence`]: the inputs for the verdict on a round (one simulated sale), so that `judge` needs no I/O.
+//!
+//! It combines what the buyers saw with the shop's audits, which cross-check the services' databases.
 
 use ticketing_types::ChargeStrategy;
 use ticketing_types::audit::AuditReport;
@@ -43,16 +45,18 @@ impl Evidence {
     /// Returns the charge strategy that the shop actually used, which it reports with each sale. An older
     /// shop does not report it, and ignores the plan's charge strategy.
     pub fn charge_strategy(&self) -> ChargeStrategy {
-        let sale = self.burst.records.iter().find(|record| record.answer.is_completed());
-        match sale.map(|sale| sale.answer.charge_strategy) {
-            Some(Some(named)) => named,
-            Some(None) if self.plan.strategy.has_unique_index() => ChargeStrategy::Unique,
-            Some(None) => self.plan.strategy.default_charge_strategy(),
-            None => self.plan.charge_strategy(),
+        let Some(sale) = self.burst.records.iter().find(|record| record.answer.is_completed()) else {
+            return self.plan.charge_strategy();
+        };
+        match sale.answer.charge_strategy {
+            Some(reported) => reported,
+            None if self.plan.strategy.has_unique_index() => ChargeStrategy::Unique,
+            None => self.plan.strategy.default_charge_strategy(),
         }
     }
 
     /// Waits until all purchases have ended, reads the audits, and reads every completed purchase again.
+    /// `lock_use` is left empty, for the caller to fill in.
     pub async fn gather(
         shop: &Shop,
         plan: &Plan,
@@ -65,15 +69,17 @@ impl Evidence {
         let (audits, mut at_rest) = shop.audit_at_rest(&plan.event_ids(), plan.rest_timeout).await;
         let mut storm_audit = None;
         if plan.storm.is_some() {
-            let (audits, storm_at_rest) =
+            let (storm_audits, storm_at_rest) =
                 shop.audit_at_rest(&[plan.storm_event_id()], plan.rest_timeout).await;
-            storm_audit = audits.and_then(|mut audits| audits.pop());
+            storm_audit = storm_audits.and_then(|mut audits| audits.pop());
             at_rest &= storm_at_rest;
         }
-        let all: Vec<Record> = burst.records.iter().chain(&storm).cloned().collect();
-        let completed = all.iter().filter(|r| r.answer.is_completed()).count();
+
+        let records: Vec<Record> = burst.records.iter().chain(&storm).cloned().collect();
+        let completed = records.iter().filter(|record| record.answer.is_completed()).count();
         progress.enter(Phase::Checking, completed as u64);
-        let kept = shop.check_kept(&all).await;
+        let kept = shop.check_kept(&records).await;
+
         Self {
             plan: plan.clone(),
             burst,

@@ -6,8 +6,9 @@
 //! cluster                       the leader is partitioned; a new one is elected
 //! ```
 //!
-//! The plan's strategy is the lock alone, so only the new leader's copy of the lock stops the rival. No other
-//! buyers run, because the verdict needs the Raft log, and a member shows only its last few entries.
+//! The plan's strategy is the lock without fencing, so only the new leader's copy of the lock stops the
+//! rival. No other buyers run, because the verdict needs the Raft log, and a member shows only its last few
+//! entries.
 
 pub(crate) mod observations;
 
@@ -20,8 +21,8 @@ use tokio::time::sleep;
 
 use self::observations::{Election, Observations, has_acquire_in_term};
 pub use self::observations::{GrantHistory, grant_history};
-use crate::failover::{self, LEADER_WAIT_MAX, unavailable, wait_for_leader, wait_for_successor};
-use crate::paused::buy;
+use crate::failover::{self, LEADER_WAIT_MAX, skip_error, wait_for_leader, wait_for_successor};
+use crate::paused::buy_with_retries;
 use crate::shop::cluster::{Cluster, CutOwner};
 use crate::stepper::POLL_INTERVAL;
 use crate::{Burst, Evidence, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop, judge};
@@ -31,7 +32,7 @@ const RIVALS_MAX: u32 = 8;
 /// How long a rival gets to appear in the lock's queue before the next one is sent.
 const RIVAL_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval between rivals after the election, when an instance must first find the new leader.
-const RESEND_TIMEOUT: Duration = Duration::from_secs(2);
+const RIVAL_INTERVAL_AFTER_ELECTION: Duration = Duration::from_secs(2);
 /// How long the rivals get to reach a leader, or to buy the seat once the holder has lost its lock.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -41,88 +42,109 @@ const RIVAL_TIMEOUT: Duration = Duration::from_secs(15);
 pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundReport, ShopError> {
     failover::check_shop(shop).await?;
     if shop.instances("inventory").await?.len() < 2 {
-        return Err(unavailable("this shop has one inventory instance, and the rival must wait on another"));
+        return Err(skip_error("this shop has one inventory instance, and the rival must wait on another"));
     }
     shop.prepare(plan).await?;
-    let owner = shop.cut_owner().await?;
-    let begun = Instant::now();
-    let request = |headers| buy(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, begun);
+    let fault_owner = shop.cut_owner().await?;
+
+    // Stop the holder after it has read the stock.
+    let started_at = Instant::now();
+    let request = |headers| {
+        buy_with_retries(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, started_at)
+    };
     let holder = Stepper::start(shop, Stop::KeepingLock("read"), request).await.map_err(into_skip_reason)?;
     // The purchase's timeout limits this wait.
     holder.wait(Duration::MAX).await?;
 
-    let seen = Observations { name: format!("event/{}", plan.event_id(0)), ..Observations::default() };
-    let mut round =
-        Round { shop, plan, begun, rivals: JoinSet::new(), rivals_sent: 0, records: Vec::new(), seen };
+    let lock_name = format!("event/{}", plan.event_id(0));
+    let observed = Observations { lock_name, ..Observations::default() };
+    let mut round = Round {
+        shop,
+        plan,
+        started_at,
+        rivals: JoinSet::new(),
+        rivals_sent: 0,
+        records: Vec::new(),
+        observed,
+    };
     // If a step does not succeed, the purchases still finish. The verdict names what is missing.
-    round.hold_across_election(&owner).await;
+    round.hold_across_election(&fault_owner).await;
 
-    let Round { rivals, mut records, seen, .. } = round;
+    // Let all purchases finish, and then end the partition.
+    let Round { rivals, mut records, observed, .. } = round;
     records.extend(holder.finish().await?);
     records.extend(rivals.join_all().await.into_iter().flatten());
-    if let Some(member) = seen.partitioned {
+    if let Some(member) = observed.partitioned {
         // After an error, the front door retries when the owner is dropped.
         let _ = shop.reconnect(member).await;
     }
-    drop(owner);
+    drop(fault_owner);
+
     let evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
-    Ok(judge::held_lock(&evidence, &seen))
+    Ok(judge::held_lock(&evidence, &observed))
 }
 
 /// The part of the round during which the holder waits at its breakpoint.
 struct Round<'a> {
     shop: &'a Shop,
     plan: &'a Plan,
-    begun: Instant,
+    /// The time origin of the records.
+    started_at: Instant,
     rivals: JoinSet<Vec<Record>>,
     rivals_sent: u32,
     /// The requests of the rivals that have finished.
     records: Vec<Record>,
-    seen: Observations,
+    observed: Observations,
 }
 
 impl Round<'_> {
     /// Records each step that succeeds, and stops at the first that does not.
-    async fn hold_across_election(&mut self, owner: &CutOwner) -> Option<()> {
+    async fn hold_across_election(&mut self, fault_owner: &CutOwner) -> Option<()> {
         // 1. Note the holder, and queue a rival behind it.
-        let holder = self.lock().await?.holder?;
+        let holder = self.read_lock().await?.holder?;
         let token = holder.fencing_token;
-        self.seen.holder = Some(holder);
-        self.seen.waiter = Some(self.queue_rival().await?);
+        self.observed.holder = Some(holder);
+        self.observed.waiter = Some(self.queue_rival().await?);
 
         // 2. Partition the leader, and wait for its successor.
-        let (old, old_term) =
+        let (old_leader, old_term) =
             wait_for_leader(self.shop, LEADER_WAIT_MAX, Cluster::is_fully_connected).await?;
-        self.shop.cut_off(old, Some(owner)).await.ok()?;
-        self.seen.partitioned = Some(old);
-        let (leader, term) = wait_for_successor(self.shop, old, old_term).await?;
-        self.seen.election = Some(Election { leader, term });
+        self.shop.cut_off(old_leader, Some(fault_owner)).await.ok()?;
+        self.observed.partitioned = Some(old_leader);
+        let (leader, term) = wait_for_successor(self.shop, old_leader, old_term).await?;
+        let election = Election { leader, term };
+        self.observed.election = Some(election);
 
         // 3. Let the new leader decide about a rival: it must queue the request, not grant it.
-        self.challenge_holder(token, Election { leader, term }).await;
+        self.challenge_holder(token, election).await;
         Some(())
     }
 
     /// Waits until a rival has queued at the new leader, or has finished its purchase.
     async fn challenge_holder(&mut self, token: u64, Election { leader, term }: Election) {
         let deadline = Instant::now() + RIVAL_TIMEOUT;
-        let mut next_rival_at = Instant::now() + RESEND_TIMEOUT;
+        let mut next_rival_at = Instant::now() + RIVAL_INTERVAL_AFTER_ELECTION;
         loop {
             let is_last_attempt = self.has_rival_finished() || Instant::now() >= deadline;
+
             // The lock is read after the log, so it reflects every request that the log shows.
-            self.seen.log = self.log_of(leader).await;
-            let lock = self.lock().await;
-            self.seen.has_waiter_after = lock.as_ref().is_some_and(|lock| !lock.waiters.is_empty());
-            self.seen.holder_after = lock.and_then(|lock| lock.holder);
-            let is_held = self.seen.holder_after.as_ref().is_some_and(|it| it.fencing_token == token);
-            let has_asked = has_acquire_in_term(&self.seen.log, &self.seen.name, term);
-            if (is_held && has_asked && self.seen.has_waiter_after) || is_last_attempt {
+            self.observed.log = self.read_log(leader).await;
+            let lock = self.read_lock().await;
+            self.observed.has_waiter_after = lock.as_ref().is_some_and(|lock| !lock.waiters.is_empty());
+            self.observed.holder_after = lock.and_then(|lock| lock.holder);
+
+            let is_held =
+                self.observed.holder_after.as_ref().is_some_and(|holder| holder.fencing_token == token);
+            let is_acquire_logged = has_acquire_in_term(&self.observed.log, &self.observed.lock_name, term);
+            let is_rival_queued = is_acquire_logged && self.observed.has_waiter_after;
+            if (is_held && is_rival_queued) || is_last_attempt {
                 return;
             }
+
             // During a slow election the rival gets 503, and its retry may reach the holder's instance.
             if Instant::now() >= next_rival_at {
                 self.send_rival();
-                next_rival_at = Instant::now() + RESEND_TIMEOUT;
+                next_rival_at = Instant::now() + RIVAL_INTERVAL_AFTER_ELECTION;
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -133,10 +155,11 @@ impl Round<'_> {
     async fn queue_rival(&mut self) -> Option<String> {
         for index in 1..=RIVALS_MAX {
             self.send_rival();
-            let deadline = Instant::now() + if index < RIVALS_MAX { RIVAL_INTERVAL } else { RIVAL_TIMEOUT };
+            let wait_max = if index < RIVALS_MAX { RIVAL_INTERVAL } else { RIVAL_TIMEOUT };
+            let deadline = Instant::now() + wait_max;
             while Instant::now() < deadline {
                 sleep(POLL_INTERVAL).await;
-                if let Some(waiter) = self.lock().await?.waiters.pop() {
+                if let Some(waiter) = self.read_lock().await?.waiters.pop() {
                     return Some(waiter.label);
                 }
                 if self.has_rival_finished() {
@@ -151,9 +174,11 @@ impl Round<'_> {
         self.rivals_sent += 1;
         let order = self.plan.burst_order(self.rivals_sent);
         let timeout = self.plan.request_timeout;
-        self.rivals.spawn(buy(self.shop.clone(), order, HeaderMap::new(), timeout, self.begun));
+        let purchase = buy_with_retries(self.shop.clone(), order, HeaderMap::new(), timeout, self.started_at);
+        self.rivals.spawn(purchase);
     }
 
+    /// Collects the records of finished rivals, and returns whether any rival has finished so far.
     fn has_rival_finished(&mut self) -> bool {
         while let Some(records) = self.rivals.try_join_next() {
             self.records.extend(records.expect("a buyer does not panic"));
@@ -161,12 +186,13 @@ impl Round<'_> {
         !self.records.is_empty()
     }
 
-    /// This read is linearizable, so a partitioned leader cannot serve it.
-    async fn lock(&self) -> Option<Lock> {
-        self.shop.get("reading a lock", &format!("/v1/locks/{}", self.seen.name)).await.ok()
+    /// Reads the event's lock. The read is linearizable, so a partitioned leader cannot serve it.
+    async fn read_lock(&self) -> Option<Lock> {
+        self.shop.get("reading a lock", &format!("/v1/locks/{}", self.observed.lock_name)).await.ok()
     }
 
-    async fn log_of(&self, member: u64) -> Vec<LoggedEntry> {
+    /// Returns the end of a member's Raft log, or no entries if it cannot be read.
+    async fn read_log(&self, member: u64) -> Vec<LoggedEntry> {
         let logs = self.shop.raft_logs().await.unwrap_or_default();
         logs.into_iter().find(|log| log.id == member).map(|log| log.entries).unwrap_or_default()
     }
@@ -175,7 +201,7 @@ impl Round<'_> {
 /// Turns a rejected breakpoint into the reason for skipping the round.
 fn into_skip_reason(error: ShopError) -> ShopError {
     match error {
-        ShopError::Refused { .. } => unavailable(&format!("this shop cannot stop a lock holder ({error})")),
+        ShopError::Refused { .. } => skip_error(&format!("this shop cannot stop a lock holder ({error})")),
         error => error,
     }
 }

@@ -1,4 +1,4 @@
-//! Computes a round's verdict and its reason from the request records and audits, without I/O.
+//! Computes the verdict on a round (one simulated sale) from its request records and audits, without I/O.
 //!
 //! `checks` determines which invariants held, and `promises` which of them the round's settings guarantee. In
 //! an experiment, `race`, `election` or `lock_survival` also checks that the round exercised its protection.
@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Invariant, Verdict};
 
+use self::promises::HolderPauses;
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
 use self::reasons::{round_reason, strategy_reason};
@@ -43,50 +44,66 @@ pub const RETRIES: &str = "retries";
 /// A check that is present only if no buyer was served.
 pub const SERVED: &str = "served";
 
+// The results of `exit_status`.
+const EXIT_OK: u8 = 0;
+const EXIT_VIOLATED: u8 = 1;
+const EXIT_UNKNOWN: u8 = 2;
+const EXIT_ALL_SKIPPED: u8 = 3;
+const EXIT_THRESHOLD_MISSED: u8 = 4;
+
 /// Judges one round. It cannot pass if no buyer was served: a shop that sells nothing also oversells nothing.
 pub fn round(evidence: &Evidence) -> RoundReport {
     let mut checks = checks::all(evidence);
-    if evidence.burst.served_after_ms().values().all(Option::is_none) {
+    let is_nobody_served = evidence.burst.served_after_ms().values().all(Option::is_none);
+    if is_nobody_served {
         let detail = "no buyer got a ticket or a final rejection, so nothing was tested";
         checks.insert(SERVED.into(), checks::unknown(detail.into()));
     }
-    report(evidence, Promises::of(evidence, true), checks)
+    build_report(evidence, Promises::of(evidence, HolderPauses::Possible), checks)
 }
 
 /// Judges one round of an experiment. It passes only if its race actually occurred. Unless the experiment
 /// pauses a holder, the lock alone (`raft-unfenced`) must be enough.
 pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
-    experiment_with(Promises::of(evidence, matches!(race, Race::PausedHolder { .. })), evidence, race)
+    let pauses = match race {
+        Race::PausedHolder { .. } => HolderPauses::Possible,
+        Race::Buyers | Race::Clicks | Race::Repeats => HolderPauses::RuledOut,
+    };
+    judge_experiment(Promises::of(evidence, pauses), evidence, race)
 }
 
 /// Like [`experiment`], for a shop in which an injected fault pauses lock holders. The lock alone guarantees
 /// nothing there.
 pub fn experiment_with_pauses(evidence: &Evidence, race: Race) -> RoundReport {
-    experiment_with(Promises::of(evidence, true), evidence, race)
+    judge_experiment(Promises::of(evidence, HolderPauses::Possible), evidence, race)
 }
 
-fn experiment_with(promises: Promises, evidence: &Evidence, race: Race) -> RoundReport {
+fn judge_experiment(promises: Promises, evidence: &Evidence, race: Race) -> RoundReport {
     let mut checks = checks::all(evidence);
     checks.insert(RACE.into(), race.check(evidence));
-    report(evidence, promises, checks)
+    build_report(evidence, promises, checks)
 }
 
 /// Judges a round in which the lock cluster's leader is partitioned. It passes only if another member became
 /// leader while seats were left, and the sale continued.
-pub fn failover(evidence: &Evidence, seen: &Failover) -> RoundReport {
+pub fn failover(evidence: &Evidence, timeline: &Failover) -> RoundReport {
     let mut checks = checks::all(evidence);
-    let election = election::check(&evidence.burst.records, seen);
-    checks.insert(ELECTION.into(), election.map_or_else(|why| checks::unknown(why.into()), checks::pass));
-    report(evidence, Promises::of(evidence, true), checks)
+    let election = match election::check(&evidence.burst.records, timeline) {
+        Ok(description) => checks::pass(description),
+        Err(reason) => checks::unknown(reason.into()),
+    };
+    checks.insert(ELECTION.into(), election);
+    build_report(evidence, Promises::of(evidence, HolderPauses::Possible), checks)
 }
 
 /// Judges a round in which the lock alone is held across an election. Without proof that the lock survived or
 /// was granted twice, the round is untested, even if it oversold.
-pub(crate) fn held_lock(evidence: &Evidence, seen: &Observations) -> RoundReport {
+pub(crate) fn held_lock(evidence: &Evidence, observed: &Observations) -> RoundReport {
     let mut checks = checks::all(evidence);
-    let survival = lock_survival::check(evidence, seen, &checks);
+    let survival = lock_survival::check(evidence, observed, &checks);
     checks.insert(HELD_LOCK.into(), survival.clone());
-    let report = report(evidence, Promises::of(evidence, true), checks);
+    let report = build_report(evidence, Promises::of(evidence, HolderPauses::Possible), checks);
+
     let verdict = match survival.verdict {
         Verdict::Pass => StrategyVerdict::Pass,
         Verdict::Fail => StrategyVerdict::Fail,
@@ -97,21 +114,36 @@ pub(crate) fn held_lock(evidence: &Evidence, seen: &Observations) -> RoundReport
     RoundReport { verdict, reason: survival.detail, ..report }
 }
 
-fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, Invariant>) -> RoundReport {
-    let Evidence { plan, burst, .. } = evidence;
-    let sum = |number: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(number).sum::<i64>();
-    let storm = plan.storm.map(|_| storm_report(evidence));
+/// Derives the round's verdict from its checks, and adds the counts and timings.
+fn build_report(
+    evidence: &Evidence,
+    promises: Promises,
+    mut checks: BTreeMap<String, Invariant>,
+) -> RoundReport {
+    let Evidence { plan, burst, lock_use, .. } = evidence;
+    let audit_total =
+        |field: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(field).sum::<i64>();
+    let count_responses = |matches: fn(&Answer) -> bool| {
+        burst.requests().filter(|request| matches(request.answer)).count() as i64
+    };
+
+    // If retries caused all wrong charges, the checks that those charges fail say nothing about the lock.
     let is_invalidated = retries::have_invalidated_round(evidence);
     if is_invalidated {
-        checks.insert(RETRIES.into(), retries::check(sum(|a| a.charged_by_retries)));
+        checks.insert(RETRIES.into(), retries::check(audit_total(|audit| audit.charged_by_retries)));
     }
-    let judged = checks.iter().filter(|(name, _)| !(is_invalidated && retries::can_fail_check(name)));
-    let verdict = judged.map(|(name, check)| promises.verdict(name, check.verdict)).max();
-    let account = Account::of(burst);
-    let seconds = burst.wall.as_secs_f64();
-    let count = |is: fn(&Answer) -> bool| burst.requests().filter(|r| is(r.answer)).count() as i64;
-    let buyers = burst.served_after_ms();
-    let served = buyers.values().flatten().count();
+    let is_ignored = |name: &str| is_invalidated && retries::can_fail_check(name);
+    let relevant_checks = checks.iter().filter(|(name, _)| !is_ignored(name));
+    let worst_verdict = relevant_checks.map(|(name, check)| promises.verdict(name, check.verdict)).max();
+
+    let sold = audit_total(|audit| audit.sold);
+    let wall_s = burst.wall.as_secs_f64();
+    let served_after_ms = burst.served_after_ms();
+    let buyers = served_after_ms.len();
+    let served = served_after_ms.values().flatten().count();
+    let timings = burst.records.iter().filter_map(|record| record.answer.timings);
+    let refused_writes = lock_use.refused_writes.iter().map(|(service, count)| (service.to_string(), *count));
+
     let mut report = RoundReport {
         seed: plan.seed,
         event_id: plan.event_id(0),
@@ -120,49 +152,42 @@ fn report(evidence: &Evidence, promises: Promises, mut checks: BTreeMap<String, 
         payment_key: plan.payment_key(),
         fault: plan.fault.as_ref().map(ToString::to_string),
         capacity: i64::from(plan.capacity) * i64::from(plan.events),
-        buyers: buyers.len() as i64,
-        sold: sum(|a| a.sold),
-        sold_out: count(Answer::is_sold_out),
-        unavailable: count(|answer| answer.status == Some(503)),
-        unserved: (buyers.len() - served) as i64,
-        account,
+        buyers: buyers as i64,
+        sold,
+        sold_out: count_responses(Answer::is_sold_out),
+        unavailable: count_responses(|answer| answer.status == Some(503)),
+        unserved: (buyers - served) as i64,
+        account: Account::of(burst),
         goose_requests: None,
-        oversold: sum(|a| a.oversold),
-        undersold: sum(|a| a.undersold),
-        double_charged: sum(|a| a.double_charged),
-        charged_by_retries: sum(|a| a.charged_by_retries),
-        charged_without_ticket: sum(|a| a.charged_without_ticket),
-        ticket_without_charge: sum(|a| a.ticket_without_charge),
-        outcomes: outcomes(burst.requests().map(|request| request.answer)),
-        wall_ms: seconds * 1000.0,
-        purchases_per_s: if seconds > 0.0 { served as f64 / seconds } else { 0.0 },
-        served_within_ms: ServedWithin::of(buyers.values().copied()),
-        latency_ms: Percentiles::of(buyers.into_values().flatten()),
+        oversold: audit_total(|audit| audit.oversold),
+        undersold: audit_total(|audit| audit.undersold),
+        double_charged: audit_total(|audit| audit.double_charged),
+        charged_by_retries: audit_total(|audit| audit.charged_by_retries),
+        charged_without_ticket: audit_total(|audit| audit.charged_without_ticket),
+        ticket_without_charge: audit_total(|audit| audit.ticket_without_charge),
+        outcomes: count_by_label(burst.requests().map(|request| request.answer)),
+        wall_ms: wall_s * 1000.0,
+        purchases_per_s: if wall_s > 0.0 { served as f64 / wall_s } else { 0.0 },
+        served_within_ms: ServedWithin::of(served_after_ms.values().copied()),
+        latency_ms: Percentiles::of(served_after_ms.into_values().flatten()),
         admission_wait_ms: mean_admission_wait_ms(&burst.records),
-        lock_wait_ms: Percentiles::of(
-            burst.records.iter().filter_map(|r| r.answer.timings).map(|t| t.lock_wait_ms),
-        ),
+        lock_wait_ms: Percentiles::of(timings.map(|timings| timings.lock_wait_ms)),
         lock_price: evidence.lock_price,
-        grants_per_sale: evidence.lock_use.grants_per_sale(sum(|a| a.sold).unsigned_abs()),
-        refused_writes: evidence
-            .lock_use
-            .refused_writes
-            .iter()
-            .map(|(service, n)| (service.to_string(), *n))
-            .collect(),
-        storm,
+        grants_per_sale: lock_use.grants_per_sale(sold.unsigned_abs()),
+        refused_writes: refused_writes.collect(),
+        storm: plan.storm.map(|_| storm_report(evidence)),
         lost_201: evidence.kept.lost.len() as i64,
         checks,
-        verdict: verdict.unwrap_or(StrategyVerdict::Unknown),
+        verdict: worst_verdict.unwrap_or(StrategyVerdict::Unknown),
         reason: String::new(),
     };
     report.reason = round_reason(&report);
     report
 }
 
-/// Judges a strategy by its rounds.
+/// Judges a strategy by its worst round.
 pub fn strategy(name: Strategy, rounds: Vec<RoundReport>) -> StrategyReport {
-    let Some(verdict) = rounds.iter().map(|r| r.verdict).max() else {
+    let Some(verdict) = rounds.iter().map(|round| round.verdict).max() else {
         return StrategyReport::skipped(name, "no round was run");
     };
     let reason = strategy_reason(verdict, &rounds);
@@ -173,29 +198,38 @@ pub fn strategy(name: Strategy, rounds: Vec<RoundReport>) -> StrategyReport {
 /// Returns a load test's exit status: 0 all guarantees held, 1 a guarantee was violated, 2 unknown, 3 no
 /// strategy could run, 4 a threshold was missed. If several failures apply, the lowest number wins.
 pub fn exit_status(strategies: &[StrategyReport], threshold_missed: bool) -> u8 {
-    let any = |verdict| strategies.iter().any(|s| s.verdict == verdict);
-    if any(StrategyVerdict::Fail) {
-        1
-    } else if any(StrategyVerdict::Unknown) {
-        2
-    } else if strategies.iter().all(|s| s.verdict == StrategyVerdict::Skipped) {
-        3
+    let has_verdict = |verdict| strategies.iter().any(|strategy| strategy.verdict == verdict);
+    if has_verdict(StrategyVerdict::Fail) {
+        EXIT_VIOLATED
+    } else if has_verdict(StrategyVerdict::Unknown) {
+        EXIT_UNKNOWN
+    } else if strategies.iter().all(|strategy| strategy.verdict == StrategyVerdict::Skipped) {
+        EXIT_ALL_SKIPPED
     } else if threshold_missed {
-        4
+        EXIT_THRESHOLD_MISSED
     } else {
-        0
+        EXIT_OK
     }
 }
 
-/// Each purchase counts once. A replay repeats its timings, and is the only source if the original was lost.
+/// Returns the mean time that completed purchases spent in checkout's admission queue. Each purchase counts
+/// once: a replay repeats its timings, and is the only source if the original response was lost.
 fn mean_admission_wait_ms(records: &[Record]) -> Option<f64> {
     let sales = records.iter().map(|record| &record.answer).filter(|answer| answer.is_completed());
-    let by_purchase: BTreeMap<_, _> =
-        sales.filter_map(|sale| sale.purchase_id.as_ref().zip(sale.timings?.admission_wait_ms)).collect();
-    mean(&Vec::from_iter(by_purchase.into_values()))
+    let mut wait_by_purchase = BTreeMap::new();
+    for sale in sales {
+        if let Some(id) = &sale.purchase_id
+            && let Some(wait_ms) = sale.timings.and_then(|timings| timings.admission_wait_ms)
+        {
+            wait_by_purchase.insert(id, wait_ms);
+        }
+    }
+
+    let waits_ms: Vec<f64> = wait_by_purchase.into_values().collect();
+    mean(&waits_ms)
 }
 
-fn outcomes<'a>(answers: impl Iterator<Item = &'a Answer>) -> BTreeMap<String, u64> {
+fn count_by_label<'a>(answers: impl Iterator<Item = &'a Answer>) -> BTreeMap<String, u64> {
     let mut outcomes = BTreeMap::new();
     for answer in answers {
         *outcomes.entry(answer.label()).or_default() += 1;
@@ -207,39 +241,42 @@ fn storm_report(evidence: &Evidence) -> StormReport {
     let audit = evidence.storm_audit.as_ref();
     StormReport {
         event_id: evidence.plan.storm_event_id(),
-        buyers: evidence.plan.storm.map_or(0, |s| i64::from(s.triples + s.lost_replies)),
+        buyers: evidence.plan.storm.map_or(0, |storm| i64::from(storm.triples + storm.lost_replies)),
         requests: evidence.storm.len() as i64,
-        sold: audit.map_or(0, |a| a.sold),
-        double_charged: audit.map_or(0, |a| a.double_charged),
+        sold: audit.map_or(0, |audit| audit.sold),
+        double_charged: audit.map_or(0, |audit| audit.double_charged),
         wrong_duplicates: storm::wrong_duplicates(&evidence.storm) as i64,
-        outcomes: outcomes(evidence.storm.iter().map(|record| &record.answer)),
+        outcomes: count_by_label(evidence.storm.iter().map(|record| &record.answer)),
     }
 }
 
+/// Returns the median of each figure across the rounds.
 fn medians(rounds: &[RoundReport]) -> Medians {
-    let of = |number: fn(&RoundReport) -> f64| median(rounds.iter().map(number));
+    let median_of = |field: fn(&RoundReport) -> f64| median(rounds.iter().map(field));
     let prices: Vec<LockPrice> = rounds.iter().filter_map(|round| round.lock_price).collect();
-    let price = |phase: fn(&LockPrice) -> f64| median(prices.iter().map(phase));
-    let within = |ms: fn(&RoundReport) -> Option<f64>| ServedWithin::of(rounds.iter().map(ms)).p50;
+    let median_price = |phase: fn(&LockPrice) -> f64| median(prices.iter().map(phase));
+    // A round that served too few buyers for a percentile counts as the slowest.
+    let median_within = |ms: fn(&RoundReport) -> Option<f64>| ServedWithin::of(rounds.iter().map(ms)).p50;
     let admission_waits: Vec<f64> = rounds.iter().filter_map(|round| round.admission_wait_ms).collect();
+
     Medians {
-        purchases_per_s: of(|r| r.purchases_per_s),
+        purchases_per_s: median_of(|round| round.purchases_per_s),
         latency_ms: Percentiles {
-            p50: of(|r| r.latency_ms.p50),
-            p95: of(|r| r.latency_ms.p95),
-            p99: of(|r| r.latency_ms.p99),
-            max: of(|r| r.latency_ms.max),
+            p50: median_of(|round| round.latency_ms.p50),
+            p95: median_of(|round| round.latency_ms.p95),
+            p99: median_of(|round| round.latency_ms.p99),
+            max: median_of(|round| round.latency_ms.max),
         },
         served_within_ms: ServedWithin {
-            p50: within(|r| r.served_within_ms.p50),
-            p95: within(|r| r.served_within_ms.p95),
-            p99: within(|r| r.served_within_ms.p99),
+            p50: median_within(|round| round.served_within_ms.p50),
+            p95: median_within(|round| round.served_within_ms.p95),
+            p99: median_within(|round| round.served_within_ms.p99),
         },
         admission_wait_ms: (!admission_waits.is_empty()).then(|| median(admission_waits)),
         lock_price: (!prices.is_empty()).then(|| LockPrice {
-            waiting: price(|p| p.waiting),
-            holding: price(|p| p.holding),
-            releasing: price(|p| p.releasing),
+            waiting: median_price(|price| price.waiting),
+            holding: median_price(|price| price.holding),
+            releasing: median_price(|price| price.releasing),
         }),
     }
 }

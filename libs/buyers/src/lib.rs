@@ -1,7 +1,7 @@
 //! Simulated buyers for a ticket shop: a burst, a retry storm, and a verdict on the result.
 //!
-//! The load test and the front door (`POST /v1/rounds`) share this code. A round has these steps
-//! ([`round::play`]):
+//! The load test and the front door (`POST /v1/rounds`) share this code. A *round* is one simulated sale with
+//! one concurrency control strategy. It has these steps ([`round::play`]):
 //!
 //! ```text
 //! prepare   create the events, and one more for the storm                    Shop::prepare

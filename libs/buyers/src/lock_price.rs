@@ -1,5 +1,5 @@
-//! Measures lock overhead: the time spent waiting for, holding and releasing a lock, and the number of
-//! grants.
+//! Measures lock overhead: the time spent waiting for, holding and releasing a lock (the lock's *price*), and
+//! the number of grants.
 //!
 //! Each instance exports counters per strategy (`GET /metrics`). The results are the differences between two
 //! scrapes, one before and one after the measurement.
@@ -12,9 +12,12 @@ use utoipa::ToSchema;
 
 use crate::Plan;
 
-const SECTIONS: &str = "critical_sections_total";
-const SECONDS: &str = "critical_section_seconds_total";
-const STARTED: &str = "process_start_time_seconds";
+// The names of the Prometheus metrics.
+const GRANTS_METRIC: &str = "lock_grants_total";
+const REFUSED_WRITES_METRIC: &str = "refused_writes_total";
+const SECTIONS_METRIC: &str = "critical_sections_total";
+const SECTION_SECONDS_METRIC: &str = "critical_section_seconds_total";
+const START_TIME_METRIC: &str = "process_start_time_seconds";
 
 /// Mean milliseconds per critical section.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -37,7 +40,7 @@ pub struct LockCounters {
     pub(crate) instances: BTreeMap<(&'static str, String), Option<String>>,
 }
 
-/// How the services used their locks between two readings.
+/// How the services used their locks between two scrapes.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LockUse {
     /// Inventory's mean lock timings, if its strategy uses a lock.
@@ -66,45 +69,53 @@ impl LockCounters {
     /// The services that take locks.
     pub const SERVICES: [&'static str; 3] = ["inventory", "checkout", "billing"];
 
-    /// Returns the counter increases since an earlier reading, for the plan's strategies.
+    /// Returns the counter increases since an earlier scrape, for the plan's strategies.
     pub fn since(&self, earlier: &Self, plan: &Plan) -> LockUse {
-        let of_services = |counter| {
-            Self::SERVICES.into_iter().filter_map(move |service| {
-                let strategy =
-                    if service == "inventory" { plan.strategy.name() } else { plan.charge_strategy().name() };
-                Some((service, self.increase(earlier, service, counter, &[strategy])?))
-            })
-        };
-        let has_no_lock =
-            |service: &&str| self.has_used_unique_instead(earlier, service, plan.charge_strategy());
-        LockUse {
+        let mut lock_use = LockUse {
             price: self.price(earlier, plan.strategy),
-            grants: of_services("lock_grants_total").collect(),
-            refused_writes: of_services("refused_writes_total")
-                .map(|(service, n)| (service, n as u64))
-                .collect(),
-            without_lock: Self::SERVICES.into_iter().filter(has_no_lock).collect(),
             billing_restarted: self.has_restarted(earlier, "billing"),
+            ..LockUse::default()
+        };
+        for service in Self::SERVICES {
+            // Inventory protects the seats, and the other services protect the money.
+            let strategy =
+                if service == "inventory" { plan.strategy.name() } else { plan.charge_strategy().name() };
+
+            if let Some(grants) = self.increase(earlier, service, GRANTS_METRIC, &[strategy]) {
+                lock_use.grants.insert(service, grants);
+            }
+            if let Some(writes) = self.increase(earlier, service, REFUSED_WRITES_METRIC, &[strategy]) {
+                lock_use.refused_writes.insert(service, writes as u64);
+            }
+            if self.has_used_unique_instead(earlier, service, plan.charge_strategy()) {
+                lock_use.without_lock.insert(service);
+            }
         }
+        lock_use
     }
 
-    fn has_used_unique_instead(&self, earlier: &Self, service: &str, wanted: ChargeStrategy) -> bool {
-        self.pairs(earlier, service).any(|(before, now)| {
+    /// Whether an instance ran critical sections with the `unique` strategy, and none with `requested`.
+    fn has_used_unique_instead(&self, earlier: &Self, service: &str, requested: ChargeStrategy) -> bool {
+        self.scrape_pairs(earlier, service).any(|(before, now)| {
+            let (Some(before), Some(now)) = (before, now) else { return false };
             let has_used = |strategy: ChargeStrategy| {
-                let sections = |metrics| sum(metrics, SECTIONS, &[strategy.name()]);
-                before.zip(now).is_some_and(|(before, now)| sections(now) > sections(before))
+                let sections = |metrics| sum_series(metrics, SECTIONS_METRIC, &[strategy.name()]);
+                sections(now) > sections(before)
             };
-            has_used(ChargeStrategy::Unique) && !has_used(wanted)
+            has_used(ChargeStrategy::Unique) && !has_used(requested)
         })
     }
 
+    /// Returns inventory's mean lock timings, or `None` if no critical section with a lock was measured.
     fn price(&self, earlier: &Self, strategy: Strategy) -> Option<LockPrice> {
         if !strategy.takes_lock() {
-            return None; // their sections take time, but hold no lock
+            return None; // its critical sections are timed too, but they hold no lock
         }
-        let sections = self.increase(earlier, "inventory", SECTIONS, &[strategy.name()])?;
+
+        let sections = self.increase(earlier, "inventory", SECTIONS_METRIC, &[strategy.name()])?;
         let mean_ms = |phase| {
-            let seconds = self.increase(earlier, "inventory", SECONDS, &[strategy.name(), phase]);
+            let seconds =
+                self.increase(earlier, "inventory", SECTION_SECONDS_METRIC, &[strategy.name(), phase]);
             seconds.unwrap_or(0.0) * 1000.0 / sections
         };
         let price = LockPrice {
@@ -120,50 +131,55 @@ impl LockCounters {
         if self.has_restarted(earlier, service) {
             return None;
         }
-        let mut increase = None;
-        for (before, now) in self.pairs(earlier, service) {
-            if let Some(now) = sum(now?, counter, labels) {
-                *increase.get_or_insert(0.0) += now - sum(before?, counter, labels).unwrap_or(0.0);
-            }
+
+        let mut total = None;
+        for (before, now) in self.scrape_pairs(earlier, service) {
+            // A failed scrape makes the total unknown. An instance without the series just adds nothing.
+            let Some(value_now) = sum_series(now?, counter, labels) else { continue };
+            let value_before = sum_series(before?, counter, labels).unwrap_or(0.0);
+            *total.get_or_insert(0.0) += value_now - value_before;
         }
-        increase
+        total
     }
 
+    /// Whether an instance of the service restarted, or responded to only one of the two scrapes.
     fn has_restarted(&self, earlier: &Self, service: &str) -> bool {
-        self.pairs(earlier, service).any(|pair| match pair {
+        self.scrape_pairs(earlier, service).any(|pair| match pair {
             // Older releases export no start time, so also look for a counter reset. That alone is
             // unreliable, because a new process can catch up with the old count.
             (Some(before), Some(now)) => {
-                sum(now, STARTED, &[]) != sum(before, STARTED, &[])
-                    || sum(now, SECTIONS, &[]) < sum(before, SECTIONS, &[])
+                sum_series(now, START_TIME_METRIC, &[]) != sum_series(before, START_TIME_METRIC, &[])
+                    || sum_series(now, SECTIONS_METRIC, &[]) < sum_series(before, SECTIONS_METRIC, &[])
             }
             (before, now) => before.is_some() != now.is_some(),
         })
     }
 
     /// Returns the earlier and the current metrics of each instance of a service. An instance discovered
-    /// through DNS may appear in only one of the readings.
-    fn pairs<'a>(
+    /// through DNS may appear in only one of the scrapes.
+    fn scrape_pairs<'a>(
         &'a self,
         earlier: &'a Self,
         service: &'a str,
     ) -> impl Iterator<Item = (Option<&'a str>, Option<&'a str>)> {
         let keys: BTreeSet<_> = earlier.instances.keys().chain(self.instances.keys()).collect();
         keys.into_iter().filter(move |(name, _)| *name == service).map(move |key| {
-            let metrics = |reading: &'a Self| reading.instances.get(key).and_then(Option::as_deref);
+            let metrics = |scrape: &'a Self| scrape.instances.get(key).and_then(Option::as_deref);
             (metrics(earlier), metrics(self))
         })
     }
 }
 
 /// Sums the series of a counter that have all these label values. `None` if there is no such series.
-fn sum(metrics: &str, counter: &str, labels: &[&str]) -> Option<f64> {
+///
+/// Each series is a line such as `lock_grants_total{strategy="raft"} 12`.
+fn sum_series(metrics: &str, counter: &str, labels: &[&str]) -> Option<f64> {
     metrics
         .lines()
         .filter_map(|line| line.strip_prefix(counter)?.strip_prefix('{')?.rsplit_once(' '))
         .filter(|(series, _)| labels.iter().all(|label| series.contains(&format!("=\"{label}\""))))
         .filter_map(|(_, value)| value.parse::<f64>().ok())
-        .reduce(|sum, value| sum + value)
+        .reduce(|total, value| total + value)
 }
 
 #[cfg(test)]
@@ -171,8 +187,10 @@ mod tests {
     use super::*;
     use crate::RunId;
 
-    fn between(strategy: Strategy, before: u32, after: u32) -> LockUse {
-        let reading = |sections: u32| {
+    /// Returns the lock use while each service's count of critical sections goes from `before` to `after`.
+    /// Every ten sections add one grant and one second of waiting.
+    fn lock_use_between(strategy: Strategy, before: u32, after: u32) -> LockUse {
+        let scrape = |sections: u32| {
             let metrics = format!(
                 "# TYPE critical_sections counter\n\
                  critical_sections_total{{strategy=\"{strategy}\"}} {sections}\n\
@@ -186,63 +204,69 @@ mod tests {
             let instances = LockCounters::SERVICES.map(|name| ((name, String::new()), Some(metrics.clone())));
             LockCounters { instances: instances.into() }
         };
-        reading(after).since(&reading(before), &Plan::new(RunId::named("test"), strategy))
+        scrape(after).since(&scrape(before), &Plan::new(RunId::named("test"), strategy))
     }
 
     #[test]
     fn the_price_is_the_mean_of_the_sections_between_two_readings() {
-        let used = between(Strategy::Raft, 10, 30);
-        assert_eq!(used.price, Some(LockPrice { waiting: 100.0, holding: 0.0, releasing: 0.0 }));
-        assert_eq!(used.grants_per_sale(20)["inventory"], 0.1);
-        assert_eq!(between(Strategy::Raft, 10, 10).price, None);
+        // 20 sections share 2 seconds of waiting and 2 grants.
+        let lock_use = lock_use_between(Strategy::Raft, 10, 30);
+        assert_eq!(lock_use.price, Some(LockPrice { waiting: 100.0, holding: 0.0, releasing: 0.0 }));
+        assert_eq!(lock_use.grants_per_sale(20)["inventory"], 0.1);
+        assert_eq!(lock_use_between(Strategy::Raft, 10, 10).price, None);
     }
 
     #[test]
     fn refused_writes_are_unknown_unless_all_instances_have_counted_them() {
-        assert_eq!(between(Strategy::Raft, 10, 30).refused_writes["billing"], 20);
+        assert_eq!(lock_use_between(Strategy::Raft, 10, 30).refused_writes["billing"], 20);
+
         let plan = Plan::new(RunId::named("test"), Strategy::Raft);
         let counted = Some("refused_writes_total{strategy=\"raft\"} 0".to_owned());
-        for (metrics, count) in [
+        // The metrics of two instances, and the expected count.
+        let cases = [
             ([counted.clone(), counted.clone()], Some(&0)),
             ([counted, None], None),
             ([Some(String::new()), Some(String::new())], None),
-        ] {
+        ];
+        for (metrics, expected) in cases {
             let instances = ["a", "b"].map(|url| ("billing", url.to_owned())).into_iter().zip(metrics);
-            let reading = LockCounters { instances: instances.collect() };
-            assert_eq!(reading.since(&reading, &plan).refused_writes.get("billing"), count);
+            let scrape = LockCounters { instances: instances.collect() };
+            assert_eq!(scrape.since(&scrape, &plan).refused_writes.get("billing"), expected);
         }
     }
 
     #[test]
     fn a_strategy_without_a_lock_has_no_price() {
         for strategy in [Strategy::None, Strategy::Atomic, Strategy::Optimistic] {
-            assert_eq!(between(strategy, 10, 30).price, None, "{strategy}");
+            assert_eq!(lock_use_between(strategy, 10, 30).price, None, "{strategy}");
         }
     }
 
     #[test]
     fn a_restart_is_detected_even_if_no_counter_decreased() {
-        let start = || {
+        let scrape_new_process = || {
             let metrics = service_kit::Metrics::new("billing", "billing-1").encode();
             LockCounters { instances: [(("billing", String::new()), Some(metrics))].into() }
         };
-        let (first, second) = (start(), start());
+        let first = scrape_new_process();
+        let second = scrape_new_process();
+
         assert!(second.has_restarted(&first, "billing"));
         assert!(!first.has_restarted(&first, "billing"));
     }
 
     #[test]
     fn an_instance_that_is_no_longer_listed_has_stopped() {
-        let reading = |urls: &[&str]| LockCounters {
+        let scrape = |urls: &[&str]| LockCounters {
             instances: urls.iter().map(|&url| (("billing", url.to_owned()), Some(String::new()))).collect(),
         };
-        assert!(reading(&["a"]).has_restarted(&reading(&["a", "b"]), "billing"));
+        assert!(scrape(&["a"]).has_restarted(&scrape(&["a", "b"]), "billing"));
     }
 
     #[test]
     fn an_instance_that_was_restarted_gives_no_figures() {
         assert_eq!(
-            between(Strategy::Raft, 30, 10),
+            lock_use_between(Strategy::Raft, 30, 10),
             LockUse { billing_restarted: true, ..LockUse::default() }
         );
     }

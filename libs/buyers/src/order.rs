@@ -12,11 +12,11 @@ pub struct Order {
     pub group: &'static str,
     /// The buyer's index within the group.
     pub index: u32,
-    /// The same for each retry.
+    /// The key by which the shop recognizes a retry of this purchase.
     pub idempotency_key: String,
     /// The name of the buyer.
     pub buyer: Buyer,
-    /// The tickets.
+    /// The tickets to buy.
     pub items: Cart,
     /// The test card to pay with.
     pub card: Card,
@@ -24,14 +24,14 @@ pub struct Order {
     pub strategy: Strategy,
     /// How checkout and billing protect the money. `None`: the default of the strategy.
     pub charge_strategy: Option<ChargeStrategy>,
-    /// How payment keys are made. `None`: stable keys.
+    /// Whether billing's retries reuse their idempotency key at the payment gateway. `None`: they do.
     pub payment_key: Option<PaymentKey>,
     /// A fault to inject.
     pub fault: Option<FaultSpec>,
 }
 
 impl Order {
-    /// The path to send it to.
+    /// The route that accepts orders.
     pub const PATH: &'static str = "/v1/purchases";
 
     /// Adds body and headers to a `POST` to [`Order::PATH`].
@@ -47,6 +47,7 @@ impl Order {
         if let Some(fault) = &self.fault {
             request = request.header(header::FAULT, fault.to_string());
         }
+
         let body = BuyTickets { buyer: self.buyer.clone(), items: self.items.clone(), card: self.card };
         request.json(&body)
     }

@@ -1,4 +1,4 @@
-//! A round that shows why writes need a check: a lock holder is paused until it has lost its lock.
+//! A round that shows why writes need fencing: a lock holder is paused until it has lost its lock.
 //!
 //! ```text
 //! first buyer    gets the lock, reads "1 seat is free", is paused . . . . . . . . . . continues, and writes
@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The first purchase waits at a breakpoint of inventory, and continues when the second one has ended. No
-//! step depends on a timer of this module, so the order is the same on a slow machine and with any time to
-//! live.
+//! step depends on a timer of this module, so the order is the same on a slow machine and with any session
+//! TTL.
 
 use std::time::{Duration, Instant};
 
@@ -30,14 +30,16 @@ pub async fn run(shop: &Shop, plans: &[Plan], progress: &Progress) -> Result<Vec
         shop.probe(plan).await?;
         shop.prepare(plan).await?;
     }
-    let begun = Instant::now();
+
+    let started_at = Instant::now();
     // Pause all holders first: a pause ends its instance's session, which another round's second buyer might
     // be using to wait for a lock.
-    let holders = try_join_all(plans.iter().map(|plan| Holder::pause(shop, plan, begun))).await?;
-    join_all(holders.into_iter().map(|holder| holder.overtake(begun, progress))).await.into_iter().collect()
+    let holders = try_join_all(plans.iter().map(|plan| Holder::pause(shop, plan, started_at))).await?;
+    let reports = join_all(holders.into_iter().map(|holder| holder.overtake(started_at, progress))).await;
+    reports.into_iter().collect()
 }
 
-/// The first buyer's purchase.
+/// The first buyer, who holds the lock when it is paused.
 struct Holder<'a> {
     shop: &'a Shop,
     plan: &'a Plan,
@@ -46,8 +48,10 @@ struct Holder<'a> {
 
 impl<'a> Holder<'a> {
     /// Sends the purchase, and waits until it is paused after its read, or has finished.
-    async fn pause(shop: &'a Shop, plan: &'a Plan, begun: Instant) -> Result<Self, ShopError> {
-        let request = |headers| buy(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, begun);
+    async fn pause(shop: &'a Shop, plan: &'a Plan, started_at: Instant) -> Result<Self, ShopError> {
+        let request = |headers| {
+            buy_with_retries(shop.clone(), plan.burst_order(0), headers, plan.request_timeout, started_at)
+        };
         let purchase =
             Stepper::start(shop, Stop::LosingLock("read"), request).await.map_err(into_skip_reason)?;
         // The timeout of the purchase limits this wait.
@@ -59,29 +63,38 @@ impl<'a> Holder<'a> {
         Ok(matches!(self.purchase.step().await?, Some(Step::ReadStock { .. })))
     }
 
-    /// Lets the second buyer buy, then lets the first one continue.
-    async fn overtake(self, begun: Instant, progress: &Progress) -> Result<RoundReport, ShopError> {
+    /// Runs the second buyer's purchase, then resumes the holder, and judges the round.
+    async fn overtake(self, started_at: Instant, progress: &Progress) -> Result<RoundReport, ShopError> {
         let shop = self.shop;
         let plan = self.plan;
-        let second = buy(shop.clone(), plan.burst_order(1), HeaderMap::new(), plan.request_timeout, begun);
-        let second = AbortOnDropHandle::new(tokio::spawn(second));
-        while !second.is_finished() {
+
+        let purchase = buy_with_retries(
+            shop.clone(),
+            plan.burst_order(1),
+            HeaderMap::new(),
+            plan.request_timeout,
+            started_at,
+        );
+        let second_buyer = AbortOnDropHandle::new(tokio::spawn(purchase));
+        while !second_buyer.is_finished() {
             // Fails fast if the shop is down, long before the second buyer would time out.
             self.is_paused().await?;
             sleep(POLL_INTERVAL).await;
         }
-        let mut records = second.await.expect("a buyer does not panic");
-        let was_overtaken =
-            records.iter().any(|record| record.answer.is_completed()) && self.is_paused().await?;
+        let mut records = second_buyer.await.expect("a buyer does not panic");
+        let got_ticket = records.iter().any(|record| record.answer.is_completed());
+        let was_overtaken = got_ticket && self.is_paused().await?;
         records.extend(self.purchase.finish().await?);
 
         let mut evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
         // Use the event's audit, because an instance's counters also include the concurrent rounds.
-        let refused =
-            evidence.audits.iter().flatten().map(|audit| audit.stale_tokens_rejected.unsigned_abs());
-        evidence.lock_use.refused_writes.extend(refused.map(|count| ("inventory", count)));
+        for audit in evidence.audits.iter().flatten() {
+            evidence.lock_use.refused_writes.insert("inventory", audit.stale_tokens_rejected.unsigned_abs());
+        }
+
         let mut report = judge::experiment(&evidence, Race::PausedHolder { was_overtaken });
         if !report.is_counted() {
+            // The audit is incomplete, so its count is unreliable.
             report.refused_writes.clear();
         }
         Ok(report)
@@ -89,21 +102,23 @@ impl<'a> Holder<'a> {
 }
 
 /// Sends an order with extra headers, and retries until its outcome is known or `timeout` has passed since
-/// `begun`. Each attempt also has this timeout.
-pub(crate) async fn buy(
+/// `started_at`. Each attempt also has this timeout.
+pub(crate) async fn buy_with_retries(
     shop: Shop,
     order: Order,
     headers: HeaderMap,
     timeout: Duration,
-    begun: Instant,
+    started_at: Instant,
 ) -> Vec<Record> {
     let mut records = Vec::new();
     loop {
         let request = shop.purchase(&order, timeout).headers(headers.clone());
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         let answer = Answer::read(request.send().await).await;
-        let pause = if begun.elapsed() < timeout { answer.retry_pause() } else { None };
-        records.push(Record::new(&order, records.len() as u32, sent - begun, sent.elapsed(), answer));
+        let pause = if started_at.elapsed() < timeout { answer.retry_pause() } else { None };
+        let attempt = records.len() as u32;
+        records.push(Record::new(&order, attempt, sent_at - started_at, sent_at.elapsed(), answer));
+
         match pause {
             Some(pause) => sleep(pause).await,
             None => return records,

@@ -1,4 +1,7 @@
-//! The plan of a round: seats, buyers, strategy.
+//! [`Plan`]: the settings of a round, and the event ids and orders that follow from them.
+//!
+//! A round is one simulated sale. It has a *burst*, in which all buyers send their purchase at once, and
+//! optionally a *retry storm* of duplicate requests. A *run* consists of one or more rounds.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,21 +14,25 @@ use ticketing_types::{
 
 use crate::Order;
 
+/// How many copies of its purchase a "triple" buyer of the retry storm sends.
+pub(crate) const REQUESTS_PER_TRIPLE: u32 = 3;
+const RUN_ID_LEN: usize = 12;
+
 /// Identifies a run: 12 characters of `0-9a-f`. Two runs with the same seed need different events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct RunId(String);
 
 impl RunId {
-    /// Creates a new id.
+    /// Creates a random id.
     pub fn fresh() -> Self {
-        Self(uuid::Uuid::new_v4().simple().to_string()[..12].to_owned())
+        Self(uuid::Uuid::new_v4().simple().to_string()[..RUN_ID_LEN].to_owned())
     }
 
     /// Creates an id from the lower-case letters and digits of a text.
     pub fn named(text: &str) -> Self {
-        let fits = |c: &char| c.is_ascii_lowercase() || c.is_ascii_digit();
-        Self(text.chars().filter(fits).take(12).collect())
+        let is_allowed = |c: &char| c.is_ascii_lowercase() || c.is_ascii_digit();
+        Self(text.chars().filter(is_allowed).take(RUN_ID_LEN).collect())
     }
 }
 
@@ -64,7 +71,7 @@ pub struct Plan {
     pub strategy: Strategy,
     /// How checkout and billing protect the money. `None`: the default of the strategy.
     pub charge_strategy: Option<ChargeStrategy>,
-    /// How payment keys are made. `None`: stable keys.
+    /// Whether billing's retries reuse their idempotency key at the payment gateway. `None`: they do.
     pub payment_key: Option<PaymentKey>,
     /// The number of events in the burst. Buyer `n` wants a ticket for event `n mod events`.
     pub events: u32,
@@ -88,7 +95,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// One event with 100 seats, 1,000 buyers, a storm of the usual size, seed 1.
+    /// Creates a plan with one event of 100 seats, 1,000 buyers, the default storm and seed 1.
     pub fn new(run: RunId, strategy: Strategy) -> Self {
         Self {
             run,
@@ -122,7 +129,7 @@ impl Plan {
 
     /// Returns the event that this burst buyer wants a ticket for.
     pub fn event_id(&self, buyer: u32) -> EventId {
-        self.named_event(&format!("round{}", buyer % self.events))
+        self.prefixed_event_id(&format!("round{}", buyer % self.events))
     }
 
     /// All events of the burst.
@@ -132,15 +139,16 @@ impl Plan {
 
     /// The event of the storm.
     pub fn storm_event_id(&self) -> EventId {
-        self.named_event("storm")
+        self.prefixed_event_id("storm")
     }
 
     /// Seats of the storm's event: enough for every attempt to become another purchase, which happens if
     /// nothing guards the key.
     pub fn storm_capacity(&self) -> u32 {
-        self.storm
-            .map_or(1, |storm| storm.triples * 3 + storm.lost_replies * crate::storm::ATTEMPTS_MAX)
-            .max(1)
+        let Some(storm) = self.storm else { return 1 };
+        let requests_max =
+            storm.triples * REQUESTS_PER_TRIPLE + storm.lost_replies * crate::storm::ATTEMPTS_MAX;
+        requests_max.max(1)
     }
 
     /// The order of a buyer in the burst.
@@ -173,22 +181,24 @@ impl Plan {
 
     /// The event of the probe: one seat.
     pub(crate) fn probe_event_id(&self) -> EventId {
-        self.named_event("probe")
+        self.prefixed_event_id("probe")
     }
 
-    fn named_event(&self, what: &str) -> EventId {
-        EventId::parse(format!("{what}-{}-{}", self.run, self.seed))
+    /// Returns an event id that is unique to this run and seed.
+    fn prefixed_event_id(&self, prefix: &str) -> EventId {
+        EventId::parse(format!("{prefix}-{}-{}", self.run, self.seed))
             .expect("at most 50 lower-case characters, digits and dashes")
     }
 
+    /// Returns an order for one ticket, with the plan's strategies and fault.
     fn order(&self, group: &'static str, event_id: EventId, index: u32, card: Card) -> Order {
+        let buyer_name = format!("{group}-{index}-{}", self.run);
         let line = Line { event_id, quantity: Quantity::try_from(1).expect("1 is a quantity") };
         Order {
             group,
             index,
             idempotency_key: format!("{group}-{index}-{}-{}", self.seed, self.secret.simple()),
-            buyer: Buyer::parse(format!("{group}-{index}-{}", self.run))
-                .expect("short, no control characters"),
+            buyer: Buyer::parse(buyer_name).expect("short, no control characters"),
             items: Cart::try_from(vec![line]).expect("one line"),
             card,
             strategy: self.strategy,
@@ -207,18 +217,19 @@ mod tests {
     fn a_plan_gives_the_same_orders_again() {
         let plan = Plan::new(RunId::named("a1"), Strategy::Raft);
         assert_eq!(plan.burst_order(5), plan.clone().burst_order(5));
-        let other = Plan { seed: 2, ..plan.clone() };
-        assert_ne!(plan.burst_order(5).idempotency_key, other.burst_order(5).idempotency_key);
-        assert_ne!(plan.event_id(0), other.event_id(0));
+
+        let other_seed = Plan { seed: 2, ..plan.clone() };
+        assert_ne!(plan.burst_order(5).idempotency_key, other_seed.burst_order(5).idempotency_key);
+        assert_ne!(plan.event_id(0), other_seed.event_id(0));
         assert_ne!(plan.event_id(0), plan.storm_event_id());
     }
 
     #[test]
     fn buyers_are_spread_evenly_over_the_events() {
         let plan = Plan { events: 3, ..Plan::new(RunId::named("a1"), Strategy::Raft) };
-        let wanted = |index| plan.burst_order(index).items.lines()[0].event_id.clone();
-        assert_eq!(plan.event_ids(), [wanted(0), wanted(1), wanted(2)]);
-        assert_eq!(wanted(3), wanted(0));
+        let event_of = |index| plan.burst_order(index).items.lines()[0].event_id.clone();
+        assert_eq!(plan.event_ids(), [event_of(0), event_of(1), event_of(2)]);
+        assert_eq!(event_of(3), event_of(0));
     }
 
     #[test]

@@ -1,4 +1,6 @@
-//! Tracks a running round's phase and response counts.
+//! [`Progress`]: the phase and response counts of a running round (one simulated sale).
+//!
+//! The round and its buyers update it, and whoever started the round can poll it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,20 +50,20 @@ impl std::panic::UnwindSafe for Progress {}
 impl std::panic::RefUnwindSafe for Progress {}
 
 impl Progress {
-    /// Starts a phase.
+    /// Starts a phase in which `expected` requests will be sent.
     pub fn enter(&self, phase: Phase, expected: u64) {
-        let mut now = self.lock();
-        now.phase = phase;
-        now.answered = 0;
-        now.expected = expected;
+        let mut progress = self.lock();
+        progress.phase = phase;
+        progress.answered = 0;
+        progress.expected = expected;
     }
 
     /// Counts a response.
     pub fn answered(&self, answer: &crate::Answer) {
-        let mut now = self.lock();
-        now.answered += 1;
-        if now.phase == Phase::Burst {
-            *now.outcomes.entry(answer.label()).or_default() += 1;
+        let mut progress = self.lock();
+        progress.answered += 1;
+        if progress.phase == Phase::Burst {
+            *progress.outcomes.entry(answer.label()).or_default() += 1;
         }
     }
 

@@ -1,4 +1,8 @@
 //! The results of a round and of a strategy, as in `report.json` and in `GET /v1/rounds/{id}`.
+//!
+//! A round is one simulated sale: a *burst* of simultaneous buyers, and optionally a *retry storm* of
+//! duplicate requests. A strategy's *promises* are the invariants that it guarantees. The `judge` module
+//! fills in these types.
 
 use std::collections::BTreeMap;
 
@@ -149,9 +153,10 @@ pub struct RoundReport {
 impl RoundReport {
     /// Whether the audit could count the tickets and charges. If not, a count of 0 means nothing.
     pub fn is_counted(&self) -> bool {
-        ["I2", "I4"]
-            .iter()
-            .all(|name| self.checks.get(*name).is_some_and(|check| check.verdict != Verdict::Unknown))
+        let is_known =
+            |name: &str| self.checks.get(name).is_some_and(|check| check.verdict != Verdict::Unknown);
+        // Invariant I2 limits the tickets per event, and I4 the charges per idempotency key.
+        is_known("I2") && is_known("I4")
     }
 
     /// Returns a lower bound on the unserved buyers whose purchase completed without their knowledge.

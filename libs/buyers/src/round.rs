@@ -1,4 +1,7 @@
 //! Runs a round's steps in order: probe, event creation, burst, retry storm and audit.
+//!
+//! A round is one simulated sale. The *probe* is a single purchase that tests whether the shop offers the
+//! plan's strategy. The [crate documentation](crate) describes the other steps.
 
 use crate::{Burst, Evidence, Phase, Plan, Progress, RoundReport, Shop, ShopError, burst, judge, storm};
 
@@ -7,8 +10,9 @@ use crate::{Burst, Evidence, Phase, Plan, Progress, RoundReport, Shop, ShopError
 /// Dropping the future aborts the buyers. The shop finishes or compensates the purchases that they had
 /// started.
 pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundReport, ShopError> {
-    let burst = async || Ok::<_, ShopError>(burst::release(shop, plan, progress).await);
-    Ok(judge::round(&play(shop, plan, progress, burst).await?))
+    let send_burst = async || Ok::<_, ShopError>(burst::release(shop, plan, progress).await);
+    let evidence = play(shop, plan, progress, send_burst).await?;
+    Ok(judge::round(&evidence))
 }
 
 /// Like [`run`], but skips the probe purchase, which would wait out an election that the buyers are meant to
@@ -18,33 +22,38 @@ pub async fn run_without_probe(
     plan: &Plan,
     progress: &Progress,
 ) -> Result<RoundReport, ShopError> {
-    let burst = async || Ok::<_, ShopError>(burst::release(shop, plan, progress).await);
+    let send_burst = async || Ok::<_, ShopError>(burst::release(shop, plan, progress).await);
     progress.enter(Phase::Preparing, 0);
-    Ok(judge::round(&sell(shop, plan, progress, burst).await?))
+    let evidence = sell_and_audit(shop, plan, progress, send_burst).await?;
+    Ok(judge::round(&evidence))
 }
 
-/// Runs one round whose buyers are sent by `burst`, and returns the evidence for its verdict.
+/// Runs one round whose buyers are sent by `send_burst`, and returns the evidence for its verdict.
 pub async fn play<E: From<ShopError>>(
     shop: &Shop,
     plan: &Plan,
     progress: &Progress,
-    burst: impl AsyncFnOnce() -> Result<Burst, E>,
+    send_burst: impl AsyncFnOnce() -> Result<Burst, E>,
 ) -> Result<Evidence, E> {
     progress.enter(Phase::Preparing, 0);
     shop.probe(plan).await?;
-    sell(shop, plan, progress, burst).await
+    sell_and_audit(shop, plan, progress, send_burst).await
 }
 
-async fn sell<E: From<ShopError>>(
+/// Runs the steps that follow the probe.
+async fn sell_and_audit<E: From<ShopError>>(
     shop: &Shop,
     plan: &Plan,
     progress: &Progress,
-    burst: impl AsyncFnOnce() -> Result<Burst, E>,
+    send_burst: impl AsyncFnOnce() -> Result<Burst, E>,
 ) -> Result<Evidence, E> {
     shop.prepare(plan).await?;
-    let before = shop.lock_counters().await;
-    let burst = burst().await?;
-    let lock_use = shop.lock_counters().await.since(&before, plan);
+
+    // The lock metrics cover only the burst.
+    let counters_before = shop.lock_counters().await;
+    let burst = send_burst().await?;
+    let lock_use = shop.lock_counters().await.since(&counters_before, plan);
+
     let storm = storm::release(shop, plan, progress).await;
     let evidence = Evidence::gather(shop, plan, burst, lock_use.price, storm, progress).await;
     progress.enter(Phase::Done, 0);

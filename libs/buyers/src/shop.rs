@@ -1,4 +1,7 @@
-//! [`Shop`]: an HTTP client for the front door, used by the load test, the labs and the tests.
+//! [`Shop`]: an HTTP client for the shop's edge service, the *front door*.
+//!
+//! The load test, the labs and the tests use it. This file covers events, purchases, audits and metrics. The
+//! submodules add fault injection, the lock cluster and the durability check.
 
 mod accept_queue;
 pub(crate) mod cluster;
@@ -24,18 +27,22 @@ pub use self::cluster::CutOwner;
 use crate::{Answer, LockCounters, Order, Plan};
 
 /// Timeout of a request that is not a purchase.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of a metrics scrape. It is short, because connecting to a killed container hangs instead of
 /// failing.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to retry while the shop is busy or down (an election, a restart).
-const RETRY_FOR: Duration = Duration::from_secs(20);
+const RETRY_BUDGET: Duration = Duration::from_secs(20);
 /// The pause before a retry.
-const RETRY_AFTER: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The limit of the exponential backoff between two audits.
+const AUDIT_INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// The size of the connection pool. In a burst, each buyer has its own connection.
+const IDLE_CONNECTIONS_MAX: usize = 4096;
 
 /// Names the first request of every measurement. All releases have that route, so an unexpected response
 /// means that the server is not our shop.
-const CREATING: &str = "creating an event";
+const CREATING_EVENT: &str = "creating an event";
 
 /// Why a request to the shop failed.
 #[derive(Debug, thiserror::Error)]
@@ -65,36 +72,43 @@ pub struct Shop {
     http: reqwest::Client,
     base: String,
     authorization: Option<HeaderValue>,
-    retry_for: Duration,
+    /// How long a failing request is retried.
+    retry_budget: Duration,
 }
 
 impl Shop {
     /// Creates a client for a base URL such as `http://127.0.0.1:8080`. It opens a connection per buyer, and
     /// disables reqwest's automatic retries, which the records would not show.
     pub fn new(base: &str) -> Result<Self, ShopError> {
-        Self::with_queue(base.trim_end_matches('/'), AcceptQueue::len_at(base)).map_err(|error| {
-            ShopError::Unreachable {
-                what: "creating an HTTP client",
-                base: without_password(base),
-                cause: error.to_string(),
-            }
+        let backlog_len = AcceptQueue::backlog_len(base);
+        Self::with_backlog(base.trim_end_matches('/'), backlog_len).map_err(|error| ShopError::Unreachable {
+            what: "creating an HTTP client",
+            base: without_password(base),
+            cause: error.to_string(),
         })
     }
 
-    fn with_queue(base: &str, queue_len: Option<usize>) -> reqwest::Result<Self> {
+    /// Creates the client. If the size of the shop's listen backlog is known, new connections are throttled
+    /// so that they do not overflow it.
+    fn with_backlog(base: &str, backlog_len: Option<usize>) -> reqwest::Result<Self> {
         let mut http = service_kit::http_client_builder()
             .redirect(reqwest::redirect::Policy::none())
-            .pool_max_idle_per_host(4096)
+            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)
             .tcp_nodelay(true)
             .retry(reqwest::retry::never());
-        if let Some(len) = queue_len {
+        if let Some(len) = backlog_len {
             let queue = AcceptQueue::new(base, len)?;
-            http = http.connector_layer(MapFutureLayer::new(move |connect| queue.clone().enter(connect)));
+            http = http.connector_layer(MapFutureLayer::new(move |connect| queue.clone().throttle(connect)));
         }
-        Ok(Self { http: http.build()?, base: base.to_owned(), authorization: None, retry_for: RETRY_FOR })
+        Ok(Self {
+            http: http.build()?,
+            base: base.to_owned(),
+            authorization: None,
+            retry_budget: RETRY_BUDGET,
+        })
     }
 
-    /// Adds the presenter's `Authorization` header to each request that writes.
+    /// Adds the presenter's (admin's) `Authorization` header to each request that writes.
     #[must_use]
     pub fn authorized(mut self, authorization: Option<HeaderValue>) -> Self {
         self.authorization = authorization;
@@ -104,7 +118,7 @@ impl Shop {
     /// Returns a client that reports the first failure, instead of waiting for a shop that is busy or down.
     #[must_use]
     pub fn without_retries(&self) -> Self {
-        Self { retry_for: Duration::ZERO, ..self.clone() }
+        Self { retry_budget: Duration::ZERO, ..self.clone() }
     }
 
     /// Returns the base URL.
@@ -150,21 +164,24 @@ impl Shop {
     pub async fn probe(&self, plan: &Plan) -> Result<(), ShopError> {
         let order = plan.probe_order(plan.probe_event_id());
         self.create_event(&plan.probe_event_id(), "Probe", 1).await?;
-        let until = Instant::now() + self.retry_for;
+
+        let deadline = Instant::now() + self.retry_budget;
         loop {
             let answer = self.buy(&order, plan.request_timeout).await;
             let detail = match answer.status {
                 Some(202) => "the shop started it, but did not finish it".to_owned(),
                 _ => answer.detail.clone().unwrap_or_else(|| answer.label()),
             };
-            match answer.problem_kind() {
-                Some(ProblemKind::StrategyUnavailable | ProblemKind::FaultsDisabled) => {
-                    return Err(ShopError::StrategyUnavailable { detail });
-                }
-                _ if answer.is_final() => return Ok(()),
-                _ => {}
+            if let Some(ProblemKind::StrategyUnavailable | ProblemKind::FaultsDisabled) =
+                answer.problem_kind()
+            {
+                return Err(ShopError::StrategyUnavailable { detail });
             }
-            let budget_left = until.saturating_duration_since(Instant::now());
+            if answer.is_final() {
+                return Ok(());
+            }
+
+            let budget_left = deadline.saturating_duration_since(Instant::now());
             let Some(pause) = answer.retry_pause_within(budget_left) else {
                 let status = answer.status.unwrap_or(0);
                 return Err(ShopError::Refused {
@@ -198,7 +215,7 @@ impl Shop {
         capacity: u32,
     ) -> Result<EventView, ShopError> {
         let invalid = |error: ticketing_types::Invalid| ShopError::Refused {
-            what: CREATING,
+            what: CREATING_EVENT,
             status: 400,
             detail: error.to_string(),
         };
@@ -210,7 +227,7 @@ impl Shop {
             max_per_buyer: None,
             resell_cancelled: false,
         };
-        self.send(CREATING, self.request(Method::POST, "/v1/events").json(&event)).await
+        self.send(CREATING_EVENT, self.request(Method::POST, "/v1/events").json(&event)).await
     }
 
     /// Reads an event with its stock.
@@ -236,8 +253,8 @@ impl Shop {
         events: &[EventId],
         timeout: Duration,
     ) -> (Option<Vec<AuditReport>>, bool) {
-        let until = Instant::now() + timeout;
-        let mut pause = RETRY_AFTER;
+        let deadline = Instant::now() + timeout;
+        let mut pause = RETRY_INTERVAL;
         loop {
             let mut audits: Vec<AuditReport> = Vec::new();
             for id in events {
@@ -245,20 +262,22 @@ impl Shop {
                     audits.push(audit);
                 }
             }
-            let complete = audits.len() == events.len();
-            let at_rest = complete && audits.iter().all(|a| a.purchases.pending == 0 && a.held == 0);
-            let known = audits.iter().all(|audit| audit.verdict != Verdict::Unknown);
-            if (at_rest && known) || Instant::now() >= until {
-                return (complete.then_some(audits), at_rest);
+
+            let has_all_audits = audits.len() == events.len();
+            let at_rest =
+                has_all_audits && audits.iter().all(|audit| audit.purchases.pending == 0 && audit.held == 0);
+            let are_verdicts_known = audits.iter().all(|audit| audit.verdict != Verdict::Unknown);
+            if (at_rest && are_verdicts_known) || Instant::now() >= deadline {
+                return (has_all_audits.then_some(audits), at_rest);
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(Duration::from_secs(1));
+            pause = (pause * 2).min(AUDIT_INTERVAL_MAX);
         }
     }
 
     /// Whether the front door currently fails to respond to a health check at all.
     pub async fn is_silent(&self) -> bool {
-        self.request(Method::GET, "/healthz").timeout(TIMEOUT).send().await.is_err()
+        self.request(Method::GET, "/healthz").timeout(REQUEST_TIMEOUT).send().await.is_err()
     }
 
     /// Returns the services and the members of the lock cluster, as the front door last saw them.
@@ -268,19 +287,22 @@ impl Shop {
 
     /// Returns the URLs of the instances of a service.
     pub async fn instances(&self, service: &str) -> Result<Vec<String>, ShopError> {
-        Ok(instances_in(&self.topology().await?, service))
+        Ok(instance_urls(&self.topology().await?, service))
     }
 
     /// Scrapes the metrics of all reachable instances that take locks.
     pub async fn lock_counters(&self) -> LockCounters {
         let topology = self.topology().await.unwrap_or_default();
-        let mut readings = Vec::new();
-        for name in LockCounters::SERVICES {
-            for url in instances_in(&topology, name) {
-                readings.push(async move { ((name, url.clone()), self.metrics(&url).await.ok()) });
+        let mut scrapes = Vec::new();
+        for service in LockCounters::SERVICES {
+            for url in instance_urls(&topology, service) {
+                scrapes.push(async move {
+                    let metrics = self.metrics(&url).await.ok();
+                    ((service, url), metrics)
+                });
             }
         }
-        LockCounters { instances: join_all(readings).await.into_iter().collect() }
+        LockCounters { instances: join_all(scrapes).await.into_iter().collect() }
     }
 
     async fn metrics(&self, instance_url: &str) -> reqwest::Result<String> {
@@ -300,21 +322,23 @@ impl Shop {
         what: &'static str,
         request: RequestBuilder,
     ) -> Result<T, ShopError> {
-        let until = Instant::now() + self.retry_for;
+        let deadline = Instant::now() + self.retry_budget;
         loop {
-            let Some(copy) = request.try_clone() else { return self.once(what, request).await };
-            match self.once(what, copy).await {
+            // A request that cannot be cloned, such as one with a streaming body, gets one attempt.
+            let Some(copy) = request.try_clone() else { return self.send_once(what, request).await };
+            match self.send_once(what, copy).await {
                 Err(ShopError::Unreachable { .. } | ShopError::Refused { status: 500.., .. })
-                    if Instant::now() < until =>
+                    if Instant::now() < deadline =>
                 {
-                    tokio::time::sleep(RETRY_AFTER).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 result => return result,
             }
         }
     }
 
-    async fn once<T: DeserializeOwned>(
+    /// Makes one attempt of [`Shop::send`].
+    async fn send_once<T: DeserializeOwned>(
         &self,
         what: &'static str,
         request: RequestBuilder,
@@ -324,21 +348,26 @@ impl Shop {
             base: without_password(&self.base),
             cause: service_kit::peer::causes(&error.without_url()),
         };
-        let response = request.timeout(TIMEOUT).send().await.map_err(unreachable)?;
+        let response = request.timeout(REQUEST_TIMEOUT).send().await.map_err(unreachable)?;
         let status = response.status();
         let body = response.bytes().await.map_err(unreachable)?;
+
         let detail = if status.is_success() {
-            match serde_json::from_slice(if status == StatusCode::NO_CONTENT { b"null" } else { &body }) {
-                Ok(answer) => return Ok(answer),
+            // `null` deserializes to `()` or `None`.
+            let json: &[u8] = if status == StatusCode::NO_CONTENT { b"null" } else { &body };
+            match serde_json::from_slice(json) {
+                Ok(value) => return Ok(value),
                 Err(error) => format!("cannot read the response: {error}"),
             }
         } else {
             let answer = Answer::parse(status.as_u16(), false, None, &body);
             answer.detail.or(answer.slug).unwrap_or_default()
         };
+
         // A proxy in front of the shop may return its own 5xx.
-        let may_be_ours = is_our_problem(&body) || (status.is_server_error() && status.as_u16() != 501);
-        if what == CREATING && !may_be_ours {
+        let may_be_proxy_error = status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED;
+        let may_be_ours = is_our_problem(&body) || may_be_proxy_error;
+        if what == CREATING_EVENT && !may_be_ours {
             return Err(ShopError::AnotherServer {
                 base: without_password(&self.base),
                 status: status.as_u16(),
@@ -348,12 +377,16 @@ impl Shop {
     }
 }
 
-fn instances_in(topology: &Value, service: &str) -> Vec<String> {
-    let service = topology["services"].as_array().into_iter().flatten().find(|it| it["name"] == service);
-    let instances = service.and_then(|service| service["instances"].as_array()).into_iter().flatten();
+/// Extracts a service's instance URLs from the response of [`Shop::topology`].
+fn instance_urls(topology: &Value, service: &str) -> Vec<String> {
+    let mut services = topology["services"].as_array().into_iter().flatten();
+    let Some(entry) = services.find(|entry| entry["name"] == service) else { return Vec::new() };
+
+    let instances = entry["instances"].as_array().into_iter().flatten();
     instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect()
 }
 
+/// Whether a body has the format of the shop's error responses, which are called problems.
 fn is_our_problem(body: &[u8]) -> bool {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     body["type"].as_str().is_some_and(|kind| kind.starts_with("/problems/"))

@@ -23,16 +23,18 @@ impl Percentiles {
     pub fn of(values: impl IntoIterator<Item = f64>) -> Self {
         let mut sorted: Vec<f64> = values.into_iter().collect();
         sorted.sort_by(f64::total_cmp);
-        let at = |percent| nearest_rank(&sorted, percent).unwrap_or(0.0);
-        Self { p50: at(50.0), p95: at(95.0), p99: at(99.0), max: at(100.0) }
+        let percentile = |percent| nearest_rank(&sorted, percent).unwrap_or(0.0);
+        Self { p50: percentile(50.0), p95: percentile(95.0), p99: percentile(99.0), max: percentile(100.0) }
     }
 }
 
 /// Returns the smallest value that at least `percent` of the sorted values do not exceed.
 pub fn nearest_rank(sorted: &[f64], percent: f64) -> Option<f64> {
-    // Otherwise a rounding error could lift a whole rank to the next one.
+    // Without it, a floating-point error just above a whole number would be rounded up to the next rank.
     const TOLERANCE: f64 = 1e-9;
-    let rank = (percent * sorted.len() as f64 / 100.0 - TOLERANCE).ceil().max(1.0) as usize;
+
+    let exact_rank = percent * sorted.len() as f64 / 100.0;
+    let rank = (exact_rank - TOLERANCE).ceil().max(1.0) as usize;
     sorted.get(rank - 1).copied()
 }
 
@@ -51,16 +53,20 @@ pub struct ServedWithin {
 
 impl ServedWithin {
     /// Takes the time of each buyer, or `None` for a buyer who was not served.
-    pub fn of(buyers: impl IntoIterator<Item = Option<f64>>) -> Self {
-        let all = Percentiles::of(buyers.into_iter().map(|ms| ms.unwrap_or(f64::INFINITY)));
+    pub fn of(served_after_ms: impl IntoIterator<Item = Option<f64>>) -> Self {
+        // An unserved buyer counts as infinitely slow.
+        let percentiles = Percentiles::of(served_after_ms.into_iter().map(|ms| ms.unwrap_or(f64::INFINITY)));
         let finite = |ms: f64| ms.is_finite().then_some(ms);
-        Self { p50: finite(all.p50), p95: finite(all.p95), p99: finite(all.p99) }
+        Self { p50: finite(percentiles.p50), p95: finite(percentiles.p95), p99: finite(percentiles.p99) }
     }
 }
 
 /// Returns the mean; `None` without values.
 pub fn mean(values: &[f64]) -> Option<f64> {
-    (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
+    if values.is_empty() {
+        return None;
+    }
+    Some(values.iter().sum::<f64>() / values.len() as f64)
 }
 
 /// Returns the middle value; 0 if there are none.
@@ -75,7 +81,7 @@ mod tests {
     #[test]
     fn percentiles_are_values_that_were_measured() {
         let latency = Percentiles::of((1..=100).rev().map(f64::from));
-        assert_eq!((latency.p50, latency.p95, latency.p99, latency.max), (50.0, 95.0, 99.0, 100.0));
+        assert_eq!(latency, Percentiles { p50: 50.0, p95: 95.0, p99: 99.0, max: 100.0 });
         assert_eq!(Percentiles::of([7.0]).p99, 7.0);
         assert_eq!(Percentiles::of([]), Percentiles::default());
         assert_eq!(median([3.0, 1.0, 2.0]), 2.0);
@@ -91,6 +97,7 @@ mod tests {
 
     #[test]
     fn a_buyer_who_was_not_served_counts_as_the_slowest() {
+        // Of 100 buyers, 95 are served, after 1 to 95 ms.
         let within = ServedWithin::of((1..=100).map(|ms| (ms <= 95).then_some(f64::from(ms))));
         assert_eq!(within, ServedWithin { p50: Some(50.0), p95: Some(95.0), p99: None });
     }

@@ -27,7 +27,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often to poll the shop while waiting for a step.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of a request to an instance's internal port, which may be unreachable from this machine.
-const INNER_TIMEOUT: Duration = Duration::from_secs(3);
+const INTERNAL_PORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where a request waits: after one of the [steps](ticketing_types::stepping::BREAKPOINTS), such as `read`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +45,8 @@ pub enum Stop {
 pub struct Stepper<T> {
     breakpoint: Arc<Breakpoint>,
     request: AbortOnDropHandle<T>,
-    _renewals: DropGuard,
+    /// When dropped, makes the renewal task remove the breakpoint and end.
+    _renewal_guard: DropGuard,
 }
 
 impl<T: Send + 'static> Stepper<T> {
@@ -69,20 +70,22 @@ impl<T: Send + 'static> Stepper<T> {
         // breakpoint on an instance.
         let dropped = CancellationToken::new();
         tokio::spawn(breakpoint.clone().renew_until(dropped.clone()));
-        let _renewals = dropped.drop_guard();
+        let renewal_guard = dropped.drop_guard();
         breakpoint.send(shop).await?;
-        Ok(Self { breakpoint, request: AbortOnDropHandle::new(tokio::spawn(request(headers))), _renewals })
+
+        let request = AbortOnDropHandle::new(tokio::spawn(request(headers)));
+        Ok(Self { breakpoint, request, _renewal_guard: renewal_guard })
     }
 
     /// Lets the request continue to a later breakpoint. [`Stepper::wait`] waits for its arrival.
     pub async fn run_to(&self, stop: Stop) -> Result<(), ShopError> {
-        self.breakpoint.change(stop.orders()).await
+        self.breakpoint.update(stop.orders()).await
     }
 
-    /// Waits until the request is at its breakpoint or has ended, but at most for this time.
-    pub async fn wait(&self, at_most: Duration) -> Result<(), ShopError> {
-        let begun = Instant::now();
-        while !self.has_ended() && self.step().await?.is_none() && begun.elapsed() < at_most {
+    /// Waits until the request is at its breakpoint or has ended, but at most for `timeout`.
+    pub async fn wait(&self, timeout: Duration) -> Result<(), ShopError> {
+        let started_at = Instant::now();
+        while !self.has_ended() && self.step().await?.is_none() && started_at.elapsed() < timeout {
             sleep(POLL_INTERVAL).await;
         }
         Ok(())
@@ -99,9 +102,12 @@ impl<T: Send + 'static> Stepper<T> {
         let Breakpoint { shop, name, orders } = &*self.breakpoint;
         let urls = shop.instances("inventory").await.ok()?;
         let orders = orders.lock().await;
+
         let reports = urls.into_iter().map(async |url| {
             let request = shop.http().put(format!("{url}/v1/breakpoints/{name}")).json(&*orders);
-            request.timeout(INNER_TIMEOUT).send().await.ok()?.json::<Report>().await.ok()?.sql
+            let response = request.timeout(INTERNAL_PORT_TIMEOUT).send().await.ok()?;
+            let report: Report = response.json().await.ok()?;
+            report.sql
         });
         join_all(reports).await.into_iter().flatten().next()
     }
@@ -113,12 +119,13 @@ impl<T: Send + 'static> Stepper<T> {
 
     /// Lets the request run to its end, and returns its result.
     pub async fn finish(self) -> Result<T, ShopError> {
-        self.breakpoint.change(Orders::default()).await?;
+        self.breakpoint.update(Orders::default()).await?;
         Ok(self.request.await.expect("a buyer does not panic"))
     }
 }
 
 impl Stop {
+    /// Returns the breakpoint settings, which the shop's API calls orders.
     fn orders(self) -> Orders {
         let (Self::KeepingLock(step) | Self::LosingLock(step)) = self;
         let pause = matches!(self, Self::LosingLock(_));
@@ -131,16 +138,19 @@ impl Stop {
 struct Breakpoint {
     shop: Shop,
     name: String,
-    /// Stays locked during a send, so that a stale renewal cannot overwrite newer orders.
+    /// The breakpoint's settings; the default ones release the request. The mutex stays locked during a send,
+    /// so that a stale renewal cannot overwrite newer settings.
     orders: Mutex<Orders>,
 }
 
 impl Breakpoint {
+    /// Sets or renews the breakpoint. If the request is waiting there, returns the step it stopped after.
     async fn send(&self, shop: &Shop) -> Result<Option<Step>, ShopError> {
         shop.order(&self.name, &*self.orders.lock().await).await
     }
 
-    async fn change(&self, orders: Orders) -> Result<(), ShopError> {
+    /// Replaces the settings, and sends them at once.
+    async fn update(&self, orders: Orders) -> Result<(), ShopError> {
         *self.orders.lock().await = orders;
         self.send(&self.shop).await.map(drop)
     }

@@ -11,61 +11,84 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::burst::{Buyer, Sent, all_at_once, once};
+use crate::burst::{BuyerTask, FinishedRequest, run_simultaneously, single_request_buyer};
+use crate::plan::REQUESTS_PER_TRIPLE;
 use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop, StormPlan};
 
 /// The maximum number of attempts per retrying buyer.
 pub const ATTEMPTS_MAX: u32 = 12;
-/// The range of the jitter that is added to the first attempt's 300 ms timeout.
+/// The timeout of a "lost reply" buyer's first attempt, before jitter.
+const FIRST_TIMEOUT_MS: u64 = 300;
+/// The range of the jitter that is added to [`FIRST_TIMEOUT_MS`].
 const TIMEOUT_JITTER_MS: u64 = 400;
+/// The jitter's increase from one buyer to the next. It is coprime with the range, so every value is used.
+const JITTER_STEP_MS: u64 = 149;
 
 /// Runs the storm. Does nothing if the plan has none.
 pub async fn release(shop: &Shop, plan: &Plan, progress: &Progress) -> Vec<Record> {
     let Some(StormPlan { triples, lost_replies }) = plan.storm else {
         return Vec::new();
     };
-    progress.enter(Phase::Storm, u64::from(triples * 3 + lost_replies));
-    let mut buyers: Vec<Buyer> = Vec::new();
-    for index in 0..triples * 3 {
-        buyers.push(once(shop, plan.triple_order(index / 3), index % 3, plan.request_timeout));
+    progress.enter(Phase::Storm, u64::from(triples * REQUESTS_PER_TRIPLE + lost_replies));
+
+    let mut buyers: Vec<BuyerTask> = Vec::new();
+    for index in 0..triples {
+        for attempt in 0..REQUESTS_PER_TRIPLE {
+            buyers.push(single_request_buyer(shop, plan.triple_order(index), attempt, plan.request_timeout));
+        }
     }
     for index in 0..lost_replies {
-        // Different for each buyer, and the same for the same seed.
-        let jitter = plan.seed.wrapping_add(index.into()).wrapping_mul(149) % TIMEOUT_JITTER_MS;
-        let shop = shop.clone();
-        let order = plan.lost_reply_order(index);
-        let plan = plan.clone();
-        buyers.push(Box::new(move |progress| {
-            let first_timeout = Duration::from_millis(300 + jitter);
-            Box::pin(async move {
-                retry_until_known(&shop, &order, first_timeout, plan.request_timeout, &progress).await
-            })
-        }));
+        buyers.push(lost_reply_buyer(shop, plan, index));
     }
-    all_at_once(buyers, progress).await
+    run_simultaneously(buyers, progress).await
 }
 
+/// Returns a buyer who gives up on its first request early, and then retries.
+fn lost_reply_buyer(shop: &Shop, plan: &Plan, index: u32) -> BuyerTask {
+    // The jitter varies between buyers, but is reproducible from the seed.
+    let jitter_ms = plan.seed.wrapping_add(index.into()).wrapping_mul(JITTER_STEP_MS) % TIMEOUT_JITTER_MS;
+    let first_timeout = Duration::from_millis(FIRST_TIMEOUT_MS + jitter_ms);
+    let retry_timeout = plan.request_timeout;
+    let shop = shop.clone();
+    let order = plan.lost_reply_order(index);
+
+    Box::new(move |progress| {
+        Box::pin(
+            async move { retry_until_known(&shop, &order, first_timeout, retry_timeout, &progress).await },
+        )
+    })
+}
+
+/// Sends an order until its response calls for no retry, and then once more to get the replay.
 async fn retry_until_known(
     shop: &Shop,
     order: &Order,
     first_timeout: Duration,
-    timeout: Duration,
+    retry_timeout: Duration,
     progress: &Progress,
-) -> Vec<Sent> {
+) -> Vec<FinishedRequest> {
     let mut requests = Vec::new();
-    let mut known = false;
+    let mut is_outcome_known = false;
     for attempt in 0..ATTEMPTS_MAX {
-        let at = Instant::now();
-        let answer = shop.buy(order, if attempt == 0 { first_timeout } else { timeout }).await;
+        let timeout = if attempt == 0 { first_timeout } else { retry_timeout };
+        let sent_at = Instant::now();
+        let answer = shop.buy(order, timeout).await;
         progress.answered(&answer);
         let pause = answer.retry_pause();
-        requests.push(Sent { order: order.clone(), attempt, at, latency: at.elapsed(), answer });
-        if known {
+        requests.push(FinishedRequest {
+            order: order.clone(),
+            attempt,
+            sent_at,
+            latency: sent_at.elapsed(),
+            answer,
+        });
+
+        if is_outcome_known {
             break; // that was the extra request after the final response
         }
         match pause {
             Some(pause) => tokio::time::sleep(pause).await,
-            None => known = true,
+            None => is_outcome_known = true,
         }
     }
     requests
@@ -82,23 +105,30 @@ pub fn wrong_duplicates(records: &[Record]) -> u64 {
 }
 
 fn violations_for_key(answers: &[&Answer]) -> u64 {
-    let finals = || answers.iter().filter(|a| a.is_final());
-    let originals = finals().filter(|a| !a.replayed).count() as u64;
+    let final_answers = || answers.iter().filter(|answer| answer.is_final());
+    let originals = || final_answers().filter(|answer| !answer.replayed);
+    let replays = || final_answers().filter(|answer| answer.replayed);
+
     // If the original response was lost, the replays must still agree with each other.
-    let Some(stored) = finals().find(|a| !a.replayed).or_else(|| finals().next()) else {
+    let Some(stored) = originals().next().or_else(|| replays().next()) else {
         return 0;
     };
-    let content = |a: &Answer| (a.status, a.slug.clone(), a.purchase_id.clone(), a.tickets.clone());
-    let differing = finals().filter(|a| a.replayed && content(a) != content(stored)).count() as u64;
-    originals.saturating_sub(1) + differing
+    let extra_originals = originals().count().saturating_sub(1);
+    let differing_replays = replays().filter(|replay| !is_same_result(replay, stored)).count();
+    (extra_originals + differing_replays) as u64
+}
+
+fn is_same_result(a: &Answer, b: &Answer) -> bool {
+    a.status == b.status && a.slug == b.slug && a.purchase_id == b.purchase_id && a.tickets == b.tickets
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn record(key: &str, status: u16, id: &str, replayed: bool) -> Record {
-        let body = format!(r#"{{"id":"{id}"}}"#);
+    /// Returns the record of a response that is not a replay.
+    fn original(key: &str, status: u16, purchase_id: &str) -> Record {
+        let body = format!(r#"{{"id":"{purchase_id}"}}"#);
         Record {
             group: "triple",
             index: 0,
@@ -106,35 +136,37 @@ mod tests {
             idempotency_key: key.into(),
             sent_ms: 0.0,
             latency_ms: 1.0,
-            answer: Answer::parse(status, replayed, Some(1), body.as_bytes()),
+            answer: Answer::parse(status, false, Some(1), body.as_bytes()),
         }
+    }
+
+    fn replay(key: &str, status: u16, purchase_id: &str) -> Record {
+        let mut record = original(key, status, purchase_id);
+        record.answer.replayed = true;
+        record
     }
 
     #[test]
     fn the_stored_answer_and_in_progress_are_correct() {
-        let mut in_progress = record("k", 409, "p-1", false);
+        let mut in_progress = original("k", 409, "p-1");
         in_progress.answer.slug = Some("purchase-in-progress".into());
-        let right = [
-            record("k", 201, "p-1", false),
-            in_progress,
-            record("k", 201, "p-1", true),
-            record("k", 503, "x", false),
-        ];
-        assert_eq!(wrong_duplicates(&right), 0);
+        let records =
+            [original("k", 201, "p-1"), in_progress, replay("k", 201, "p-1"), original("k", 503, "x")];
+        assert_eq!(wrong_duplicates(&records), 0);
     }
 
     #[test]
     fn a_second_sale_under_one_key_is_wrong() {
-        let wrong =
-            [record("k", 201, "p-1", false), record("k", 201, "p-2", false), record("k2", 201, "p-3", false)];
-        assert_eq!(wrong_duplicates(&wrong), 1);
+        let records = [original("k", 201, "p-1"), original("k", 201, "p-2"), original("k2", 201, "p-3")];
+        assert_eq!(wrong_duplicates(&records), 1);
     }
 
     #[test]
     fn a_replay_that_differs_is_wrong() {
-        let wrong = [record("k", 201, "p-1", false), record("k", 201, "p-2", true)];
-        assert_eq!(wrong_duplicates(&wrong), 1);
-        let original_lost = [record("k", 201, "p-1", true), record("k", 402, "p-1", true)];
+        let records = [original("k", 201, "p-1"), replay("k", 201, "p-2")];
+        assert_eq!(wrong_duplicates(&records), 1);
+
+        let original_lost = [replay("k", 201, "p-1"), replay("k", 402, "p-1")];
         assert_eq!(wrong_duplicates(&original_lost), 1);
     }
 }

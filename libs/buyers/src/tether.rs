@@ -9,30 +9,34 @@ use std::process::Stdio;
 
 use tokio::process::{Child, Command};
 
+/// `read` blocks until the standard input is closed. To `kill`, the id 0 means the shell's own process group.
+const WATCHDOG_SCRIPT: &str = "read -r line; kill -s KILL 0";
+
 /// A process group that is killed when this is dropped, or when this process ends. Ctrl-C in a terminal does
 /// not reach it.
 #[derive(Debug)]
 pub struct Tether {
+    /// Owns the pipe's write end, so dropping it triggers the kill.
     watchdog: Child,
 }
 
 impl Tether {
-    /// Starts an empty group.
+    /// Starts a group that contains only the watchdog.
     pub fn new() -> io::Result<Self> {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
         let watchdog = Command::new("/bin/sh")
-            .args(["-c", "read -r line; kill -s KILL 0"])
+            .args(["-c", WATCHDOG_SCRIPT])
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            .process_group(0)
+            .process_group(0) // a new group, whose id is the shell's process id
             .spawn()?;
         Ok(Self { watchdog })
     }
 
     /// Starts a program in the group, without input. Dropping the child also kills it.
     pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
-        let group = self.watchdog.id().expect("a child has its id until it is waited for");
-        command.process_group(group.cast_signed()).stdin(Stdio::null()).kill_on_drop(true).spawn()
+        let group_id = self.watchdog.id().expect("a child has its id until it is waited for");
+        command.process_group(group_id.cast_signed()).stdin(Stdio::null()).kill_on_drop(true).spawn()
     }
 }

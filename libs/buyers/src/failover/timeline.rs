@@ -1,4 +1,5 @@
-//! The timeline of a round in which the leader is partitioned, for the verdict and the reports.
+//! [`Failover`]: the timeline of a sale during which the lock cluster's leader is partitioned ("cut off").
+//! The verdict and the reports are based on it.
 
 use serde::Serialize;
 
@@ -44,15 +45,23 @@ pub struct Pause {
 impl Failover {
     /// Fills in the arrival times, the sale times and the longest pause.
     pub(crate) fn with_sales(mut self, records: &[Record]) -> Self {
-        self.arrivals_ms = records.iter().filter(|it| it.attempt == 0).map(|it| it.sent_ms).collect();
+        let first_attempts = records.iter().filter(|record| record.attempt == 0);
+        self.arrivals_ms = first_attempts.map(|record| record.sent_ms).collect();
         self.arrivals_ms.sort_by(f64::total_cmp);
-        self.sales_ms =
-            records.iter().filter(|it| it.answer.is_completed()).map(Record::answered_ms).collect();
+
+        let sales = records.iter().filter(|record| record.answer.is_completed());
+        self.sales_ms = sales.map(Record::answered_ms).collect();
         self.sales_ms.sort_by(f64::total_cmp);
-        let after_cut =
-            self.sales_ms.windows(2).filter(|pair| self.cut.is_some_and(|cut| pair[1] > cut.at_ms));
-        let pauses = after_cut.map(|pair| Pause { from_ms: pair[0], length_ms: pair[1] - pair[0] });
-        self.longest_pause = pauses.max_by(|a, b| a.length_ms.total_cmp(&b.length_ms));
+
+        self.longest_pause = self.cut.and_then(|cut| longest_pause_after(&self.sales_ms, cut.at_ms));
         self
     }
+}
+
+/// Returns the longest gap between consecutive sales that ends after `partition_ms`. `sales_ms` is sorted.
+fn longest_pause_after(sales_ms: &[f64], partition_ms: f64) -> Option<Pause> {
+    let gaps = sales_ms.windows(2).map(|pair| (pair[0], pair[1]));
+    gaps.filter(|&(_, to_ms)| to_ms > partition_ms)
+        .map(|(from_ms, to_ms)| Pause { from_ms, length_ms: to_ms - from_ms })
+        .max_by(|a, b| a.length_ms.total_cmp(&b.length_ms))
 }

@@ -1,12 +1,15 @@
 //! What was observed while a lock was held across an election, and what the Raft log says about its grant.
+//!
+//! The `held_lock` round records the observations, and `judge::lock_survival` evaluates them. A *rival* is a
+//! buyer who requests the lock while the first buyer holds it.
 
 use lock_api::{ActionKind, Holder, LoggedEntry};
 
 /// The steps of the round, in order. A step that did not succeed leaves its field and the later ones empty.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Observations {
-    /// The lock's name.
-    pub(crate) name: String,
+    pub(crate) lock_name: String,
+    /// The holder before the partition.
     pub(crate) holder: Option<Holder>,
     /// The instance on which a rival waited.
     pub(crate) waiter: Option<String>,
@@ -17,9 +20,11 @@ pub(crate) struct Observations {
     pub(crate) log: Vec<LoggedEntry>,
     /// The holder that the new leader reported.
     pub(crate) holder_after: Option<Holder>,
+    /// Whether the new leader reported a waiter for the lock.
     pub(crate) has_waiter_after: bool,
 }
 
+/// The member that replaced the partitioned leader, and its term.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Election {
     pub(crate) leader: u64,
@@ -48,18 +53,21 @@ pub enum GrantHistory {
 pub fn grant_history(log: &[LoggedEntry], name: &str, token: u64) -> GrantHistory {
     let mut is_granted = false;
     for entry in log.iter().filter(|entry| entry.committed) {
+        // An entry shows only one of its actions, and a hidden one may have ended the grant.
+        let has_hidden_actions = entry.more > 0;
         let action = entry.action.as_ref().filter(|action| action.name.as_deref() == Some(name));
-        match action.and_then(|action| Some((action.kind, action.token?))) {
+        let kind_and_token = action.and_then(|action| Some((action.kind, action.token?)));
+
+        match kind_and_token {
             Some((ActionKind::Expire, ended)) if ended == token => return GrantHistory::Expired,
             Some((ActionKind::Release, ended)) if ended == token => return GrantHistory::Released,
             Some((ActionKind::Acquire | ActionKind::Grant, granted)) if granted == token => is_granted = true,
-            Some((ActionKind::Acquire | ActionKind::Grant, other)) if is_granted && entry.more == 0 => {
+            Some((ActionKind::Acquire | ActionKind::Grant, other)) if is_granted && !has_hidden_actions => {
                 return GrantHistory::GrantedTwice(other);
             }
             _ => {}
         }
-        // An entry shows only one of its actions.
-        if is_granted && entry.more > 0 {
+        if is_granted && has_hidden_actions {
             return GrantHistory::Unknown;
         }
     }

@@ -11,27 +11,38 @@ use crate::Record;
 use crate::failover::timeline::Failover;
 
 /// Describes the leader change, or returns which evidence is missing.
-pub(super) fn check(records: &[Record], seen: &Failover) -> Result<String, &'static str> {
+pub(super) fn check(records: &[Record], timeline: &Failover) -> Result<String, &'static str> {
     let sales = || records.iter().filter(|record| record.answer.is_completed());
-    let old = seen.cut.ok_or("the shop did not confirm that its leader was partitioned")?;
-    if !sales().any(|sale| sale.answered_ms() <= old.at_ms) {
+
+    let old_leader = timeline.cut.ok_or("the shop did not confirm that its leader was partitioned")?;
+    if !sales().any(|sale| sale.answered_ms() <= old_leader.at_ms) {
         return Err("no ticket was sold before the leader was partitioned");
     }
-    let new = seen.elected.filter(|new| new.term > old.term && new.member != old.member);
-    let new = new.ok_or("the shop did not report a new leader in time")?;
-    let left = seen.seats_left.filter(|&left| left > 0).ok_or("no free seat was seen after the election")?;
+
+    let new_leader = timeline
+        .elected
+        .filter(|elected| elected.term > old_leader.term && elected.member != old_leader.member);
+    let new_leader = new_leader.ok_or("the shop did not report a new leader in time")?;
+
+    let seats_left = timeline.seats_left.filter(|&seats| seats > 0);
+    let seats_left = seats_left.ok_or("no free seat was seen after the election")?;
+
     // An earlier buyer may have got the lock from the old leader, however late its response arrived.
-    let earlier: BTreeSet<_> =
-        records.iter().filter(|it| it.sent_ms < new.at_ms).map(|it| it.index).collect();
-    if sales().all(|sale| earlier.contains(&sale.index)) {
+    let earlier_buyers: BTreeSet<_> = records
+        .iter()
+        .filter(|record| record.sent_ms < new_leader.at_ms)
+        .map(|record| record.index)
+        .collect();
+    if sales().all(|sale| earlier_buyers.contains(&sale.index)) {
         return Err("no buyer who arrived after the election got a ticket");
     }
+
     Ok(format!(
         "member {} (term {}) replaced member {} (term {}) with {} left, and the sale continued",
-        new.member,
-        new.term,
-        old.member,
-        old.term,
-        plural(left, "seat")
+        new_leader.member,
+        new_leader.term,
+        old_leader.member,
+        old_leader.term,
+        plural(seats_left, "seat")
     ))
 }

@@ -1,8 +1,8 @@
 //! Checks that a held lock survived a leader election.
 //!
 //! An oversold seat alone does not show a broken lock: the holder's session may have expired during the
-//! election, and the lock alone guarantees nothing then. So the check fails only if the Raft log shows two
-//! overlapping grants.
+//! election, and an unfenced lock guarantees nothing then. So the check fails only if the Raft log shows two
+//! overlapping grants. A *rival* is a buyer who requests the lock while the first buyer holds it.
 
 use std::collections::BTreeMap;
 
@@ -13,51 +13,62 @@ use super::checks::{fail, pass, unknown};
 use crate::Evidence;
 use crate::held_lock::observations::{Election, GrantHistory, Observations, grant_history};
 
-/// `others` are the round's other checks.
+/// The holder is the round's first buyer.
+const HOLDER_INDEX: u32 = 0;
+
+/// Passes if the lock survived and the sale was correct, and fails if the lock was granted twice. Anything
+/// else is unknown.
 pub(super) fn check(
     evidence: &Evidence,
-    seen: &Observations,
-    others: &BTreeMap<String, Invariant>,
+    observed: &Observations,
+    other_checks: &BTreeMap<String, Invariant>,
 ) -> Invariant {
     let oversold: i64 = evidence.audits.iter().flatten().map(|audit| audit.oversold).sum();
-    let why = match check_cluster(seen) {
-        Err(why) => why.to_owned(),
+    let reason = match check_cluster(observed) {
+        Err(reason) => reason.to_owned(),
         Ok(check) if check.verdict == Verdict::Fail => return check,
         Ok(_) if oversold > 0 => "the lock outlasted the election, but may have expired later".to_owned(),
-        Ok(check) => match check_sale(evidence, others) {
+        Ok(check) => match check_sale(evidence, other_checks) {
             Ok(()) => return check,
-            Err(why) => why,
+            Err(reason) => reason,
         },
     };
+
     match oversold {
-        0 => unknown(why),
-        _ => unknown(format!("{why}; the shop oversold {}", plural(oversold, "seat"))),
+        0 => unknown(reason),
+        _ => unknown(format!("{reason}; the shop oversold {}", plural(oversold, "seat"))),
     }
 }
 
 /// Returns a pass or a failure, or the reason why the observations prove neither.
-fn check_cluster(seen: &Observations) -> Result<Invariant, &'static str> {
-    let holder = seen.holder.as_ref().ok_or("the lock cluster did not report the first buyer's lock")?;
-    let waiter = seen.waiter.as_ref().ok_or("no rival waited for the lock on another instance")?;
-    let old = seen.partitioned.ok_or("the shop did not confirm that its leader was partitioned")?;
-    let Election { leader, term } = seen.election.ok_or("the shop did not report a new leader in time")?;
+fn check_cluster(observed: &Observations) -> Result<Invariant, &'static str> {
+    let holder = observed.holder.as_ref().ok_or("the lock cluster did not report the first buyer's lock")?;
+    let waiter = observed.waiter.as_ref().ok_or("no rival waited for the lock on another instance")?;
+    let old_leader =
+        observed.partitioned.ok_or("the shop did not confirm that its leader was partitioned")?;
+    let Election { leader, term } =
+        observed.election.ok_or("the shop did not report a new leader in time")?;
+
     let label = &holder.label;
     let token = holder.fencing_token;
-    let is_kept =
-        seen.holder_after.as_ref().is_some_and(|it| it.label == *label && it.fencing_token == token);
-    match grant_history(&seen.log, &seen.name, token) {
-        GrantHistory::GrantedTwice(second) => Ok(fail(format!(
-            "the cluster granted the lock again (token {second}) while {label} held it (token {token}), and \
-             its log shows no expiry or release"
+    let is_same_holder = observed
+        .holder_after
+        .as_ref()
+        .is_some_and(|after| after.label == *label && after.fencing_token == token);
+
+    match grant_history(&observed.log, &observed.lock_name, token) {
+        GrantHistory::GrantedTwice(second_token) => Ok(fail(format!(
+            "the cluster granted the lock again (token {second_token}) while {label} held it (token \
+             {token}), and its log shows no expiry or release"
         ))),
         GrantHistory::Expired => Err("the holder's session expired, which rightly ended its lock"),
         GrantHistory::Released => Err("the lock was released before its holder continued"),
-        GrantHistory::Held | GrantHistory::Unknown if is_kept && !seen.has_waiter_after => {
+        GrantHistory::Held | GrantHistory::Unknown if is_same_holder && !observed.has_waiter_after => {
             Err("no rival waited for the lock after the election")
         }
-        GrantHistory::Held | GrantHistory::Unknown if is_kept => Ok(pass(format!(
+        GrantHistory::Held | GrantHistory::Unknown if is_same_holder => Ok(pass(format!(
             "{label} held the lock with token {token}, and a rival waited on {waiter}; member {leader} \
-             replaced member {old} as leader in term {term}, and reported the same holder and token"
+             replaced member {old_leader} as leader in term {term}, and reported the same holder and token"
         ))),
         GrantHistory::Held | GrantHistory::Unknown => {
             Err("the new leader did not confirm the holder, and its log does not show why")
@@ -66,12 +77,13 @@ fn check_cluster(seen: &Observations) -> Result<Invariant, &'static str> {
 }
 
 /// Checks that the holder got the seat, that a rival got "sold out", and that nothing else went wrong.
-fn check_sale(evidence: &Evidence, others: &BTreeMap<String, Invariant>) -> Result<(), String> {
-    if let Some(problem) = others.values().find(|check| check.verdict != Verdict::Pass) {
-        return Err(problem.detail.clone());
+fn check_sale(evidence: &Evidence, other_checks: &BTreeMap<String, Invariant>) -> Result<(), String> {
+    if let Some(check) = other_checks.values().find(|check| check.verdict != Verdict::Pass) {
+        return Err(check.detail.clone());
     }
+
     let requests = || evidence.burst.requests();
-    if !requests().any(|request| request.index == 0 && request.answer.is_completed()) {
+    if !requests().any(|request| request.index == HOLDER_INDEX && request.answer.is_completed()) {
         return Err("the holder got no ticket".to_owned());
     }
     if !requests().any(|request| request.answer.is_sold_out()) {

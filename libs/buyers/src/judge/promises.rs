@@ -3,6 +3,8 @@
 //! The strategy protects the seats, and the charge strategy the money. Violating a guaranteed invariant is a
 //! *fail*. For any other invariant, a violation means *race reproduced*, and no violation means *race not
 //! reproduced*, never *pass*.
+//!
+//! The invariants are named I1, I2 and so on. "The audit" in `docs/reference/api.md` defines them.
 
 use ticketing_types::audit::Verdict;
 use ticketing_types::billing::Card;
@@ -21,6 +23,13 @@ pub struct Promises {
     pub purchases: bool,
     /// Each payment charges the card once.
     pub charges: bool,
+}
+
+/// Whether a lock holder may be paused until its lock expires. Only fencing stops such a holder's write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum HolderPauses {
+    Possible,
+    RuledOut,
 }
 
 /// What a check is about.
@@ -47,40 +56,46 @@ impl Subject {
 
 impl Promises {
     /// Returns a round's guarantees. The unfenced lock gives them only if no holder can be paused.
-    pub(super) fn of(evidence: &Evidence, may_pause: bool) -> Self {
-        let seats = evidence.plan.strategy;
-        let money = evidence.charge_strategy();
-        let purchases = money.never_charges_twice() || (money == ChargeStrategy::RaftUnfenced && !may_pause);
-        Self {
-            seats: seats.never_oversells()
-                || (seats.properties().oversells == Oversells::IfPaused && !may_pause),
-            purchases,
-            charges: purchases
-                && (evidence.plan.payment_key() == PaymentKey::Stable || lock_is_enough(evidence)),
-        }
+    pub(super) fn of(evidence: &Evidence, pauses: HolderPauses) -> Self {
+        let strategy = evidence.plan.strategy;
+        let charge_strategy = evidence.charge_strategy();
+        let is_unfenced_safe = pauses == HolderPauses::RuledOut;
+        let oversells_only_if_paused = strategy.properties().oversells == Oversells::IfPaused;
+        let has_stable_keys = evidence.plan.payment_key() == PaymentKey::Stable;
+
+        let seats = strategy.never_oversells() || (oversells_only_if_paused && is_unfenced_safe);
+        let purchases = charge_strategy.never_charges_twice()
+            || (charge_strategy == ChargeStrategy::RaftUnfenced && is_unfenced_safe);
+        let charges = purchases && (has_stable_keys || lock_is_enough(evidence));
+        Self { seats, purchases, charges }
     }
 
     /// Returns what the result of one check means for the round.
     pub fn verdict(self, check: &str, result: Verdict) -> StrategyVerdict {
-        match (result, self.includes(check)) {
-            (Verdict::Pass, true) => StrategyVerdict::Pass,
-            (Verdict::Pass, false) => StrategyVerdict::RaceNotReproduced,
-            (Verdict::Unknown, _) => StrategyVerdict::Unknown,
-            (Verdict::Fail, true) => StrategyVerdict::Fail,
-            // A 500 is a defect, not the race that the round shows.
-            (Verdict::Fail, false) if check == "I9" => StrategyVerdict::Unknown,
-            (Verdict::Fail, false) => StrategyVerdict::RaceReproduced,
+        let is_guaranteed = self.guarantees(check);
+        match result {
+            Verdict::Pass if is_guaranteed => StrategyVerdict::Pass,
+            Verdict::Pass => StrategyVerdict::RaceNotReproduced,
+            Verdict::Unknown => StrategyVerdict::Unknown,
+            Verdict::Fail if is_guaranteed => StrategyVerdict::Fail,
+            // I9 forbids server errors such as 500. They are a defect, not the race that the round shows.
+            Verdict::Fail if check == "I9" => StrategyVerdict::Unknown,
+            Verdict::Fail => StrategyVerdict::RaceReproduced,
         }
     }
 
-    fn includes(self, check: &str) -> bool {
-        match (check, Subject::of(check)) {
-            (RACE, _) => true,
-            (ONE_ANSWER_PER_KEY, _) => self.purchases,
-            ("I6" | "I9" | SEEN_201, _) => self.seats && self.purchases,
-            (_, Subject::Seats) => self.seats,
-            (_, Subject::Money) => self.charges,
-            (_, Subject::Both) => self.seats && self.charges,
+    /// Whether the check with this name must pass.
+    fn guarantees(self, check: &str) -> bool {
+        match check {
+            RACE => true,
+            ONE_ANSWER_PER_KEY => self.purchases,
+            // I6: nothing stays unfinished. I9: contention causes no unexpected errors.
+            "I6" | "I9" | SEEN_201 => self.seats && self.purchases,
+            _ => match Subject::of(check) {
+                Subject::Seats => self.seats,
+                Subject::Money => self.charges,
+                Subject::Both => self.seats && self.charges,
+            },
         }
     }
 }
@@ -89,8 +104,9 @@ impl Promises {
 ///
 /// A lock prevents concurrent charges, but not a second charge after a lost response. So this holds only in a
 /// round that duplicates requests and loses no response.
-pub(super) fn lock_is_enough(Evidence { plan, lock_use, .. }: &Evidence) -> bool {
-    let duplicates = plan.fault.as_ref().is_some_and(|fault| fault.effect == Effect::Duplicate);
-    let loses_replies = plan.card != Card::CardOk || plan.storm.is_some() || lock_use.billing_restarted;
-    duplicates && !loses_replies
+pub(super) fn lock_is_enough(evidence: &Evidence) -> bool {
+    let Evidence { plan, lock_use, .. } = evidence;
+    let duplicates_requests = plan.fault.as_ref().is_some_and(|fault| fault.effect == Effect::Duplicate);
+    let may_lose_responses = plan.card != Card::CardOk || plan.storm.is_some() || lock_use.billing_restarted;
+    duplicates_requests && !may_lose_responses
 }

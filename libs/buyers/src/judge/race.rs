@@ -28,25 +28,31 @@ pub enum Race {
 }
 
 impl Race {
+    /// Passes if the evidence shows that this race occurred, and is unknown otherwise.
     pub(super) fn check(self, evidence: &Evidence) -> Invariant {
         let Evidence { plan, burst, .. } = evidence;
-        let audits = || evidence.audits.iter().flatten();
-        let untested = |why: &str| unknown(format!("{why}, so nothing was tested"));
+        let untested = |reason: &str| unknown(format!("{reason}, so nothing was tested"));
         if !burst.records.iter().any(|record| record.answer.is_completed()) {
             return untested("no buyer got a ticket");
         }
+
+        let event_of = |record: &Record| record.index % plan.events;
+        let buyer_of = |record: &Record| record.index;
         match self {
-            Self::Buyers if overlap(&burst.records, |record| record.index % plan.events) => {
+            Self::Buyers if has_overlap(&burst.records, event_of) => {
                 pass("buyers of one event sent their requests at the same time".into())
             }
             Self::Buyers => untested("no two buyers of one event overlapped"),
-            Self::Clicks if overlap(&burst.records, |record| record.index) => {
+            Self::Clicks if has_overlap(&burst.records, buyer_of) => {
                 pass("buyers sent their clicks at the same time".into())
             }
             Self::Clicks => untested("no buyer's clicks overlapped"),
             Self::Repeats => pass("buyers have paid".into()),
             Self::PausedHolder { was_overtaken } => {
-                if was_overtaken && audits().any(|audit| audit.oversold + audit.stale_tokens_rejected > 0) {
+                // A late write either oversells, or is rejected for its stale fencing token.
+                let mut audits = evidence.audits.iter().flatten();
+                let has_late_write = audits.any(|audit| audit.oversold + audit.stale_tokens_rejected > 0);
+                if was_overtaken && has_late_write {
                     pass("the paused holder wrote after its successor".into())
                 } else {
                     untested("the paused holder did not write after its successor")
@@ -58,15 +64,16 @@ impl Race {
 
 /// Whether two requests of the same group were in flight at the same time. Only processed requests count, so
 /// not one that got 503, for example.
-fn overlap(records: &[Record], group: impl Fn(&Record) -> u32) -> bool {
-    let has_competed = |record: &&Record| matches!(record.answer.status, Some(201 | 202 | 402 | 409));
-    let mut records: Vec<_> = records.iter().filter(has_competed).collect();
+fn has_overlap(records: &[Record], group_of: impl Fn(&Record) -> u32) -> bool {
+    let was_processed = |record: &&Record| matches!(record.answer.status, Some(201 | 202 | 402 | 409));
+    let mut records: Vec<_> = records.iter().filter(was_processed).collect();
     records.sort_by(|a, b| a.sent_ms.total_cmp(&b.sent_ms));
+
     // Until the first overlap, the last request of a group is also the one that ends last.
-    let mut answered_ms = BTreeMap::new();
+    let mut end_ms_by_group = BTreeMap::new();
     for record in records {
-        let previous_answer_ms = answered_ms.insert(group(record), record.answered_ms());
-        if previous_answer_ms.is_some_and(|ms| record.sent_ms < ms) {
+        let previous_end_ms = end_ms_by_group.insert(group_of(record), record.answered_ms());
+        if previous_end_ms.is_some_and(|end_ms| record.sent_ms < end_ms) {
             return true;
         }
     }

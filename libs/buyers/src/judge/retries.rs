@@ -1,4 +1,5 @@
-//! Distinguishes a failure of billing's lock from a retry with a fresh payment key.
+//! Distinguishes a failure of billing's lock from a retry with a fresh payment key, that is, a new
+//! idempotency key for the payment gateway.
 //!
 //! The round that delivers each payment twice uses fresh keys, so that only the lock protects the money. If
 //! the payment gateway responds late in that round, billing retries, and the fresh key charges the card
@@ -26,9 +27,11 @@ pub(super) fn have_invalidated_round(evidence: &Evidence) -> bool {
 
 /// Whether a second charge of one payment makes this check fail.
 pub(super) fn can_fail_check(check: &str) -> bool {
+    // I3: one charge per purchase. I4: one charge per buyer and key. I11: the services' records agree.
     matches!(check, "I3" | "I4" | "I11")
 }
 
+/// Returns the *unknown* result that explains why the round could not test the lock.
 pub(super) fn check(extra_charges: i64) -> Invariant {
     unknown(format!(
         "the payment gateway's responses were late or lost, so billing retried with a fresh key and made {}, \

@@ -1,3 +1,8 @@
+//! Tests of the verdicts, and the fixtures that the submodules share.
+//!
+//! Most tests start from [`correct_round`] and change one thing. They name invariants as the audit does: I2
+//! forbids overselling, and I3 and I4 forbid double charges. `docs/reference/api.md` lists them all.
+
 mod election;
 mod generated;
 mod lock_survival;
@@ -14,6 +19,7 @@ use super::checks::{AUDITED, fail};
 use super::*;
 use crate::{Answer, Burst, Kept, LockUse, Plan, RunId, StormPlan};
 
+/// Returns a response with this status and error slug. A 503 has `Retry-After`, as in a correct shop.
 fn answer(status: u16, slug: Option<&str>) -> Answer {
     Answer {
         status: Some(status),
@@ -23,8 +29,9 @@ fn answer(status: u16, slug: Option<&str>) -> Answer {
     }
 }
 
+/// Returns an audit of the plan's first event, in which every invariant passes whatever `sold` is.
 fn audit(plan: &Plan, sold: i64) -> AuditReport {
-    let kept = || Invariant { verdict: Verdict::Pass, detail: "kept".into() };
+    let passed = || Invariant { verdict: Verdict::Pass, detail: "kept".into() };
     AuditReport {
         event_id: plan.event_id(0),
         capacity: i64::from(plan.capacity),
@@ -41,19 +48,20 @@ fn audit(plan: &Plan, sold: i64) -> AuditReport {
         ticket_without_charge: 0,
         returned: 0,
         stale_tokens_rejected: 0,
-        invariants: AUDITED.into_iter().map(|name| (name.to_owned(), kept())).collect(),
+        invariants: AUDITED.into_iter().map(|name| (name.to_owned(), passed())).collect(),
         verdict: Verdict::Pass,
     }
 }
 
-/// A correct round with 2 seats and 4 buyers: two sales and two rejections.
-fn evidence(strategy: Strategy) -> Evidence {
+/// A correct round with 2 seats and 4 buyers: two sales and two rejections. The responses take 1 to 4 ms, and
+/// the whole burst 100 ms.
+fn correct_round(strategy: Strategy) -> Evidence {
     let plan = Plan { capacity: 2, buyers: 4, storm: None, ..Plan::new(RunId::named("test"), strategy) };
     let records = (0..4)
-        .map(|i| {
-            let answer = if i < 2 { answer(201, None) } else { answer(409, Some("sold-out")) };
-            let ms = Duration::from_millis(u64::from(i) + 1);
-            Record::new(&plan.burst_order(i), 0, Duration::ZERO, ms, answer)
+        .map(|buyer| {
+            let answer = if buyer < 2 { answer(201, None) } else { answer(409, Some("sold-out")) };
+            let latency = Duration::from_millis(u64::from(buyer) + 1);
+            Record::new(&plan.burst_order(buyer), 0, Duration::ZERO, latency, answer)
         })
         .collect();
     Evidence {
@@ -69,6 +77,7 @@ fn evidence(strategy: Strategy) -> Evidence {
     }
 }
 
+/// Marks an invariant as failed in the first event's audit.
 fn violate_invariant(evidence: &mut Evidence, name: &str) {
     let audits = evidence.audits.as_mut().expect("an audit");
     audits[0].invariants.insert(name.into(), fail("broken".into()));
@@ -76,88 +85,96 @@ fn violate_invariant(evidence: &mut Evidence, name: &str) {
 
 #[test]
 fn a_round_in_which_everything_holds_passes() {
-    let report = round(&evidence(Strategy::Raft));
+    let report = round(&correct_round(Strategy::Raft));
     assert_eq!(report.verdict, StrategyVerdict::Pass, "{}", report.reason);
-    assert_eq!((report.sold, report.oversold, report.undersold), (2, 0, 0));
+    assert_eq!(report.sold, 2);
+    assert_eq!(report.oversold, 0);
+    assert_eq!(report.undersold, 0);
     assert_eq!(report.outcomes["409 sold-out"], 2);
-    assert_eq!(report.purchases_per_s, 40.0);
+    assert_eq!(report.purchases_per_s, 40.0, "4 buyers in 100 ms");
     assert_eq!(report.latency_ms.max, 4.0);
 }
 
 #[test]
 fn a_strategy_without_guarantees_never_passes() {
     for strategy in [Strategy::None, Strategy::Process, Strategy::RaftUnfenced] {
-        assert_eq!(round(&evidence(strategy)).verdict, StrategyVerdict::RaceNotReproduced);
+        assert_eq!(round(&correct_round(strategy)).verdict, StrategyVerdict::RaceNotReproduced);
     }
 }
 
 #[test]
 fn a_violated_invariant_fails_only_strategies_that_guarantee_it() {
     for name in AUDITED {
-        let mut guarded = evidence(Strategy::Raft);
+        let mut guarded = correct_round(Strategy::Raft);
         violate_invariant(&mut guarded, name);
         let report = round(&guarded);
         assert_eq!(report.verdict, StrategyVerdict::Fail, "{name}");
         assert!(report.reason.contains(name), "{}", report.reason);
 
-        let mut open = evidence(Strategy::None);
-        violate_invariant(&mut open, name);
-        assert_eq!(round(&open).verdict, StrategyVerdict::RaceReproduced, "{name}");
+        let mut unguarded = correct_round(Strategy::None);
+        violate_invariant(&mut unguarded, name);
+        assert_eq!(round(&unguarded).verdict, StrategyVerdict::RaceReproduced, "{name}");
     }
 }
 
 #[test]
 fn with_fresh_payment_keys_a_lock_guarantees_the_stock_but_not_the_charges() {
-    let fresh = |name: Option<&str>| {
-        let mut evidence = evidence(Strategy::Raft);
+    let verdict_if_violated = |name: Option<&str>| {
+        let mut evidence = correct_round(Strategy::Raft);
         evidence.plan.payment_key = Some(PaymentKey::Fresh);
         if let Some(name) = name {
             violate_invariant(&mut evidence, name);
         }
         round(&evidence).verdict
     };
-    assert_eq!(fresh(None), StrategyVerdict::RaceNotReproduced);
-    assert_eq!(fresh(Some("I3")), StrategyVerdict::RaceReproduced);
-    assert_eq!(fresh(Some("I2")), StrategyVerdict::Fail);
+
+    assert_eq!(verdict_if_violated(None), StrategyVerdict::RaceNotReproduced);
+    assert_eq!(verdict_if_violated(Some("I3")), StrategyVerdict::RaceReproduced);
+    assert_eq!(verdict_if_violated(Some("I2")), StrategyVerdict::Fail);
 }
 
 #[test]
 fn the_events_of_a_round_are_judged_together() {
-    let mut evidence = evidence(Strategy::Raft);
+    let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.events = 2;
     let second = AuditReport { undersold: 1, ..audit(&evidence.plan, 1) };
     evidence.audits.as_mut().expect("an audit").push(second);
+
     let report = round(&evidence);
-    assert_eq!((report.sold, report.capacity, report.undersold), (3, 4, 1));
+    assert_eq!(report.sold, 3);
+    assert_eq!(report.capacity, 4);
+    assert_eq!(report.undersold, 1);
     assert_eq!(report.verdict, StrategyVerdict::Pass);
 
-    evidence.audits.as_mut().expect("two audits")[1]
-        .invariants
-        .insert("I10".into(), fail("a seat left".into()));
+    // A violation in the second event alone fails the round.
+    let audits = evidence.audits.as_mut().expect("two audits");
+    audits[1].invariants.insert("I10".into(), fail("a seat left".into()));
     assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
 }
 
 #[test]
 fn what_cannot_be_read_is_unknown() {
-    let mut no_books = evidence(Strategy::Raft);
-    no_books.audits = None;
-    assert_eq!(round(&no_books).verdict, StrategyVerdict::Unknown);
+    let mut no_audit = correct_round(Strategy::Raft);
+    no_audit.audits = None;
+    assert_eq!(round(&no_audit).verdict, StrategyVerdict::Unknown);
 
-    let mut restless = evidence(Strategy::Raft);
-    restless.at_rest = false;
-    let report = round(&restless);
+    let mut still_pending = correct_round(Strategy::Raft);
+    still_pending.at_rest = false;
+
+    let report = round(&still_pending);
     assert_eq!(report.verdict, StrategyVerdict::Unknown);
     assert_eq!(report.checks["I6"].verdict, Verdict::Unknown);
 
-    let mut unasked = evidence(Strategy::Raft);
-    unasked.kept.unreadable = 1;
-    assert_eq!(round(&unasked).verdict, StrategyVerdict::Unknown);
+    let mut unreadable_purchase = correct_round(Strategy::Raft);
+    unreadable_purchase.kept.unreadable = 1;
+    assert_eq!(round(&unreadable_purchase).verdict, StrategyVerdict::Unknown);
 }
 
 #[test]
 fn a_completed_purchase_that_disappears_fails() {
-    let mut evidence = evidence(Strategy::Raft);
+    let mut evidence = correct_round(Strategy::Raft);
     evidence.kept.lost.push("p-1 is unknown".into());
+
     let report = round(&evidence);
     assert_eq!(report.verdict, StrategyVerdict::Fail);
     assert!(report.reason.contains("p-1"), "{}", report.reason);
@@ -165,21 +182,22 @@ fn a_completed_purchase_that_disappears_fails() {
 
 #[test]
 fn contention_may_cause_503_but_not_500() {
-    let with = |strategy, answer| {
-        let mut evidence = evidence(strategy);
+    let round_with_response = |strategy, answer| {
+        let mut evidence = correct_round(strategy);
         evidence.burst.records[3].answer = answer;
         round(&evidence)
     };
-    let busy = with(Strategy::Raft, answer(503, Some("lock-wait-timeout")));
+
+    let busy = round_with_response(Strategy::Raft, answer(503, Some("lock-wait-timeout")));
     assert_eq!(busy.verdict, StrategyVerdict::Pass, "{}", busy.reason);
-    assert_eq!(with(Strategy::Raft, answer(500, None)).verdict, StrategyVerdict::Fail);
-    assert_eq!(with(Strategy::None, answer(500, None)).verdict, StrategyVerdict::Unknown);
-    assert_eq!(with(Strategy::Raft, Answer::default()).verdict, StrategyVerdict::Unknown);
+    assert_eq!(round_with_response(Strategy::Raft, answer(500, None)).verdict, StrategyVerdict::Fail);
+    assert_eq!(round_with_response(Strategy::None, answer(500, None)).verdict, StrategyVerdict::Unknown);
+    assert_eq!(round_with_response(Strategy::Raft, Answer::default()).verdict, StrategyVerdict::Unknown);
 }
 
 #[test]
 fn the_audit_of_the_storm_alone_can_fail_a_round_or_leave_it_unknown() {
-    let mut evidence = evidence(Strategy::Raft);
+    let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.storm = Some(StormPlan { triples: 1, lost_replies: 0 });
     let order = evidence.plan.triple_order(0);
     evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, answer(201, None))];
@@ -188,6 +206,7 @@ fn the_audit_of_the_storm_alone_can_fail_a_round_or_leave_it_unknown() {
     let mut storm_audit = audit(&evidence.plan, 1);
     storm_audit.invariants.insert("I3".into(), fail("charged twice".into()));
     evidence.storm_audit = Some(storm_audit);
+
     let report = round(&evidence);
     assert_eq!(report.checks["I3"].detail, "retry storm: charged twice");
     assert_eq!(report.verdict, StrategyVerdict::Fail);
@@ -195,43 +214,50 @@ fn the_audit_of_the_storm_alone_can_fail_a_round_or_leave_it_unknown() {
 
 #[test]
 fn the_storm_is_judged_with_the_burst() {
-    let mut evidence = evidence(Strategy::Raft);
+    let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.storm = Some(StormPlan { triples: 1, lost_replies: 0 });
     let order = evidence.plan.triple_order(0);
-    let mut second = answer(201, None);
     evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, answer(201, None))];
     let mut storm_audit = audit(&evidence.plan, 1);
     evidence.storm_audit = Some(storm_audit.clone());
     assert_eq!(round(&evidence).verdict, StrategyVerdict::Pass);
 
+    // The same idempotency key yields a second purchase and a second charge.
+    let mut second = answer(201, None);
     second.purchase_id = ticketing_types::PurchaseId::parse("p-2").ok();
     evidence.storm.push(Record::new(&order, 1, Duration::ZERO, Duration::ZERO, second));
     storm_audit.double_charged = 1;
     evidence.storm_audit = Some(storm_audit);
+
     let report = round(&evidence);
     assert_eq!(report.double_charged, 0, "the sale has its own numbers");
     let storm = report.storm.as_ref().expect("a storm");
-    assert_eq!((storm.double_charged, storm.wrong_duplicates), (1, 1));
+    assert_eq!(storm.double_charged, 1);
+    assert_eq!(storm.wrong_duplicates, 1);
     assert_eq!(report.checks[ONE_ANSWER_PER_KEY].verdict, Verdict::Fail);
     assert_eq!(report.verdict, StrategyVerdict::Fail);
 }
 
 #[test]
 fn a_strategy_is_as_good_as_its_worst_round() {
-    let good = || round(&evidence(Strategy::Raft));
-    let mut lost = evidence(Strategy::Raft);
-    lost.audits = None;
-    let report = strategy(Strategy::Raft, vec![good(), round(&lost), good()]);
+    let passing_round = || round(&correct_round(Strategy::Raft));
+    let mut no_audit = correct_round(Strategy::Raft);
+    no_audit.audits = None;
+
+    let report = strategy(Strategy::Raft, vec![passing_round(), round(&no_audit), passing_round()]);
     assert_eq!(report.verdict, StrategyVerdict::Unknown);
     assert_eq!(report.medians.purchases_per_s, 40.0);
     assert_eq!(report.medians.lock_price.map(|price| price.waiting), Some(3.0));
-    assert_eq!(strategy(Strategy::Raft, vec![good(), good()]).verdict, StrategyVerdict::Pass);
+    assert_eq!(
+        strategy(Strategy::Raft, vec![passing_round(), passing_round()]).verdict,
+        StrategyVerdict::Pass
+    );
     assert_eq!(strategy(Strategy::Raft, vec![]).verdict, StrategyVerdict::Skipped);
 }
 
 #[test]
 fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop() {
-    let mut queued = evidence(Strategy::Raft);
+    let mut queued = correct_round(Strategy::Raft);
     assert_eq!(strategy(Strategy::Raft, vec![round(&queued)]).medians.admission_wait_ms, None);
 
     for (record, ms) in queued.burst.records.iter_mut().zip([100.0, 300.0]) {
@@ -243,6 +269,7 @@ fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop()
     let mut replay = queued.burst.records[0].clone();
     replay.answer.replayed = true;
     queued.burst.add(replay);
+
     let report = strategy(Strategy::Raft, vec![round(&queued)]);
     assert_eq!(report.medians.admission_wait_ms, Some(200.0));
     assert_eq!(report.rounds[0].lock_wait_ms.max, 0.0);
@@ -250,90 +277,114 @@ fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop()
 
 #[test]
 fn one_round_without_damage_does_not_hide_a_race() {
-    let mut oversold = evidence(Strategy::None);
+    let mut oversold = correct_round(Strategy::None);
     violate_invariant(&mut oversold, "I2");
-    let report = strategy(Strategy::None, vec![round(&oversold), round(&evidence(Strategy::None))]);
+
+    let report = strategy(Strategy::None, vec![round(&oversold), round(&correct_round(Strategy::None))]);
     assert_eq!(report.verdict, StrategyVerdict::RaceReproduced);
     assert_eq!(serde_json::to_value(report.verdict).expect("a string"), "race reproduced");
 }
 
 #[test]
 fn the_exit_status_reflects_the_worst_verdict() {
-    let of = |verdict| StrategyReport { verdict, ..StrategyReport::skipped(Strategy::Raft, "") };
     use StrategyVerdict::{Fail, Pass, RaceReproduced, Skipped, Unknown};
-    assert_eq!(exit_status(&[of(Pass), of(RaceReproduced), of(Skipped)], false), 0);
-    assert_eq!(exit_status(&[of(Pass), of(Unknown), of(Fail)], true), 1);
-    assert_eq!(exit_status(&[of(Pass), of(Unknown)], true), 2);
-    assert_eq!(exit_status(&[of(Skipped)], false), 3);
-    assert_eq!(exit_status(&[of(Pass)], true), 4);
+
+    struct Case {
+        verdicts: &'static [StrategyVerdict],
+        threshold_missed: bool,
+        expected: u8,
+    }
+    let cases = [
+        Case { verdicts: &[Pass, RaceReproduced, Skipped], threshold_missed: false, expected: 0 },
+        Case { verdicts: &[Pass, Unknown, Fail], threshold_missed: true, expected: 1 },
+        Case { verdicts: &[Pass, Unknown], threshold_missed: true, expected: 2 },
+        Case { verdicts: &[Skipped], threshold_missed: false, expected: 3 },
+        Case { verdicts: &[Pass], threshold_missed: true, expected: 4 },
+    ];
+
+    let report_with = |verdict| StrategyReport { verdict, ..StrategyReport::skipped(Strategy::Raft, "") };
+    for Case { verdicts, threshold_missed, expected } in cases {
+        let reports: Vec<_> = verdicts.iter().copied().map(report_with).collect();
+        assert_eq!(exit_status(&reports, threshold_missed), expected, "{verdicts:?}");
+    }
 }
 
 #[test]
 fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
-    let mut unguarded = evidence(Strategy::None);
+    let mut unguarded = correct_round(Strategy::None);
     violate_invariant(&mut unguarded, "I2");
     unguarded.audits.as_mut().expect("an audit")[0].oversold = 2;
+
     let report = strategy(Strategy::None, vec![round(&unguarded)]);
     assert_eq!(report.reason, "sold 2 of 2, 2 oversold");
 }
 
 #[test]
 fn one_double_charge_is_singular() {
-    for (count, words) in [(1, ", 1 extra charge"), (2, ", 2 extra charges")] {
-        let mut unguarded = evidence(Strategy::None);
+    for (count, expected_suffix) in [(1, ", 1 extra charge"), (2, ", 2 extra charges")] {
+        let mut unguarded = correct_round(Strategy::None);
         violate_invariant(&mut unguarded, "I3");
         unguarded.audits.as_mut().expect("an audit")[0].double_charged = count;
         let reason = round(&unguarded).reason;
-        assert!(reason.ends_with(words), "{reason}");
+        assert!(reason.ends_with(expected_suffix), "{reason}");
     }
 }
 
 #[test]
 fn a_buyer_is_served_by_a_ticket_or_a_refusal_and_not_by_a_503() {
-    let mut evidence = evidence(Strategy::Raft);
+    let mut evidence = correct_round(Strategy::Raft);
     evidence.burst.records[3].answer = answer(503, Some("lock-unavailable"));
+
     let report = round(&evidence);
-    assert_eq!((report.sold_out, report.unavailable, report.unserved), (1, 1, 1));
-    assert_eq!(report.purchases_per_s, 30.0);
+    assert_eq!(report.sold_out, 1);
+    assert_eq!(report.unavailable, 1);
+    assert_eq!(report.unserved, 1);
+    assert_eq!(report.purchases_per_s, 30.0, "3 buyers in 100 ms");
     assert_eq!(report.latency_ms.max, 3.0);
 }
 
 #[test]
 fn a_retry_resolves_a_lost_response_and_counts_as_the_same_buyer() {
-    let mut evidence = evidence(Strategy::Raft);
+    let mut evidence = correct_round(Strategy::Raft);
     let retry = Record { attempt: 1, sent_ms: 50.0, ..evidence.burst.records[3].clone() };
     evidence.burst.records[3].answer = Answer::default();
     evidence.burst.records.push(retry);
+
     let report = round(&evidence);
     assert_eq!(report.verdict, StrategyVerdict::Pass);
     assert_eq!(report.buyers, 4);
-    assert_eq!(report.latency_ms.max, 54.0);
+    assert_eq!(report.latency_ms.max, 54.0, "the retry is sent after 50 ms, and takes 4 ms");
 }
 
 #[test]
 fn the_strategy_guarantees_the_seats_and_the_charge_strategy_the_charges() {
     use StrategyVerdict::{Fail, RaceReproduced};
-    for (seats, money, broken, verdict) in [
+
+    // The strategy, the charge strategy, the violated invariant, and the expected verdict.
+    let cases = [
         (Strategy::None, ChargeStrategy::Raft, "I2", RaceReproduced),
         (Strategy::None, ChargeStrategy::Raft, "I4", Fail),
         (Strategy::None, ChargeStrategy::Raft, "I11", Fail),
         (Strategy::Raft, ChargeStrategy::None, "I2", Fail),
         (Strategy::Raft, ChargeStrategy::None, "I4", RaceReproduced),
-    ] {
-        let mut evidence = evidence(seats);
-        evidence.burst.records[0].answer.charge_strategy = Some(money);
-        violate_invariant(&mut evidence, broken);
-        assert_eq!(round(&evidence).verdict, verdict, "{seats}, {money}, {broken}");
+    ];
+    for (strategy, charge_strategy, violated, expected) in cases {
+        let mut evidence = correct_round(strategy);
+        evidence.burst.records[0].answer.charge_strategy = Some(charge_strategy);
+        violate_invariant(&mut evidence, violated);
+        assert_eq!(round(&evidence).verdict, expected, "{strategy}, {charge_strategy}, {violated}");
     }
 }
 
 #[test]
 fn the_lock_must_stop_a_duplicate_request_unless_billing_restarted() {
-    let mut evidence = evidence(Strategy::Raft);
+    let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.payment_key = Some(PaymentKey::Fresh);
     evidence.plan.fault = "checkout.payment-request=duplicate".parse().ok();
     violate_invariant(&mut evidence, "I4");
     assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
+
+    // A restart loses the payment gateway's responses, and no lock prevents the resulting charges.
     evidence.lock_use.billing_restarted = true;
     assert_eq!(round(&evidence).verdict, StrategyVerdict::RaceReproduced);
 }

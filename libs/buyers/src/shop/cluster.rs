@@ -1,4 +1,4 @@
-//! Reads the lock cluster's state, partitions a member, and delays messages between members.
+//! Reads the lock cluster's state, partitions ("cuts off") a member, and delays messages between members.
 //!
 //! A partition must not outlive the load test, even if that is killed. So, as on the shop's page, the fault
 //! is tied to an open stream: the front door removes it 5 seconds after the stream closes.
@@ -9,7 +9,10 @@ use lock_api::LogTail;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::{Shop, ShopError, TIMEOUT};
+use super::{REQUEST_TIMEOUT, Shop, ShopError};
+
+const STREAM_UNAVAILABLE: &str =
+    "GET /v1/stream does not work, and the shop keeps a member partitioned only while it is open";
 
 /// The lock cluster, as the front door last saw it.
 #[derive(Debug, Default, Deserialize)]
@@ -20,7 +23,7 @@ pub(crate) struct Cluster {
     pub(crate) voters: usize,
     /// The leader and the voters that respond to it. Shops older than 0.3.0 omit this.
     pub(crate) connected_ids: Option<Vec<u64>>,
-    /// The members that the front door knows.
+    /// The members that the front door knows. Only their number matters here.
     pub(crate) nodes: Vec<IgnoredAny>,
 }
 
@@ -34,6 +37,7 @@ impl Cluster {
 /// An open stream to the front door that keeps its own faults alive. They end 5 seconds after it is dropped.
 #[derive(Debug)]
 pub struct CutOwner {
+    /// Ties a fault to the stream: both requests send it as their `page` parameter.
     name: String,
     _stream: reqwest::Response,
 }
@@ -48,7 +52,9 @@ impl Shop {
         struct Topology {
             cluster: Cluster,
         }
-        Ok(self.get::<Topology>("reading the lock cluster", "/v1/topology?fresh=true").await?.cluster)
+
+        let topology: Topology = self.get("reading the lock cluster", "/v1/topology?fresh=true").await?;
+        Ok(topology.cluster)
     }
 
     /// Returns the leader, as the front door last saw it.
@@ -62,7 +68,9 @@ impl Shop {
         struct Logs {
             nodes: Vec<LogTail>,
         }
-        Ok(self.get::<Logs>("reading the Raft logs", "/v1/cluster/log").await?.nodes)
+
+        let logs: Logs = self.get("reading the Raft logs", "/v1/cluster/log").await?;
+        Ok(logs.nodes)
     }
 
     /// Opens a stream for [`Shop::cut_off`] or [`Shop::delay_members`].
@@ -70,26 +78,21 @@ impl Shop {
         let name = uuid::Uuid::new_v4().simple().to_string();
         // reqwest's own timeout covers the body, so it would also end the stream.
         let request = self.http.get(format!("{}/v1/stream?page={name}", self.base)).send();
-        match tokio::time::timeout(TIMEOUT, request).await {
+        match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
             Ok(Ok(stream)) if stream.status().is_success() => Ok(CutOwner { name, _stream: stream }),
-            _ => Err(ShopError::StrategyUnavailable {
-                detail:
-                    "GET /v1/stream does not work, and the shop keeps a member partitioned only while it is \
-                     open"
-                        .into(),
-            }),
+            _ => Err(ShopError::StrategyUnavailable { detail: STREAM_UNAVAILABLE.into() }),
         }
     }
 
     /// Partitions a member: all messages to and from it are dropped. Without an owner, the partition lasts
     /// until [`Shop::reconnect`].
     pub async fn cut_off(&self, member: u64, owner: Option<&CutOwner>) -> Result<(), ShopError> {
-        self.arm_for(owner, &format!("raft.peer/{member}"), "error=503").await
+        self.arm_with_owner(owner, &format!("raft.peer/{member}"), "error=503").await
     }
 
     /// Adds this latency, in whole milliseconds, to each round trip between members.
-    pub async fn delay_members(&self, by: Duration, owner: Option<&CutOwner>) -> Result<(), ShopError> {
-        self.arm_for(owner, Self::ROUND_TRIP, &format!("delay={}ms", by.as_millis())).await
+    pub async fn delay_members(&self, latency: Duration, owner: Option<&CutOwner>) -> Result<(), ShopError> {
+        self.arm_with_owner(owner, Self::ROUND_TRIP, &format!("delay={}ms", latency.as_millis())).await
     }
 
     /// Ends a member's partition.
@@ -97,7 +100,13 @@ impl Shop {
         self.disarm(&format!("raft.peer/{member}")).await
     }
 
-    async fn arm_for(&self, owner: Option<&CutOwner>, point: &str, effect: &str) -> Result<(), ShopError> {
+    /// Like [`Shop::arm`], but ties the fault to the owner's stream, if there is an owner.
+    async fn arm_with_owner(
+        &self,
+        owner: Option<&CutOwner>,
+        point: &str,
+        effect: &str,
+    ) -> Result<(), ShopError> {
         let query = owner.map(|owner| format!("?page={}", owner.name)).unwrap_or_default();
         self.arm(&format!("{point}{query}"), effect).await
     }

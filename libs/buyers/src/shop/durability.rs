@@ -12,56 +12,74 @@ use ticketing_types::inventory::Ticket;
 use super::{Shop, ShopError};
 use crate::{Kept, Record};
 
+const CONCURRENT_READS_MAX: usize = 16;
+
+/// The result of reading one acknowledged purchase again.
+enum ReadBack {
+    Unchanged,
+    /// The purchase is missing or has changed, as the text describes.
+    Lost(String),
+    Unreadable,
+}
+
 impl Shop {
     /// Reads every completed purchase again. It must still be completed and have the same tickets.
     pub async fn check_kept(&self, records: &[Record]) -> Kept {
-        let mut seen: BTreeMap<&PurchaseId, &[Ticket]> = BTreeMap::new();
-        for answer in records.iter().map(|r| &r.answer).filter(|a| a.is_completed()) {
-            if let Some(id) = &answer.purchase_id {
-                seen.insert(id, &answer.tickets);
+        // A replayed response repeats its purchase's id, so the map has each purchase once.
+        let mut acknowledged: BTreeMap<&PurchaseId, &[Ticket]> = BTreeMap::new();
+        for Record { answer, .. } in records {
+            if answer.is_completed()
+                && let Some(id) = &answer.purchase_id
+            {
+                acknowledged.insert(id, &answer.tickets);
             }
         }
-        // Skip the remaining reads once the shop is down. Each would retry for a while, adding up to many
-        // minutes.
-        let is_down = &AtomicBool::new(false);
-        let checks = seen.iter().map(|(&id, &tickets)| async move {
-            if is_down.load(Relaxed) {
-                return None;
-            }
-            match self.purchase_view(id).await {
-                Ok(view) => Some(compare(id, tickets, &view)),
-                Err(ShopError::Refused { status: 404, .. }) => Some(Err(format!("{id} is unknown"))),
-                Err(ShopError::Unreachable { .. } | ShopError::Refused { status: 502..=504, .. }) => {
-                    is_down.store(true, Relaxed);
-                    None
-                }
-                Err(_) => None,
-            }
-        });
+
+        let is_shop_down = AtomicBool::new(false);
         // Collected first, because the compiler cannot infer the lifetimes of a stream of closures.
-        let checks: Vec<_> = checks.collect();
-        let verdicts: Vec<_> = futures::stream::iter(checks).buffer_unordered(16).collect().await;
-        let mut kept = Kept { seen: verdicts.len() as u64, ..Kept::default() };
-        for verdict in verdicts {
-            match verdict {
-                Some(Ok(())) => {}
-                Some(Err(why)) => kept.lost.push(shorten_uuids(&why)),
-                None => kept.unreadable += 1,
+        let reads: Vec<_> =
+            acknowledged.iter().map(|(&id, &tickets)| self.read_back(id, tickets, &is_shop_down)).collect();
+        let results: Vec<_> =
+            futures::stream::iter(reads).buffer_unordered(CONCURRENT_READS_MAX).collect().await;
+
+        let mut kept = Kept { seen: results.len() as u64, ..Kept::default() };
+        for result in results {
+            match result {
+                ReadBack::Unchanged => {}
+                ReadBack::Lost(description) => kept.lost.push(shorten_uuids(&description)),
+                ReadBack::Unreadable => kept.unreadable += 1,
             }
         }
         kept
     }
+
+    /// Reads one purchase, unless an earlier read found the shop down. Each further read would then retry for
+    /// a while, adding up to many minutes.
+    async fn read_back(&self, id: &PurchaseId, tickets: &[Ticket], is_shop_down: &AtomicBool) -> ReadBack {
+        if is_shop_down.load(Relaxed) {
+            return ReadBack::Unreadable;
+        }
+        match self.purchase_view(id).await {
+            Ok(current) => compare(id, tickets, &current),
+            Err(ShopError::Refused { status: 404, .. }) => ReadBack::Lost(format!("{id} is unknown")),
+            Err(ShopError::Unreachable { .. } | ShopError::Refused { status: 502..=504, .. }) => {
+                is_shop_down.store(true, Relaxed);
+                ReadBack::Unreadable
+            }
+            Err(_) => ReadBack::Unreadable,
+        }
+    }
 }
 
-fn compare(id: &PurchaseId, seen: &[Ticket], now: &PurchaseView) -> Result<(), String> {
-    if now.status != PurchaseStatus::Completed {
-        return Err(format!("{id} was completed and is {:?}", now.status));
-    }
-    match seen.iter().find(|ticket| !now.tickets.contains(ticket)) {
-        Some(ticket) => Err(format!("{id} has lost ticket {}", ticket.id)),
-        None if seen.len() != now.tickets.len() => {
-            Err(format!("{id} had {} tickets and has {}", seen.len(), now.tickets.len()))
-        }
-        None => Ok(()),
+/// Compares the tickets that a buyer received with the purchase's current state.
+fn compare(id: &PurchaseId, received: &[Ticket], current: &PurchaseView) -> ReadBack {
+    if current.status != PurchaseStatus::Completed {
+        ReadBack::Lost(format!("{id} was completed and is {:?}", current.status))
+    } else if let Some(missing) = received.iter().find(|ticket| !current.tickets.contains(ticket)) {
+        ReadBack::Lost(format!("{id} has lost ticket {}", missing.id))
+    } else if received.len() != current.tickets.len() {
+        ReadBack::Lost(format!("{id} had {} tickets and has {}", received.len(), current.tickets.len()))
+    } else {
+        ReadBack::Unchanged
     }
 }

@@ -1,4 +1,7 @@
-//! Fault injection and breakpoint requests.
+//! The [`Shop`] client's requests for fault injection and breakpoints.
+//!
+//! A *fault point* is a named hook in a service. Once *armed*, it applies an effect, such as a delay or an
+//! error, to passing requests. A *breakpoint* pauses one request inside a critical section.
 
 use reqwest::Method;
 use serde::de::IgnoredAny;
@@ -22,12 +25,15 @@ impl Shop {
     /// Arms a fault point in all instances, with an effect such as `delay=30ms`.
     pub async fn arm(&self, point: &str, effect: &str) -> Result<(), ShopError> {
         let request = self.request(Method::PUT, &format!("/v1/faults/{point}"));
-        self.send::<IgnoredAny>("setting a fault", request.json(&json!({ "effect": effect }))).await.map(drop)
+        let body = json!({ "effect": effect });
+        self.send::<IgnoredAny>("setting a fault", request.json(&body)).await?;
+        Ok(())
     }
 
     /// Ends the fault at this point.
     pub async fn disarm(&self, point: &str) -> Result<(), ShopError> {
-        self.send("ending a fault", self.request(Method::DELETE, &format!("/v1/faults/{point}"))).await
+        let request = self.request(Method::DELETE, &format!("/v1/faults/{point}"));
+        self.send("ending a fault", request).await
     }
 
     /// Sets or renews the breakpoints with this name. If their request is waiting, returns the step that it

@@ -1,5 +1,7 @@
 //! Rounds with random sizes, settings and flaws. The injected flaw determines the expected verdict.
 
+use std::collections::BTreeSet;
+
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
@@ -8,8 +10,13 @@ use super::*;
 use crate::StrategyVerdict::{Fail, Pass, RaceNotReproduced, RaceReproduced, Unknown};
 use crate::judge::checks::unknown;
 
-const CASES: u64 = 4000;
+const SEEDS: u64 = 4000;
+/// The protections that an experiment compares. Each is the name of a strategy and of a charge strategy.
+const SIDES: [&str; 4] = ["none", "process", "raft-unfenced", "raft"];
+/// The time between the starts of two competing requests.
+const STAGGER_MS: u64 = 10;
 
+/// What is wrong with a generated round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Flaw {
     None,
@@ -22,6 +29,7 @@ enum Flaw {
     NoOverlap,
     AuditMissing,
     InvariantUnknown,
+    /// Purchases or holds were still pending at the end.
     NotAtRest,
 }
 
@@ -36,13 +44,14 @@ const FLAWS: [Flaw; 8] = [
     Flaw::NotAtRest,
 ];
 
-fn plan(random: &mut StdRng, race: Race, side: &str) -> Plan {
-    let events = if race == Race::Buyers { random.random_range(1..4) } else { 1 };
+/// Returns a plan that provokes the race, and protects against it with the strategy named `side`.
+fn random_plan(rng: &mut StdRng, race: Race, side: &str) -> Plan {
+    let events = if race == Race::Buyers { rng.random_range(1..4) } else { 1 };
     let plan = Plan {
         events,
-        buyers: events * random.random_range(2..6),
+        buyers: events * rng.random_range(2..6),
         charge_strategy: Some(ChargeStrategy::Raft),
-        ..evidence(Strategy::Raft).plan
+        ..correct_round(Strategy::Raft).plan
     };
     match race {
         Race::Buyers | Race::PausedHolder { .. } => {
@@ -60,115 +69,142 @@ fn plan(random: &mut StdRng, race: Race, side: &str) -> Plan {
 
 /// Returns the requests in random order. Competitors begin 10 ms apart; the first request of each event or
 /// key gets a ticket.
-fn records(random: &mut StdRng, plan: &Plan, flaw: Flaw) -> Vec<Record> {
+fn random_records(rng: &mut StdRng, plan: &Plan, flaw: Flaw) -> Vec<Record> {
+    let has_double_clicks = plan.clicks > 1;
     let mut records = Vec::new();
-    for (at, order) in (0..).zip(plan.burst_orders()) {
-        let turn = if plan.clicks > 1 { at % plan.clicks } else { at / plan.events };
-        let mut answer = match turn {
-            _ if flaw == Flaw::NothingSold => answer(409, Some("sold-out")),
-            0 => answer(201, None),
-            _ if plan.clicks > 1 => answer(409, Some("purchase-in-progress")),
-            _ => answer(409, Some("sold-out")),
+    for (index, order) in (0..).zip(plan.burst_orders()) {
+        // The request's position among those that compete for the same key or event.
+        let position: u32 = if has_double_clicks { index % plan.clicks } else { index / plan.events };
+
+        let mut response = if flaw == Flaw::NothingSold {
+            if rng.random() { answer(503, Some("lock-unavailable")) } else { answer(409, Some("sold-out")) }
+        } else if position == 0 {
+            answer(201, None)
+        } else if has_double_clicks {
+            answer(409, Some("purchase-in-progress"))
+        } else {
+            answer(409, Some("sold-out"))
         };
-        if flaw == Flaw::NothingSold && random.random() {
-            answer = super::answer(503, Some("lock-unavailable"));
-        }
-        answer.replayed = plan.clicks > 1 && turn > 0;
-        answer.charge_strategy = plan.charge_strategy;
-        let latency =
-            if flaw == Flaw::NoOverlap { random.random_range(1..10) } else { random.random_range(11..50) };
-        let [sent, latency] = [u64::from(turn) * 10, latency].map(Duration::from_millis);
-        records.push(Record::new(&order, 0, sent, latency, answer));
+        response.replayed = has_double_clicks && position > 0;
+        response.charge_strategy = plan.charge_strategy;
+
+        let latency_range_ms = if flaw == Flaw::NoOverlap { 1..STAGGER_MS } else { STAGGER_MS + 1..50 };
+        let latency = Duration::from_millis(rng.random_range(latency_range_ms));
+        let sent = Duration::from_millis(u64::from(position) * STAGGER_MS);
+        records.push(Record::new(&order, 0, sent, latency, response));
     }
-    records.shuffle(random);
+    records.shuffle(rng);
     records
+}
+
+/// Returns an audit for each event. A flaw that concerns an invariant appears in a random one of them.
+fn random_audits(rng: &mut StdRng, plan: &Plan, race: Race, flaw: Flaw) -> Vec<AuditReport> {
+    // The rejected token is the evidence that a paused holder wrote late.
+    let passing_audit = AuditReport { stale_tokens_rejected: 1, ..audit(plan, 1) };
+    let mut audits = vec![passing_audit; plan.events as usize];
+    let flawed_event = rng.random_range(0..audits.len());
+
+    // I4 forbids double charges, and I2 overselling.
+    let raced_invariant = if matches!(race, Race::Clicks | Race::Repeats) { "I4" } else { "I2" };
+    let (name, result) = match flaw {
+        Flaw::Damage => (raced_invariant, fail("broken".into())),
+        Flaw::NewInvariantViolated => ("I99", fail("broken".into())),
+        Flaw::InvariantUnknown => (*AUDITED.choose(rng).expect("a name"), unknown("moving".into())),
+        _ => return audits,
+    };
+    audits[flawed_event].invariants.insert(name.to_owned(), result);
+    audits
 }
 
 #[test]
 fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held() {
-    let mut seen = std::collections::BTreeSet::new();
-    for seed in 0..CASES {
-        let random = &mut StdRng::seed_from_u64(seed);
-        let flaw = *FLAWS.choose(random).expect("a flaw");
+    let mut covered = BTreeSet::new();
+    for seed in 0..SEEDS {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let flaw = *FLAWS.choose(rng).expect("a flaw");
         let paused = Race::PausedHolder { was_overtaken: flaw != Flaw::NoOverlap };
-        let race = *[Race::Buyers, Race::Clicks, Race::Repeats, paused].choose(random).expect("a race");
-        let side = *["none", "process", "raft-unfenced", "raft"].choose(random).expect("a side");
-        let plan = plan(random, race, side);
+        let race = *[Race::Buyers, Race::Clicks, Race::Repeats, paused].choose(rng).expect("a race");
+        let side = *SIDES.choose(rng).expect("a side");
+        let plan = random_plan(rng, race, side);
 
-        let mut audits =
-            vec![AuditReport { stale_tokens_rejected: 1, ..audit(&plan, 1) }; plan.events as usize];
-        let event = random.random_range(0..audits.len());
-        let damage = if matches!(race, Race::Clicks | Race::Repeats) { "I4" } else { "I2" };
-        let changed = match flaw {
-            Flaw::Damage => Some((damage, fail("broken".into()))),
-            Flaw::NewInvariantViolated => Some(("I99", fail("broken".into()))),
-            Flaw::InvariantUnknown => {
-                Some((*AUDITED.choose(random).expect("a name"), unknown("moving".into())))
-            }
-            _ => None,
-        };
-        audits[event].invariants.extend(changed.map(|(name, result)| (name.to_owned(), result)));
+        let audits = random_audits(rng, &plan, race, flaw);
         let evidence = Evidence {
-            burst: Burst::of(records(random, &plan, flaw)),
-            audits: Some(audits).filter(|_| flaw != Flaw::AuditMissing),
+            burst: Burst::of(random_records(rng, &plan, flaw)),
+            audits: if flaw == Flaw::AuditMissing { None } else { Some(audits) },
             at_rest: flaw != Flaw::NotAtRest,
             plan,
-            ..evidence(Strategy::Raft)
+            ..correct_round(Strategy::Raft)
         };
 
-        let is_promised = side == "raft" || (side == "raft-unfenced" && race != paused);
+        let is_guaranteed = side == "raft" || (side == "raft-unfenced" && race != paused);
         let expected = match flaw {
-            Flaw::Damage | Flaw::NewInvariantViolated if is_promised => Fail,
+            Flaw::Damage | Flaw::NewInvariantViolated if is_guaranteed => Fail,
             Flaw::Damage | Flaw::NewInvariantViolated => RaceReproduced,
+            // The shop's own repeats need no overlap between buyers.
             Flaw::NoOverlap if race != Race::Repeats => Unknown,
-            Flaw::None | Flaw::NoOverlap if is_promised => Pass,
+            Flaw::None | Flaw::NoOverlap if is_guaranteed => Pass,
             Flaw::None | Flaw::NoOverlap => RaceNotReproduced,
             _ => Unknown,
         };
         let report = experiment(&evidence, race);
         assert_eq!(report.verdict, expected, "seed {seed}: {race:?}, {side}, {flaw:?}: {}", report.reason);
-        seen.insert((format!("{race:?}"), side, flaw));
+        covered.insert((format!("{race:?}"), side, flaw));
     }
-    assert_eq!(seen.len(), 4 * 4 * FLAWS.len(), "each race has had each side with each flaw");
+
+    let races = 4;
+    assert_eq!(
+        covered.len(),
+        races * SIDES.len() * FLAWS.len(),
+        "each race has had each side with each flaw"
+    );
 }
 
 #[test]
 fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
-    let mut seen = std::collections::BTreeSet::new();
-    for seed in 0..CASES / 10 {
-        let random = &mut StdRng::seed_from_u64(seed);
-        let (is_promised, is_damaged, served) = (random.random(), random.random(), random.random_range(0..3));
-        let plan = plan(random, Race::Buyers, if is_promised { "raft" } else { "none" });
-        let mut records = records(random, &plan, Flaw::None);
-        let open = [(503, "lock-unavailable"), (503, "outcome-unknown"), (409, "purchase-in-progress")];
+    let mut covered = BTreeSet::new();
+    for seed in 0..SEEDS / 10 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let is_guaranteed: bool = rng.random();
+        let is_damaged: bool = rng.random();
+        let served: usize = rng.random_range(0..3);
+
+        // Only the first `served` requests keep their final response.
+        let plan = random_plan(rng, Race::Buyers, if is_guaranteed { "raft" } else { "none" });
+        let mut records = random_records(rng, &plan, Flaw::None);
+        let non_final_responses =
+            [(503, "lock-unavailable"), (503, "outcome-unknown"), (409, "purchase-in-progress")];
         for record in &mut records[served..] {
-            let &(status, slug) = open.choose(random).expect("an answer");
+            let &(status, slug) = non_final_responses.choose(rng).expect("an answer");
             record.answer = answer(status, Some(slug));
         }
-        let mut evidence = Evidence { burst: Burst::of(records), plan, ..evidence(Strategy::Raft) };
+        let mut evidence = Evidence { burst: Burst::of(records), plan, ..correct_round(Strategy::Raft) };
         if is_damaged {
             violate_invariant(&mut evidence, "I2");
         }
 
-        let expected = match (is_damaged, is_promised) {
-            (true, true) => Fail,
-            (true, false) => RaceReproduced,
-            (false, _) if served == 0 => Unknown,
-            (false, true) => Pass,
-            (false, false) => RaceNotReproduced,
+        let expected = if is_damaged {
+            if is_guaranteed { Fail } else { RaceReproduced }
+        } else if served == 0 {
+            Unknown
+        } else if is_guaranteed {
+            Pass
+        } else {
+            RaceNotReproduced
         };
+
         let report = round(&evidence);
         assert_eq!(report.verdict, expected, "seed {seed}: {}", report.reason);
         assert_eq!(report.reason.contains("nothing was tested"), expected == Unknown, "seed {seed}");
+        // Exit status 2 means that the result is unknown.
         let status = exit_status(&[strategy(report.strategy, vec![report])], false);
         assert_eq!(status == 2, expected == Unknown, "seed {seed}");
-        seen.insert(expected);
+        covered.insert(expected);
     }
-    assert_eq!(seen.len(), 5, "each verdict has had a case");
+    assert_eq!(covered.len(), 5, "each verdict has had a case");
 }
 
 #[test]
 fn a_paused_holder_that_never_wrote_has_not_tested_the_check() {
-    let report = experiment(&evidence(Strategy::Raft), Race::PausedHolder { was_overtaken: true });
+    let report = experiment(&correct_round(Strategy::Raft), Race::PausedHolder { was_overtaken: true });
     assert_eq!(report.verdict, Unknown);
 }

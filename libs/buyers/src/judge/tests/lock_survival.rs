@@ -8,26 +8,30 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::*;
 use crate::held_lock::observations::Election;
 
-const CASES: u64 = 200;
+const SEEDS: u64 = 200;
 const LOCK: &str = "event/last";
 
+/// A generated round, which a test may change before judging it.
 struct Case {
-    random: StdRng,
+    rng: StdRng,
     evidence: Evidence,
-    seen: Observations,
+    observed: Observations,
+    /// The holder's fencing token.
     token: u64,
     /// The position of the holder's grant in the log.
-    grant_at: usize,
+    grant_index: usize,
 }
 
+/// Returns a committed log entry with one action.
 fn entry(kind: ActionKind, name: &str, token: Option<u64>) -> LoggedEntry {
     let action = LoggedAction { kind, name: Some(name.to_owned()), token };
     LoggedEntry { index: 0, term: 1, committed: true, action: Some(action), more: 0 }
 }
 
-/// Actions that do not affect the holder.
-fn noise(random: &mut StdRng) -> Vec<LoggedEntry> {
-    let entries = (0..random.random_range(0..4)).map(|_| match random.random_range(0..5) {
+/// Returns up to three entries that do not affect the holder: a queued request, or an action on another lock.
+fn unrelated_entries(rng: &mut StdRng) -> Vec<LoggedEntry> {
+    let count = rng.random_range(0..4);
+    let entries = (0..count).map(|_| match rng.random_range(0..5) {
         4 => entry(Acquire, LOCK, None),
         kind => entry([Acquire, Grant, Release, Expire][kind], "event/other", Some(1)),
     });
@@ -35,20 +39,26 @@ fn noise(random: &mut StdRng) -> Vec<LoggedEntry> {
 }
 
 impl Case {
-    fn kept(seed: u64) -> Self {
-        let mut random = StdRng::seed_from_u64(seed);
-        let token = random.random_range(10..1000);
+    /// The lock survived the election: the new leader reports the same holder, and a rival still waits.
+    fn lock_kept(seed: u64) -> Self {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let token = rng.random_range(10..1000);
+
+        // An earlier holder has acquired and released the lock.
         let mut log = vec![entry(Acquire, LOCK, Some(token - 1)), entry(Release, LOCK, Some(token - 1))];
-        log[0].more = random.random_range(0..2);
-        log.extend(noise(&mut random));
-        let grant_at = log.len();
-        log.push(entry([Acquire, Grant][random.random_range(0..2)], LOCK, Some(token)));
-        log.extend(noise(&mut random));
+        log[0].more = rng.random_range(0..2);
+        log.extend(unrelated_entries(&mut rng));
+
+        // The holder gets the lock, and then a new leader is elected.
+        let grant_index = log.len();
+        log.push(entry([Acquire, Grant][rng.random_range(0..2)], LOCK, Some(token)));
+        log.extend(unrelated_entries(&mut rng));
         log.push(entry(NewLeader, "", None));
-        log.extend(noise(&mut random));
+        log.extend(unrelated_entries(&mut rng));
+
         let holder = Holder { acquire_id: 1, label: "inventory-1".into(), fencing_token: token, held_ms: 0 };
-        let seen = Observations {
-            name: LOCK.into(),
+        let observed = Observations {
+            lock_name: LOCK.into(),
             holder: Some(holder.clone()),
             waiter: Some("inventory-2".into()),
             partitioned: Some(1),
@@ -57,81 +67,91 @@ impl Case {
             holder_after: Some(holder),
             has_waiter_after: true,
         };
-        let mut evidence = evidence(Strategy::RaftUnfenced);
+
+        // A unique index protects the money, so only the seats depend on the unfenced lock.
+        let mut evidence = correct_round(Strategy::RaftUnfenced);
         evidence.plan.charge_strategy = Some(ChargeStrategy::Unique);
         for record in &mut evidence.burst.records {
             record.answer.charge_strategy = Some(ChargeStrategy::Unique);
         }
-        Self { random, evidence, seen, token, grant_at }
+        Self { rng, evidence, observed, token, grant_index }
     }
 
-    /// The rival's grant is the last entry.
-    fn forgotten(seed: u64) -> Self {
-        let mut case = Self::kept(seed);
-        let kind = [Acquire, Grant][case.random.random_range(0..2)];
-        case.seen.log.push(entry(kind, LOCK, Some(case.token + 1)));
-        case.seen.holder_after = None;
-        if case.random.random_bool(0.8) {
+    /// The new leader forgot the lock and granted it to a rival, in the log's last entry. Most such cases
+    /// also oversell.
+    fn lock_forgotten(seed: u64) -> Self {
+        let mut case = Self::lock_kept(seed);
+        let kind = [Acquire, Grant][case.rng.random_range(0..2)];
+        case.observed.log.push(entry(kind, LOCK, Some(case.token + 1)));
+        case.observed.holder_after = None;
+        if case.rng.random_bool(0.8) {
             case.oversell();
         }
         case
     }
 
+    /// Makes the audit report three tickets for the two seats.
     fn oversell(&mut self) {
         self.evidence.audits = Some(vec![audit(&self.evidence.plan, 3)]);
         violate_invariant(&mut self.evidence, "I2");
     }
 
+    /// Returns a random log position after the holder's grant.
     fn position_after_grant(&mut self) -> usize {
-        self.random.random_range(self.grant_at + 1..self.seen.log.len())
+        self.rng.random_range(self.grant_index + 1..self.observed.log.len())
     }
 
+    /// Inserts an expiry or a release of the holder's grant.
     fn end_grant(&mut self, kind: ActionKind) {
-        let at = self.position_after_grant();
-        self.seen.log.insert(at, entry(kind, LOCK, Some(self.token)));
+        let index = self.position_after_grant();
+        self.observed.log.insert(index, entry(kind, LOCK, Some(self.token)));
     }
 
+    /// Gives an entry after the grant a second action, which the log does not show.
     fn hide_action(&mut self) {
-        let at = self.position_after_grant();
-        self.seen.log[at].more = 1;
+        let index = self.position_after_grant();
+        self.observed.log[index].more = 1;
     }
 
     fn judge(&self) -> RoundReport {
-        held_lock(&self.evidence, &self.seen)
+        held_lock(&self.evidence, &self.observed)
     }
 }
 
 type Change = fn(&mut Case);
 
-fn assert_untested(start: fn(u64) -> Case, changes: &[(Change, &str)]) {
-    for seed in 0..CASES {
-        for (change, why) in changes {
-            let mut case = start(seed);
+/// Asserts that each change makes the round inconclusive, with a reason that contains the text beside it.
+fn assert_untested(new_case: fn(u64) -> Case, changes: &[(Change, &str)]) {
+    for seed in 0..SEEDS {
+        for (change, expected) in changes {
+            let mut case = new_case(seed);
             change(&mut case);
-            let side = strategy(Strategy::RaftUnfenced, vec![case.judge()]);
-            let reason = &side.reason;
-            assert_eq!(side.verdict, StrategyVerdict::RaceNotReproduced, "seed {seed}: {why}");
-            assert!(reason.contains(why), "seed {seed}: {reason}");
-            assert_eq!(reason.contains("oversold 1 seat"), side.rounds[0].oversold == 1, "{reason}");
+
+            let report = strategy(Strategy::RaftUnfenced, vec![case.judge()]);
+            let reason = &report.reason;
+            assert_eq!(report.verdict, StrategyVerdict::RaceNotReproduced, "seed {seed}: {expected}");
+            assert!(reason.contains(expected), "seed {seed}: {reason}");
+            assert_eq!(reason.contains("oversold 1 seat"), report.rounds[0].oversold == 1, "{reason}");
         }
     }
 }
 
 #[test]
 fn a_lock_that_the_new_leader_confirms_passes_even_if_the_log_is_too_short() {
-    for seed in 0..CASES {
-        let mut case = Case::kept(seed);
+    for seed in 0..SEEDS {
+        let mut case = Case::lock_kept(seed);
         assert_eq!(case.judge().verdict, StrategyVerdict::Pass, "seed {seed}");
-        case.seen.log.drain(..=case.grant_at);
+
+        case.observed.log.drain(..=case.grant_index);
         assert_eq!(case.judge().verdict, StrategyVerdict::Pass, "seed {seed}");
     }
 }
 
 #[test]
 fn a_second_grant_of_a_held_lock_fails_even_if_the_first_ends_later() {
-    for seed in 0..CASES {
-        let mut case = Case::forgotten(seed);
-        case.seen.log.push(LoggedEntry { more: 1, ..entry(Expire, LOCK, Some(case.token)) });
+    for seed in 0..SEEDS {
+        let mut case = Case::lock_forgotten(seed);
+        case.observed.log.push(LoggedEntry { more: 1, ..entry(Expire, LOCK, Some(case.token)) });
         let report = case.judge();
         assert_eq!(report.verdict, StrategyVerdict::Fail, "seed {seed}");
         assert!(report.reason.starts_with("the cluster granted the lock again"), "{}", report.reason);
@@ -141,13 +161,13 @@ fn a_second_grant_of_a_held_lock_fails_even_if_the_first_ends_later() {
 #[test]
 fn a_lost_lock_is_untested_unless_the_log_rules_out_an_expiry_or_release() {
     assert_untested(
-        Case::forgotten,
+        Case::lock_forgotten,
         &[
             (|case| case.end_grant(Expire), "session expired"),
             (|case| case.end_grant(Release), "was released"),
             (Case::hide_action, "does not show why"),
-            (|case| drop(case.seen.log.drain(..=case.grant_at)), "does not show why"),
-            (|case| case.seen.log.last_mut().unwrap().committed = false, "does not show why"),
+            (|case| drop(case.observed.log.drain(..=case.grant_index)), "does not show why"),
+            (|case| case.observed.log.last_mut().unwrap().committed = false, "does not show why"),
         ],
     );
 }
@@ -155,16 +175,16 @@ fn a_lost_lock_is_untested_unless_the_log_rules_out_an_expiry_or_release() {
 #[test]
 fn a_held_lock_is_untested_if_any_evidence_is_missing() {
     assert_untested(
-        Case::kept,
+        Case::lock_kept,
         &[
-            (|case| case.seen.holder = None, "did not report the first"),
-            (|case| case.seen.waiter = None, "no rival waited"),
-            (|case| case.seen.partitioned = None, "partitioned"),
-            (|case| case.seen.election = None, "new leader in time"),
-            (|case| case.seen.holder_after = None, "did not confirm the holder"),
-            (|case| case.seen.holder_after.as_mut().unwrap().fencing_token += 1, "did not confirm"),
-            (|case| case.seen.holder_after.as_mut().unwrap().label.clear(), "did not confirm"),
-            (|case| case.seen.has_waiter_after = false, "after the election"),
+            (|case| case.observed.holder = None, "did not report the first"),
+            (|case| case.observed.waiter = None, "no rival waited"),
+            (|case| case.observed.partitioned = None, "partitioned"),
+            (|case| case.observed.election = None, "new leader in time"),
+            (|case| case.observed.holder_after = None, "did not confirm the holder"),
+            (|case| case.observed.holder_after.as_mut().unwrap().fencing_token += 1, "did not confirm"),
+            (|case| case.observed.holder_after.as_mut().unwrap().label.clear(), "did not confirm"),
+            (|case| case.observed.has_waiter_after = false, "after the election"),
             (Case::oversell, "may have expired later"),
             (|case| case.evidence.audits = None, "could not be read"),
             (|case| case.evidence.burst.records[0].answer = answer(503, None), "holder got no ticket"),
@@ -175,7 +195,7 @@ fn a_held_lock_is_untested_if_any_evidence_is_missing() {
 
 #[test]
 fn a_double_charge_fails_whatever_happened_to_the_seat_lock() {
-    let mut case = Case::forgotten(0);
+    let mut case = Case::lock_forgotten(0);
     case.end_grant(Expire);
     violate_invariant(&mut case.evidence, "I4");
     assert_eq!(case.judge().verdict, StrategyVerdict::Fail);

@@ -7,40 +7,55 @@ use super::*;
 
 #[test]
 fn a_round_is_unknown_only_if_retries_explain_all_its_damage() {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut covered_verdicts = std::collections::BTreeSet::new();
     for seed in 0..500 {
-        let mut random = StdRng::seed_from_u64(seed);
-        let mut evidence = evidence(Strategy::Raft);
+        let mut rng = StdRng::seed_from_u64(seed);
+        // Each payment request is delivered twice, and with fresh keys only the lock protects the money.
+        let mut evidence = correct_round(Strategy::Raft);
         evidence.plan.payment_key = Some(PaymentKey::Fresh);
         evidence.plan.fault = "checkout.payment-request=duplicate".parse().ok();
-        let mut count = |chance| if random.random_bool(chance) { random.random_range(1..9) } else { 0 };
-        let [by_retries, by_races, without_ticket, unpaid, over_refunded] =
-            [0.7, 0.2, 0.1, 0.1, 0.1].map(&mut count);
+
+        // Each kind of damage occurs with its own probability.
+        let mut random_count =
+            |probability| if rng.random_bool(probability) { rng.random_range(1..9) } else { 0 };
+        let by_retries = random_count(0.7);
+        let by_races = random_count(0.2);
+        let without_ticket = random_count(0.1);
+        let unpaid = random_count(0.1);
+        let over_refunded = random_count(0.1);
+
+        // Record the damage in the audit's counts and invariants.
         let audit = &mut evidence.audits.as_mut().unwrap()[0];
         audit.double_charged = by_retries + by_races;
         audit.charged_by_retries = by_retries;
         audit.charged_without_ticket = without_ticket;
         audit.ticket_without_charge = unpaid;
-        for (name, damage) in [
-            ("I3", by_retries + by_races + without_ticket + unpaid),
-            ("I4", by_retries + by_races),
-            ("I5", over_refunded),
-            ("I11", by_retries),
-        ] {
+        let damage_by_invariant = [
+            ("I3", by_retries + by_races + without_ticket + unpaid), // one charge per completed purchase
+            ("I4", by_retries + by_races),                           // one charge per idempotency key
+            ("I5", over_refunded),                                   // no refund beyond the charge
+            ("I11", by_retries),                                     // the services' records agree
+        ];
+        for (name, damage) in damage_by_invariant {
             if damage > 0 {
                 violate_invariant(&mut evidence, name);
             }
         }
-        let expected = match (by_races + without_ticket + unpaid + over_refunded, by_retries) {
-            (0, 0) => StrategyVerdict::Pass,
-            (0, _) => StrategyVerdict::Unknown,
-            _ => StrategyVerdict::Fail,
+
+        let other_damage = by_races + without_ticket + unpaid + over_refunded;
+        let expected = if other_damage > 0 {
+            StrategyVerdict::Fail
+        } else if by_retries > 0 {
+            StrategyVerdict::Unknown
+        } else {
+            StrategyVerdict::Pass
         };
+
         let report = experiment(&evidence, Race::Repeats);
         assert_eq!(report.verdict, expected, "seed {seed}: {}", report.reason);
         assert_eq!(report.reason.contains("late or lost"), expected == StrategyVerdict::Unknown);
         assert_eq!(report.double_charged, by_retries + by_races);
-        seen.insert(expected);
+        covered_verdicts.insert(expected);
     }
-    assert_eq!(seen.len(), 3);
+    assert_eq!(covered_verdicts.len(), 3, "the seeds cover pass, unknown and fail");
 }
