@@ -16,82 +16,94 @@ use tokio::time::timeout;
 
 use crate::DEADLINE;
 
-/// A shop at which no request ever reaches its breakpoint.
+/// A mock shop that records the breakpoint settings ([`Orders`]) it receives. No request ever reaches its
+/// breakpoint there.
 struct Recorder {
     shop: Shop,
     orders: watch::Receiver<Vec<Orders>>,
 }
 
 impl Recorder {
-    async fn answering(status: StatusCode) -> Self {
-        let (record, orders) = watch::channel(Vec::new());
-        let order = move |Json(orders): Json<Orders>| async move {
-            record.send_modify(|all| all.push(orders));
+    /// Starts a mock that responds to every breakpoint request with this status.
+    async fn start(status: StatusCode) -> Self {
+        let (orders_tx, orders) = watch::channel(Vec::new());
+        let handler = move |Json(orders): Json<Orders>| async move {
+            orders_tx.send_modify(|history| history.push(orders));
             (status, Json(None::<Step>))
         };
-        let app = axum::Router::new().route("/v1/breakpoints/{name}", put(order));
+        let app = axum::Router::new().route("/v1/breakpoints/{name}", put(handler));
+
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let shop = Shop::new(&format!("http://{}", listener.local_addr().expect("an address")));
+        let address = listener.local_addr().expect("an address");
+        let shop = Shop::new(&format!("http://{address}")).expect("a client");
         tokio::spawn(axum::serve(listener, app).into_future());
-        Self { shop: shop.expect("a client"), orders }
+        Self { shop, orders }
     }
 
     /// Waits until the shop has received these orders this many times.
-    async fn receives(&mut self, orders: &Orders, times: usize) {
-        let received = self.orders.wait_for(|all| all.iter().filter(|it| *it == orders).count() >= times);
+    async fn wait_for_orders(&mut self, orders: &Orders, times: usize) {
+        let received =
+            self.orders.wait_for(|history| history.iter().filter(|entry| *entry == orders).count() >= times);
         let is_received = matches!(timeout(DEADLINE, received).await, Ok(Ok(_)));
         assert!(is_received, "{times} times {orders:?} in {:?}", *self.orders.borrow());
     }
 }
 
-fn orders(step: &str, pause: bool) -> Orders {
-    Orders { wait_at: vec![step.to_owned()], pause, drop_reply_at: None }
+/// Returns the settings that stop a request after this step, without pausing its keep-alives.
+fn wait_at(step: &str) -> Orders {
+    Orders { wait_at: vec![step.to_owned()], pause: false, drop_reply_at: None }
 }
 
 #[tokio::test]
 async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
-    let mut recorder = Recorder::answering(StatusCode::OK).await;
-    let (is_running, has_stopped) = oneshot::channel::<()>();
+    let mut recorder = Recorder::start(StatusCode::OK).await;
+    // The request never finishes, so the channel closes only when it is aborted.
+    let (alive_tx, alive_rx) = oneshot::channel::<()>();
     let request = |_| async move {
-        let _is_running = is_running;
+        let _alive_tx = alive_tx;
         pending::<()>().await;
     };
     let stepper = Stepper::start(&recorder.shop, Stop::KeepingLock("lock"), request).await.expect("a start");
-    assert_eq!(recorder.orders.borrow().first(), Some(&orders("lock", false)));
+    assert_eq!(recorder.orders.borrow().first(), Some(&wait_at("lock")));
 
+    // The new settings arrive twice: immediately, and as a renewal.
     stepper.run_to(Stop::LosingLock("read")).await.expect("new orders");
-    recorder.receives(&orders("read", true), 2).await;
+    recorder.wait_for_orders(&Orders { pause: true, ..wait_at("read") }, 2).await;
     assert!(!recorder.orders.borrow().contains(&Orders::default()));
 
+    // The default settings remove the breakpoint.
     drop(stepper);
-    recorder.receives(&Orders::default(), 1).await;
-    timeout(DEADLINE, has_stopped).await.expect("the request is stopped").expect_err("it sends nothing");
+    recorder.wait_for_orders(&Orders::default(), 1).await;
+    timeout(DEADLINE, alive_rx).await.expect("the request is stopped").expect_err("it sends nothing");
 }
 
 #[tokio::test]
 async fn a_refused_breakpoint_is_removed_and_its_request_is_not_sent() {
-    let mut recorder = Recorder::answering(StatusCode::FORBIDDEN).await;
+    let mut recorder = Recorder::start(StatusCode::FORBIDDEN).await;
     let mut is_sent = false;
     let request = |_| {
         is_sent = true;
         pending::<()>()
     };
-    let refused = Stepper::start(&recorder.shop, Stop::KeepingLock("read"), request).await;
-    assert!(matches!(refused, Err(ShopError::Refused { status: 403, .. })), "{refused:?}");
+
+    let result = Stepper::start(&recorder.shop, Stop::KeepingLock("read"), request).await;
+
+    assert!(matches!(result, Err(ShopError::Refused { status: 403, .. })), "{result:?}");
     assert!(!is_sent);
-    recorder.receives(&Orders::default(), 1).await;
+    recorder.wait_for_orders(&Orders::default(), 1).await;
 }
 
 #[tokio::test]
 async fn a_wait_without_a_step_ends_at_its_deadline_or_with_the_request() {
-    let recorder = Recorder::answering(StatusCode::OK).await;
-    let (answer, request) = oneshot::channel();
+    let recorder = Recorder::start(StatusCode::OK).await;
+    let (result_tx, result_rx) = oneshot::channel();
     let stepper =
-        Stepper::start(&recorder.shop, Stop::KeepingLock("read"), |_| request).await.expect("a start");
+        Stepper::start(&recorder.shop, Stop::KeepingLock("read"), |_| result_rx).await.expect("a start");
+
     timeout(DEADLINE, stepper.wait(Duration::ZERO)).await.expect("the deadline ends it").expect("an answer");
     assert!(!stepper.has_ended());
 
-    answer.send("sold out").expect("the request runs");
+    result_tx.send("sold out").expect("the request runs");
     timeout(DEADLINE, stepper.wait(Duration::MAX)).await.expect("the request ends it").expect("an answer");
     assert_eq!(stepper.finish().await.expect("a release"), Ok("sold out"));
 }

@@ -1,10 +1,11 @@
-//! An in-memory mock shop with one mutex, five routes and an optional defect.
+//! An in-memory mock shop with one mutex, five routes and an optional defect. The tests of `buyers` and
+//! `loadtest` share it.
 //!
 //! A round counts only if its requests overlapped, and this shop is fast enough to serve them sequentially.
-//! So it holds a burst's first purchase until the second one arrives.
+//! So in a burst (buyers who all send at once), it holds the first purchase until the second one arrives.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -34,72 +35,97 @@ pub(crate) enum Defect {
     IsBusyAtFirst,
 }
 
+/// The shop's data, and the counters that tests read.
 #[derive(Default)]
-struct Books {
-    capacity: BTreeMap<String, i64>,
-    /// Each sale's event, purchase id and response body.
-    sales: Vec<(String, String, Value)>,
-    by_key: BTreeMap<String, (u16, Value)>,
-    seen_keys: BTreeSet<String>,
+struct Store {
+    capacity_by_event: BTreeMap<String, i64>,
+    sales: Vec<Sale>,
+    /// The body of each sale's 201 response, by idempotency key.
+    responses_by_key: BTreeMap<String, Value>,
+    /// The idempotency keys that [`Defect::IsBusyAtFirst`] has already rejected once.
+    rejected_keys: BTreeSet<String>,
     replays: usize,
+    /// See [`ToyShop::lined_up`].
     lined_up: usize,
 }
 
+struct Sale {
+    event: String,
+    purchase_id: String,
+    body: Value,
+}
+
+/// What the request handlers share.
 #[derive(Clone)]
-struct Toy {
-    books: Arc<Mutex<Books>>,
+struct AppState {
+    store: Arc<Mutex<Store>>,
     defect: Option<Defect>,
-    crowd: watch::Sender<Crowd>,
+    traffic: watch::Sender<Traffic>,
+}
+
+impl AppState {
+    fn store(&self) -> MutexGuard<'_, Store> {
+        self.store.lock().expect("not poisoned")
+    }
+
+    fn has_defect(&self, defect: Defect) -> bool {
+        self.defect == Some(defect)
+    }
 }
 
 /// Request counts since the last event was created.
 #[derive(Default)]
-struct Crowd {
-    /// Only the buyers of a burst connect in advance.
+struct Traffic {
+    /// Health checks, which only the buyers of a burst send in order to connect in advance.
     connected: usize,
     purchases: usize,
 }
 
+/// A running mock shop. Dropping it stops the server.
 pub(crate) struct ToyShop {
     addr: std::net::SocketAddr,
-    books: Arc<Mutex<Books>>,
+    store: Arc<Mutex<Store>>,
     server: tokio::task::JoinHandle<()>,
 }
 
 impl ToyShop {
     pub(crate) async fn start(defect: Option<Defect>) -> Self {
         service_kit::limits::raise_nofile();
-        let toy = Toy { books: Arc::default(), defect, crowd: watch::Sender::default() };
+        let state = AppState { store: Arc::default(), defect, traffic: watch::Sender::default() };
         let app = axum::Router::new()
             .route("/healthz", get(health).head(async || ()))
-            .route("/v1/events", post(create))
+            .route("/v1/events", post(create_event))
             .route("/v1/purchases", post(buy))
-            .route("/v1/purchases/{id}", get(purchase))
+            .route("/v1/purchases/{id}", get(get_purchase))
             .route("/v1/audit/{id}", get(audit))
-            .with_state(toy.clone());
+            .with_state(state.clone());
+
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let addr = listener.local_addr().expect("an address");
         let server = tokio::spawn(async move { axum::serve(listener, app).await.expect("serves") });
-        Self { addr, books: toy.books, server }
+        Self { addr, store: state.store, server }
     }
 
+    /// Returns the base URL.
     pub(crate) fn base(&self) -> String {
         format!("http://{}", self.addr)
     }
 
+    /// Returns how many requests got the stored response to an earlier one.
     #[allow(dead_code, reason = "only the tests of `loadtest` use it")]
     pub(crate) fn replays(&self) -> usize {
-        self.books.lock().expect("not poisoned").replays
+        self.store.lock().expect("not poisoned").replays
     }
 
+    /// Returns how many tickets were sold, for all events.
     #[allow(dead_code, reason = "only the tests of `loadtest` use it")]
     pub(crate) fn sales(&self) -> usize {
-        self.books.lock().expect("not poisoned").sales.len()
+        self.store.lock().expect("not poisoned").sales.len()
     }
 
     /// Requests for `/healthz` between the creation of the burst's event and its first sale.
     pub(crate) fn lined_up(&self) -> usize {
-        self.books.lock().expect("not poisoned").lined_up
+        self.store.lock().expect("not poisoned").lined_up
     }
 }
 
@@ -109,102 +135,114 @@ impl Drop for ToyShop {
     }
 }
 
-async fn create(State(toy): State<Toy>, Json(event): Json<Value>) -> Response {
+async fn create_event(State(state): State<AppState>, Json(event): Json<Value>) -> Response {
     let id = event["id"].as_str().expect("an id").to_owned();
     let capacity = event["capacity"].as_i64().expect("a capacity");
-    toy.books.lock().expect("not poisoned").capacity.insert(id.clone(), capacity);
-    toy.crowd.send_replace(Crowd::default());
+    state.store().capacity_by_event.insert(id.clone(), capacity);
+    state.traffic.send_replace(Traffic::default());
+
     let view = json!({"id": id, "name": event["name"], "capacity": capacity, "price": event["price"],
         "available": capacity, "held": 0, "sold": 0, "oversold": 0, "availability": "available",
         "created_at": chrono::Utc::now()});
     (StatusCode::CREATED, Json(view)).into_response()
 }
 
-async fn health(State(toy): State<Toy>) {
-    toy.crowd.send_modify(|crowd| crowd.connected += 1);
-    let mut books = toy.books.lock().expect("not poisoned");
-    let is_early = books.capacity.keys().any(|event| event.starts_with("round"))
-        && !books.sales.iter().any(|(event, ..)| event.starts_with("round"));
-    books.lined_up += usize::from(is_early);
+async fn health(State(state): State<AppState>) {
+    state.traffic.send_modify(|traffic| traffic.connected += 1);
+
+    let mut store = state.store();
+    let has_burst_event = store.capacity_by_event.keys().any(|event| is_burst_event(event));
+    let has_burst_sale = store.sales.iter().any(|sale| is_burst_event(&sale.event));
+    if has_burst_event && !has_burst_sale {
+        store.lined_up += 1;
+    }
 }
 
+/// Returns an error response in the real shop's format.
 fn problem(status: u16, slug: &str) -> Response {
     let body = json!({"type": format!("/problems/{slug}"), "title": slug, "status": status, "detail": slug});
-    answer(status, &body, false)
-}
-
-fn answer(status: u16, body: &Value, replayed: bool) -> Response {
     let status = StatusCode::from_u16(status).expect("a status");
-    let mut response = (status, Json(body)).into_response();
-    if replayed {
-        response.headers_mut().insert("idempotent-replayed", "true".parse().expect("a value"));
-    }
-    response
+    (status, Json(body)).into_response()
 }
 
-async fn buy(State(toy): State<Toy>, headers: HeaderMap, Json(order): Json<Value>) -> Response {
-    if toy.defect == Some(Defect::HasNoSuchStrategy) {
+/// Whether an event belongs to a burst, not to a probe or a retry storm.
+fn is_burst_event(event: &str) -> bool {
+    event.starts_with("round")
+}
+
+async fn buy(State(state): State<AppState>, headers: HeaderMap, Json(order): Json<Value>) -> Response {
+    if state.has_defect(Defect::HasNoSuchStrategy) {
         return problem(503, "strategy-unavailable");
     }
     let key = headers["idempotency-key"].to_str().expect("ASCII").to_owned();
     let event = order["items"][0]["event_id"].as_str().expect("an event").to_owned();
-    assert!(
-        toy.defect != Some(Defect::ClosesConnections) || !event.starts_with("round"),
-        "closes the connection"
-    );
-    if toy.defect == Some(Defect::IsBusyAtFirst)
-        && event.starts_with("round")
-        && toy.books.lock().expect("not poisoned").seen_keys.insert(key.clone())
+
+    if is_burst_event(&event) {
+        // A panic in the handler drops the connection without a response.
+        assert!(!state.has_defect(Defect::ClosesConnections), "closes the connection");
+
+        if state.has_defect(Defect::IsBusyAtFirst) {
+            let is_first_request = state.store().rejected_keys.insert(key.clone());
+            if is_first_request {
+                return ([("retry-after", "0")], problem(503, "lock-unavailable")).into_response();
+            }
+        }
+
+        // If several buyers have connected, wait for the second purchase, so that two requests overlap.
+        state.traffic.send_modify(|traffic| traffic.purchases += 1);
+        let may_continue = |traffic: &Traffic| traffic.connected < 2 || traffic.purchases >= 2;
+        _ = state.traffic.subscribe().wait_for(may_continue).await;
+    }
+
+    let mut store = state.store();
+    if !state.has_defect(Defect::ForgetsKeys)
+        && let Some(body) = store.responses_by_key.get(&key).cloned()
     {
-        return ([("retry-after", "0")], problem(503, "lock-unavailable")).into_response();
+        store.replays += 1;
+        return (StatusCode::CREATED, [("idempotent-replayed", "true")], Json(body)).into_response();
     }
-    if event.starts_with("round") {
-        toy.crowd.send_modify(|crowd| crowd.purchases += 1);
-        _ = toy.crowd.subscribe().wait_for(|crowd| crowd.connected < 2 || crowd.purchases >= 2).await;
-    }
-    let mut books = toy.books.lock().expect("not poisoned");
-    if toy.defect != Some(Defect::ForgetsKeys)
-        && let Some((status, body)) = books.by_key.get(&key).cloned()
-    {
-        books.replays += 1;
-        return answer(status, &body, true);
-    }
-    let sold = books.sales.iter().filter(|(e, ..)| *e == event).count() as i64;
-    if sold >= books.capacity[&event] && toy.defect != Some(Defect::SellsForever) {
+    let sold = store.sales.iter().filter(|sale| sale.event == event).count() as i64;
+    if sold >= store.capacity_by_event[&event] && !state.has_defect(Defect::SellsForever) {
         return problem(409, "sold-out");
     }
-    let id = format!("p-{}", books.sales.len());
+
+    let id = format!("p-{}", store.sales.len());
     let body = json!({"id": id, "status": "completed", "buyer": order["buyer"], "items": order["items"],
         "tickets": [{"id": format!("t-{id}"), "event_id": event}],
         "timings": {"total_ms": 1.0, "lock_wait_ms": 0.5, "section_ms": 0.1, "payment_ms": 0.2}});
-    books.sales.push((event, id, body.clone()));
-    books.by_key.insert(key, (201, body.clone()));
-    answer(201, &body, false)
+    store.sales.push(Sale { event, purchase_id: id, body: body.clone() });
+    store.responses_by_key.insert(key, body.clone());
+    (StatusCode::CREATED, Json(body)).into_response()
 }
 
-async fn purchase(State(toy): State<Toy>, Path(id): Path<String>) -> Response {
-    let books = toy.books.lock().expect("not poisoned");
-    let lost = books.sales.iter().find(|(event, ..)| event.starts_with("round")).map(|(_, id, _)| id);
-    match books.sales.iter().find(|(_, sale, _)| *sale == id) {
-        Some(_) if toy.defect == Some(Defect::LosesASale) && lost == Some(&id) => problem(404, "not-found"),
-        Some((.., body)) => answer(200, body, false),
-        None => problem(404, "not-found"),
+async fn get_purchase(State(state): State<AppState>, Path(id): Path<String>) -> Response {
+    let store = state.store();
+    let first_burst_sale = store.sales.iter().find(|sale| is_burst_event(&sale.event));
+    let is_lost =
+        state.has_defect(Defect::LosesASale) && first_burst_sale.is_some_and(|sale| sale.purchase_id == id);
+
+    match store.sales.iter().find(|sale| sale.purchase_id == id) {
+        Some(sale) if !is_lost => Json(&sale.body).into_response(),
+        _ => problem(404, "not-found"),
     }
 }
 
-async fn audit(State(toy): State<Toy>, Path(event): Path<String>) -> Response {
-    let books = toy.books.lock().expect("not poisoned");
-    let capacity = books.capacity[&event];
-    let sold = books.sales.iter().filter(|(e, ..)| *e == event).count() as i64;
+async fn audit(State(state): State<AppState>, Path(event): Path<String>) -> Response {
+    let store = state.store();
+    let capacity = store.capacity_by_event[&event];
+    let sales: Vec<&Sale> = store.sales.iter().filter(|sale| sale.event == event).collect();
+    let sold = sales.len() as i64;
+    let buyers: BTreeSet<_> = sales.iter().map(|sale| sale.body["buyer"].to_string()).collect();
+    let double_charged = if state.has_defect(Defect::ForgetsKeys) { sold - buyers.len() as i64 } else { 0 };
+
+    // Overselling fails every invariant. A double charge fails only I4, so I4 always has the worst verdict.
     let verdict = if sold > capacity { "fail" } else { "pass" };
-    let sales = books.sales.iter().filter(|(e, ..)| *e == event);
-    let buyers: BTreeSet<_> = sales.map(|(.., sale)| sale["buyer"].to_string()).collect();
-    let double_charged = if toy.defect == Some(Defect::ForgetsKeys) { sold - buyers.len() as i64 } else { 0 };
     let verdict_on = |name| if name == "I4" && double_charged > 0 { "fail" } else { verdict };
     let invariants: BTreeMap<_, _> = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"]
         .into_iter()
         .map(|name| (name, json!({"verdict": verdict_on(name), "detail": "toy"})))
         .collect();
+
     let report = json!({"event_id": event, "capacity": capacity, "available": capacity - sold, "held": 0,
         "sold": sold, "oversold": (sold - capacity).max(0), "undersold": 0,
         "purchases": {"completed": sold, "declined": 0, "sold_out": 0, "pending": 0, "other": 0},
