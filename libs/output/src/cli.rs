@@ -1,14 +1,18 @@
-//! Prints what clap produces. Its own functions ignore a full disk, or panic at a closed pipe.
+//! Prints clap's help, errors and shell completions through this crate's streams.
+//!
+//! clap's own printing functions ignore a full disk, or panic at a closed pipe.
 
 use std::process::ExitCode;
 
 use crate::{stderr, stdout};
 
-/// Prints the help, the version, or a usage error. Returns `wrong` as the exit status in the last case.
-pub fn usage(error: &clap::Error, wrong: u8) -> ExitCode {
-    let (stream, status) = if error.use_stderr() { (stderr(), wrong) } else { (stdout(), 0) };
+/// Prints the help, the version, or a usage error. Returns `error_status` for a usage error, and otherwise 0.
+pub fn usage(error: &clap::Error, error_status: u8) -> ExitCode {
+    let (stream, status) = if error.use_stderr() { (stderr(), error_status) } else { (stdout(), 0) };
+
     // On a terminal, let clap print, so that it chooses the colours.
-    if !stream.is_terminal() || error.print().is_err() {
+    let is_printed = stream.is_terminal() && error.print().is_ok();
+    if !is_printed {
         stream.print(error.render());
     }
     status.into()

@@ -1,4 +1,5 @@
-//! [`Output`]: starts the queues, and decides how long the exit of the program waits for them.
+//! [`Output`]: starts the queues for stdout and stderr, and decides how long an exiting program waits for
+//! them to empty.
 //!
 //! A command's result waits indefinitely, as in other programs, because the reader may be a pager. Other text
 //! waits only while the reader makes progress. Ctrl-C or SIGTERM interrupts either wait.
@@ -16,18 +17,20 @@ use crate::errln;
 use crate::sink::{Kind, SINKS};
 
 /// How long the exit waits for a stalled reader.
-const STALL_MAX: Duration = Duration::from_secs(3);
-/// How long the exit waits for a slow reader.
-const SLOW_MAX: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the exit waits in total for a reader that is slow, but makes progress.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The wait polls, because a signal handler can only set a flag.
-const POLL_EVERY: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-static HAS_SIGNAL: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+/// Set by the handlers that [`watch_signals`] installs.
+static SIGNAL_RECEIVED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
 /// Manages a program's output queues. Until it is started, writes are blocking.
 #[derive(Debug)]
 #[must_use = "the last lines are lost without `finish`"]
 pub struct Output {
+    /// The program's name, for error messages.
     program: &'static str,
     is_interrupted: fn() -> bool,
 }
@@ -38,16 +41,7 @@ impl Output {
         for sink in SINKS.both() {
             sink.start();
         }
-        panic::set_hook(Box::new(|panic| {
-            // As in Rust's own hook, RUST_LIB_BACKTRACE=0 does not disable panic backtraces.
-            let is_wanted = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
-            let backtrace = if is_wanted { Backtrace::force_capture() } else { Backtrace::capture() };
-            let thread = thread::current();
-            errln!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
-            if backtrace.status() == BacktraceStatus::Captured {
-                errln!("{backtrace}");
-            }
-        }));
+        panic::set_hook(Box::new(print_panic));
         Self { program, is_interrupted: || false }
     }
 
@@ -57,24 +51,28 @@ impl Output {
         self
     }
 
-    /// Flushes the queues and returns `status`. A success becomes `failed` if the result could not be
-    /// written.
-    pub fn finish(self, status: ExitCode, failed: u8) -> ExitCode {
-        let has_result = || SINKS.stdout.state().pending(Kind::Result) > 0;
-        wait_while(|| has_result() && !HAS_SIGNAL.load(Relaxed) && !(self.is_interrupted)());
+    /// Flushes the queues and returns `status`. A success becomes `failure_status` if the result could not
+    /// be written.
+    pub fn finish(self, status: ExitCode, failure_status: u8) -> ExitCode {
+        let is_result_pending = || SINKS.stdout.state().pending_bytes(Kind::Result) > 0;
+        let is_interrupted = || SIGNAL_RECEIVED.load(Relaxed) || (self.is_interrupted)();
+        wait_while(|| is_result_pending() && !is_interrupted());
         drain();
-        let failure = SINKS.stdout.state().failure.take();
-        if let Some(error) = &failure {
+
+        let write_error = SINKS.stdout.state().write_error.take();
+        if let Some(error) = &write_error {
             errln!("{}: cannot write to the standard output: {error}", self.program);
             drain();
         }
-        let is_lost = failure.is_some() || has_result();
-        if is_lost && status == ExitCode::SUCCESS { failed.into() } else { status }
+
+        let is_result_lost = write_error.is_some() || is_result_pending();
+        if is_result_lost && status == ExitCode::SUCCESS { failure_status.into() } else { status }
     }
 }
 
 impl Drop for Output {
     fn drop(&mut self) {
+        // A panic skips `finish`, and its message may still be in the queue.
         if thread::panicking() {
             drain();
         }
@@ -89,33 +87,49 @@ impl Drop for Output {
 /// The system refuses the handler.
 pub fn watch_signals() -> io::Result<()> {
     for signal in [SIGINT, SIGTERM] {
-        signal_hook::flag::register(signal, HAS_SIGNAL.clone())?;
+        signal_hook::flag::register(signal, SIGNAL_RECEIVED.clone())?;
     }
     Ok(())
 }
 
 /// Waits at most `limit` for the queues. For a process that ends without [`Output::finish`].
 pub fn flush(limit: Duration) {
-    let began = Instant::now();
-    wait_while(|| began.elapsed() < limit && !SINKS.both().iter().all(|sink| sink.state().is_idle()));
+    let started_at = Instant::now();
+    let is_all_written = || SINKS.both().iter().all(|sink| sink.state().is_idle());
+    wait_while(|| started_at.elapsed() < limit && !is_all_written());
+}
+
+/// The panic hook: prints the message and the backtrace through the queue.
+fn print_panic(info: &panic::PanicHookInfo<'_>) {
+    // As in Rust's own hook, RUST_LIB_BACKTRACE=0 does not disable panic backtraces.
+    let wants_backtrace = std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0");
+    let backtrace = if wants_backtrace { Backtrace::force_capture() } else { Backtrace::capture() };
+
+    let thread = thread::current();
+    errln!("thread '{}' {info}", thread.name().unwrap_or("<unnamed>"));
+    if backtrace.status() == BacktraceStatus::Captured {
+        errln!("{backtrace}");
+    }
 }
 
 /// Waits while a reader makes progress. The signal that stopped the program does not interrupt this wait, but
 /// a second one does.
 fn drain() {
-    HAS_SIGNAL.store(false, Relaxed);
-    let began = Instant::now();
-    let is_flowing = || {
+    SIGNAL_RECEIVED.store(false, Relaxed);
+    let started_at = Instant::now();
+    let is_progressing = || {
         SINKS.both().iter().any(|sink| {
             let state = sink.state();
-            !state.is_idle() && state.written_at.unwrap_or(began).max(began).elapsed() < STALL_MAX
+            // A stall counts only from the start of this wait.
+            let last_progress_at = state.written_at.unwrap_or(started_at).max(started_at);
+            !state.is_idle() && last_progress_at.elapsed() < STALL_TIMEOUT
         })
     };
-    wait_while(|| is_flowing() && began.elapsed() < SLOW_MAX && !HAS_SIGNAL.load(Relaxed));
+    wait_while(|| is_progressing() && started_at.elapsed() < DRAIN_TIMEOUT && !SIGNAL_RECEIVED.load(Relaxed));
 }
 
 fn wait_while(condition: impl Fn() -> bool) {
     while condition() {
-        thread::sleep(POLL_EVERY);
+        thread::sleep(POLL_INTERVAL);
     }
 }

@@ -44,31 +44,35 @@ impl Help {
         error: &clap::Error,
         program: Command,
         arguments: &[OsString],
-        wrong: u8,
+        error_status: u8,
     ) -> ExitCode {
+        // Skip the program's name, and everything from `--` on.
         let words: Vec<_> = arguments
             .iter()
             .skip(1)
             .filter_map(|word| word.to_str())
             .take_while(|word| *word != "--")
             .collect();
-        let command = named_command(program, &words);
+        let command = invoked_command(program, &words);
+
         match error.kind() {
             ErrorKind::DisplayHelp => {
-                let wants_all = words.contains(&"--help") || words.contains(&"help");
-                let mut help = if wants_all { self.long(command) } else { self.short(command) };
+                let wants_long_help = words.contains(&"--help") || words.contains(&"help");
+                let mut help =
+                    if wants_long_help { self.long_help(command) } else { self.short_help(command) };
                 // On a terminal, let clap print, so that it chooses the colours.
-                if !stdout().is_terminal() || help.print_help().is_err() {
+                let is_printed = stdout().is_terminal() && help.print_help().is_ok();
+                if !is_printed {
                     stdout().print(help.render_help());
                 }
                 ExitCode::SUCCESS
             }
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-                stderr().print(self.short(command).render_help());
-                wrong.into()
+                stderr().print(self.short_help(command).render_help());
+                error_status.into()
             }
             _ => {
-                let status = usage(error, wrong);
+                let status = usage(error, error_status);
                 if let Some(variable) = rejected_variable(error, &command) {
                     errln!(
                         "The value comes from the environment variable {variable}. To ignore it, run: unset \
@@ -80,23 +84,31 @@ impl Help {
         }
     }
 
-    fn short(&self, command: Command) -> Command {
+    /// Lays a command out for `-h`: only its summary's flags, followed by the examples.
+    fn short_help(&self, command: Command) -> Command {
         let name = command.get_bin_name().unwrap_or(command.get_name()).to_owned();
         let summary = self.summaries.iter().find(|summary| summary.command == name);
-        let (flags, examples) = summary.map(|summary| (summary.flags, summary.examples)).unwrap_or_default();
+        let flags = summary.map(|summary| summary.flags).unwrap_or_default();
+        let examples = summary.map(|summary| summary.examples).unwrap_or_default();
+
+        // Hide all flags, and then show those that the summary lists.
         let mut command = command.mut_args(|arg| if arg.is_positional() { arg } else { arg.hide(true) });
-        for (place, &(flag, text)) in flags.iter().enumerate() {
-            let (flag, value) =
-                flag.split_once(' ').map_or((flag, None), |(flag, value)| (flag, Some(value)));
-            let id = find(&command, flag).map(|arg| arg.get_id().clone());
+        for (position, &(synopsis, text)) in flags.iter().enumerate() {
+            let (flag, value_name) = match synopsis.split_once(' ') {
+                Some((flag, value_name)) => (flag, Some(value_name)),
+                None => (synopsis, None),
+            };
+            let id = find_flag(&command, flag).map(|arg| arg.get_id().clone());
             debug_assert!(id.is_some(), "`{name}` has no flag {flag}");
             if let Some(id) = id {
-                command = command.mut_arg(id, |arg| in_one_line(arg, value, text).display_order(place));
+                command =
+                    command.mut_arg(id, |arg| summarize_flag(arg, value_name, text).display_order(position));
             }
         }
         if command.find_subcommand("help").is_some() {
             command = command.mut_subcommand("help", |help| help.hide(true));
         }
+
         let style = *command.get_styles().get_header();
         let examples = match examples {
             [] => String::new(),
@@ -105,19 +117,25 @@ impl Help {
         command.after_help(format!("{examples}All flags and their environment variables: {name} --help"))
     }
 
-    fn long(&self, mut command: Command) -> Command {
+    /// Lays a command out for `--help`: all flags, grouped under the headings.
+    fn long_help(&self, mut command: Command) -> Command {
         let with_own_heading = command.get_arguments().filter(|arg| arg.get_help_heading().is_some());
-        let last: Vec<_> = with_own_heading.map(|arg| arg.get_id().clone()).collect();
+        let own_heading_ids: Vec<_> = with_own_heading.map(|arg| arg.get_id().clone()).collect();
+
         // clap prints the headings in the order of their flags, and `mut_arg` moves a flag to the end.
         for &(heading, flags) in self.headings {
-            for (place, flag) in flags.split(' ').enumerate() {
-                let id = find(&command, flag).map(|arg| arg.get_id().clone());
-                if let Some(id) = id.filter(|id| !last.contains(id)) {
-                    command = command.mut_arg(id, |arg| arg.help_heading(heading).display_order(place));
+            for (position, flag) in flags.split(' ').enumerate() {
+                let id = find_flag(&command, flag).map(|arg| arg.get_id().clone());
+                if let Some(id) = id.filter(|id| !own_heading_ids.contains(id)) {
+                    command = command.mut_arg(id, |arg| arg.help_heading(heading).display_order(position));
                 }
             }
         }
-        command = last.iter().fold(command, |command, id| command.mut_arg(id, |arg| arg));
+        // Move the flags that have their own heading behind all others.
+        for id in &own_heading_ids {
+            command = command.mut_arg(id, |arg| arg);
+        }
+
         if let Some(about) = command.get_long_about().cloned() {
             command = command.about(about);
         }
@@ -128,24 +146,32 @@ impl Help {
 }
 
 /// Returns the subcommand that a command line names, with the flags that it inherits.
-fn named_command(mut program: Command, words: &[&str]) -> Command {
+fn invoked_command(mut program: Command, words: &[&str]) -> Command {
     program.build();
-    let names = words.iter().filter(|word| **word != "help");
-    let command = names.fold(&program, |command, name| command.find_subcommand(name).unwrap_or(command));
+
+    let mut command = &program;
+    for word in words.iter().filter(|word| **word != "help") {
+        if let Some(subcommand) = command.find_subcommand(word) {
+            command = subcommand;
+        }
+    }
     command.clone().max_term_width(WIDTH_MAX)
 }
 
-fn find<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
+/// Looks up a flag by its long form, such as `--port`.
+fn find_flag<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
     let long = flag.strip_prefix("--")?;
     command.get_arguments().find(|arg| arg.get_long() == Some(long))
 }
 
-fn in_one_line(arg: Arg, value: Option<&'static str>, text: &'static str) -> Arg {
+/// Shows a flag in `-h`, with `text` in place of its full description.
+fn summarize_flag(arg: Arg, value_name: Option<&'static str>, text: &'static str) -> Arg {
     let arg = arg.hide(false).hide_env(true).next_line_help(false).help_heading(None::<&str>).help(text);
-    let Some(value) = value else { return arg };
-    let is_useful = |len| (1..=DEFAULT_LEN_MAX).contains(&len);
-    let shows_default = is_useful(arg.get_default_values().iter().map(|default| default.len()).sum());
-    arg.value_name(value).hide_possible_values(true).hide_default_value(!shows_default)
+    let Some(value_name) = value_name else { return arg };
+
+    let default_len: usize = arg.get_default_values().iter().map(|default| default.len()).sum();
+    let shows_default = (1..=DEFAULT_LEN_MAX).contains(&default_len);
+    arg.value_name(value_name).hide_possible_values(true).hide_default_value(!shows_default)
 }
 
 /// Lists a flag's values in its help text. clap describes them only in its long layout, which takes five
@@ -159,6 +185,7 @@ fn with_explained_values(arg: Arg) -> Arg {
     if lines.is_empty() {
         return arg;
     }
+
     let Some(help) = arg.get_help() else { return arg };
     let help = format!("{help}\n{lines} ");
     arg.help(help).hide_possible_values(true)
@@ -168,12 +195,11 @@ fn with_explained_values(arg: Arg) -> Arg {
 /// not type.
 fn rejected_variable<'a>(error: &clap::Error, command: &'a Command) -> Option<&'a str> {
     let flag = error.get(ContextKind::InvalidArg)?.to_string();
-    let refused = error.get(ContextKind::InvalidValue)?.to_string();
+    let rejected_value = error.get(ContextKind::InvalidValue)?.to_string();
     let arg = command.get_arguments().find(|arg| arg.to_string() == flag)?;
     let variable = arg.get_env()?.to_str()?;
-    let values = std::env::var(variable).ok()?;
-    values
-        .split(|char| Some(char) == arg.get_value_delimiter())
-        .any(|value| value == refused)
-        .then_some(variable)
+
+    let contents = std::env::var(variable).ok()?;
+    let mut values = contents.split(|char| Some(char) == arg.get_value_delimiter());
+    values.any(|value| value == rejected_value).then_some(variable)
 }

@@ -1,4 +1,4 @@
-//! [`Sink`]: one output of the process, with its queue and the thread that writes it.
+//! [`Sink`]: the standard output or the standard error, with its queue and the thread that writes it.
 //!
 //! A regular file has no reader that could stall, so it is written directly and loses nothing after
 //! `kill -9`. If both outputs are the same pipe or terminal, they share one queue, which keeps their lines in
@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 use crate::dropped;
 
 /// The log queue's capacity: about 25,000 lines.
-const LOG_BYTES_MAX: usize = 8 << 20;
+const LOG_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Linux's `PIPE_BUF`: a write up to this size does not interleave with other processes' writes.
 const WRITE_BYTES_MAX: usize = 4096;
 /// The pause before a retry, if the parent process has made the output non-blocking.
-const RETRY_AFTER: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) static SINKS: LazyLock<Sinks> = LazyLock::new(Sinks::open);
 
@@ -33,39 +33,52 @@ pub(crate) struct Sinks {
 /// The purpose of a piece of text. The table in `lib.rs` shows how each kind is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
+    /// The result of a command, which must not be lost silently.
     Result,
+    /// A server's status line.
     Announcement,
+    /// Logs, errors and progress, which are dropped if the queue is full.
     Log,
 }
 
+impl Kind {
+    const COUNT: usize = 3;
+}
+
+/// One output of the process.
 #[derive(Debug)]
 pub(crate) struct Sink {
     /// A copy of the descriptor, so it stays the same if the program redirects its own output.
     pub(crate) file: File,
     state: Mutex<State>,
+    /// Wakes the writer thread when text is queued.
     queued: Condvar,
 }
 
+/// What the writer thread shares with the threads that print.
 #[derive(Debug, Default)]
 pub(crate) struct State {
-    has_thread: bool,
+    has_writer_thread: bool,
     queue: VecDeque<(Kind, Vec<u8>)>,
-    /// Bytes of each kind that are in the queue or being written.
-    pending: [usize; 3],
+    /// The bytes that are in the queue or being written, indexed by [`Kind`].
+    pending_bytes: [usize; Kind::COUNT],
     /// When the reader last accepted something.
     pub(crate) written_at: Option<Instant>,
     /// Why a part of the result was not written.
-    pub(crate) failure: Option<io::Error>,
+    pub(crate) write_error: Option<io::Error>,
 }
 
 impl Sinks {
     #[expect(clippy::disallowed_methods, reason = "this is their replacement")]
     fn open() -> Self {
-        let stdout = Sink::of(io::stdout().as_fd());
-        let stderr = Sink::of(io::stderr().as_fd());
-        let id = |sink: &Sink| sink.file.metadata().ok().map(|file| (file.dev(), file.ino()));
-        let is_shared = stdout.can_stall() && id(&stdout) == id(&stderr);
-        Self { stderr: if is_shared { stdout.clone() } else { stderr }, stdout }
+        let stdout = Sink::new(io::stdout().as_fd());
+        let stderr = Sink::new(io::stderr().as_fd());
+
+        let file_id =
+            |sink: &Sink| sink.file.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
+        let is_shared = stdout.can_stall() && file_id(&stdout) == file_id(&stderr);
+        let stderr = if is_shared { stdout.clone() } else { stderr };
+        Self { stdout, stderr }
     }
 
     pub(crate) fn both(&self) -> [&Arc<Sink>; 2] {
@@ -74,7 +87,7 @@ impl Sinks {
 }
 
 impl Sink {
-    fn of(descriptor: BorrowedFd<'_>) -> Arc<Self> {
+    fn new(descriptor: BorrowedFd<'_>) -> Arc<Self> {
         let file = descriptor.try_clone_to_owned().expect("a program begins with a free descriptor").into();
         Arc::new(Self { file, state: Mutex::default(), queued: Condvar::new() })
     }
@@ -83,24 +96,29 @@ impl Sink {
     pub(crate) fn start(self: &Arc<Self>) {
         let mut state = self.state();
         let sink = self.clone();
-        if self.can_stall() && !state.has_thread {
+        if self.can_stall() && !state.has_writer_thread {
             let writer = thread::Builder::new().name("output".to_owned());
-            state.has_thread = writer.spawn(move || sink.write_queue()).is_ok();
+            state.has_writer_thread = writer.spawn(move || sink.run_writer()).is_ok();
         }
     }
 
+    /// Queues the text, or writes it directly if there is no writer thread.
     pub(crate) fn send(&self, kind: Kind, bytes: &[u8]) {
         let mut state = self.state();
-        if !state.has_thread {
+        if !state.has_writer_thread {
             drop(state);
-            return self.deliver(kind, bytes, usize::MAX);
+            self.deliver(kind, bytes, usize::MAX);
+            return;
         }
-        if kind == Kind::Log && state.pending(kind) >= LOG_BYTES_MAX {
-            return dropped::count(bytes);
+        if kind == Kind::Log && state.pending_bytes(kind) >= LOG_BYTES_MAX {
+            dropped::count(bytes);
+            return;
         }
-        state.pending[kind as usize] += bytes.len();
+
+        state.pending_bytes[kind as usize] += bytes.len();
+        // Append to the last entry if possible, so that small texts share one write.
         match state.queue.back_mut() {
-            Some((last, text)) if *last == kind && text.len() + bytes.len() <= WRITE_BYTES_MAX => {
+            Some((last_kind, text)) if *last_kind == kind && text.len() + bytes.len() <= WRITE_BYTES_MAX => {
                 text.extend_from_slice(bytes);
             }
             _ => state.queue.push_back((kind, bytes.to_vec())),
@@ -112,17 +130,19 @@ impl Sink {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether a reader can block writes, which is assumed for everything but a regular file.
     fn can_stall(&self) -> bool {
-        !self.file.metadata().is_ok_and(|file| file.is_file())
+        !self.file.metadata().is_ok_and(|metadata| metadata.is_file())
     }
 
-    fn write_queue(&self) {
+    /// The writer thread's loop. The state is not locked during a write, which may block.
+    fn run_writer(&self) {
         loop {
             let state = self.queued.wait_while(self.state(), |state| state.queue.is_empty());
             let next = state.unwrap_or_else(PoisonError::into_inner).queue.pop_front();
             if let Some((kind, bytes)) = next {
                 self.deliver(kind, &bytes, WRITE_BYTES_MAX);
-                self.state().pending[kind as usize] -= bytes.len();
+                self.state().pending_bytes[kind as usize] -= bytes.len();
             }
         }
     }
@@ -130,29 +150,32 @@ impl Sink {
     /// Writes the text, and records a failure.
     fn deliver(&self, kind: Kind, bytes: &[u8], write_bytes_max: usize) {
         match (kind, self.write(bytes, write_bytes_max)) {
+            // The log is writable and at the start of a line, so dropped lines can be reported now.
             (Kind::Log, Ok(())) if bytes.ends_with(b"\n") => {
-                let is_last = self.state().queue.is_empty();
-                dropped::report(is_last, |line| self.write(line.as_bytes(), write_bytes_max));
+                let is_queue_empty = self.state().queue.is_empty();
+                dropped::report(is_queue_empty, |line| self.write(line.as_bytes(), write_bytes_max));
             }
             (Kind::Log, Err(_)) => dropped::count(bytes),
             // A reader that has closed its pipe does not want the rest.
             (Kind::Result, Err(error)) if error.kind() != ErrorKind::BrokenPipe => {
-                self.state().failure.get_or_insert(error);
+                self.state().write_error.get_or_insert(error);
             }
             _ => {}
         }
     }
 
+    /// Writes all bytes, at most `write_bytes_max` per system call, and records the reader's progress.
     fn write(&self, mut bytes: &[u8], write_bytes_max: usize) -> io::Result<()> {
         while !bytes.is_empty() {
-            match (&self.file).write(&bytes[..bytes.len().min(write_bytes_max)]) {
+            let chunk_len = bytes.len().min(write_bytes_max);
+            match (&self.file).write(&bytes[..chunk_len]) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(written) => {
                     bytes = &bytes[written..];
                     self.state().written_at = Some(Instant::now());
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(RETRY_AFTER),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => thread::sleep(RETRY_INTERVAL),
                 Err(error) => return Err(error),
             }
         }
@@ -161,11 +184,11 @@ impl Sink {
 }
 
 impl State {
-    pub(crate) fn pending(&self, kind: Kind) -> usize {
-        self.pending[kind as usize]
+    pub(crate) fn pending_bytes(&self, kind: Kind) -> usize {
+        self.pending_bytes[kind as usize]
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.pending == [0; 3]
+        self.pending_bytes == [0; Kind::COUNT]
     }
 }

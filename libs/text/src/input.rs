@@ -1,5 +1,6 @@
-//! Durations and URLs as people type them. All programs use these parsers, so a form that works in one flag
-//! works in all.
+//! Parses durations and URLs as people type them, and redacts the passwords in URLs.
+//!
+//! All programs use these parsers, so a form that works in one flag works in all.
 
 use std::time::Duration;
 
@@ -33,9 +34,12 @@ pub fn http_url(text: &str) -> Result<String, String> {
 /// The same as [`http_url`].
 pub fn shop_url(text: &str) -> Result<String, String> {
     const PAGES: [&str; 6] = ["/explore", "/notes", "/buy", "/workbench", "/docs", "/docs/services"];
+
     let mut url = Url::parse(&http_url(text)?).map_err(|error| error.to_string())?;
     let path = url.path().trim_end_matches("/index.html").trim_end_matches('/').to_owned();
-    url.set_path(PAGES.iter().find_map(|page| path.strip_suffix(page)).unwrap_or(&path));
+    let proxy_prefix = PAGES.iter().find_map(|page| path.strip_suffix(page)).unwrap_or(&path);
+
+    url.set_path(proxy_prefix);
     url.set_query(None);
     url.set_fragment(None);
     Ok(url.as_str().trim_end_matches('/').to_owned())
@@ -47,14 +51,18 @@ pub fn with_scheme(scheme: &str, url: &str) -> String {
     if url.contains("://") { url.to_owned() } else { format!("{scheme}://{url}") }
 }
 
-/// Also redacts what follows the first `:` of a URL without `@`. Lists are split at commas, so
-/// `http://me:se,cret@host` arrives in two parts.
+/// Like [`without_password`], but also redacts a password whose `@host` is missing. Lists are split at
+/// commas, so the first part of `http://me:se,cret@host` arrives as `http://me:se`.
 fn without_truncated_password(text: &str) -> String {
-    let colon = text
-        .match_indices(':')
-        .map(|(at, _)| at)
-        .find(|&at| !text.contains('@') && !text[at..].starts_with("://"));
-    without_password(&colon.map_or(text.to_owned(), |at| format!("{}:***", &text[..at])))
+    if text.contains('@') {
+        return without_password(text);
+    }
+
+    let mut colons = text.match_indices(':').map(|(index, _)| index);
+    match colons.find(|&index| !text[index..].starts_with("://")) {
+        Some(colon) => without_password(&format!("{}:***", &text[..colon])),
+        None => without_password(text),
+    }
 }
 
 /// Redacts the passwords in a URL, for use in messages.
@@ -65,16 +73,23 @@ fn without_truncated_password(text: &str) -> String {
 pub fn without_password(url: &str) -> String {
     let is_scheme = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "+-. ".contains(c));
     let scheme = url.split_once("://").map(|(name, _)| name).filter(|name| is_scheme(name));
-    let start = scheme.map_or(0, |name| name.len() + "://".len());
-    let colon = url[start..].find(':').map(|at| start + at);
-    let login = colon.zip(url.rfind('@')).filter(|(colon, at)| colon < at);
-    let parameter = url.match_indices('=').map(|(at, _)| at).find(|&at| ends_with_secret_name(&url[..at]));
+    let scheme_len = scheme.map_or(0, |name| name.len() + "://".len());
+
+    // The positions of the `:` and the `@` in `user:password@`.
+    let first_colon = url[scheme_len..].find(':').map(|offset| scheme_len + offset);
+    let login = first_colon.zip(url.rfind('@')).filter(|(colon, at_sign)| colon < at_sign);
+
+    // The position of the `=` in `password=`.
+    let mut equals_signs = url.match_indices('=').map(|(index, _)| index);
+    let parameter = equals_signs.find(|&index| ends_with_secret_name(&url[..index]));
+
     match (login, parameter) {
-        (Some((colon, at)), Some(equals)) if at < equals => {
-            format!("{}:***{}=***", &url[..colon], &url[at..equals])
+        (Some((colon, at_sign)), Some(equals)) if at_sign < equals => {
+            format!("{}:***{}=***", &url[..colon], &url[at_sign..equals])
         }
+        // The two candidates overlap, so everything after the earlier one is redacted.
         (Some((colon, _)), Some(equals)) => format!("{}***", &url[..=colon.min(equals)]),
-        (Some((colon, at)), None) => format!("{}:***{}", &url[..colon], &url[at..]),
+        (Some((colon, at_sign)), None) => format!("{}:***{}", &url[..colon], &url[at_sign..]),
         (None, Some(equals)) => format!("{}=***", &url[..equals]),
         (None, None) => url.to_owned(),
     }
@@ -122,7 +137,8 @@ mod tests {
 
     #[test]
     fn a_password_is_never_shown() {
-        for (url, shown) in [
+        // Each row has a URL and its redacted form.
+        let cases = [
             ("postgres://me:p@ss@db:5432/x", "postgres://me:***@db:5432/x"),
             ("postgres://db:5432/x?user=me&password=p", "postgres://db:5432/x?user=me&password=***"),
             ("postgres://db/x?user=me&password=p:a@ss", "postgres://db/x?user=me&password=***"),
@@ -134,8 +150,9 @@ mod tests {
             ("me:pass@etcd:2379", "me:***@etcd:2379"),
             ("postgres://me@db/x", "postgres://me@db/x"),
             ("sqlite://a/b.db", "sqlite://a/b.db"),
-        ] {
-            assert_eq!(without_password(url), shown);
+        ];
+        for (url, expected) in cases {
+            assert_eq!(without_password(url), expected);
         }
     }
 

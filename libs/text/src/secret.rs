@@ -1,3 +1,5 @@
+//! [`Secret`]: a password or token whose `Debug` output is redacted.
+//!
 //! Secrets come from a file or from the environment, never from an argument: every user of the machine can
 //! read the arguments of a program. They are never logged.
 
@@ -11,7 +13,7 @@ use anyhow::{Context as _, bail};
 pub struct Secret(String);
 
 impl Secret {
-    /// Creates a secret. Returns `None` if the text is empty or blank.
+    /// Creates a secret without the surrounding whitespace. Returns `None` if the text is empty or blank.
     pub fn new(text: impl Into<String>) -> Option<Self> {
         let text = text.into();
         // Some editors begin a file with a byte order mark.
@@ -27,6 +29,7 @@ impl Secret {
         let Some(file) = file else {
             return Ok(std::env::var(variable).ok().and_then(Self::new));
         };
+
         let text = std::fs::read_to_string(file)
             .with_context(|| format!("reading the secret in {}", file.display()))?;
         match Self::new(text) {
@@ -76,11 +79,17 @@ mod tests {
     fn a_secret_file_must_exist_and_not_be_empty() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("secret");
+
         std::fs::write(&file, "  \n").unwrap();
         assert!(Secret::read(Some(&file), "UNUSED").is_err());
+
+        // The byte order mark and the line ending are not part of the secret.
         std::fs::write(&file, "\u{feff}the secret\r\n").unwrap();
         assert_eq!(Secret::read(Some(&file), "UNUSED").unwrap(), Secret::new("the secret"));
+
         assert!(Secret::read(Some(&dir.path().join("missing")), "UNUSED").is_err());
+
+        // A flag names a file or a variable. Unlike a file, the variable may be missing.
         assert_eq!(Secret::from_flag(file.to_str().unwrap()).unwrap(), Secret::new("the secret"));
         assert_eq!(Secret::from_flag("env:NOT_SET_ANYWHERE").unwrap(), None);
     }
