@@ -11,16 +11,18 @@
 
 use proc_macro::TokenStream;
 
-/// Makes the compiler tell cargo that the calling crate depends on the variable.
+/// Part of every expansion. Cargo does not see the variables that a procedural macro reads, but it tracks
+/// those in `option_env!`, and recompiles the calling crate when they change.
 const TRACK_VARIABLE: &str = r#"const _: Option<&str> = option_env!("THOROUGH");"#;
+
+const IGNORE_ATTRIBUTE: &str = r#"#[ignore = "left out of the quick run; set THOROUGH=1"]"#;
 
 /// Leaves a test out of the quick run, which reports it as ignored. Write it above `#[test]` or
 /// `#[tokio::test]`.
 #[proc_macro_attribute]
 pub fn only(_arguments: TokenStream, test: TokenStream) -> TokenStream {
     let mut output = expand(|is_thorough| {
-        let ignore =
-            if is_thorough { "" } else { r#"#[ignore = "left out of the quick run; set THOROUGH=1"]"# };
+        let ignore = if is_thorough { "" } else { IGNORE_ATTRIBUTE };
         format!("{TRACK_VARIABLE} {ignore}")
     });
     output.extend(test);
@@ -37,16 +39,18 @@ pub fn enabled(_arguments: TokenStream) -> TokenStream {
     expand(|is_thorough| format!("{{ {TRACK_VARIABLE} {is_thorough} }}"))
 }
 
-/// Returns the code for the chosen run, or a compile error if the variable has an invalid value.
-fn expand(code: impl FnOnce(bool) -> String) -> TokenStream {
+/// Reads `THOROUGH`, and returns the code that `generate_code` produces for that setting. An invalid value
+/// expands to a compile error.
+fn expand(generate_code: impl FnOnce(bool) -> String) -> TokenStream {
     let value = std::env::var_os("THOROUGH").unwrap_or_default();
     let code = match is_thorough(&value.to_string_lossy()) {
-        Ok(is_thorough) => code(is_thorough),
+        Ok(is_thorough) => generate_code(is_thorough),
         Err(message) => format!("compile_error! {{ {message:?} }}"),
     };
     code.parse().expect("valid Rust")
 }
 
+/// Parses the value of `THOROUGH`. An empty value selects the quick run.
 fn is_thorough(value: &str) -> Result<bool, String> {
     match value.trim().to_ascii_lowercase().as_str() {
         "1" | "true" | "yes" | "on" => Ok(true),

@@ -3,7 +3,8 @@
 //! A [`LockCluster`] runs inside the test's process: real nodes, with ports on the loopback and files in a
 //! temporary folder.
 //!
-//! Tests address a node by its zero-based index. The node at index 0 has id 1.
+//! *Founders* are the nodes that bootstrap the cluster, and *guests* are spare nodes that a test can add
+//! later. Tests address a node by its zero-based index, founders first. The node at index 0 has id 1.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use lock_node::{Member, Node, NodeConfig, NodeSetup, Timing};
 use tempfile::TempDir;
 pub use testkit_core::*;
 
-/// With this setting, a node waits five seconds for a silent leader, instead of one.
+/// The network round-trip time that [`LockCluster::make_steady`] configures. A node derives its timeouts from
+/// it, and waits five seconds for a silent leader instead of one.
 const STEADY_ROUND_TRIP: Duration = Duration::from_millis(1_500);
 
 /// Lock nodes that can be stopped and started again. A node keeps its ports and its files.
@@ -22,10 +24,11 @@ pub struct LockCluster {
     /// `None` while a node is stopped.
     nodes: Vec<Option<Node>>,
     configs: Vec<NodeConfig>,
-    /// The number of nodes that bootstrap the cluster. The remaining ones are guests, which can join later.
+    /// The number of founders. The remaining nodes are guests.
     founders: usize,
     /// Applies to nodes that start from now on.
     timing: Timing,
+    /// Contains the data folders of all nodes, and deletes them when dropped.
     _dir: TempDir,
 }
 
@@ -36,63 +39,72 @@ impl LockCluster {
         Self::start_with(size, |_| {}).await
     }
 
-    /// Starts a cluster, and waits for its leader. `change` edits the configuration of each node.
-    pub async fn start_with(size: usize, change: impl Fn(&mut NodeConfig)) -> Self {
-        Self::start_with_guests(size, 0, change).await
+    /// Starts a cluster, and waits for its leader. `configure` edits the configuration of each node.
+    pub async fn start_with(size: usize, configure: impl Fn(&mut NodeConfig)) -> Self {
+        Self::start_with_guests(size, 0, configure).await
     }
 
-    /// Also prepares guests: nodes that a test can [`launch`](Self::launch) and then add to the cluster.
-    pub async fn start_with_guests(founders: usize, guests: usize, change: impl Fn(&mut NodeConfig)) -> Self {
-        let mut cluster = Self::stopped(founders, guests, change);
+    /// Like [`Self::start_with`], but also prepares guests, which a test can [`launch`](Self::launch) and
+    /// then add to the cluster.
+    pub async fn start_with_guests(
+        founders: usize,
+        guests: usize,
+        configure: impl Fn(&mut NodeConfig),
+    ) -> Self {
+        let mut cluster = Self::stopped(founders, guests, configure);
         cluster.start_all().await;
         cluster
     }
 
     /// Prepares the founders and the guests, and starts none of them.
-    pub fn stopped(founders: usize, guests: usize, change: impl Fn(&mut NodeConfig)) -> Self {
+    pub fn stopped(founders: usize, guests: usize, configure: impl Fn(&mut NodeConfig)) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let members = lock_members(founders + guests);
+
         let mut configs = Vec::new();
-        for (at, member) in members.iter().enumerate() {
-            let is_founder = at < founders;
-            let mut known = members[..founders].to_vec();
+        for (index, member) in members.iter().enumerate() {
+            // Every node knows the founders. A guest must also find itself in its member list.
+            let is_founder = index < founders;
+            let mut known_members = members[..founders].to_vec();
             if !is_founder {
-                known.push(member.clone());
+                known_members.push(member.clone());
             }
+
             let data_dir = dir.path().join(member.id.to_string());
-            let mut config = NodeConfig::member(member.id, &known, data_dir).expect("addresses");
+            let mut config = NodeConfig::member(member.id, &known_members, data_dir).expect("addresses");
             config.bootstrap = is_founder;
-            change(&mut config);
+            configure(&mut config);
             configs.push(config);
         }
+
         let nodes = members.iter().map(|_| None).collect();
         Self { nodes, configs, founders, timing: Timing::default(), _dir: dir }
     }
 
-    /// Lets the nodes that start from now on keep their leader through a short stall of the machine.
-    /// This is for a test that needs the same leader throughout. It makes a failover slow.
+    /// Lengthens the election timeout of nodes that start from now on, so that a short machine stall causes
+    /// no election. This is for a test that needs the same leader throughout. It makes a failover slow.
     pub fn make_steady(&mut self) {
         self.timing = Timing::new(STEADY_ROUND_TRIP).expect("a supported time");
     }
 
     /// Starts every founder that is stopped, and waits for a leader.
     pub async fn start_all(&mut self) {
-        let stopped: Vec<usize> = (0..self.founders).filter(|&at| !self.runs(at)).collect();
-        let started = join_all(stopped.iter().map(|&at| Node::start_from(self.setup(at)))).await;
-        for (at, node) in stopped.into_iter().zip(started) {
-            self.nodes[at] = Some(node.expect("a node starts"));
+        let stopped: Vec<usize> = (0..self.founders).filter(|&index| !self.runs(index)).collect();
+        let started = join_all(stopped.iter().map(|&index| Node::start_from(self.setup(index)))).await;
+        for (index, node) in stopped.into_iter().zip(started) {
+            self.nodes[index] = Some(node.expect("a node starts"));
         }
         self.leader().await;
     }
 
     /// Starts one founder or guest. Does not wait for a leader.
-    pub async fn launch(&mut self, at: usize) {
-        self.nodes[at] = Some(Node::start_from(self.setup(at)).await.expect("a node starts"));
+    pub async fn launch(&mut self, index: usize) {
+        self.nodes[index] = Some(Node::start_from(self.setup(index)).await.expect("a node starts"));
     }
 
     /// Stops one node.
-    pub async fn stop(&mut self, at: usize) {
-        self.nodes[at].take().expect("the node runs").shutdown().await;
+    pub async fn stop(&mut self, index: usize) {
+        self.nodes[index].take().expect("the node runs").shutdown().await;
     }
 
     /// Stops all running nodes.
@@ -106,66 +118,77 @@ impl LockCluster {
     }
 
     /// Removes the files of a stopped node.
-    pub fn lose_disk(&self, at: usize) {
-        assert!(!self.runs(at), "the node runs");
-        std::fs::remove_dir_all(&self.configs[at].data_dir).expect("the node had a folder");
+    pub fn lose_disk(&self, index: usize) {
+        assert!(!self.runs(index), "the node runs");
+        std::fs::remove_dir_all(&self.configs[index].data_dir).expect("the node had a folder");
     }
 
     /// Waits until all running nodes agree on a running leader, and returns its index.
     pub async fn leader(&self) -> usize {
-        eventually(DEADLINE, "one leader that all nodes know", async || {
-            let mut named = self.nodes.iter().flatten().map(|node| node.service().status().leader);
-            let id = named.next()??;
-            let at = self.configs.iter().position(|config| config.id == id)?;
-            (self.runs(at) && named.all(|other| other == Some(id))).then_some(at)
-        })
-        .await
+        eventually(DEADLINE, "one leader that all nodes know", async || self.agreed_leader()).await
     }
 
     /// Waits for a leader, and returns the index of another running node.
     pub async fn follower(&self) -> usize {
         let leader = self.leader().await;
-        (0..self.nodes.len()).find(|&at| at != leader && self.runs(at)).expect("more than one node")
+        (0..self.nodes.len()).find(|&index| index != leader && self.runs(index)).expect("more than one node")
     }
 
     /// Whether a node has been started, and not stopped since.
-    pub fn runs(&self, at: usize) -> bool {
-        self.nodes[at].is_some()
+    pub fn runs(&self, index: usize) -> bool {
+        self.nodes[index].is_some()
     }
 
     /// Returns a running node.
-    pub fn node(&self, at: usize) -> &Node {
-        self.nodes[at].as_ref().expect("the node runs")
+    pub fn node(&self, index: usize) -> &Node {
+        self.nodes[index].as_ref().expect("the node runs")
     }
 
     /// Returns the id and the addresses of a node.
-    pub fn member(&self, at: usize) -> &Member {
-        self.configs[at].me().expect("a node is among its members")
+    pub fn member(&self, index: usize) -> &Member {
+        self.configs[index].me().expect("a node is among its members")
     }
 
     /// Returns a node's client URL.
-    pub fn url(&self, at: usize) -> String {
-        self.member(at).client_url()
+    pub fn url(&self, index: usize) -> String {
+        self.member(index).client_url()
     }
 
     /// Returns the URLs of all founders and guests.
     pub fn urls(&self) -> Vec<String> {
-        (0..self.nodes.len()).map(|at| self.url(at)).collect()
+        (0..self.nodes.len()).map(|index| self.url(index)).collect()
     }
 
-    fn setup(&self, at: usize) -> NodeSetup {
-        let mut setup = NodeSetup::new(self.configs[at].clone());
+    /// Returns the leader's index, if it is running and all running nodes report it as their leader.
+    fn agreed_leader(&self) -> Option<usize> {
+        let running_nodes = self.nodes.iter().flatten();
+        let mut reported_leaders = running_nodes.map(|node| node.service().status().leader);
+        let leader_id = reported_leaders.next().flatten()?;
+        let index = self.configs.iter().position(|config| config.id == leader_id)?;
+        if !self.runs(index) {
+            return None;
+        }
+
+        let all_agree = reported_leaders.all(|reported| reported == Some(leader_id));
+        all_agree.then_some(index)
+    }
+
+    fn setup(&self, index: usize) -> NodeSetup {
+        let mut setup = NodeSetup::new(self.configs[index].clone());
         setup.timing = self.timing;
         setup
     }
 }
 
-/// Returns members with free ports and the ids from 1, for a test that starts its nodes itself.
+/// Returns members with free ports and the ids 1 to `size`, for a test that starts its nodes itself.
 pub fn lock_members(size: usize) -> Vec<Member> {
-    let member = |(ports, id): (&[u16], u64)| Member {
-        id,
-        peer_addr: format!("127.0.0.1:{}", ports[0]),
-        client_addr: format!("127.0.0.1:{}", ports[1]),
-    };
-    free_ports(2 * size).chunks(2).zip(1..).map(member).collect()
+    let ports = free_ports(2 * size);
+    (1..)
+        .zip(ports.chunks(2))
+        .map(|(id, port_pair)| Member {
+            id,
+            peer_addr: format!("127.0.0.1:{}", port_pair[0]),
+            client_addr: format!("127.0.0.1:{}", port_pair[1]),
+        })
+        .collect()
 }

@@ -1,12 +1,12 @@
-//! Holds requests at a fault point until the test releases them. So a test chooses the order of two requests,
-//! however slow the machine is.
+//! [`Breakpoint`] holds requests inside a service until the test releases them. This lets a test choose the
+//! order of two requests, however slow the machine is.
 //!
-//! This uses the breakpoints of the services (`libs/kit/src/experiments/breakpoints.rs`), which must allow
-//! faults.
+//! A request waits at a *fault point*: a named fault injection hook, such as `inventory.critical-section`.
+//! This module is a client for [`service_kit::breakpoints`], so the services must have faults enabled.
 
 use std::time::Duration;
 
-use reqwest::RequestBuilder;
+use reqwest::{RequestBuilder, Response};
 use serde_json::Value;
 use service_kit::breakpoints::{BREAKPOINTS, Orders};
 use tokio::sync::{oneshot, watch};
@@ -14,29 +14,41 @@ use tokio::task::JoinHandle;
 
 use crate::DEADLINE;
 
-/// How often the settings are resent. This renews their lease, and the response counts the waiting requests.
-const RENEW_EVERY: Duration = Duration::from_millis(50);
+/// How often a breakpoint's settings ([`Orders`]) are resent. They expire unless renewed, and each response
+/// reports how many requests are waiting.
+const RENEW_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A place at which each request with its [header](Self::header) waits. Dropping it releases the requests.
+/// Holds each request that carries its [header](Self::header). Dropping it releases the requests.
 #[derive(Debug)]
 pub struct Breakpoint {
+    /// The fault point at which requests wait.
     point: String,
+    /// A random name that identifies this breakpoint, both in its URL and in the header.
     name: String,
+    /// The number of requests that were waiting at the last renewal, across all instances.
     waiting: watch::Receiver<u64>,
-    release: oneshot::Sender<()>,
-    task: JoinHandle<()>,
+    /// Dropping this makes `renew_task` clear the breakpoint and exit.
+    release_tx: oneshot::Sender<()>,
+    renew_task: JoinHandle<()>,
+}
+
+/// What happens to a request's lock while the request waits.
+#[derive(PartialEq)]
+enum WhileWaiting {
+    KeepLock,
+    LetLockExpire,
 }
 
 impl Breakpoint {
     /// Sets a breakpoint at a fault point of the instances with these URLs. A request that waits there keeps
     /// its lock.
     pub async fn at(urls: &[String], point: &str) -> Self {
-        Self::set(urls, point, false).await
+        Self::set(urls, point, WhileWaiting::KeepLock).await
     }
 
     /// Sets a breakpoint at which a request also stops its keep-alive, so that its lock expires.
     pub async fn pausing_at(urls: &[String], point: &str) -> Self {
-        Self::set(urls, point, true).await
+        Self::set(urls, point, WhileWaiting::LetLockExpire).await
     }
 
     /// Returns the name and the value of the header that makes a request wait. The services pass it on to
@@ -45,7 +57,7 @@ impl Breakpoint {
         (BREAKPOINTS, &self.name)
     }
 
-    /// Adds the header to a request.
+    /// Adds the header to a request, so that the breakpoint holds it.
     pub fn holds(&self, request: RequestBuilder) -> RequestBuilder {
         request.header(BREAKPOINTS, &self.name)
     }
@@ -68,35 +80,46 @@ impl Breakpoint {
 
     /// Lets the requests continue. Later requests pass without waiting.
     pub async fn release(self) {
-        drop(self.release);
-        self.task.await.expect("the instances take the orders");
+        drop(self.release_tx);
+        self.renew_task.await.expect("the instances take the orders");
     }
 
-    async fn set(urls: &[String], point: &str, pause: bool) -> Self {
+    /// Sets the breakpoint on each instance, and spawns the task that renews it.
+    async fn set(base_urls: &[String], point: &str, while_waiting: WhileWaiting) -> Self {
         let http = crate::http_client();
         let name = uuid::Uuid::new_v4().to_string();
-        let urls: Vec<_> = urls.iter().map(|url| format!("{url}/v1/breakpoints/{name}")).collect();
-        let orders = Orders { wait_at: vec![point.to_owned()], pause, drop_reply_at: None };
-        let (count, waiting) = watch::channel(configure(&http, &urls, &orders).await);
-        let (release, mut released) = oneshot::channel();
+        let urls: Vec<_> = base_urls.iter().map(|url| format!("{url}/v1/breakpoints/{name}")).collect();
+        let orders = Orders {
+            wait_at: vec![point.to_owned()],
+            pause: while_waiting == WhileWaiting::LetLockExpire,
+            drop_reply_at: None,
+        };
+        let waiting_count = send_orders(&http, &urls, &orders).await;
+
+        let (waiting_tx, waiting) = watch::channel(waiting_count);
+        let (release_tx, mut release_rx) = oneshot::channel();
         // One task sends all updates, so that a renewal cannot overtake the release.
-        let task = tokio::spawn(async move {
-            while tokio::time::timeout(RENEW_EVERY, &mut released).await.is_err() {
-                count.send_replace(configure(&http, &urls, &orders).await);
+        let renew_task = tokio::spawn(async move {
+            while tokio::time::timeout(RENEW_INTERVAL, &mut release_rx).await.is_err() {
+                let waiting_count = send_orders(&http, &urls, &orders).await;
+                waiting_tx.send_replace(waiting_count);
             }
-            configure(&http, &urls, &Orders::default()).await;
+            // The default settings name no fault point, which releases the requests.
+            send_orders(&http, &urls, &Orders::default()).await;
         });
-        Self { point: point.to_owned(), name, waiting, release, task }
+
+        Self { point: point.to_owned(), name, waiting, release_tx, renew_task }
     }
 }
 
 /// Sends the settings to each instance. Returns the total number of waiting requests.
-async fn configure(http: &reqwest::Client, urls: &[String], orders: &Orders) -> u64 {
-    let mut waiting = 0;
+async fn send_orders(http: &reqwest::Client, urls: &[String], orders: &Orders) -> u64 {
+    let mut waiting_count = 0;
     for url in urls {
-        let answer = http.put(url).json(orders).send().await.and_then(reqwest::Response::error_for_status);
-        let report: Value = answer.expect("an instance that allows faults").json().await.expect("JSON");
-        waiting += report["waiting"].as_u64().unwrap_or(0);
+        let result = http.put(url).json(orders).send().await;
+        let response = result.and_then(Response::error_for_status).expect("an instance that allows faults");
+        let report: Value = response.json().await.expect("JSON");
+        waiting_count += report["waiting"].as_u64().unwrap_or(0);
     }
-    waiting
+    waiting_count
 }

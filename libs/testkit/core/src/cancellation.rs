@@ -10,15 +10,16 @@ use std::task::Poll;
 /// cancels the future at each of them.
 pub async fn cut_after<F: Future>(polls: usize, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
-    let mut left = polls;
+    let mut polls_left = polls;
     poll_fn(|context| {
-        if left == 0 {
+        if polls_left == 0 {
             return Poll::Ready(None);
         }
-        left -= 1;
+        polls_left -= 1;
         match future.as_mut().poll(context) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
-            Poll::Pending if left == 0 => Poll::Ready(None),
+            // Cancel now, without waiting for the future to be woken again.
+            Poll::Pending if polls_left == 0 => Poll::Ready(None),
             Poll::Pending => Poll::Pending,
         }
     })
@@ -31,13 +32,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_future_is_cancelled_at_each_await_point() {
-        let three_polls = async || {
+        let ready_on_third_poll = async || {
             tokio::task::yield_now().await;
             tokio::task::yield_now().await;
         };
+
         for polls in 0..3 {
-            assert_eq!(cut_after(polls, three_polls()).await, None);
+            assert_eq!(cut_after(polls, ready_on_third_poll()).await, None);
         }
-        assert_eq!(cut_after(3, three_polls()).await, Some(()));
+        assert_eq!(cut_after(3, ready_on_third_poll()).await, Some(()));
     }
 }

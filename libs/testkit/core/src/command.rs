@@ -1,8 +1,8 @@
-//! The only way in which a test starts a program. `clippy.toml` forbids the others.
+//! Builds commands with a clean environment. Tests must use these, so `clippy.toml` forbids `Command::new`.
 //!
 //! A developer's shell often has variables such as `DATABASE_URL` or `REDIS_URL` for another project. A
 //! program that inherited them would write to that project's servers. So a program gets only the variables
-//! that its test names, and two that describe the machine.
+//! that its test names, plus `PATH` and `TMPDIR`.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -28,20 +28,21 @@ pub fn inherited(names: &[&'static str]) -> Vec<(&'static str, OsString)> {
     names.iter().filter_map(|&name| Some((name, std::env::var_os(name)?))).collect()
 }
 
-/// Returns the path of a program of this workspace. Only the integration tests of a package with a program
-/// can call it.
+/// Returns the path of one of this workspace's binaries. Only the integration tests of a package with a
+/// binary target can call it.
 ///
-/// Cargo tells such a test where its package's programs are, and puts all programs into one folder. It makes
+/// Cargo tells such a test where its package's binaries are, and puts all binaries into one folder. It makes
 /// no guarantee about the test binary's own location.
 ///
 /// # Panics
-/// If it was not built. A test does not build it, because this could build many crates again with other
+/// If the binary was not built. The test does not build it, because that could rebuild many crates with other
 /// features.
 pub fn binary(name: &str) -> PathBuf {
-    let own =
-        std::env::vars_os().find(|(variable, _)| variable.as_encoded_bytes().starts_with(b"CARGO_BIN_EXE_"));
-    let (_, own) = own.expect("cargo names the programs of this package; run the test with `cargo test`");
-    let path = Path::new(&own).with_file_name(name);
+    let (_, sibling_binary) = std::env::vars_os()
+        .find(|(variable, _)| variable.as_encoded_bytes().starts_with(b"CARGO_BIN_EXE_"))
+        .expect("cargo names the programs of this package; run the test with `cargo test`");
+
+    let path = Path::new(&sibling_binary).with_file_name(name);
     assert!(path.exists(), "{} is missing: build it first (cargo build --bin {name})", path.display());
     path
 }

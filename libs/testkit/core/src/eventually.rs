@@ -1,14 +1,16 @@
-//! Waits until a condition is true, and fails with its name if it is not true in time.
+//! Polls for a condition, so that tests need no fixed sleeps, which are either slow or flaky.
 
 use std::time::{Duration, Instant};
 
 /// How long a test waits for something that must happen. Only a failing test waits this long, so it can be
 /// generous enough for the slowest step on a busy machine.
 pub const DEADLINE: Duration = Duration::from_secs(180);
-/// The first pause between two checks. Most conditions are true very soon.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The longest pause between two checks.
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// The initial polling interval. It is short, because most conditions become true very soon.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
+/// The interval doubles after each check, up to this limit.
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
+/// The timeout of a single request in [`wait_ready`].
+const READY_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Polls `check` until it returns `Some`, and returns that value.
 ///
@@ -20,40 +22,41 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// ```
 ///
 /// # Panics
-/// If nothing was found within the time. The message contains `what`.
-pub async fn eventually<T>(within: Duration, what: &str, check: impl AsyncFnMut() -> Option<T>) -> T {
-    match found_within(within, check).await {
-        Some(found) => found,
-        None => panic!("timed out after {within:?} waiting for: {what}"),
+/// On timeout, with a message that contains `description`.
+pub async fn eventually<T>(timeout: Duration, description: &str, check: impl AsyncFnMut() -> Option<T>) -> T {
+    match found_within(timeout, check).await {
+        Some(value) => value,
+        None => panic!("timed out after {timeout:?} waiting for: {description}"),
     }
 }
 
 /// Like [`eventually()`], but returns `None` on timeout.
-pub async fn found_within<T>(within: Duration, mut check: impl AsyncFnMut() -> Option<T>) -> Option<T> {
+pub async fn found_within<T>(timeout: Duration, mut check: impl AsyncFnMut() -> Option<T>) -> Option<T> {
     let started = Instant::now();
-    let mut pause = PAUSE_MIN;
+    let mut interval = POLL_INTERVAL_MIN;
     loop {
-        // `check` itself may hang.
-        let left = within.saturating_sub(started.elapsed());
-        match tokio::time::timeout(left, check()).await {
-            Ok(Some(found)) => return Some(found),
-            Ok(None) if started.elapsed() < within => {}
+        // `check` itself may hang, so it gets only the remaining time.
+        let remaining = timeout.saturating_sub(started.elapsed());
+        match tokio::time::timeout(remaining, check()).await {
+            Ok(Some(value)) => return Some(value),
+            Ok(None) if started.elapsed() < timeout => {}
             Ok(None) | Err(_) => return None,
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+
+        tokio::time::sleep(interval).await;
+        interval = (interval * 2).min(POLL_INTERVAL_MAX);
     }
 }
 
 /// Waits until `GET <base_url>/readyz` returns 200.
 ///
 /// # Panics
-/// If it does not within the time.
-pub async fn wait_ready(within: Duration, base_url: &str) {
+/// On timeout.
+pub async fn wait_ready(timeout: Duration, base_url: &str) {
     let http = service_kit::http_client();
     let url = format!("{base_url}/readyz");
-    eventually(within, &format!("{url} to return 200"), async || {
-        let response = http.get(&url).timeout(Duration::from_secs(10)).send().await.ok()?;
+    eventually(timeout, &format!("{url} to return 200"), async || {
+        let response = http.get(&url).timeout(READY_REQUEST_TIMEOUT).send().await.ok()?;
         response.status().is_success().then_some(())
     })
     .await

@@ -3,8 +3,8 @@
 //!
 //! * [`eventually()`] waits for a condition instead of sleeping, up to the [`DEADLINE`] of all tests.
 //! * [`send`] sends a request once, and returns its [`Reply`].
-//! * [`StallWatch`] measures whether the machine has stalled. Only then does [`send_retrying`] repeat a
-//!   request, [`repeat_until`] a scenario, and [`Retries`] anything else.
+//! * [`StallWatch`] detects that an overloaded machine has stalled. Three helpers retry only after such a
+//!   stall: [`send_retrying`] for a request, [`repeat_until`] for a scenario, and [`Retries`] for the rest.
 //! * [`retry_provoked`] repeats a request after a response that the test itself has provoked.
 //! * [`Breakpoint`] holds requests, so that a test chooses their order.
 //! * [`free_ports`] finds ports for programs.
@@ -13,13 +13,13 @@
 //! * [`cut_after`] cancels a future at one of its await points.
 //! * [`LockServer`] starts Redis, etcd or Consul.
 //! * [`Relay`] is a proxy that closes or silently drops its connections.
-//! * [`command()`] starts a program without the variables of the shell, and [`parse_flags`] reads flags
-//!   without them.
-//! * [`Program`] waits for a real program, and stops or kills it.
+//! * [`command()`] and [`parse_flags`] keep the shell's environment variables out of programs and flags.
+//! * [`Program`] runs a child process, and can pause, stop or kill it.
 //! * [`Tool`] finds a program such as k6 or Node, if its version is suitable.
 //! * [`closed_pipe`], [`full_pipe`] and [`full_disk`] are outputs that fail.
-//! * [`sample()`] chooses the cases of the quick run.
-//! * [`skip()`] reports a test that lacks a program.
+//! * [`sample()`] picks a fixed subset of a test's cases, to keep `cargo test` quick.
+//! * [`WallClock`] shifts a program's system clock.
+//! * [`skip()`] reports that a test cannot run because a program is not installed.
 #![allow(clippy::print_stderr, reason = "the test harness captures it")]
 
 mod breakpoint;

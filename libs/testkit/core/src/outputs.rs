@@ -12,13 +12,17 @@ use crate::DEADLINE;
 
 /// Returns a pipe whose reader has gone, as after `| head`.
 pub fn closed_pipe() -> PipeWriter {
-    std::io::pipe().expect("a pipe").1
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    writer
 }
 
 /// Returns both ends of a pipe that is full of empty lines. A write blocks until the test reads.
 pub async fn full_pipe() -> (pipe::Receiver, OwnedFd) {
     let (writer, reader) = pipe::pipe().expect("a pipe");
     writer.writable().await.expect("an empty pipe");
+
+    // A non-blocking write fails once the kernel's buffer is full.
     while writer.try_write(&[b'\n'; 512]).is_ok() {}
     (reader, writer.into_blocking_fd().expect("a pipe"))
 }
@@ -28,11 +32,13 @@ pub fn full_disk() -> File {
     File::options().write(true).open("/dev/full").expect("Linux has /dev/full")
 }
 
-/// Waits for a program to exit, after sending a signal such as `TERM` if one is given.
+/// Sends the `signal`, such as `TERM`, if there is one. Then waits for the program to exit, and returns its
+/// output.
 pub async fn end_of(program: Child, signal: Option<&str>) -> Output {
     if let Some(signal) = signal {
         crate::signal(program.id().expect("the program runs"), signal);
     }
-    let ended = tokio::time::timeout(DEADLINE, program.wait_with_output()).await;
-    ended.expect("the program ends").expect("the program was started here")
+
+    let result = tokio::time::timeout(DEADLINE, program.wait_with_output()).await;
+    result.expect("the program ends").expect("the program was started here")
 }

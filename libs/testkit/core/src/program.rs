@@ -1,6 +1,6 @@
-//! Starts, stops and kills real programs.
+//! [`Program`]: a child process that a test can start, pause, stop and kill.
 //!
-//! The output of a program is part of the test's output, with the program's name in front. Dropping a
+//! Each line that it prints is copied to the test's output, prefixed with the program's name. Dropping a
 //! [`Program`] kills it.
 
 use std::{
@@ -23,7 +23,8 @@ use crate::{DEADLINE, binary, signals};
 pub struct Program {
     name: String,
     child: Child,
-    ready: watch::Receiver<Option<String>>,
+    /// The URL in the line `ready <url>`, once the program has printed it.
+    ready_url: watch::Receiver<Option<String>>,
 }
 
 /// Returns this many free ports on 127.0.0.1.
@@ -32,8 +33,8 @@ pub struct Program {
 /// If there are too few.
 pub fn free_ports(count: usize) -> Vec<u16> {
     crate::allow_many_files();
-    // The test is about to start servers.
-    crate::stalls::measure();
+    // The test is about to start servers, so machine stalls matter from now on.
+    crate::stalls::start_watchdog();
     service_kit::free_ports(count).expect("enough free ports")
 }
 
@@ -49,24 +50,27 @@ impl Program {
     pub fn spawn(name: &str, mut command: Command) -> anyhow::Result<Self> {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().with_context(|| format!("cannot start {name}"))?;
-        let (found, ready) = watch::channel(None);
+
+        let (ready_tx, ready_url) = watch::channel(None);
         let stdout = child.stdout.take().context("stdout is a pipe")?;
         let stderr = child.stderr.take().context("stderr is a pipe")?;
-        tokio::spawn(relay(name.to_owned(), stdout, Some(found)));
-        tokio::spawn(relay(name.to_owned(), stderr, None));
-        Ok(Self { name: name.to_owned(), child, ready })
+        tokio::spawn(forward_output(name.to_owned(), stdout, Some(ready_tx)));
+        tokio::spawn(forward_output(name.to_owned(), stderr, None));
+
+        Ok(Self { name: name.to_owned(), child, ready_url })
     }
 
     /// Waits for the line `ready <url>` on stdout and returns the URL.
     ///
     /// # Panics
     /// If the line does not come in time, or if the program ends before that.
-    pub async fn ready(&mut self, within: Duration) -> String {
+    pub async fn ready(&mut self, timeout: Duration) -> String {
         let name = &self.name;
-        let line = tokio::time::timeout(within, self.ready.wait_for(Option::is_some)).await;
-        let line = line.unwrap_or_else(|_| panic!("{name} was not ready within {within:?}"));
-        let line = line.unwrap_or_else(|_| panic!("{name} exited before it was ready"));
-        line.clone().expect("the URL is there")
+        match tokio::time::timeout(timeout, self.ready_url.wait_for(Option::is_some)).await {
+            Ok(Ok(url)) => url.clone().expect("the URL is there"),
+            Ok(Err(_closed)) => panic!("{name} exited before it was ready"),
+            Err(_elapsed) => panic!("{name} was not ready within {timeout:?}"),
+        }
     }
 
     /// Returns the process id, or `None` after the program has ended.
@@ -83,24 +87,26 @@ impl Program {
     ///
     /// # Panics
     /// If it does not end in time.
-    pub async fn terminate(&mut self, within: Duration) -> ExitStatus {
+    pub async fn terminate(&mut self, timeout: Duration) -> ExitStatus {
         self.signal("TERM");
-        self.wait(within).await
+        self.wait(timeout).await
     }
 
     /// Sends SIGINT, like Ctrl-C, and waits for the program to exit.
     ///
     /// # Panics
     /// If it does not end in time.
-    pub async fn interrupt(&mut self, within: Duration) -> ExitStatus {
+    pub async fn interrupt(&mut self, timeout: Duration) -> ExitStatus {
         self.signal("INT");
-        self.wait(within).await
+        self.wait(timeout).await
     }
 
     /// Pauses the program with SIGSTOP, and waits until it has stopped. Its connections stay open.
     pub async fn pause(&self) {
         self.signal("STOP");
-        // On a busy machine, its other threads run until one thread has received the signal.
+
+        // Signals are asynchronous: on a busy machine, the program's other threads keep running until one
+        // thread has received the signal.
         let pid = self.pid().expect("it has got the signal");
         let has_stopped = async || signals::has_stopped(pid).then_some(());
         crate::eventually(DEADLINE, &format!("{} to stop", self.name), has_stopped).await;
@@ -115,24 +121,32 @@ impl Program {
     ///
     /// # Panics
     /// If it does not end in time.
-    pub async fn wait(&mut self, within: Duration) -> ExitStatus {
+    pub async fn wait(&mut self, timeout: Duration) -> ExitStatus {
         let name = &self.name;
-        let status = tokio::time::timeout(within, self.child.wait()).await;
-        let status = status.unwrap_or_else(|_| panic!("{name} did not exit within {within:?}"));
-        status.unwrap_or_else(|error| panic!("cannot wait for {name}: {error}"))
+        match tokio::time::timeout(timeout, self.child.wait()).await {
+            Ok(Ok(status)) => status,
+            Ok(Err(error)) => panic!("cannot wait for {name}: {error}"),
+            Err(_elapsed) => panic!("{name} did not exit within {timeout:?}"),
+        }
     }
 
     fn signal(&self, signal: &str) {
-        signals::signal(self.pid().unwrap_or_else(|| panic!("{} has already exited", self.name)), signal);
+        let Some(pid) = self.pid() else { panic!("{} has already exited", self.name) };
+        signals::signal(pid, signal);
     }
 }
 
-/// Copies a program's output to the test's output, and finds the line `ready <url>`.
-async fn relay(name: String, output: impl AsyncRead + Unpin, ready: Option<watch::Sender<Option<String>>>) {
+/// Copies a program's output to the test's output. Sends the URL of a line `ready <url>` to `ready_tx`.
+async fn forward_output(
+    name: String,
+    output: impl AsyncRead + Unpin,
+    ready_tx: Option<watch::Sender<Option<String>>>,
+) {
     let mut lines = BufReader::new(output).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        if let (Some(found), Some(url)) = (&ready, line.strip_prefix("ready ")) {
-            let _ = found.send(Some(url.trim().to_owned())); // fails if no test waits for it
+        if let (Some(ready_tx), Some(url)) = (&ready_tx, line.strip_prefix("ready ")) {
+            // This fails only if the `Program` has been dropped.
+            let _ = ready_tx.send(Some(url.trim().to_owned()));
         }
         eprintln!("[{name}] {line}");
     }

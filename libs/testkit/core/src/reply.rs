@@ -1,8 +1,16 @@
 //! [`Reply`]: an HTTP response, with assertion helpers.
+//!
+//! The services report an error as a *problem*: a JSON body (RFC 9457) whose `type` ends in a *slug*, such as
+//! `sold-out`.
+
+use std::time::Duration;
 
 use reqwest::RequestBuilder;
 use reqwest::header::HeaderMap;
 use serde_json::Value;
+
+/// The client must close an idle connection before the server does.
+const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A fully read response.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,21 +27,22 @@ pub struct Reply {
 
 /// Sends a request, and panics if no response arrives.
 pub async fn send(request: RequestBuilder) -> Reply {
-    Reply::to(request).await.expect("an answer")
+    Reply::fetch(request).await.expect("an answer")
 }
 
-/// Sends a request to a service that may be down.
+/// Sends a request to a service that may be down. Returns `None` if no response arrives.
 pub async fn try_send(request: RequestBuilder) -> Option<Reply> {
-    Reply::to(request).await.ok()
+    Reply::fetch(request).await.ok()
 }
 
 impl Reply {
-    async fn to(request: RequestBuilder) -> reqwest::Result<Self> {
+    async fn fetch(request: RequestBuilder) -> reqwest::Result<Self> {
         let response = request.send().await?;
         let status = response.status().as_u16();
         let headers = response.headers().clone();
         let text = response.text().await?;
-        Ok(Self { status, headers, body: serde_json::from_str(&text).unwrap_or_default(), text })
+        let body = serde_json::from_str(&text).unwrap_or_default();
+        Ok(Self { status, headers, text, body })
     }
 
     /// Returns the value of a header.
@@ -51,11 +60,12 @@ impl Reply {
         self.header("idempotent-replayed") == Some("true")
     }
 
-    /// Returns the id in a success, or that of the purchase which a problem names.
+    /// Returns the `id` of a successful response, or the `purchase_id` of a problem.
     #[track_caller]
     pub fn id(&self) -> String {
-        let id = &self.body[if self.is_success() { "id" } else { "purchase_id" }];
-        id.as_str().unwrap_or_else(|| panic!("no id in {self:?}")).to_owned()
+        let field = if self.is_success() { "id" } else { "purchase_id" };
+        let id = self.body[field].as_str().unwrap_or_else(|| panic!("no id in {self:?}"));
+        id.to_owned()
     }
 
     /// Returns the status of a payment or a purchase, such as `captured`, or an empty string.
@@ -73,21 +83,21 @@ impl Reply {
         (self.status, self.slug())
     }
 
-    /// Fails unless the response has this status.
+    /// Asserts that the response has this status.
     #[track_caller]
     pub fn is(self, status: u16) -> Self {
         assert_eq!(self.status, status, "{}", self.text);
         self
     }
 
-    /// Fails unless the body is JSON.
+    /// Asserts that the body is JSON.
     #[track_caller]
     pub fn has_json(self) -> Self {
         assert!(!self.body.is_null(), "no JSON in {self:?}");
         self
     }
 
-    /// Fails unless this is a complete problem of this kind (RFC 9457).
+    /// Asserts that the response is a well-formed problem with this status and slug.
     #[track_caller]
     pub fn problem(self, status: u16, slug: &str) -> Self {
         assert_eq!(self.outcome(), (status, slug), "{}", self.text);
@@ -105,8 +115,7 @@ pub fn http_client() -> reqwest::Client {
         .no_proxy()
         .tls_certs_only([])
         .redirect(reqwest::redirect::Policy::none())
-        // The client must close an idle connection before the server does.
-        .pool_idle_timeout(std::time::Duration::from_secs(20))
+        .pool_idle_timeout(POOL_IDLE_TIMEOUT)
         .build()
         .expect("a client")
 }

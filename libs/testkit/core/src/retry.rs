@@ -16,20 +16,24 @@ use crate::{DEADLINE, Reply, StallWatch, send};
 const ATTEMPTS_MAX: u32 = 5;
 /// The usual `Retry-After` in the shop's rejections.
 pub const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The delay between the attempts of [`retry_provoked`].
+const PROVOKED_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A service's shortest timeout, which is its connect timeout.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Decides whether a failed attempt may be retried.
 pub struct Retries {
-    watch: StallWatch,
-    pause: Duration,
+    stall_watch: StallWatch,
+    /// How long to wait before a retry.
+    delay: Duration,
+    /// The number of attempts so far, including the current one.
     attempts: u32,
 }
 
 impl Retries {
     /// Call this just before the first attempt.
     pub fn start() -> Self {
-        Self { watch: StallWatch::start(), pause: RETRY_AFTER, attempts: 1 }
+        Self { stall_watch: StallWatch::start(), delay: RETRY_AFTER, attempts: 1 }
     }
 
     /// Whether a stall justifies retrying the attempt that just failed. If so, prints the `failure`, and
@@ -39,15 +43,17 @@ impl Retries {
             eprintln!("not repeated, because all {ATTEMPTS_MAX} attempts failed: {failure}");
             return false;
         }
-        if !self.watch.excuses(failure) {
+        if !self.stall_watch.excuses(failure) {
             return false;
         }
-        tokio::time::sleep(self.pause).await;
+
+        tokio::time::sleep(self.delay).await;
         self.attempts += 1;
-        self.watch.restart();
+        self.stall_watch.restart();
         true
     }
 
+    /// Implements [`repeat_until()`]. It is a method so that the tests below can simulate stalls.
     async fn repeat_until<T>(mut self, premise: &str, mut scenario: impl AsyncFnMut() -> Option<T>) -> T {
         let failure = format!("the test has missed its premise: {premise}");
         loop {
@@ -74,17 +80,25 @@ pub async fn repeat_until<T>(premise: &str, scenario: impl AsyncFnMut() -> Optio
 /// Sends a request to a shop service, and retries if a stall made one of its dependencies time out. The
 /// request keeps its id or key, so retrying is safe.
 pub async fn send_retrying(request: RequestBuilder) -> Reply {
-    send_with_retries(request, was_a_server_late).await
+    send_with_retries(request, is_dependency_timeout).await
 }
 
-/// Sends a request. Repeats it if the machine has stalled, and `may_be_late` says that a stall can cause this
-/// reply. That function also gets the time that the reply took.
-pub async fn send_with_retries(request: RequestBuilder, may_be_late: fn(&Reply, Duration) -> bool) -> Reply {
+/// Sends a request, and retries it if the machine has stalled and `stall_could_cause` returns true for the
+/// reply and its latency.
+pub async fn send_with_retries(
+    request: RequestBuilder,
+    stall_could_cause: fn(&Reply, Duration) -> bool,
+) -> Reply {
     let mut retries = Retries::start();
     loop {
-        let sent = Instant::now();
-        let reply = send(copy_of(&request)).await;
-        if !may_be_late(&reply, sent.elapsed()) || !retries.excuses(&describe(&request, &reply)).await {
+        let sent_at = Instant::now();
+        let reply = send(clone_request(&request)).await;
+        if !stall_could_cause(&reply, sent_at.elapsed()) {
+            return reply;
+        }
+
+        let may_retry = retries.excuses(&describe(&request, &reply)).await;
+        if !may_retry {
             return reply;
         }
     }
@@ -92,38 +106,38 @@ pub async fn send_with_retries(request: RequestBuilder, may_be_late: fn(&Reply, 
 
 /// Like [`send_retrying`], but also repeats the request while it gets a reply that the test has provoked.
 pub async fn retry_provoked(request: RequestBuilder, is_provoked: fn(&Reply) -> bool) -> Reply {
-    const PAUSE: Duration = Duration::from_millis(100);
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
-        let reply = send_retrying(copy_of(&request)).await;
-        if !is_provoked(&reply) || began.elapsed() > DEADLINE {
+        let reply = send_retrying(clone_request(&request)).await;
+        if !is_provoked(&reply) || started.elapsed() > DEADLINE {
             return reply;
         }
         eprintln!("repeated, because the test has provoked this: {}", describe(&request, &reply));
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(PROVOKED_RETRY_DELAY).await;
     }
 }
 
-fn was_a_server_late(reply: &Reply, took: Duration) -> bool {
+/// Whether a reply may mean that the service timed out waiting for a lock, a database or another service.
+fn is_dependency_timeout(reply: &Reply, latency: Duration) -> bool {
+    // A quicker rejection has another cause, such as a conflict that the service must retry itself.
+    let was_slow = latency >= TIMEOUT_MIN;
+    let is_permanent = reply.body["permanent"] == true;
+
     match reply.outcome() {
-        (503, "lock-unavailable" | "strategy-unavailable") => {
-            took >= TIMEOUT_MIN && reply.body["permanent"] != true
-        }
+        (503, "lock-unavailable" | "strategy-unavailable") => was_slow && !is_permanent,
+        (503, "database-busy" | "contended" | "checkout-unavailable" | "inventory-unavailable") => was_slow,
         (503, "lock-cluster-unavailable" | "instances-unavailable") => true,
-        // A quicker rejection has another cause, such as a conflict that the service must retry itself.
-        (503, "database-busy" | "contended" | "checkout-unavailable" | "inventory-unavailable") => {
-            took >= TIMEOUT_MIN
-        }
         _ => false,
     }
 }
 
-fn copy_of(request: &RequestBuilder) -> RequestBuilder {
+fn clone_request(request: &RequestBuilder) -> RequestBuilder {
     request.try_clone().expect("a body that can be sent again")
 }
 
+/// Describes an attempt for the test output, such as `POST /v1/purchases got 503 busy`.
 fn describe(request: &RequestBuilder, reply: &Reply) -> String {
-    let request = copy_of(request).build().expect("it was sent before");
+    let request = clone_request(request).build().expect("it was sent before");
     format!("{} {} got {} {}", request.method(), request.url().path(), reply.status, reply.slug())
 }
 
@@ -132,10 +146,12 @@ mod tests {
     use super::*;
 
     const STALL: Option<Duration> = Some(Duration::from_secs(2));
+    const NO_STALL: Option<Duration> = None;
 
-    /// Runs a scenario that misses its premise this often. Returns the number of its runs.
-    async fn runs(stall: Option<Duration>, misses: u32) -> u32 {
-        let retries = Retries { watch: StallWatch::finding(stall), pause: Duration::ZERO, attempts: 1 };
+    /// Runs a scenario whose premise is false the first `misses` times. Returns how often it ran.
+    async fn count_runs(stall: Option<Duration>, misses: u32) -> u32 {
+        let retries =
+            Retries { stall_watch: StallWatch::simulated(stall), delay: Duration::ZERO, attempts: 1 };
         let mut runs = 0;
         let scenario = async || {
             runs += 1;
@@ -146,21 +162,21 @@ mod tests {
 
     #[tokio::test]
     async fn retries_stop_at_the_first_result() {
-        assert_eq!(runs(None, 0).await, 1);
+        assert_eq!(count_runs(NO_STALL, 0).await, 1);
         for misses in 0..ATTEMPTS_MAX {
-            assert_eq!(runs(STALL, misses).await, misses + 1);
+            assert_eq!(count_runs(STALL, misses).await, misses + 1);
         }
     }
 
     #[tokio::test]
     #[should_panic(expected = "missed its premise: buyers meet")]
     async fn without_a_stall_one_false_premise_fails_the_test() {
-        runs(None, 1).await;
+        count_runs(NO_STALL, 1).await;
     }
 
     #[tokio::test]
     #[should_panic(expected = "missed its premise: buyers meet")]
     async fn a_premise_that_is_never_true_fails_the_test_despite_stalls() {
-        runs(STALL, ATTEMPTS_MAX).await;
+        count_runs(STALL, ATTEMPTS_MAX).await;
     }
 }

@@ -2,41 +2,51 @@
 
 use std::io::Write as _;
 
-/// With the value 1, a test fails instead of being skipped. It is not `CI`, because other people's CI systems
-/// set that, too.
+/// If this environment variable is 1, a test fails instead of being skipped. We do not use the variable `CI`,
+/// because other people's CI systems set it, too.
 const NO_SKIPS: &str = "LAST_TICKET_NO_SKIPS";
 
-/// Reports that the test is skipped because a program is not installed. `needs` names it, and says how to get
-/// it.
+/// Reports that the test is skipped because a program is not installed. `requirement` names the program, and
+/// says how to get it. The caller must then return from the test.
 ///
 /// # Panics
 /// If the variable `LAST_TICKET_NO_SKIPS` is 1, as in `.ci/run`: there, everything must be installed.
-pub fn skip(needs: &str) {
+pub fn skip(requirement: &str) {
     let may_skip = std::env::var_os(NO_SKIPS).is_none_or(|value| value.is_empty() || value == "0");
-    assert!(may_skip, "{NO_SKIPS} is set, and this test needs {needs}");
-    skip_on_this_system(needs);
+    assert!(may_skip, "{NO_SKIPS} is set, and this test needs {requirement}");
+    skip_on_this_system(requirement);
 }
 
-/// Whether no variable begins with one of these names. Otherwise reports the test as skipped.
+/// Returns true if the environment has no non-empty variable whose name starts with one of the `prefixes`.
+/// Otherwise reports the test as skipped.
 ///
 /// This is for variables that a library reads inside the test's own process. Safe Rust cannot remove them.
-pub fn shell_lacks(names: &[&str]) -> bool {
-    let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
-    let mut set = set.filter_map(|(variable, _)| variable.into_string().ok());
-    let found = set.find(|variable| names.iter().any(|name| variable.starts_with(name)));
-    found.inspect(|variable| skip(&format!("a shell without {variable}; unset it"))).is_none()
+pub fn shell_lacks(prefixes: &[&str]) -> bool {
+    for (variable, value) in std::env::vars_os() {
+        let Some(variable) = variable.to_str() else { continue };
+        let has_prefix = prefixes.iter().any(|prefix| variable.starts_with(prefix));
+        if has_prefix && !value.is_empty() {
+            skip(&format!("a shell without {variable}; unset it"));
+            return false;
+        }
+    }
+    true
 }
 
-/// Reports that the test is skipped because it needs something that cannot be installed, such as a feature of
-/// the kernel.
-pub fn skip_on_this_system(needs: &str) {
-    announce("SKIPPED", &format!("needs {needs}"));
+/// Reports that the test is skipped because it needs something that cannot be installed, such as a kernel
+/// feature. Unlike [`skip()`], this never fails the test.
+pub fn skip_on_this_system(requirement: &str) {
+    announce("SKIPPED", &format!("needs {requirement}"));
 }
 
-/// Prints a line with the name of the test.
+/// Prints a line with the test's name, which is visible even if the test passes.
 pub(crate) fn announce(label: &str, text: &str) {
-    let line = format!("{label}: {} {text}\n", std::thread::current().name().unwrap_or("a test"));
-    // `cargo test` hides what a passing test writes with `eprintln!`, but not this.
+    // The test runner names each thread after its test.
+    let thread = std::thread::current();
+    let test_name = thread.name().unwrap_or("a test");
+    let line = format!("{label}: {test_name} {text}\n");
+
+    // `cargo test` hides what a passing test writes with `eprintln!`, but not a direct write to stderr.
     #[expect(clippy::disallowed_methods, reason = "only tests run this")]
     let mut stderr = std::io::stderr();
     _ = stderr.write_all(line.as_bytes());

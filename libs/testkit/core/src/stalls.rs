@@ -15,40 +15,45 @@ use parking_lot::Mutex;
 
 use crate::skip::announce;
 
-const PROBE_EVERY: Duration = Duration::from_millis(100);
+/// How long the watchdog sleeps at the start of each probe.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// How many times a probe yields the CPU. The scheduler favours a thread that has slept, so the first time
 /// slice comes quickly even while the shop's threads starve.
-const YIELDS: u32 = 10;
+const YIELDS_PER_PROBE: u32 = 10;
 /// A longer gap between two probes is a stall. It is half the election timeout, because a response to the
 /// leader can wait for two writes.
-const GAP_MAX: Duration = Duration::from_millis(500);
+const PROBE_GAP_MAX: Duration = Duration::from_millis(500);
 /// How long the shop may need to recover from a stall: two elections, and then a health check.
-const RECOVERY: Duration = Duration::from_secs(5);
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
-static PROBES: LazyLock<Arc<Mutex<Probes>>> = LazyLock::new(start_probing);
+/// The watchdog's results, shared by all tests in this process. The first access starts the watchdog.
+static PROBES: LazyLock<Arc<Mutex<Probes>>> = LazyLock::new(spawn_watchdog);
 
 /// Detects whether a machine stall may have affected the test since [`StallWatch::start`].
 pub struct StallWatch {
     since: Instant,
-    stalled_before: Duration,
+    /// The process's total stall time at `since`.
+    stall_time_at_start: Duration,
     probes: Arc<Mutex<Probes>>,
 }
 
 impl StallWatch {
     /// Starts watching.
     pub fn start() -> Self {
-        Self::reading(Arc::clone(&PROBES))
+        Self::from_probes(Arc::clone(&PROBES))
     }
 
-    fn reading(probes: Arc<Mutex<Probes>>) -> Self {
+    fn from_probes(probes: Arc<Mutex<Probes>>) -> Self {
         let since = Instant::now();
-        let stalled_before = probes.lock().stalled_until(since);
-        Self { since, stalled_before, probes }
+        let stall_time_at_start = probes.lock().stall_time_until(since);
+        Self { since, stall_time_at_start, probes }
     }
 
-    /// Returns the sum of all stalls since the start. A short stall does not explain a long wait.
+    /// Returns the total stall time since the start, so that a test can check whether stalls account for a
+    /// long wait.
     pub fn stalled_for(&self) -> Duration {
-        self.probes.lock().stalled_until(Instant::now()).saturating_sub(self.stalled_before)
+        let stall_time = self.probes.lock().stall_time_until(Instant::now());
+        stall_time.saturating_sub(self.stall_time_at_start)
     }
 
     /// Whether there was a stall since the start, or so shortly before it that the shop had not recovered.
@@ -60,7 +65,7 @@ impl StallWatch {
     pub fn excuses(&self, failure: &str) -> bool {
         let stall = self.last_stall();
         match stall {
-            // This crate's own tests only simulate stalls.
+            // This crate's own tests only simulate stalls, so they must not report them.
             Some(_) if cfg!(test) => {}
             Some(length) => announce("REPEATED", &format!("after a stall of {length:.1?}: {failure}")),
             None => eprintln!("not repeated, because the machine has not stalled: {failure}"),
@@ -72,8 +77,9 @@ impl StallWatch {
         self.probes.lock().stall_between(self.since, Instant::now())
     }
 
+    /// Moves the start of the watched period to now.
     pub(crate) fn restart(&mut self) {
-        *self = Self::reading(Arc::clone(&self.probes));
+        *self = Self::from_probes(Arc::clone(&self.probes));
     }
 }
 
@@ -89,17 +95,18 @@ pub async fn without_stall<T>(mut scenario: impl AsyncFnMut() -> T) -> T {
 }
 
 /// Starts the watchdog, so that the first [`StallWatch`] also knows of a stall just before its start.
-pub(crate) fn measure() {
+pub(crate) fn start_watchdog() {
     LazyLock::force(&PROBES);
 }
 
 /// What the probes have found so far.
 struct Probes {
-    last_ended: Instant,
+    last_probe_end: Instant,
     last_stall: Option<Stall>,
-    stalled_in_all: Duration,
+    total_stall_time: Duration,
 }
 
+/// A gap of more than [`PROBE_GAP_MAX`] between the ends of two probes.
 #[derive(Clone, Copy)]
 struct Stall {
     ended: Instant,
@@ -107,53 +114,59 @@ struct Stall {
 }
 
 impl Probes {
-    fn new(began: Instant) -> Self {
-        Self { last_ended: began, last_stall: None, stalled_in_all: Duration::ZERO }
+    fn new(start: Instant) -> Self {
+        Self { last_probe_end: start, last_stall: None, total_stall_time: Duration::ZERO }
     }
 
+    /// Records the end of a probe, and a stall if the probe was late.
     fn record(&mut self, ended: Instant) {
-        if let Some(stall) = self.overdue(ended) {
+        if let Some(stall) = self.ongoing_stall(ended) {
             self.last_stall = Some(stall);
-            self.stalled_in_all += stall.length;
+            self.total_stall_time += stall.length;
         }
-        self.last_ended = ended;
+        self.last_probe_end = ended;
     }
 
-    /// An overdue probe counts at once: after a stall, the test may wake up before the probe does.
-    fn overdue(&self, now: Instant) -> Option<Stall> {
-        let gap = now.saturating_duration_since(self.last_ended);
-        (gap > GAP_MAX).then_some(Stall { ended: now, length: gap })
+    /// Returns the stall up to `now`, if the current probe is overdue. It counts before the probe has ended,
+    /// because after a stall the test may wake up before the watchdog does.
+    fn ongoing_stall(&self, now: Instant) -> Option<Stall> {
+        let gap = now.saturating_duration_since(self.last_probe_end);
+        (gap > PROBE_GAP_MAX).then_some(Stall { ended: now, length: gap })
     }
 
-    fn stalled_until(&self, now: Instant) -> Duration {
-        self.stalled_in_all + self.overdue(now).map_or(Duration::ZERO, |stall| stall.length)
+    /// Returns the total length of all stalls, including an ongoing one.
+    fn stall_time_until(&self, now: Instant) -> Duration {
+        self.total_stall_time + self.ongoing_stall(now).map_or(Duration::ZERO, |stall| stall.length)
     }
 
+    /// Returns the length of the latest stall, unless the shop had time to recover from it before `since`.
     fn stall_between(&self, since: Instant, now: Instant) -> Option<Duration> {
-        let stall = self.overdue(now).or(self.last_stall)?;
-        (stall.ended + RECOVERY >= since).then_some(stall.length)
+        let stall = self.ongoing_stall(now).or(self.last_stall)?;
+        let recovered_at = stall.ended + RECOVERY_TIME;
+        (recovered_at >= since).then_some(stall.length)
     }
 }
 
 /// Spawns the watchdog, which runs until the process ends. It is a thread so that a busy runtime cannot delay
 /// it.
-fn start_probing() -> Arc<Mutex<Probes>> {
+fn spawn_watchdog() -> Arc<Mutex<Probes>> {
     let probes = Arc::new(Mutex::new(Probes::new(Instant::now())));
-    let results = Arc::clone(&probes);
-    // The tests keep their data in the same temporary folder.
+    let watchdog_probes = Arc::clone(&probes);
+    // The file is in the temporary folder, like the tests' data, so the probe measures the same disk.
     let mut file = tempfile::tempfile().expect("a temporary file");
     std::thread::spawn(move || {
         loop {
             probe(&mut file);
-            results.lock().record(Instant::now());
+            watchdog_probes.lock().record(Instant::now());
         }
     });
     probes
 }
 
+/// Waits for a timer, then for the CPU, then for the disk.
 fn probe(file: &mut File) {
-    std::thread::sleep(PROBE_EVERY);
-    for _ in 0..YIELDS {
+    std::thread::sleep(PROBE_INTERVAL);
+    for _ in 0..YIELDS_PER_PROBE {
         std::thread::yield_now();
     }
     // An error must not end the thread, because missing probes would look like an endless stall.
@@ -164,11 +177,12 @@ fn probe(file: &mut File) {
 #[cfg(test)]
 impl StallWatch {
     /// A watch that always finds a stall of this length, or never finds one, whatever the machine does.
-    pub(crate) fn finding(length: Option<Duration>) -> Self {
+    pub(crate) fn simulated(length: Option<Duration>) -> Self {
+        // With these times far in the future, no probe is ever overdue and the stall is never too old.
         let ended = Instant::now() + Duration::from_secs(3600);
-        let probes =
-            Probes { last_stall: length.map(|length| Stall { ended, length }), ..Probes::new(ended) };
-        Self::reading(Arc::new(Mutex::new(probes)))
+        let last_stall = length.map(|length| Stall { ended, length });
+        let probes = Probes { last_stall, ..Probes::new(ended) };
+        Self::from_probes(Arc::new(Mutex::new(probes)))
     }
 }
 
@@ -176,12 +190,13 @@ impl StallWatch {
 mod tests {
     use super::*;
 
-    /// Returns the stall that a watch finds. All times are in milliseconds since the first probe began.
-    fn stall_ms(probes_ended: impl IntoIterator<Item = u64>, since: u64, now: u64) -> Option<u128> {
-        let began = Instant::now();
-        let at = |ms| began + Duration::from_millis(ms);
-        let mut probes = Probes::new(began);
-        for ended in probes_ended {
+    /// Returns the length of the stall that a watch started at `since` finds at `now`. All times are in
+    /// milliseconds since the first probe began.
+    fn stall_ms(probe_ends: impl IntoIterator<Item = u64>, since: u64, now: u64) -> Option<u128> {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut probes = Probes::new(start);
+        for ended in probe_ends {
             probes.record(at(ended));
         }
         probes.stall_between(at(since), at(now)).map(|length| length.as_millis())
@@ -189,6 +204,7 @@ mod tests {
 
     #[test]
     fn a_long_wait_is_not_a_stall_if_the_probes_are_on_time() {
+        // From `PROBE_INTERVAL` up to `PROBE_GAP_MAX`.
         for gap in 100..=500 {
             assert_eq!(stall_ms((0..=30_000).step_by(gap), 0, 30_000), None, "{gap}");
         }
@@ -197,13 +213,16 @@ mod tests {
     #[test]
     fn a_late_probe_is_a_stall_even_before_it_has_ended() {
         for gap in 501..3_000 {
+            // The late probe has ended, and the next one was on time.
             assert_eq!(stall_ms([gap, gap + 100], 0, gap + 150), Some(gap.into()));
+            // The late probe is still running.
             assert_eq!(stall_ms([], 0, gap), Some(gap.into()));
         }
     }
 
     #[test]
     fn an_earlier_stall_counts_only_until_the_shop_has_recovered() {
+        // Only the first probe is late. It ends at 2 s, so the 5 s of recovery end at 7 s.
         let probes = || (2_000..=9_000).step_by(100);
         assert_eq!(stall_ms(probes(), 7_000, 9_000), Some(2_000));
         assert_eq!(stall_ms(probes(), 7_001, 9_000), None);
@@ -211,21 +230,24 @@ mod tests {
 
     #[test]
     fn only_late_probes_add_to_the_sum_of_the_stalls() {
-        let began = Instant::now();
-        let at = |ms| began + Duration::from_millis(ms);
-        let mut probes = Probes::new(began);
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut probes = Probes::new(start);
         for ended in [400, 1_000, 1_100, 3_100] {
             probes.record(at(ended));
         }
-        assert_eq!(probes.stalled_until(at(3_200)).as_millis(), 2_600);
-        assert_eq!(probes.stalled_until(at(4_100)).as_millis(), 3_600);
+
+        // The gaps are 400, 600, 100 and 2,000 ms, of which the second and the last are stalls.
+        assert_eq!(probes.stall_time_until(at(3_200)).as_millis(), 2_600);
+        // An overdue probe adds its 1,000 ms.
+        assert_eq!(probes.stall_time_until(at(4_100)).as_millis(), 3_600);
     }
 
     #[tokio::test]
     async fn the_probes_continue() {
         for _ in 0..2 {
-            let before = PROBES.lock().last_ended;
-            let has_continued = async || (PROBES.lock().last_ended > before).then_some(());
+            let before = PROBES.lock().last_probe_end;
+            let has_continued = async || (PROBES.lock().last_probe_end > before).then_some(());
             crate::eventually(crate::DEADLINE, "another probe", has_continued).await;
         }
     }

@@ -14,15 +14,16 @@ use crate::{blocking_command, skip};
 #[derive(Debug, Clone, Copy)]
 pub struct Tool {
     program: &'static str,
-    /// Makes the program print its version.
-    argument: &'static str,
-    /// The oldest and newest accepted versions, as major and minor numbers.
+    /// The argument that makes the program print its version.
+    version_arg: &'static str,
+    /// The oldest accepted version.
     oldest: Version,
+    /// The newest accepted version, if there is an upper limit.
     newest: Option<Version>,
-    /// How to install it.
-    advice: &'static str,
+    install_hint: &'static str,
 }
 
+/// A major and a minor version number.
 type Version = [u32; 2];
 
 #[allow(missing_docs, reason = "the names say everything")]
@@ -33,7 +34,7 @@ impl Tool {
     /// 7.76 added `--fail-with-body`.
     pub const CURL: Self = Self::new("curl", "--version", [7, 76], "apt-get install curl");
     pub const ETCD: Self = Self::new("etcd", "--version", [3, 5], "see https://etcd.io/docs/latest/install/");
-    /// Our runner follows k6 1.2, so a newer one can differ, too.
+    /// Our k6 script runner mimics k6 1.2, so a newer k6 is unsuitable, too.
     pub const K6: Self = Self {
         newest: Some([1, 2]),
         ..Self::new("k6", "version", [1, 2], "see https://grafana.com/docs/k6/latest/set-up/install-k6/")
@@ -51,11 +52,11 @@ impl Tool {
 impl Tool {
     const fn new(
         program: &'static str,
-        argument: &'static str,
+        version_arg: &'static str,
         oldest: Version,
-        advice: &'static str,
+        install_hint: &'static str,
     ) -> Self {
-        Self { program, argument, oldest, newest: None, advice }
+        Self { program, version_arg, oldest, newest: None, install_hint }
     }
 
     /// Returns the same tool, for a test that needs this version or a newer one.
@@ -67,39 +68,43 @@ impl Tool {
     /// Returns the path of the program. If it is missing or has another version, reports the test as
     /// [skipped](skip()).
     pub fn find(self) -> Option<PathBuf> {
-        self.choose(self.places()).inspect_err(|needs| skip(needs)).ok()
+        self.choose(self.candidate_paths()).inspect_err(|requirement| skip(requirement)).ok()
     }
 
-    /// Returns the first of these files that has a suitable version, or else what the tests need.
+    /// Returns the first of the `candidates` that exists and has a suitable version.
     ///
     /// # Errors
-    /// None is suitable.
-    pub fn choose(self, places: impl IntoIterator<Item = PathBuf>) -> Result<PathBuf, String> {
-        let mut unsuitable = None;
-        for path in places.into_iter().filter(|path| path.is_file()) {
-            let why = match self.version_of(&path) {
-                Some(version) if (self.oldest..=self.newest.unwrap_or(version)).contains(&version) => {
-                    return Ok(path);
-                }
+    /// If none is suitable. The message names the required version, what was found, and how to install it.
+    pub fn choose(self, candidates: impl IntoIterator<Item = PathBuf>) -> Result<PathBuf, String> {
+        let mut first_rejection = None;
+        for path in candidates.into_iter().filter(|path| path.is_file()) {
+            let reason = match self.version_of(&path) {
+                Some(version) if self.accepts(version) => return Ok(path),
                 Some([major, minor]) => format!("has version {major}.{minor}"),
                 None => "does not print its version if only PATH is set".to_owned(),
             };
-            unsuitable.get_or_insert(format!("{} {why}", path.display()));
+            first_rejection.get_or_insert(format!("{} {reason}", path.display()));
         }
-        let Self { program, oldest: [major, minor], advice, .. } = self;
-        let why = unsuitable;
-        let newer = if self.newest.is_none() { " or newer" } else { "" };
-        let why = why.as_deref().unwrap_or("it is not installed");
-        Err(format!("{program} {major}.{minor}{newer} ({why}); {advice}"))
+
+        let Self { program, oldest: [major, minor], install_hint, .. } = self;
+        let or_newer = if self.newest.is_none() { " or newer" } else { "" };
+        let reason = first_rejection.as_deref().unwrap_or("it is not installed");
+        Err(format!("{program} {major}.{minor}{or_newer} ({reason}); {install_hint}"))
     }
 
-    /// Returns where the program can be. Servers and Node are also started by name, so only the first in the
-    /// `PATH` counts.
-    fn places(self) -> Vec<PathBuf> {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let mut in_path = std::env::split_paths(&path).map(|folder| folder.join(self.program));
-        let in_path = in_path.find(|file| file.is_file());
-        let places = match self.program {
+    fn accepts(self, version: Version) -> bool {
+        version >= self.oldest && self.newest.is_none_or(|newest| version <= newest)
+    }
+
+    /// Returns where the program may be installed, in order of preference.
+    fn candidate_paths(self) -> Vec<PathBuf> {
+        // Only the first match in `PATH` counts, because tests also start servers and Node by name.
+        let search_path = std::env::var_os("PATH").unwrap_or_default();
+        let in_path = std::env::split_paths(&search_path)
+            .map(|folder| folder.join(self.program))
+            .find(|file| file.is_file());
+
+        let candidates = match self.program {
             "postgres" => [service_kit::installed_postgres().map(|bin| bin.join("postgres")), None],
             // The `PATH` of an ordinary user lacks this folder on Debian.
             "pgbouncer" => [in_path, Some("/usr/sbin/pgbouncer".into())],
@@ -108,35 +113,40 @@ impl Tool {
             "python3" if cfg!(target_os = "linux") => [Some("/usr/bin/python3".into()), in_path],
             _ => [in_path, None],
         };
-        places.into_iter().flatten().collect()
+        candidates.into_iter().flatten().collect()
     }
 
     /// Returns the version of the program at `path`, caching the result.
     fn version_of(self, path: &PathBuf) -> Option<Version> {
-        static KNOWN: Mutex<BTreeMap<PathBuf, Option<Version>>> = Mutex::new(BTreeMap::new());
-        *KNOWN.lock().entry(path.clone()).or_insert_with(|| {
-            let output = blocking_command(path).arg(self.argument).output().ok()?;
-            output.status.success().then(|| version_in(&String::from_utf8_lossy(&output.stdout)))?
+        static CACHE: Mutex<BTreeMap<PathBuf, Option<Version>>> = Mutex::new(BTreeMap::new());
+        *CACHE.lock().entry(path.clone()).or_insert_with(|| {
+            let output = blocking_command(path).arg(self.version_arg).output().ok()?;
+            if !output.status.success() {
+                return None;
+            }
+            parse_version(&String::from_utf8_lossy(&output.stdout))
         })
     }
 }
 
 /// Returns the first version in a text such as `Redis server v=7.0.15 sha=00000000:0`.
-fn version_in(text: &str) -> Option<Version> {
+fn parse_version(text: &str) -> Option<Version> {
     text.split(|c: char| !c.is_ascii_digit() && c != '.').find_map(|word| {
         let mut numbers = word.split('.').map(str::parse);
-        Some([numbers.next()?.ok()?, numbers.next()?.ok()?])
+        let major = numbers.next()?.ok()?;
+        let minor = numbers.next()?.ok()?;
+        Some([major, minor])
     })
 }
 
-/// Returns the Python interpreter itself, because the wrapper of a version manager would take most of a
-/// test's time. If there is none, reports the test as skipped.
+/// Returns the path of the real Python interpreter, bypassing a version manager's shim, which would take most
+/// of a test's time. If Python is missing, reports the test as skipped.
 pub fn python() -> Option<PathBuf> {
     static INTERPRETER: std::sync::OnceLock<PathBuf> = std::sync::OnceLock::new();
     let python = Tool::PYTHON.find()?;
-    let ask = || {
+    let query_interpreter = || {
         let output = blocking_command(python).args(["-c", "import sys; print(sys.executable)"]).output();
         String::from_utf8_lossy(&output.expect("Python runs").stdout).trim().into()
     };
-    Some(INTERPRETER.get_or_init(ask).clone())
+    Some(INTERPRETER.get_or_init(query_interpreter).clone())
 }

@@ -1,25 +1,27 @@
-//! Simulates unacknowledged commits, as after a database crash.
+//! Simulates a commit that is never acknowledged, as when the database crashes. Tests use this to check how a
+//! service handles a write with an unknown outcome.
 
-/// Makes a PostgreSQL server close each connection that commits a change of `table`. The client does not know
-/// then whether the commit succeeded. [`mend_commits`] ends this.
+/// Makes a PostgreSQL server close each connection that commits an insert or update on `table`, so the client
+/// cannot tell whether the commit succeeded. [`mend_commits`] undoes this.
 pub async fn break_commits(url: &str, table: &str) {
-    let trigger = format!(
+    // A deferred trigger fires during the commit. This one terminates its own backend process.
+    let create_trigger = format!(
         "create or replace function break() returns trigger language plpgsql as $$
              begin perform pg_terminate_backend(pg_backend_pid()); return null; end $$;
          create constraint trigger break_at_commit after insert or update on {table}
              deferrable initially deferred for each row execute function break();"
     );
-    run(url, trigger).await;
+    execute_sql(url, create_trigger).await;
 }
 
-/// Ends the effect of [`break_commits`].
+/// Removes the trigger of [`break_commits`], so that commits work again.
 pub async fn mend_commits(url: &str, table: &str) {
-    run(url, format!("drop trigger break_at_commit on {table};")).await;
+    execute_sql(url, format!("drop trigger break_at_commit on {table};")).await;
 }
 
-async fn run(url: &str, statements: String) {
-    let connection = sqlx_postgres::PgPool::connect(url).await.expect("a connection");
+async fn execute_sql(url: &str, statements: String) {
+    let pool = sqlx_postgres::PgPool::connect(url).await.expect("a connection");
     let statements = sqlx::raw_sql(sqlx::AssertSqlSafe(statements));
-    statements.execute(&connection).await.expect("a trigger");
-    connection.close().await;
+    statements.execute(&pool).await.expect("a trigger");
+    pool.close().await;
 }

@@ -6,11 +6,12 @@
 
 use sqlx::{AssertSqlSafe, Connection as _};
 
-use crate::server::{Database, given_url};
+use crate::server::{Database, Sharing, configured_url};
 use crate::{Tool, shell_lacks, skip};
 
-/// Services that run inside the test read these, as psql does, and the URL of a test does not override them.
-/// It does override the usual ones, such as `PGHOST` and `PGUSER`.
+/// Prefixes of the environment variables that would disturb a test, which is skipped if one is set. Services
+/// inside the test's process read them, as psql does, and the test's URL does not override them. It does
+/// override the usual ones, such as `PGHOST` and `PGUSER`.
 const CONNECTION_VARIABLES: [&str; 9] = [
     "PGCHANNELBINDING",
     "PGCONNECT_TIMEOUT",
@@ -27,13 +28,13 @@ const CONNECTION_VARIABLES: [&str; 9] = [
 #[derive(Debug)]
 pub struct TestDb {
     url: String,
-    keep: Keep,
+    storage: Storage,
 }
 
-/// What must live as long as the database.
+/// Owns the data, and deletes it when dropped.
 #[derive(Debug)]
-enum Keep {
-    Sqlite { _dir: tempfile::TempDir },
+enum Storage {
+    Sqlite { dir: tempfile::TempDir },
     Postgres { database: Database },
 }
 
@@ -45,44 +46,47 @@ impl TestDb {
 
     /// Stops the server like a crash, and starts it again. For [`own_postgres`] only.
     pub fn restart(&self) {
-        self.on_server().restart_server();
+        self.postgres_database().restart_server();
     }
 
     /// Runs statements as the administrator, in the database `postgres`. `{db}` is the name of this database.
     pub async fn administer(&self, statements: &[&str]) {
-        let mut admin = self.on_server().admin().await.expect("a connection");
+        let database = self.postgres_database();
+        let mut admin = database.connect_admin().await.expect("a connection");
         for statement in statements {
-            let sql = AssertSqlSafe(statement.replace("{db}", self.on_server().name()));
+            let sql = AssertSqlSafe(statement.replace("{db}", database.name()));
             sqlx::raw_sql(sql).execute(&mut admin).await.expect(statement);
         }
         admin.close().await.expect("the connection closes");
     }
 
-    /// Ends the sessions of this database and of those of [`TestDb::url_for`], and waits for their end.
+    /// Terminates all sessions on this database and on those from [`TestDb::url_for`], and waits until they
+    /// are gone.
     pub async fn end_sessions(&self) {
         const SESSIONS: &str = "array(select pid from pg_stat_activity where starts_with(datname, '{db}'))";
-        // A session leaves the list shortly before its connection is closed.
-        let end = format!(
+        // A session leaves `pg_stat_activity` shortly before its connection is closed, hence the last sleep.
+        let terminate_and_wait = format!(
             "do $$ declare pids int[] := {SESSIONS}; begin
                  perform pg_terminate_backend(pid) from unnest(pids) pid;
                  while pids && {SESSIONS} loop perform pg_sleep(0.005), pg_stat_clear_snapshot(); end loop;
                  perform pg_sleep(0.01);
              end $$"
         );
-        self.administer(&[&end]).await;
+        self.administer(&[&terminate_and_wait]).await;
     }
 
-    pub(crate) fn on_server(&self) -> &Database {
-        let Keep::Postgres { database } = &self.keep else { panic!("SQLite has no server") };
+    /// Returns the underlying PostgreSQL database. Panics on SQLite.
+    pub(crate) fn postgres_database(&self) -> &Database {
+        let Storage::Postgres { database } = &self.storage else { panic!("SQLite has no server") };
         database
     }
 
     /// Returns the URL of another database, for tests with several services. It is deleted together with this
     /// one.
     pub fn url_for(&self, service: &str) -> String {
-        match &self.keep {
-            Keep::Sqlite { _dir: dir } => sqlite_url(dir, service),
-            Keep::Postgres { .. } => format!("{}_{service}", self.url),
+        match &self.storage {
+            Storage::Sqlite { dir } => sqlite_url(dir, service),
+            Storage::Postgres { .. } => format!("{}_{service}", self.url),
         }
     }
 }
@@ -91,7 +95,7 @@ impl TestDb {
 pub fn sqlite() -> TestDb {
     crate::allow_many_files();
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
-    TestDb { url: sqlite_url(&dir, "test"), keep: Keep::Sqlite { _dir: dir } }
+    TestDb { url: sqlite_url(&dir, "test"), storage: Storage::Sqlite { dir } }
 }
 
 fn sqlite_url(dir: &tempfile::TempDir, name: &str) -> String {
@@ -104,26 +108,33 @@ fn sqlite_url(dir: &tempfile::TempDir, name: &str) -> String {
 /// # Panics
 /// If the variable is set, and its server does not respond.
 pub async fn postgres() -> Option<TestDb> {
-    postgres_on(false).await
+    postgres_on(Sharing::Shared).await
 }
 
 /// Creates a PostgreSQL database on a separate server, for tests that change or [restart](TestDb::restart)
 /// the server.
 pub async fn own_postgres() -> Option<TestDb> {
-    postgres_on(true).await
+    postgres_on(Sharing::Exclusive).await
 }
 
-async fn postgres_on(own: bool) -> Option<TestDb> {
+async fn postgres_on(sharing: Sharing) -> Option<TestDb> {
     crate::allow_many_files();
-    let is_given = !own && given_url().is_some();
-    if !shell_lacks(&CONNECTION_VARIABLES) || (!is_given && Tool::POSTGRES.find().is_none()) {
+    if !shell_lacks(&CONNECTION_VARIABLES) {
         return None;
     }
-    match Database::fresh(own).await {
-        Ok(database) => Some(TestDb { url: database.url().to_owned(), keep: Keep::Postgres { database } }),
-        Err(why) if is_given => panic!("this test needs PostgreSQL: {why:#}"),
-        Err(why) => {
-            skip(&format!("a PostgreSQL that starts ({why:#})"));
+    let uses_configured_server = sharing == Sharing::Shared && configured_url().is_some();
+    if !uses_configured_server {
+        Tool::POSTGRES.find()?;
+    }
+
+    match Database::new(sharing).await {
+        Ok(database) => {
+            let url = database.url().to_owned();
+            Some(TestDb { url, storage: Storage::Postgres { database } })
+        }
+        Err(error) if uses_configured_server => panic!("this test needs PostgreSQL: {error:#}"),
+        Err(error) => {
+            skip(&format!("a PostgreSQL that starts ({error:#})"));
             None
         }
     }
@@ -176,6 +187,7 @@ macro_rules! for_each_engine {
             }
         }
     )+};
+    // Without an `on_postgres` line, pass an attribute that has no effect on a test.
     ($($(#[$attr:meta])* async fn $name:ident($db:ident: $ty:ty) $body:block)+) => {
         $crate::for_each_engine! {
             on_postgres: #[cfg(test)];

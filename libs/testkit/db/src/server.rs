@@ -5,8 +5,9 @@
 //! until the process ends.
 //!
 //! PostgreSQL refuses to run as root, so root starts it as the user `postgres`. The server must end with its
-//! test, even if the test is killed. So a shell starts the server and waits on a pipe from the test process.
-//! When that process ends, the kernel closes the pipe, and the shell stops the server.
+//! test, even if the test is killed. So a shell script, the *supervisor*, starts the server and waits on a
+//! pipe from the test process. When that process ends, the kernel closes the pipe, and the supervisor stops
+//! the server.
 
 use std::{
     io::Write as _,
@@ -25,6 +26,7 @@ use crate::{DEADLINE, blocking_command, eventually, free_ports};
 
 /// Each instance of a service can open 6 connections, and a test can start many instances.
 const CONNECTIONS_MAX: u32 = 400;
+const ROOT_UID: u32 = 0;
 
 /// The databases of one test. Their names start with `name`.
 #[derive(Debug)]
@@ -34,24 +36,35 @@ pub(crate) struct Database {
     server: Server,
 }
 
+/// Whether a test shares its server with other tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sharing {
+    Shared,
+    Exclusive,
+}
+
 #[derive(Debug)]
 enum Server {
-    /// The server of [`given_url`], or that of this process. The databases must be deleted after the test.
+    /// The server from [`shared_server`]. It outlives the test, which must therefore delete its databases.
     Shared { admin_url: String },
     /// A server for one test. It is deleted with all its databases.
-    Own { server: OwnServer },
+    Exclusive(ServerProcess),
 }
 
 impl Database {
-    /// Chooses the name of a new database. With `own`, it is on a server that no other test uses.
-    pub(crate) async fn fresh(own: bool) -> anyhow::Result<Self> {
+    /// Finds or starts a server, and chooses a unique database name. It does not create the database.
+    pub(crate) async fn new(sharing: Sharing) -> anyhow::Result<Self> {
         let name = format!("test_{}", uuid::Uuid::new_v4().simple());
-        let (server_url, server) = if own {
-            let server = OwnServer::start().await?;
-            (server.url.clone(), Server::Own { server })
-        } else {
-            let server_url = shared_server().await?;
-            (server_url.clone(), Server::Shared { admin_url: format!("{server_url}/postgres") })
+        let (server_url, server) = match sharing {
+            Sharing::Shared => {
+                let server_url = shared_server().await?;
+                let admin_url = format!("{server_url}/postgres");
+                (server_url, Server::Shared { admin_url })
+            }
+            Sharing::Exclusive => {
+                let process = ServerProcess::start().await?;
+                (process.url.clone(), Server::Exclusive(process))
+            }
         };
         Ok(Self { url: format!("{server_url}/{name}"), name, server })
     }
@@ -60,53 +73,74 @@ impl Database {
         &self.url
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Tells the supervisor to crash and restart the server. Does not wait for the restart.
     pub(crate) fn restart_server(&self) {
-        let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
-        let mut input = server.input.lock();
-        input.as_mut().expect("the server runs").write_all(b"restart\n").expect("the shell reads");
+        let mut stdin = self.exclusive_server().supervisor_stdin.lock();
+        let pipe = stdin.as_mut().expect("the server runs");
+        pipe.write_all(b"restart\n").expect("the shell reads");
     }
 
     /// Copies `primary`, or else this server, with `pg_basebackup`. The next restart starts the copy, as a
     /// standby.
     pub(crate) fn prepare_standby(&self, primary: Option<&Self>) -> anyhow::Result<()> {
-        let Server::Own { server } = &self.server else { panic!("other tests use this server, too") };
-        let copy = server.dir.path().join("standby");
-        let mut backup = blocking_command(installed()?.join("pg_basebackup"));
-        backup.args(primary.map(|_| "--write-recovery-conf"));
-        let source = server_of(&primary.unwrap_or(self).url);
-        backup
-            .args(["--checkpoint=fast", "--no-sync", "--no-manifest", "--dbname", source, "--pgdata"])
-            .arg(&copy);
+        let standby_dir = self.exclusive_server().dir.path().join("standby");
+        let source_url = server_url_of(&primary.unwrap_or(self).url);
+
+        let mut backup = blocking_command(find_bin_dir()?.join("pg_basebackup"));
+        if primary.is_some() {
+            // This configures the copy to stream changes from its source.
+            backup.arg("--write-recovery-conf");
+        }
+        backup.args(["--checkpoint=fast", "--no-sync", "--no-manifest", "--dbname", source_url]);
+        backup.arg("--pgdata").arg(&standby_dir);
         run_as(&mut backup, server_user()?)?;
-        Ok(std::fs::write(copy.join("standby.signal"), "")?)
+
+        // PostgreSQL starts as a standby if this file exists.
+        std::fs::write(standby_dir.join("standby.signal"), "")?;
+        Ok(())
     }
 
-    /// Connects to the database `postgres` of the server.
-    pub(crate) async fn admin(&self) -> sqlx::Result<PgConnection> {
-        PgConnection::connect(&format!("{}/postgres", server_of(&self.url))).await
+    /// Connects to the server's maintenance database, `postgres`.
+    pub(crate) async fn connect_admin(&self) -> sqlx::Result<PgConnection> {
+        PgConnection::connect(&format!("{}/postgres", server_url_of(&self.url))).await
     }
 
-    pub(crate) fn name(&self) -> &str {
-        &self.name
+    fn exclusive_server(&self) -> &ServerProcess {
+        match &self.server {
+            Server::Exclusive(process) => process,
+            Server::Shared { .. } => panic!("other tests use this server, too"),
+        }
     }
 }
 
-/// Returns the URL of the server that the tests share. The first test starts it if none is given.
+/// Returns the URL of the server that the tests share. The first test starts it, unless one is configured.
 async fn shared_server() -> anyhow::Result<String> {
-    static OF_THIS_PROCESS: OnceCell<OwnServer> = OnceCell::const_new();
-    let Some(url) = given_url() else {
-        return Ok(OF_THIS_PROCESS.get_or_try_init(OwnServer::start).await?.url.clone());
+    static PROCESS_WIDE_SERVER: OnceCell<ServerProcess> = OnceCell::const_new();
+    let Some(url) = configured_url() else {
+        let server = PROCESS_WIDE_SERVER.get_or_try_init(ServerProcess::start).await?;
+        return Ok(server.url.clone());
     };
-    let connection = PgConnection::connect(&format!("{}/postgres", server_of(&url))).await;
-    connection.context("cannot connect to LAST_TICKET_TEST_DATABASE_URL")?.close().await?;
-    Ok(server_of(&url).to_owned())
+
+    // Check that the configured server is reachable.
+    let server_url = server_url_of(&url);
+    let connection = PgConnection::connect(&format!("{server_url}/postgres"))
+        .await
+        .context("cannot connect to LAST_TICKET_TEST_DATABASE_URL")?;
+    connection.close().await?;
+    Ok(server_url.to_owned())
 }
 
 /// Removes the database and the parameters from a URL.
-fn server_of(url: &str) -> &str {
-    let authority_at = url.find("://").map_or(0, |at| at + 3);
-    let end = url[authority_at..].find(['/', '?']).map_or(url.len(), |at| authority_at + at);
-    &url[..end]
+fn server_url_of(url: &str) -> &str {
+    let authority_start = url.find("://").map_or(0, |scheme_len| scheme_len + "://".len());
+    match url[authority_start..].find(['/', '?']) {
+        Some(authority_len) => &url[..authority_start + authority_len],
+        None => url,
+    }
 }
 
 impl Drop for Database {
@@ -116,24 +150,24 @@ impl Drop for Database {
         };
         let admin_url = admin_url.clone();
         let name = self.name.clone();
-        // In a separate thread with its own runtime, because the test's runtime may have ended.
-        let cleaned = std::thread::spawn(move || {
+
+        // Clean up in a separate thread with its own runtime, because the test's runtime may have ended.
+        let cleanup_thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(drop_databases(&admin_url, &name))
-        })
-        .join();
-        if let Ok(Err(error)) = cleaned {
+        });
+        if let Ok(Err(error)) = cleanup_thread.join() {
             eprintln!("cannot delete the databases {}*: {error:#}", self.name);
         }
     }
 }
 
-/// Deletes all databases whose names start with `name`.
-async fn drop_databases(admin_url: &str, name: &str) -> anyhow::Result<()> {
+/// Deletes all databases whose names start with `prefix`.
+async fn drop_databases(admin_url: &str, prefix: &str) -> anyhow::Result<()> {
     let mut admin = PgConnection::connect(admin_url).await?;
     let names: Vec<String> =
         sqlx::query_scalar("select datname from pg_database where starts_with(datname, $1)")
-            .bind(name)
+            .bind(prefix)
             .fetch_all(&mut admin)
             .await?;
     for name in names {
@@ -143,73 +177,90 @@ async fn drop_databases(admin_url: &str, name: &str) -> anyhow::Result<()> {
     Ok(admin.close().await?)
 }
 
+/// A PostgreSQL server that this process has started. Dropping it stops the server and deletes its files.
 #[derive(Debug)]
-struct OwnServer {
+struct ServerProcess {
     url: String,
-    watcher: Child,
-    /// Each line restarts the server. The end of the input stops it.
-    input: Mutex<Option<ChildStdin>>,
+    supervisor: Child,
+    /// Each line restarts the server. Closing the pipe stops it.
+    supervisor_stdin: Mutex<Option<ChildStdin>>,
     dir: tempfile::TempDir,
 }
 
-impl OwnServer {
+impl ServerProcess {
     async fn start() -> anyhow::Result<Self> {
-        let bin = installed()?;
+        let bin_dir = find_bin_dir()?;
         let user = server_user()?;
         let dir = tempfile::Builder::new().prefix("last-ticket-pg-").tempdir()?;
         if let Some(user) = user {
             std::os::unix::fs::chown(dir.path(), Some(user.uid), Some(user.gid))?;
         }
-        let data = dir.path().join("data");
-        create_data(&bin, dir.path(), user)?;
+        let data_dir = dir.path().join("data");
+        create_data_dir(&bin_dir, dir.path(), user)?;
 
         let port = free_ports(1)[0];
-        let mut watcher = spawn_watched(&bin, &data, dir.path(), port, user)?;
-        let input = Mutex::new(watcher.stdin.take());
+        let mut supervisor = spawn_supervisor(&bin_dir, &data_dir, dir.path(), port, user)?;
+        let supervisor_stdin = Mutex::new(supervisor.stdin.take());
+        let url = format!("postgres://postgres@127.0.0.1:{port}");
+
         // From here on, dropping `server` stops it, even if it does not become ready.
-        let server = Self { url: format!("postgres://postgres@127.0.0.1:{port}"), watcher, input, dir };
-        let admin_url = format!("{}/postgres", server.url);
+        let server = Self { url, supervisor, supervisor_stdin, dir };
+        server.wait_until_ready().await?;
+        Ok(server)
+    }
+
+    /// Waits until the server accepts connections. Fails with the server's log if it shuts down instead.
+    async fn wait_until_ready(&self) -> anyhow::Result<()> {
+        let admin_url = format!("{}/postgres", self.url);
         eventually(DEADLINE, "PostgreSQL to take connections", async || {
-            let log = std::fs::read_to_string(server.dir.path().join("log")).unwrap_or_default();
+            let log = std::fs::read_to_string(self.dir.path().join("log")).unwrap_or_default();
             if log.contains("database system is shut down") {
                 return Some(Err(anyhow!("{}", log.trim().replace('\n', " "))));
             }
-            PgConnection::connect(&admin_url).await.ok()?.close().await.ok().map(Ok)
+
+            let connection = PgConnection::connect(&admin_url).await.ok()?;
+            connection.close().await.ok()?;
+            Some(Ok(()))
         })
-        .await?;
-        Ok(server)
+        .await
     }
 }
 
-impl Drop for OwnServer {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
-        drop(self.input.get_mut().take()); // closes the pipe, so that the shell stops the server
-        let _ = self.watcher.wait();
+        // Closing the pipe makes the supervisor stop the server and exit.
+        drop(self.supervisor_stdin.get_mut().take());
+        let _ = self.supervisor.wait();
     }
 }
 
 /// Creates the folder `data` of a new server in `dir`. Only the first call runs `initdb`, because a copy is
 /// much cheaper.
-fn create_data(bin: &Path, dir: &Path, user: Option<User>) -> anyhow::Result<()> {
-    // In memory, because nothing would delete a file at the end of the process.
+fn create_data_dir(bin_dir: &Path, dir: &Path, user: Option<User>) -> anyhow::Result<()> {
+    // A tar archive of the first data folder. It is kept in memory, because nothing would delete a file when
+    // the process exits.
     static ARCHIVE: Mutex<Vec<u8>> = Mutex::new(Vec::new());
     let mut archive = ARCHIVE.lock();
     let mut tar = blocking_command("tar");
     tar.arg("-C").arg(dir);
+
     if archive.is_empty() {
-        let mut initdb = blocking_command(bin.join("initdb"));
+        let mut initdb = blocking_command(bin_dir.join("initdb"));
         initdb.args(["--auth=trust", "--username=postgres", "--encoding=UTF8", "--no-locale", "--no-sync"]);
         run_as(initdb.arg("--pgdata").arg(dir.join("data")), user)?;
-        *archive = run_as(tar.args(["-cf", "-", "data"]), user)?;
+
+        tar.args(["-cf", "-", "data"]);
+        *archive = run_as(&mut tar, user)?;
     } else {
-        let mut tar = as_user(tar.args(["-xf", "-"]), user).current_dir("/").stdin(Stdio::piped()).spawn()?;
-        tar.stdin.take().context("stdin is a pipe")?.write_all(&archive)?;
-        ensure!(tar.wait()?.success(), "tar cannot copy the data of a new server");
+        tar.args(["-xf", "-"]).current_dir("/").stdin(Stdio::piped());
+        let mut child = as_user(&mut tar, user).spawn()?;
+        child.stdin.take().context("stdin is a pipe")?.write_all(&archive)?;
+        ensure!(child.wait()?.success(), "tar cannot copy the data of a new server");
     }
     Ok(())
 }
 
-/// Runs a program to its end, and returns its output.
+/// Runs a command to completion as `user`, and returns its stdout.
 fn run_as(command: &mut Command, user: Option<User>) -> anyhow::Result<Vec<u8>> {
     let output = as_user(command, user).current_dir("/").output();
     let output = output.with_context(|| format!("cannot run {command:?}"))?;
@@ -217,17 +268,18 @@ fn run_as(command: &mut Command, user: Option<User>) -> anyhow::Result<Vec<u8>> 
     Ok(output.stdout)
 }
 
-/// Starts the server with a shell that restarts it for each line in the pipe, and stops it when the pipe
-/// closes.
-fn spawn_watched(
-    bin: &Path,
-    data: &Path,
+/// Starts the server under a shell that restarts it for each line on stdin, and stops it when stdin closes.
+/// At a restart, a folder from [`Database::prepare_standby`] replaces the data folder.
+fn spawn_supervisor(
+    bin_dir: &Path,
+    data_dir: &Path,
     dir: &Path,
     port: u16,
     user: Option<User>,
 ) -> anyhow::Result<Child> {
+    // The script's arguments are `dir` and then the server's command line.
     // SIGQUIT stops PostgreSQL at once, like a crash. It recovers at the next start.
-    const WATCH: &str = r#"dir="$1"; shift
+    const SUPERVISOR_SCRIPT: &str = r#"dir="$1"; shift
         "$@" </dev/null & server=$!
         while read -r _; do
             kill -QUIT "$server"; wait "$server"
@@ -235,9 +287,10 @@ fn spawn_watched(
             "$@" </dev/null & server=$!
         done
         kill -QUIT "$server"; wait "$server"; rm -rf "$dir""#;
-    let mut watcher = blocking_command("sh");
-    watcher.args(["-c", WATCH, "sh"]).arg(dir).arg(bin.join("postgres"));
-    watcher.arg("-D").arg(data).arg("-p").arg(port.to_string()).arg("-k").arg(dir);
+
+    let mut supervisor = blocking_command("sh");
+    supervisor.args(["-c", SUPERVISOR_SCRIPT, "sh"]).arg(dir).arg(bin_dir.join("postgres"));
+    supervisor.arg("-D").arg(data_dir).arg("-p").arg(port.to_string()).arg("-k").arg(dir);
     let settings = [
         "listen_addresses=127.0.0.1".to_owned(),
         format!("max_connections={CONNECTIONS_MAX}"),
@@ -247,28 +300,30 @@ fn spawn_watched(
         "full_page_writes=off".to_owned(),
     ];
     for setting in settings {
-        watcher.arg("-c").arg(setting);
+        supervisor.arg("-c").arg(setting);
     }
+
     let log = std::fs::File::create(dir.join("log"))?;
-    watcher.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).current_dir("/");
-    as_user(&mut watcher, user).spawn().context("cannot start PostgreSQL")
+    supervisor.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).current_dir("/");
+    as_user(&mut supervisor, user).spawn().context("cannot start PostgreSQL")
 }
 
 /// Returns the URL of a server on which the tests may create databases. Other projects use
 /// `TEST_DATABASE_URL`, so this variable has our prefix.
-pub(crate) fn given_url() -> Option<String> {
+pub(crate) fn configured_url() -> Option<String> {
     std::env::var("LAST_TICKET_TEST_DATABASE_URL").ok().filter(|url| !url.is_empty())
 }
 
 /// Returns the folder with the programs of the installed server.
-fn installed() -> anyhow::Result<PathBuf> {
-    let bin = service_kit::installed_postgres().context("PostgreSQL is not installed")?;
+fn find_bin_dir() -> anyhow::Result<PathBuf> {
+    let bin_dir = service_kit::installed_postgres().context("PostgreSQL is not installed")?;
     for client in ["pg_basebackup", "psql"] {
-        ensure!(bin.join(client).is_file(), "{} has no {client}", bin.display());
+        ensure!(bin_dir.join(client).is_file(), "{} has no {client}", bin_dir.display());
     }
-    Ok(bin)
+    Ok(bin_dir)
 }
 
+/// A Unix account.
 #[derive(Debug, Clone, Copy)]
 struct User {
     uid: u32,
@@ -277,13 +332,17 @@ struct User {
 
 /// Returns the user `postgres` if this process runs as root.
 fn server_user() -> anyhow::Result<Option<User>> {
-    if tempfile::tempfile()?.metadata()?.uid() != 0 {
+    // The standard library has no `geteuid`, but a new file belongs to the current user.
+    let current_uid = tempfile::tempfile()?.metadata()?.uid();
+    if current_uid != ROOT_UID {
         return Ok(None);
     }
+
     let passwd = std::fs::read_to_string("/etc/passwd")?;
     let Some(line) = passwd.lines().find(|line| line.starts_with("postgres:")) else {
         bail!("PostgreSQL does not run as root, and there is no user postgres");
     };
+    // The line has the form `name:password:uid:gid:…`.
     let mut fields = line.split(':').skip(2).map(str::parse);
     match (fields.next(), fields.next()) {
         (Some(Ok(uid)), Some(Ok(gid))) => Ok(Some(User { uid, gid })),
@@ -291,6 +350,7 @@ fn server_user() -> anyhow::Result<Option<User>> {
     }
 }
 
+/// Makes the command run as `user`. `None` keeps the current user.
 fn as_user(command: &mut Command, user: Option<User>) -> &mut Command {
     match user {
         Some(user) => command.uid(user.uid).gid(user.gid),

@@ -1,15 +1,19 @@
-//! Neither a program nor a parsed command line sees the variables of the shell. Cargo sets `CARGO_PKG_NAME`
-//! for each test, so it stands for such a variable.
+//! Checks that the test helpers hide the shell's environment variables from child processes and from flag
+//! parsing. `CARGO_PKG_NAME` stands in for such a variable, because cargo sets it for every test.
 
 use clap::{Parser, Subcommand};
 
 #[tokio::test]
 async fn a_program_gets_only_the_named_variables_and_those_of_the_machine() {
     assert!(std::env::var_os("CARGO_PKG_NAME").is_some());
+
     let output = testkit::command("env").env("NAMED", "1").output().await.unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    let names = text.lines().map(|line| line.split_once('=').unwrap().0);
-    assert_eq!(names.filter(|name| *name != "TMPDIR").collect::<Vec<_>>(), ["NAMED", "PATH"]);
+
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    let mut names: Vec<_> = stdout.lines().map(|line| line.split_once('=').unwrap().0).collect();
+    // `TMPDIR` is inherited too, but not every machine sets it.
+    names.retain(|name| *name != "TMPDIR");
+    assert_eq!(names, ["NAMED", "PATH"]);
 }
 
 #[test]
@@ -28,6 +32,10 @@ fn flags_are_parsed_without_variables_also_in_a_subcommand() {
             name: String,
         },
     }
-    let Program { name: outer, command: Command::Run { name } } = testkit::parse_flags(["program", "run"]);
-    assert_eq!((outer, name.as_str()), (None, "default"));
+
+    let program: Program = testkit::parse_flags(["program", "run"]);
+
+    assert_eq!(program.name, None);
+    let Command::Run { name } = program.command;
+    assert_eq!(name, "default");
 }

@@ -1,58 +1,130 @@
-//! Tests the version checks for external tools.
+//! Tests how [`Tool`] checks the version of an external program, and how it explains a rejection. Shell
+//! scripts stand in for the programs.
 
 use std::path::PathBuf;
 
 use tempfile::TempDir;
 use testkit::Tool;
 
-/// Returns a program that runs this shell command.
-fn program(folder: &TempDir, name: &str, line: &str) -> PathBuf {
-    // A shell writes the file: one that this process has open for writing cannot be started.
-    let write = r#"printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0""#;
+/// One unsuitable and one suitable version of a tool.
+struct Case {
+    tool: Tool,
+    /// What each of the two prints when asked for its version.
+    unsuitable_output: &'static str,
+    suitable_output: &'static str,
+    /// The requirement and the unsuitable version, as the error must state them.
+    required: &'static str,
+    found: &'static str,
+}
+
+const CASES: [Case; 9] = [
+    Case {
+        tool: Tool::CONSUL,
+        unsuitable_output: "Consul v1.7.4",
+        suitable_output: "Consul v1.21.0",
+        required: "consul 1.8 or newer",
+        found: "1.7",
+    },
+    Case {
+        tool: Tool::CURL,
+        unsuitable_output: "curl 7.68.0 (x86_64-pc-linux-gnu)",
+        suitable_output: "curl 8.5.0",
+        required: "curl 7.76 or newer",
+        found: "7.68",
+    },
+    Case {
+        tool: Tool::ETCD,
+        unsuitable_output: "etcd Version: 3.4.23",
+        suitable_output: "etcd Version: 3.5.16",
+        required: "etcd 3.5 or newer",
+        found: "3.4",
+    },
+    Case {
+        tool: Tool::K6,
+        unsuitable_output: "k6 v0.57.0 (go1.23.6, linux/amd64)",
+        suitable_output: "k6 v1.2.3 (go1.24.6)",
+        required: "k6 1.2",
+        found: "0.57",
+    },
+    Case {
+        tool: Tool::K6,
+        unsuitable_output: "k6 v2.0.0 (go1.26.1, linux/amd64)",
+        suitable_output: "k6 v1.2.0",
+        required: "k6 1.2",
+        found: "2.0",
+    },
+    Case {
+        tool: Tool::NODE,
+        unsuitable_output: "v12.22.9",
+        suitable_output: "v18.0.0",
+        required: "node 18.0 or newer",
+        found: "12.22",
+    },
+    Case {
+        tool: Tool::POSTGRES,
+        unsuitable_output: "postgres (PostgreSQL) 9.6.24",
+        suitable_output: "postgres 18.1",
+        required: "postgres 14.0 or newer",
+        found: "9.6",
+    },
+    Case {
+        tool: Tool::PYTHON,
+        unsuitable_output: "Python 3.6.8",
+        suitable_output: "Python 3.10.12",
+        required: "python3 3.8 or newer",
+        found: "3.6",
+    },
+    Case {
+        tool: Tool::REDIS,
+        unsuitable_output: "Redis server v=5.0.7 sha=0:0",
+        suitable_output: "Redis server v=7.0.15",
+        required: "redis-server 6.0 or newer",
+        found: "5.0",
+    },
+];
+
+/// Writes an executable shell script, and returns its path.
+fn write_script(folder: &TempDir, name: &str, body: &str) -> PathBuf {
+    // A child process writes the file, because it cannot be executed while this process has it open for
+    // writing.
+    const WRITE_FILE: &str = r#"printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0""#;
+
     let path = folder.path().join(name);
-    assert!(
-        testkit::blocking_command("sh").args(["-c", write]).arg(&path).arg(line).status().unwrap().success()
-    );
+    let mut shell = testkit::blocking_command("sh");
+    shell.args(["-c", WRITE_FILE]).arg(&path).arg(body);
+    assert!(shell.status().unwrap().success());
     path
 }
 
 #[test]
 fn an_unsuitable_version_is_named_as_the_reason() {
     let folder = TempDir::new().unwrap();
-    let cases = [
-        (Tool::CONSUL, "Consul v1.7.4", "consul 1.8 or newer", "1.7", "Consul v1.21.0"),
-        (Tool::CURL, "curl 7.68.0 (x86_64-pc-linux-gnu)", "curl 7.76 or newer", "7.68", "curl 8.5.0"),
-        (Tool::ETCD, "etcd Version: 3.4.23", "etcd 3.5 or newer", "3.4", "etcd Version: 3.5.16"),
-        (Tool::K6, "k6 v0.57.0 (go1.23.6, linux/amd64)", "k6 1.2", "0.57", "k6 v1.2.3 (go1.24.6)"),
-        (Tool::K6, "k6 v2.0.0 (go1.26.1, linux/amd64)", "k6 1.2", "2.0", "k6 v1.2.0"),
-        (Tool::NODE, "v12.22.9", "node 18.0 or newer", "12.22", "v18.0.0"),
-        (Tool::POSTGRES, "postgres (PostgreSQL) 9.6.24", "postgres 14.0 or newer", "9.6", "postgres 18.1"),
-        (Tool::PYTHON, "Python 3.6.8", "python3 3.8 or newer", "3.6", "Python 3.10.12"),
-        (
-            Tool::REDIS,
-            "Redis server v=5.0.7 sha=0:0",
-            "redis-server 6.0 or newer",
-            "5.0",
-            "Redis server v=7.0.15",
-        ),
-    ];
-    for (at, (tool, unsuitable, needed, found, suitable)) in cases.into_iter().enumerate() {
-        let unsuitable = program(&folder, &format!("unsuitable-{at}"), &format!("echo '{unsuitable}'"));
-        let suitable = program(&folder, &format!("suitable-{at}"), &format!("echo '{suitable}'"));
-        let why = tool.choose([unsuitable.clone()]).unwrap_err();
-        assert!(
-            why.starts_with(&format!("{needed} ({} has version {found}); ", unsuitable.display())),
-            "{why}"
-        );
-        assert_eq!(tool.choose([unsuitable, suitable.clone()]), Ok(suitable));
+    let fake_tool = |name: &str, output: &str| write_script(&folder, name, &format!("echo '{output}'"));
+
+    for (index, case) in CASES.into_iter().enumerate() {
+        // `Tool` caches versions by path, so each case needs its own files.
+        let unsuitable = fake_tool(&format!("unsuitable-{index}"), case.unsuitable_output);
+        let suitable = fake_tool(&format!("suitable-{index}"), case.suitable_output);
+
+        let error = case.tool.choose([unsuitable.clone()]).unwrap_err();
+        let expected = format!("{} ({} has version {}); ", case.required, unsuitable.display(), case.found);
+        assert!(error.starts_with(&expected), "{error}");
+
+        // An unsuitable candidate does not hide a suitable one after it.
+        assert_eq!(case.tool.choose([unsuitable, suitable.clone()]), Ok(suitable));
     }
 }
 
 #[test]
 fn a_missing_or_broken_program_is_named_as_the_reason() {
     let folder = TempDir::new().unwrap();
-    assert!(Tool::NODE.choose([folder.path().join("node")]).unwrap_err().contains("it is not installed"));
-    // The wrapper of a version manager that has no version to start.
-    let broken = program(&folder, "node", "echo 'version 20.1 is not installed'; exit 1");
-    assert!(Tool::NODE.choose([broken]).unwrap_err().contains("does not print its version"));
+
+    let missing = folder.path().join("node");
+    let error = Tool::NODE.choose([missing]).unwrap_err();
+    assert!(error.contains("it is not installed"), "{error}");
+
+    // A version manager's shim fails like this if the selected version is not installed.
+    let broken = write_script(&folder, "node", "echo 'version 20.1 is not installed'; exit 1");
+    let error = Tool::NODE.choose([broken]).unwrap_err();
+    assert!(error.contains("does not print its version"), "{error}");
 }
