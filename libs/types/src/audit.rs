@@ -1,4 +1,7 @@
 //! Audit reports: the responses to `GET /v1/audit/{event_id}` and `GET /v1/audit`.
+//!
+//! The audit cross-checks the services' databases and the payment gateway's ledger against numbered
+//! invariants, such as "no more seats are sold than exist". `docs/reference/api.md` defines them all.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +22,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Returns the worst of several verdicts.
+    /// Returns the worst of several verdicts. This relies on the variants being declared from best to worst.
     pub fn all(verdicts: impl IntoIterator<Item = Self>) -> Self {
         verdicts.into_iter().max().unwrap_or(Self::Pass)
     }

@@ -1,4 +1,8 @@
 //! Billing's request and response types.
+//!
+//! Billing is the service that makes payments through the payment gateway. A payment is first *authorized*,
+//! which reserves the amount, and then either *captured* or *voided*. The `…View` types are API responses.
+//! The `…Record` types are for the audit, which cross-checks the services' databases.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -7,11 +11,12 @@ use utoipa::ToSchema;
 pub use crate::strategy::Card;
 use crate::{Buyer, Money, PaymentId, RefundId};
 
-/// The field of `payment-unknown` that is `true` if the payment gateway rejected a call that it should
+/// A field of the `payment-unknown` error: true if the payment gateway rejected a call that it should
 /// accept. Billing retries the call, but it may succeed only after an operator intervenes.
 pub const GATEWAY_REFUSED_FIELD: &str = "gateway_refused";
 
-/// How the `detail` of that problem begins. Keep it: checkout before 0.8 searches for this text.
+/// The start of the error's `detail` in that case. It must not change, because checkout versions before 0.8
+/// search for this text.
 pub const GATEWAY_HAS_REFUSED: &str = "the card gateway has refused";
 
 /// A request to authorize a payment, which reserves the amount on a card.
@@ -132,8 +137,11 @@ mod tests {
             assert_eq!(text, format!("\"{}\"", card.name()));
             assert_eq!(serde_json::from_str::<Card>(&text).expect("a card"), card);
         }
+
+        // A card number is rejected, with an error that lists the test cards.
         let error = serde_json::from_str::<Card>("\"4111111111111111\"").expect_err("no card").to_string();
         assert!(error.contains("card_lost_reply"), "{error}");
+
         assert!(serde_json::from_str::<Card>("null").is_err());
     }
 }

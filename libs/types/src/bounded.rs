@@ -1,29 +1,20 @@
-//! Range-checked integers. JSON has one type of number, so `1.5`, `"1"`, `null`, `-1` and `10³⁰` can all
-//! arrive where a quantity is expected. Each is rejected with a message that names the range.
+//! Range-checked integers for request fields.
+//!
+//! A client may send `1.5`, `"1"`, `null`, `-1` or `10³⁰` where a quantity is expected. These types are
+//! parsed from any JSON value, so that each such mistake gets an error that names the valid range.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::Invalid;
 
+/// Defines a `u32` newtype that holds only values in `$min..=$max`, where `$min` must be at least 1.
+/// `$subject` names the value in the error message.
 macro_rules! bounded {
-    ($(#[$doc:meta])* $name:ident: $min:tt ..= $max:tt, $what:literal) => {
+    ($(#[$doc:meta])* $name:ident: $min:tt ..= $max:tt, $subject:literal) => {
         $(#[$doc])*
-        #[
-            derive(
-                Debug,
-                Clone,
-                Copy,
-                PartialEq,
-                Eq,
-                PartialOrd,
-                Ord,
-                Hash,
-                Serialize,
-                Deserialize,
-                utoipa::ToSchema
-            )
-        ]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Serialize, Deserialize, utoipa::ToSchema)]
         #[serde(try_from = "Value")]
         #[schema(value_type = u32, minimum = $min, maximum = $max)]
         pub struct $name(u32);
@@ -40,12 +31,11 @@ macro_rules! bounded {
 
         impl TryFrom<u64> for $name {
             type Error = Invalid;
-            fn try_from(n: u64) -> Result<Self, Invalid> {
-                match u32::try_from(n) {
-                    Ok(small) if ($min..=$max).contains(&small) => Ok(Self(small)),
-                    _ => Err(
-                        Invalid::expected(concat!($what, " must be a whole number from ", $min, " to ", $max))
-                    ),
+            fn try_from(number: u64) -> Result<Self, Invalid> {
+                const MESSAGE: &str = concat!($subject, " must be a whole number from ", $min, " to ", $max);
+                match u32::try_from(number) {
+                    Ok(number) if ($min..=$max).contains(&number) => Ok(Self(number)),
+                    _ => Err(Invalid::expected(MESSAGE)),
                 }
             }
         }
@@ -57,7 +47,6 @@ macro_rules! bounded {
                 Self::try_from(value.as_u64().unwrap_or(0))
             }
         }
-
     };
 }
 
@@ -87,6 +76,7 @@ mod tests {
         for good in ["1", "10"] {
             assert!(serde_json::from_str::<Quantity>(good).is_ok(), "{good}");
         }
+
         let two_to_the_63 = (1_u64 << 63).to_string();
         let ten_to_the_30 = format!("1{}", "0".repeat(30));
         for bad in ["0", "-1", "11", "1.5", "\"1\"", "null", "2147483648", &two_to_the_63, &ten_to_the_30] {

@@ -1,5 +1,7 @@
-//! A cart: 1 to 10 lines with at most 10 tickets in all, so that one request cannot hold a whole event. Two
-//! lines can have the same event. They are added up before anything is checked.
+//! [`Cart`]: the tickets that one purchase asks for.
+//!
+//! A cart has 1 to 10 lines (`items` in the API) and at most 10 tickets in total, so that one request cannot
+//! hold a whole event. Several lines may name the same event, and are summed before the stock is checked.
 
 use std::collections::BTreeMap;
 
@@ -31,23 +33,25 @@ impl Cart {
     /// Returns the number of tickets for each event. The order is the same for all carts, so row locks that
     /// are taken in this order cannot deadlock.
     pub fn by_event(&self) -> BTreeMap<&EventId, u32> {
-        let mut wanted = BTreeMap::new();
+        let mut quantities = BTreeMap::new();
         for line in &self.0 {
-            *wanted.entry(&line.event_id).or_insert(0) += line.quantity.get();
+            *quantities.entry(&line.event_id).or_insert(0) += line.quantity.get();
         }
-        wanted
+        quantities
     }
 
     /// Rejects more than [`Cart::TICKETS_MAX`] tickets. Call it for new requests: deserialization skips this
     /// check, because version 0.1 stored larger carts.
     pub fn check_size(&self) -> Result<(), Invalid> {
-        if self.0.iter().map(|line| line.quantity.get()).sum::<u32>() > Self::TICKETS_MAX {
+        let ticket_count: u32 = self.0.iter().map(|line| line.quantity.get()).sum();
+        if ticket_count > Self::TICKETS_MAX {
             return Err(Invalid::expected("a cart can have at most 10 tickets in total"));
         }
         Ok(())
     }
 
-    fn of_any_size(lines: Vec<Line>) -> Result<Self, Invalid> {
+    /// Creates a cart, checking the number of lines but not the number of tickets.
+    fn without_ticket_limit(lines: Vec<Line>) -> Result<Self, Invalid> {
         if !(1..=Self::LINES_MAX).contains(&lines.len()) {
             return Err(Invalid::expected("a cart must have 1 to 10 items"));
         }
@@ -58,14 +62,16 @@ impl Cart {
 impl TryFrom<Vec<Line>> for Cart {
     type Error = Invalid;
     fn try_from(lines: Vec<Line>) -> Result<Self, Invalid> {
-        let cart = Self::of_any_size(lines)?;
-        cart.check_size().map(|()| cart)
+        let cart = Self::without_ticket_limit(lines)?;
+        cart.check_size()?;
+        Ok(cart)
     }
 }
 
 impl<'de> Deserialize<'de> for Cart {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::of_any_size(Vec::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+        let lines = Vec::deserialize(deserializer)?;
+        Self::without_ticket_limit(lines).map_err(serde::de::Error::custom)
     }
 }
 
@@ -97,7 +103,8 @@ mod tests {
     #[test]
     fn two_lines_of_one_event_are_summed() {
         let cart = Cart::try_from(vec![line("b", 2), line("a", 1), line("b", 3)]).expect("3 lines");
-        let wanted: Vec<_> = cart.by_event().into_iter().map(|(id, n)| (id.as_str(), n)).collect();
-        assert_eq!(wanted, [("a", 1), ("b", 5)]);
+        let quantities: Vec<_> =
+            cart.by_event().into_iter().map(|(id, quantity)| (id.as_str(), quantity)).collect();
+        assert_eq!(quantities, [("a", 1), ("b", 5)]);
     }
 }

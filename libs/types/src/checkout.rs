@@ -1,4 +1,8 @@
 //! Checkout's request and response types.
+//!
+//! Checkout is the service that runs a purchase: it has inventory hold the seats, has billing authorize the
+//! payment, and then has the hold turned into tickets. The `…Record` types are for the audit, which
+//! cross-checks the services' databases.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
@@ -8,14 +12,15 @@ use crate::billing::Card;
 use crate::inventory::Ticket;
 use crate::{Buyer, Cart, ChargeStrategy, Currency, Money, PaymentKey, ProblemKind, PurchaseId, Strategy};
 
-/// A field of checkout's problem `overloaded`: true if the purchase's admission queue is full.
+/// A field of the `overloaded` error: true if the purchase's admission queue is full.
 pub const QUEUE_FULL_FIELD: &str = "queue_full";
-/// A field of the same problem: true if the instance is shutting down, so that another one may have room.
+/// A field of the `overloaded` error: true if the instance is shutting down. Another one may have room.
 pub const STOPPING_FIELD: &str = "stopping";
-/// A field of checkout's problem `sold-out`: true if it comes from the cache of events that stay sold out.
+/// A field of the `sold-out` error: true if it comes from the cache of events that stay sold out.
 pub const CACHED_FIELD: &str = "cached";
+
 /// How many purchases of one event a checkout instance sends to inventory at once. Further buyers wait in the
-/// admission queue. With fewer, the buyers of a burst would hardly race.
+/// admission queue. With a lower limit, a burst of buyers would rarely trigger the race that the shop shows.
 pub const EVENT_PERMITS: usize = 32;
 
 /// An order for tickets.
@@ -156,7 +161,7 @@ pub struct PurchaseRecord {
 }
 
 impl PurchaseRecord {
-    /// Returns `reason` as a kind, if it is one that this release knows.
+    /// Parses `reason`. Returns `None` if it is absent, or not an error that this release knows.
     pub fn problem_kind(&self) -> Option<ProblemKind> {
         ProblemKind::from_slug(self.reason.as_deref()?)
     }

@@ -14,8 +14,8 @@ use service_kit::{Problem, RequestFault};
 
 use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy, header};
 
-/// The points that a `Fault` header can name. The first service checks it, because a later one may never be
-/// called.
+/// The fault injection hooks of all services, which a `Fault` header can name. The first service validates
+/// the name, because the request may never reach the service that has the hook.
 pub const FAULT_POINTS: &[&str] = &[
     "billing.after-authorize",
     "billing.after-capture",
@@ -33,7 +33,7 @@ pub const FAULT_POINTS: &[&str] = &[
     "inventory.critical-section",
 ];
 
-/// The per-request settings that services propagate as headers. Workers start with the [`Default`].
+/// The per-request settings that services propagate as headers. Background workers use the [`Default`].
 #[derive(Debug, Clone, Default)]
 pub struct CallContext {
     /// How critical sections are guarded. `None`: as the service is configured.
@@ -49,12 +49,12 @@ pub struct CallContext {
 }
 
 impl CallContext {
-    /// Whether the presenter runs this request step by step, so that it waits at breakpoints.
+    /// Whether this request waits at breakpoints, so that a presenter can step through it in a demo.
     pub fn is_step_by_step(&self) -> bool {
         self.fault.controlled.is_some()
     }
 
-    /// A context with a strategy.
+    /// Creates a context that sets only the strategy.
     pub fn with_strategy(strategy: Strategy) -> Self {
         Self { strategy: Some(strategy), ..Self::default() }
     }
@@ -76,6 +76,7 @@ impl CallContext {
 
     /// Returns the trace id in `traceparent`, for logs.
     pub fn trace_id(&self) -> Option<&str> {
+        // The format is `<version>-<trace id>-<parent id>-<flags>`.
         self.traceparent.as_deref()?.split('-').nth(1)
     }
 }
@@ -92,10 +93,15 @@ impl From<&CallContext> for HeaderMap {
             (header::BREAKPOINTS, fault.controlled.as_ref().map(|request| request.name.clone())),
             (header::TRACEPARENT, traceparent.clone()),
         ];
-        let header = |(name, text): (_, Option<String>)| {
-            Some((HeaderName::from_static(name), HeaderValue::try_from(text?).ok()?))
-        };
-        values.into_iter().filter_map(header).collect()
+
+        let mut headers = Self::new();
+        for (name, text) in values {
+            let Some(text) = text else { continue };
+            if let Ok(value) = HeaderValue::try_from(text) {
+                headers.append(HeaderName::from_static(name), value);
+            }
+        }
+        headers
     }
 }
 
@@ -107,15 +113,16 @@ impl<'a> From<&'a CallContext> for &'a RequestFault {
 
 /// Parses a strategy, or returns 400 `unknown-strategy` with the known ones.
 pub fn parse_strategy(text: &str) -> Result<Strategy, Problem> {
-    text.parse().map_err(|_| unknown("strategy", text).with("known", Strategy::ALL))
+    text.parse().map_err(|_| unknown_strategy_error("strategy", text).with("known", Strategy::ALL))
 }
 
 /// Parses a charge strategy, or returns 400 `unknown-strategy` with the known ones.
 pub fn parse_charge_strategy(text: &str) -> Result<ChargeStrategy, Problem> {
-    text.parse().map_err(|_| unknown("charge strategy", text).with("known", ChargeStrategy::ALL))
+    text.parse()
+        .map_err(|_| unknown_strategy_error("charge strategy", text).with("known", ChargeStrategy::ALL))
 }
 
-fn unknown(kind: &str, text: &str) -> Problem {
+fn unknown_strategy_error(kind: &str, text: &str) -> Problem {
     ProblemKind::UnknownStrategy.problem().detail(format!("unknown {kind} {text:?}; choose one from `known`"))
 }
 
@@ -125,26 +132,37 @@ impl<S: Send + Sync> FromRequestParts<S> for CallContext {
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         let strategy: Option<String> = parse_header(&parts.headers, header::LOCK_STRATEGY)?;
         let charge_strategy: Option<String> = parse_header(&parts.headers, header::CHARGE_STRATEGY)?;
-        // The standard requires a new trace in place of an invalid one.
-        let traceparent = parse_header(&parts.headers, header::TRACEPARENT).ok().flatten();
         let fault = RequestFault::from_request_parts(parts, state).await?;
-        if let Some(spec) = fault.spec.as_ref().filter(|spec| !FAULT_POINTS.contains(&spec.point.as_str())) {
-            let point = &spec.point;
-            let known = FAULT_POINTS.join(", ");
-            return Err(Problem::invalid(
-                "",
-                format!("invalid fault header: unknown point {point}; choose one of {known}"),
-            ));
+        if let Some(spec) = &fault.spec {
+            check_fault_point(&spec.point)?;
         }
+
         Ok(Self {
             strategy: strategy.as_deref().map(parse_strategy).transpose()?,
             charge_strategy: charge_strategy.as_deref().map(parse_charge_strategy).transpose()?,
             payment_key: parse_header(&parts.headers, header::PAYMENT_KEY)?,
             fault,
-            traceparent: traceparent
-                .filter(|text: &String| trace_id(text).is_some())
-                .or_else(|| Some(new_traceparent())),
+            traceparent: Some(traceparent_or_new(&parts.headers)),
         })
+    }
+}
+
+/// Rejects a name that is not in [`FAULT_POINTS`].
+fn check_fault_point(point: &str) -> Result<(), Problem> {
+    if FAULT_POINTS.contains(&point) {
+        return Ok(());
+    }
+    let known = FAULT_POINTS.join(", ");
+    Err(Problem::invalid("", format!("invalid fault header: unknown point {point}; choose one of {known}")))
+}
+
+/// Returns the request's `traceparent`. If it is missing or invalid, starts a new trace, as W3C Trace Context
+/// requires.
+fn traceparent_or_new(headers: &HeaderMap) -> String {
+    let received: Option<String> = parse_header(headers, header::TRACEPARENT).ok().flatten();
+    match received {
+        Some(traceparent) if trace_id(&traceparent).is_some() => traceparent,
+        _ => new_traceparent(),
     }
 }
 
@@ -154,7 +172,11 @@ mod tests {
     use axum::http::Request;
     use service_kit::Faults;
 
-    async fn read(headers: &[(&str, &str)], faults_enabled: bool) -> Result<CallContext, Problem> {
+    const FAULTS_ON: bool = true;
+    const FAULTS_OFF: bool = false;
+
+    /// Runs the extractor on a request with these headers.
+    async fn extract(headers: &[(&str, &str)], faults_enabled: bool) -> Result<CallContext, Problem> {
         let mut request = Request::builder().extension(Faults::new(faults_enabled, &[]));
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -165,16 +187,14 @@ mod tests {
 
     #[tokio::test]
     async fn the_headers_are_parsed_into_a_context() {
-        let context = read(
-            &[
-                ("lock-strategy", "raft-unfenced"),
-                ("payment-key", "fresh"),
-                ("fault", "billing.after-capture=drop-reply@50"),
-            ],
-            true,
-        )
-        .await
-        .expect("all good");
+        let headers = [
+            ("lock-strategy", "raft-unfenced"),
+            ("payment-key", "fresh"),
+            ("fault", "billing.after-capture=drop-reply@50"),
+        ];
+
+        let context = extract(&headers, FAULTS_ON).await.expect("valid headers");
+
         assert_eq!(context.strategy, Some(Strategy::RaftUnfenced));
         assert_eq!(context.payment_key, Some(PaymentKey::Fresh));
         assert_eq!(context.fault.spec.expect("a fault").percent, 50);
@@ -186,7 +206,9 @@ mod tests {
         context.payment_key = Some(PaymentKey::Fresh);
         context.fault.spec = Some("a.b=delay=5ms@50".parse().expect("a fault"));
         context.traceparent = Some("00-1-2-01".to_owned());
+
         let headers = HeaderMap::from(&context);
+
         let expected = [
             ("lock-strategy", "atomic"),
             ("payment-key", "fresh"),
@@ -201,7 +223,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_unknown_strategy_is_answered_with_the_known_ones() {
-        let problem = read(&[("lock-strategy", "mutex")], true).await.expect_err("unknown");
+        let problem = extract(&[("lock-strategy", "mutex")], FAULTS_ON).await.expect_err("unknown");
+
         assert_eq!(problem.slug, "unknown-strategy");
         let known = problem.member::<Vec<String>>("known").expect("a list");
         assert!(known.contains(&"raft".to_owned()), "{known:?}");
@@ -209,20 +232,24 @@ mod tests {
 
     #[tokio::test]
     async fn a_bad_fault_is_refused_where_faults_are_on_and_ignored_where_they_are_off() {
-        assert_eq!(read(&[("fault", "nonsense")], true).await.expect_err("bad").slug, "invalid-request");
-        assert_eq!(read(&[("fault", "nonsense")], false).await.expect("ignored").fault.spec, None);
-        assert_eq!(read(&[("fault", "a.b=exit")], false).await.expect("ignored").fault.spec, None);
+        let problem = extract(&[("fault", "nonsense")], FAULTS_ON).await.expect_err("an invalid fault");
+        assert_eq!(problem.slug, "invalid-request");
+
+        for fault in ["nonsense", "a.b=exit"] {
+            let context = extract(&[("fault", fault)], FAULTS_OFF).await.expect("the header is ignored");
+            assert_eq!(context.fault.spec, None, "{fault}");
+        }
     }
 
     #[tokio::test]
     async fn a_valid_trace_continues_and_an_invalid_one_is_replaced() {
-        let good = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-        assert_eq!(
-            read(&[("traceparent", good)], true).await.expect("good").traceparent.as_deref(),
-            Some(good)
-        );
-        let anew =
-            read(&[("traceparent", "00-zz-1-01")], true).await.expect("good").traceparent.expect("a new one");
-        assert!(trace_id(&anew).is_some(), "{anew}");
+        let valid = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+        let context = extract(&[("traceparent", valid)], FAULTS_ON).await.expect("a context");
+        assert_eq!(context.traceparent.as_deref(), Some(valid));
+
+        let invalid = "00-zz-1-01";
+        let context = extract(&[("traceparent", invalid)], FAULTS_ON).await.expect("a context");
+        let replacement = context.traceparent.expect("a new trace");
+        assert!(trace_id(&replacement).is_some(), "{replacement}");
     }
 }

@@ -1,4 +1,7 @@
-//! The responses under `/v1/counts`: database counts that feed the front door's metrics.
+//! The responses under `/v1/counts`.
+//!
+//! The services compute these from their databases, and the front door (the edge service) turns them into
+//! shop-wide metrics.
 
 use std::collections::BTreeMap;
 

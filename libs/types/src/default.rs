@@ -1,15 +1,17 @@
-//! The defaults of the flags that several services have.
+//! Default values for the command-line flags that several services have. Each is a string for clap to parse.
 //!
 //! The services cannot share one struct of these flags, because each flag is a public field of their
 //! `Config`.
 #![expect(missing_docs, reason = "the help of each flag explains it")]
 
 pub const STRATEGY: &str = "raft";
+
 pub const LOCK_WAIT_MS: &str = "30000";
 pub const SESSION_TTL_MS: &str = "5000";
 pub const HOLD_TTL_MS: &str = "60000";
 pub const RECOVERY_STALE_MS: &str = "5000";
 pub const SETTLE_AFTER_MS: &str = "5000";
+
 pub const INVENTORY_URLS: &str = "http://127.0.0.1:8201,http://127.0.0.1:8202";
 pub const BILLING_URLS: &str = "http://127.0.0.1:8301,http://127.0.0.1:8302";
 pub const GATEWAY_URL: &str = "http://127.0.0.1:8401";

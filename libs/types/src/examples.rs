@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 const EVENT_ID: &str = "example-gala";
 const PURCHASE_ID: &str = "01a2d701-2f3c-7f6f-b30c-22b59429f859";
 
+/// The id of each invariant in an event's audit, and the evidence that it holds after Alice's purchase.
 const FINDINGS: [(&str, &str); 10] = [
     ("I1", "100 seats = 99 available + 0 held + 1 sold"),
     ("I2", "1 of 100 seats sold, all to finished purchases"),
@@ -24,6 +25,7 @@ pub fn price() -> Value {
     json!({"amount_minor": 4900, "currency": "EUR"})
 }
 
+/// The gala, with `sold` of its 100 seats sold.
 pub fn event(sold: u32) -> Value {
     json!({
         "id": EVENT_ID, "name": "Opening gala", "capacity": 100, "price": price(), "resell_cancelled": false,
@@ -65,25 +67,38 @@ pub fn cancelled_purchase() -> Value {
     purchase
 }
 
+/// The gala's audit report, in which every invariant holds.
 pub fn event_audit() -> Value {
+    let mut invariants = Map::new();
+    for (id, detail) in FINDINGS {
+        invariants.insert(id.to_owned(), passed(detail));
+    }
+
     json!({
         "event_id": EVENT_ID, "capacity": 100, "available": 99, "held": 0, "sold": 1, "returned": 0,
         "oversold": 0, "undersold": 0,
         "purchases": {"completed": 1, "declined": 0, "sold_out": 0, "pending": 0, "other": 0},
         "charged": 1, "double_charged": 0, "charged_by_retries": 0, "charged_without_ticket": 0,
         "ticket_without_charge": 0, "stale_tokens_rejected": 0,
-        "invariants": Map::from_iter(FINDINGS.map(passed)), "verdict": "pass"
+        "invariants": invariants, "verdict": "pass"
     })
 }
 
+/// The whole shop's audit report, which also checks invariant I12.
 pub fn shop_audit() -> Value {
-    let mut invariants = Map::from_iter(FINDINGS.map(|(name, _)| passed((name, "satisfied in 1 event"))));
-    invariants.extend([passed(("I12", "each sale, hold, payment and ledger entry belongs to an event"))]);
+    let mut invariants = Map::new();
+    for (id, _) in FINDINGS {
+        invariants.insert(id.to_owned(), passed("satisfied in 1 event"));
+    }
+    let shop_wide = passed("each sale, hold, payment and ledger entry belongs to an event");
+    invariants.insert("I12".to_owned(), shop_wide);
+
     json!({
         "events": 1, "failed_events": [], "stray_records": [], "invariants": invariants, "verdict": "pass"
     })
 }
 
-fn passed((invariant, detail): (&str, &str)) -> (String, Value) {
-    (invariant.to_owned(), json!({"verdict": "pass", "detail": detail}))
+/// The result for an invariant that holds.
+fn passed(detail: &str) -> Value {
+    json!({"verdict": "pass", "detail": detail})
 }

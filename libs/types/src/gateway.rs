@@ -1,5 +1,8 @@
 //! The simulated payment gateway's request and response types. Reusing an idempotency key refers to the same
 //! charge, and a new key creates a new one.
+//!
+//! The gateway plays the external card processor, and billing is its *merchant*. A `reference` is billing's
+//! payment id, which groups the operations of one payment. The *ledger* is the gateway's record of them all.
 
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};

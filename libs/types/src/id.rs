@@ -9,24 +9,16 @@ use unicode_normalization::UnicodeNormalization as _;
 
 use crate::Invalid;
 
-/// Defines a string newtype that holds only values accepted by `$is_valid`.
-macro_rules! text {
+const ID_LEN_MAX: usize = 64;
+/// How many characters of a UUID [`shorten_uuids`] keeps.
+const UUID_SUFFIX_LEN: usize = 6;
+
+/// Defines a string newtype that holds only values accepted by `$is_valid`. Other values are rejected with
+/// the message `$expected`.
+macro_rules! validated_string {
     ($(#[$meta:meta])* $name:ident, $is_valid:expr, $expected:expr) => {
-        #[
-            derive(
-                Debug,
-                Clone,
-                Display,
-                PartialEq,
-                Eq,
-                PartialOrd,
-                Ord,
-                Hash,
-                Serialize,
-                Deserialize,
-                utoipa::ToSchema
-            )
-        ]
+        #[derive(Debug, Clone, Display, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Serialize, Deserialize, utoipa::ToSchema)]
         #[cfg_attr(feature = "sqlx", derive(sqlx::Type), sqlx(transparent))]
         $(#[$meta])*
         #[serde(try_from = "String")]
@@ -52,17 +44,17 @@ macro_rules! text {
                 Self::parse(text)
             }
         }
-
     };
 }
 
+/// Defines an id type. All ids have the same format, but distinct types keep them from being mixed up.
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
-        text!(
+        validated_string!(
             $(#[$doc])*
             #[schema(value_type = String, min_length = 1, max_length = 64, pattern = "^[a-z0-9-]{1,64}$")]
             $name,
-            is_id,
+            is_valid_id,
             "an id must be 1 to 64 characters from a-z, 0-9 and -"
         );
     };
@@ -92,26 +84,28 @@ id!(
     /// The id of a purchase. Keep it secret: anyone who knows it can read and cancel the purchase.
     PurchaseId
 );
-text!(
+validated_string!(
     /// The buyer's name, email address or id.
     #[schema(value_type = String, min_length = 1, max_length = 128, example = "alice")]
     Buyer,
-    |text| is_line(text, 128),
+    |text| is_single_line(text, 128),
     "a buyer must be 1 to 128 bytes without control characters"
 );
-text!(
+validated_string!(
     /// The name of an event.
     #[schema(value_type = String, min_length = 1, max_length = 200)]
     EventName,
-    |text| is_line(text, 200) && !text.trim().is_empty(),
+    |text| is_single_line(text, 200) && !text.trim().is_empty(),
     "a name must be 1 to 200 bytes without control characters, and not blank"
 );
 
-fn is_id(text: &str) -> bool {
-    (1..=64).contains(&text.len()) && text.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+fn is_valid_id(text: &str) -> bool {
+    let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    (1..=ID_LEN_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
-fn is_line(text: &str, len_max: usize) -> bool {
+/// Whether the text has 1 to `len_max` bytes and no control characters.
+fn is_single_line(text: &str, len_max: usize) -> bool {
     (1..=len_max).contains(&text.len()) && !text.chars().any(char::is_control)
 }
 
@@ -148,18 +142,24 @@ impl PurchaseId {
     }
 }
 
-/// Cuts each UUID in a message to its last six characters, which are random: enough to find it in a log, too
-/// few to use it.
+/// Redacts each UUID in a message down to its last six characters, which are random. That is enough to find
+/// the id in a log, but not to read or cancel the purchase.
 pub fn shorten_uuids(message: &str) -> String {
-    let ends_word = |c: char| !c.is_ascii_alphanumeric() && c != '-';
-    let shorten = |part: &str| {
-        let word = part.trim_end_matches(ends_word);
-        match uuid::Uuid::try_parse(word) {
-            Ok(_) => format!("…{}{}", &word[word.len() - 6..], &part[word.len()..]),
-            Err(_) => part.to_owned(),
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '-';
+
+    let mut shortened = String::new();
+    // Each piece is a word and the separator that follows it.
+    for piece in message.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        if uuid::Uuid::try_parse(word).is_ok() {
+            let suffix_start = word.len() - UUID_SUFFIX_LEN;
+            shortened.push('…');
+            shortened.push_str(&piece[suffix_start..]);
+        } else {
+            shortened.push_str(piece);
         }
-    };
-    message.split_inclusive(ends_word).map(shorten).collect()
+    }
+    shortened
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header): the client's name for one
-//! purchase.
+//! The `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header): a key that the client chooses
+//! for each purchase, so that checkout can tell a retry from a new purchase.
 //!
 //! The draft specifies a quoted string, and most clients send the key without quotes. Both are the same key.
 //! A value that could be read as two keys is rejected, because a wrong guess could turn one purchase into
@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use crate::header::IDEMPOTENCY_KEY;
 use crate::{Buyer, ProblemKind};
 
-/// Longest key, in characters.
+/// The maximum length of a key, in characters.
 pub const KEY_LEN_MAX: usize = 255;
 
 /// A key: 1 to 255 visible ASCII characters, without quotes.
@@ -28,29 +28,34 @@ impl IdempotencyKey {
     pub fn parse(value: &str) -> Result<Self, Problem> {
         let value = value.trim_matches([' ', '\t']);
         let key = match value.strip_prefix('"') {
-            Some(rest) => rest.strip_suffix('"').ok_or_else(|| invalid("its closing quote is missing"))?,
+            Some(rest) => {
+                rest.strip_suffix('"').ok_or_else(|| invalid_key("its closing quote is missing"))?
+            }
             None => value,
         };
+
         if key.is_empty() {
-            return Err(invalid("it is empty"));
+            return Err(invalid_key("it is empty"));
         }
         if key.len() > KEY_LEN_MAX {
-            return Err(invalid("it is longer than 255 characters"));
+            return Err(invalid_key("it is longer than 255 characters"));
         }
         if !key.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(invalid("it has characters that are not visible ASCII"));
+            return Err(invalid_key("it has characters that are not visible ASCII"));
         }
+        // In HTTP, a comma separates several values, and quotes and backslashes belong to the string syntax.
         if key.contains([',', '"', '\\']) {
-            return Err(invalid("it contains a comma, a backslash or an inner quote"));
+            return Err(invalid_key("it contains a comma, a backslash or an inner quote"));
         }
         Ok(Self(key.to_owned()))
     }
 
-    /// The key.
+    /// Returns the key, without quotes.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
+    /// Parses the header, which must occur exactly once.
     fn from_headers(headers: &HeaderMap) -> Result<Self, Problem> {
         let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
         let Some(value) = values.next() else {
@@ -60,9 +65,10 @@ impl IdempotencyKey {
             ));
         };
         if values.next().is_some() {
-            return Err(invalid("the header was sent more than once"));
+            return Err(invalid_key("the header was sent more than once"));
         }
-        let value = value.to_str().map_err(|_| invalid("it has characters that are not visible ASCII"))?;
+        let value =
+            value.to_str().map_err(|_| invalid_key("it has characters that are not visible ASCII"))?;
         Self::parse(value)
     }
 }
@@ -71,13 +77,13 @@ impl IdempotencyKey {
 /// and the key is a secret.
 pub fn lock_name(buyer: &Buyer, key: &str) -> String {
     let hash = Sha256::digest(format!("{buyer}\n{key}"));
-    let half = hash.into_iter().take(16).fold(0, |number: u128, byte| (number << 8) | u128::from(byte));
-    format!("purchase/{half:032x}")
+    let first_half: [u8; 16] = std::array::from_fn(|index| hash[index]);
+    format!("purchase/{:032x}", u128::from_be_bytes(first_half))
 }
 
-fn invalid(why: &str) -> Problem {
+fn invalid_key(reason: &str) -> Problem {
     ProblemKind::IdempotencyKeyInvalid.problem().detail(format!(
-        "The key is invalid because {why}. Send one key of 1 to 255 visible ASCII characters."
+        "The key is invalid because {reason}. Send one key of 1 to 255 visible ASCII characters."
     ))
 }
 
@@ -94,7 +100,8 @@ mod tests {
     use super::*;
     use axum::http::HeaderValue;
 
-    fn read(values: &[&[u8]]) -> Result<String, String> {
+    /// Parses one header line for each value. Returns the key, or the error's slug.
+    fn parse_headers(values: &[&[u8]]) -> Result<String, String> {
         let mut headers = HeaderMap::new();
         for value in values {
             headers.append(IDEMPOTENCY_KEY, HeaderValue::from_bytes(value).expect("a header value"));
@@ -104,28 +111,29 @@ mod tests {
 
     #[test]
     fn quoted_and_bare_are_the_same_key() {
-        assert_eq!(read(&[b"k-1"]), Ok("k-1".into()));
-        assert_eq!(read(&[b"\"k-1\""]), Ok("k-1".into()));
-        assert_eq!(read(&["x".repeat(255).as_bytes()]), Ok("x".repeat(255)));
+        assert_eq!(parse_headers(&[b"k-1"]), Ok("k-1".into()));
+        assert_eq!(parse_headers(&[b"\"k-1\""]), Ok("k-1".into()));
+        assert_eq!(parse_headers(&["x".repeat(255).as_bytes()]), Ok("x".repeat(255)));
     }
 
     #[test]
     fn a_value_that_is_not_exactly_one_key_is_refused() {
-        assert_eq!(read(&[]), Err("idempotency-key-missing".into()));
-        let long = "x".repeat(256);
-        let bad: [&[&[u8]]; 9] = [
-            &[b""],
-            &[b"\"\""],
-            &[b"a", b"b"],
-            &[b"a, b"],
-            &[b"\"a\",\"b\""],
-            &[long.as_bytes()],
-            &["schlüssel".as_bytes()],
-            &[b"two words"],
-            &[b"\"open"],
+        assert_eq!(parse_headers(&[]), Err("idempotency-key-missing".into()));
+
+        let too_long = "x".repeat(256);
+        let cases: [(&str, &[&[u8]]); 9] = [
+            ("empty", &[b""]),
+            ("empty in quotes", &[b"\"\""]),
+            ("two header lines", &[b"a", b"b"]),
+            ("a list", &[b"a, b"]),
+            ("a list of quoted keys", &[b"\"a\",\"b\""]),
+            ("too long", &[too_long.as_bytes()]),
+            ("not ASCII", &["schlüssel".as_bytes()]),
+            ("a space", &[b"two words"]),
+            ("no closing quote", &[b"\"open"]),
         ];
-        for values in bad {
-            assert_eq!(read(values), Err("idempotency-key-invalid".into()), "{values:?}");
+        for (label, values) in cases {
+            assert_eq!(parse_headers(values), Err("idempotency-key-invalid".into()), "{label}");
         }
     }
 }

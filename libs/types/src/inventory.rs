@@ -1,4 +1,8 @@
 //! Inventory's request and response types.
+//!
+//! Inventory is the service that owns events and their seats. A purchase first places a *hold*, a temporary
+//! reservation, and then confirms it to get tickets. The `…View` types are API responses. The `…Record` types
+//! are for the audit, which cross-checks the services' databases.
 
 use std::ops::Not;
 
@@ -35,12 +39,16 @@ pub struct CreateEvent {
     pub resell_cancelled: bool,
 }
 
-fn id_or_random<'de, D: serde::Deserializer<'de>>(id: D) -> Result<EventId, D::Error> {
-    Ok(Option::deserialize(id)?.unwrap_or_else(EventId::random))
+/// Generates an id for an explicit `null`. `#[serde(default)]` covers only a missing field.
+fn id_or_random<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<EventId, D::Error> {
+    let id = Option::<EventId>::deserialize(deserializer)?;
+    Ok(id.unwrap_or_else(EventId::random))
 }
 
-fn false_if_null<'de, D: serde::Deserializer<'de>>(flag: D) -> Result<bool, D::Error> {
-    Ok(Option::deserialize(flag)?.unwrap_or_default())
+/// Reads an explicit `null` as `false`.
+fn false_if_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    let flag = Option::<bool>::deserialize(deserializer)?;
+    Ok(flag.unwrap_or(false))
 }
 
 /// `available`: seats are free. `reserved`: none is free, but held seats may still be released. `sold_out`:

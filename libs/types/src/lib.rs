@@ -1,15 +1,15 @@
-//! The types that services share. They cannot contain a wrong value: a [`Quantity`] is 1 to 10, a [`Cart`]
-//! has 1 to 10 lines, a [`Money`] has a currency of ISO 4217.
+//! The types that services share. They are valid by construction: a [`Quantity`] is 1 to 10, a [`Cart`]
+//! has 1 to 10 lines, and a [`Money`] has an ISO 4217 currency.
 //!
 //! Everything that a client sends is parsed into these types. Their derives also define the JSON between the
 //! services, the schemas in `/openapi.json` and the stored values. This crate has no I/O.
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`id`] | ids, buyers and names of events |
-//! | [`bounded`] | small whole numbers with a range ([`Quantity`], [`Capacity`], …) |
+//! | [`id`] | ids, buyers and event names |
+//! | [`bounded`] | range-checked integers ([`Quantity`], [`Capacity`], …) |
 //! | [`money`] | minor units and ISO 4217 |
-//! | [`milliseconds`] | how measured times are written |
+//! | [`milliseconds`] | rounding for measured durations in JSON |
 //! | [`cart`] | the lines of a purchase, summed per event |
 //! | [`strategy`] | strategies, payment keys, test cards |
 //! | [`context`], [`idempotency`], [`header`] | the headers that travel with a request |
@@ -17,7 +17,8 @@
 //! | [`ProblemKind`] | the kinds of errors that the services return |
 //! | [`purchase_api`] | the description of a purchase in `/openapi.json` |
 //! | [`examples`] | the example responses in `/openapi.json` |
-//! | [`audit`] | the report of the audit |
+//! | [`audit`] | the report of the audit, which cross-checks the services' databases |
+//! | [`stepping`] | what a purchase reports when it runs step by step |
 //! | [`counts`] | what the services count for the metrics |
 //! | [`default`] | the defaults of the flags that several services have |
 

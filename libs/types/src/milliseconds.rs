@@ -4,10 +4,15 @@
 
 use serde::Serializer;
 
+const MICROS_PER_MS: f64 = 1000.0;
+
+/// Serializes milliseconds with at most three decimals.
 pub fn rounded<S: Serializer>(ms: &f64, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_f64((ms * 1000.0).round() / 1000.0)
+    let micros = (ms * MICROS_PER_MS).round();
+    serializer.serialize_f64(micros / MICROS_PER_MS)
 }
 
+/// Like [`rounded`], for an optional field.
 pub fn rounded_or_null<S: Serializer>(ms: &Option<f64>, serializer: S) -> Result<S::Ok, S::Error> {
     match ms {
         Some(ms) => rounded(ms, serializer),
@@ -28,6 +33,7 @@ mod tests {
             payment_ms: 0.1 + 0.2,
             ..PurchaseTimings::default()
         };
+
         assert_eq!(
             serde_json::to_string(&timings).unwrap(),
             r#"{"total_ms":40.0,"lock_wait_ms":27.729,"section_ms":0.001,"payment_ms":0.3}"#

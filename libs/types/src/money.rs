@@ -1,5 +1,5 @@
-//! Money: an amount in minor units and a currency of ISO 4217. No floats, because they lose cents in
-//! rounding.
+//! Money: an amount in minor units and an ISO 4217 currency. Amounts are integers, because floats lose cents
+//! in rounding.
 //!
 //! A currency decides what a minor unit is: 100 make a euro, 1 makes a yen, 1000 make a Kuwaiti dinar. This
 //! matters only for display and user input.
@@ -39,6 +39,7 @@ impl Currency {
 
     /// Returns all currencies that [`Currency::parse`] accepts, in the order of their codes.
     pub fn all() -> impl Iterator<Item = Self> {
+        // Try every code from AAA to ZZZ.
         let letters = || 'A'..='Z';
         let codes =
             letters().flat_map(move |a| letters().flat_map(move |b| letters().map(move |c| [a, b, c])));
@@ -71,6 +72,7 @@ pub struct Money {
     currency: Currency,
 }
 
+/// [`Money`] as it arrives in JSON, before the amount is validated.
 #[derive(Deserialize)]
 struct RawMoney {
     amount_minor: i64,
@@ -85,7 +87,7 @@ impl TryFrom<RawMoney> for Money {
 }
 
 impl Money {
-    /// Checks that the amount is not negative.
+    /// Creates an amount, or fails if it is negative.
     pub fn new(amount_minor: i64, currency: Currency) -> Result<Self, Invalid> {
         if amount_minor < 0 {
             return Err(Invalid::expected("amount_minor must be 0 or more"));
@@ -108,13 +110,13 @@ impl Money {
         self.currency
     }
 
-    /// Multiplies; `None` if the result does not fit 63 bits.
-    pub fn times(self, n: u32) -> Option<Self> {
-        let amount_minor = self.amount_minor.checked_mul(i64::from(n))?;
+    /// Multiplies the amount. Returns `None` on overflow.
+    pub fn times(self, factor: u32) -> Option<Self> {
+        let amount_minor = self.amount_minor.checked_mul(i64::from(factor))?;
         Some(Self { amount_minor, ..self })
     }
 
-    /// Adds; `None` if the currencies differ or the sum does not fit 63 bits.
+    /// Adds two amounts. Returns `None` if the currencies differ, or on overflow.
     pub fn plus(self, other: Self) -> Option<Self> {
         if self.currency != other.currency {
             return None;
@@ -124,24 +126,25 @@ impl Money {
     }
 }
 
-/// `12.50 EUR`, `1250 JPY`, `1.250 KWD`.
+/// Formats the amount with its currency's decimal places: `12.50 EUR`, `1250 JPY`, `1.250 KWD`.
 impl fmt::Display for Money {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let exponent = self.currency.minor_digits();
-        let unit = 10_i64.pow(exponent);
-        let whole = self.amount_minor / unit;
-        let part = self.amount_minor % unit;
+        let minor_per_major = 10_i64.pow(exponent);
+        let major = self.amount_minor / minor_per_major;
+        let minor = self.amount_minor % minor_per_major;
+
         if exponent == 0 {
-            write!(f, "{whole} {}", self.currency)
+            write!(f, "{major} {}", self.currency)
         } else {
-            write!(f, "{whole}.{part:0width$} {}", self.currency, width = exponent as usize)
+            write!(f, "{major}.{minor:0width$} {}", self.currency, width = exponent as usize)
         }
     }
 }
 
 /// A database stores a currency as its code.
 #[cfg(feature = "sqlx")]
-mod stored {
+mod sql {
     use sqlx::error::BoxDynError;
     use sqlx::{Database, Decode, Type};
 

@@ -1,4 +1,4 @@
-//! [`ProblemKind`]: the errors of the shop, for the services that send them and for all that read them.
+//! [`ProblemKind`]: the kinds of JSON error response ([`Problem`]), shared by the services and their clients.
 //!
 //! On the wire and in the databases, a kind is its *slug*, such as `sold-out`. Another release can send or
 //! store a slug that this one does not know. So records keep the text, and [`ProblemKind::from_slug`] can
@@ -20,12 +20,14 @@ macro_rules! problem_kinds {
         impl ProblemKind {
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
+            /// Returns the kind's name on the wire and in the databases.
             pub const fn slug(self) -> &'static str {
                 match self {
                     $(Self::$variant => $slug,)+
                 }
             }
 
+            /// Returns the HTTP status that this kind is sent with.
             pub const fn status(self) -> StatusCode {
                 match self {
                     $(Self::$variant => StatusCode::$status,)+
@@ -59,7 +61,7 @@ problem_kinds! {
     StrategyUnavailable = (SERVICE_UNAVAILABLE, "strategy-unavailable"),
     LockWaitTimeout = (SERVICE_UNAVAILABLE, "lock-wait-timeout"),
 
-    // The front door.
+    // The front door (the edge service).
     ActionRefused = (CONFLICT, "action-refused"),
     VoteClosed = (CONFLICT, "vote-closed"),
     RoundRunning = (CONFLICT, "round-running"),
@@ -99,7 +101,7 @@ problem_kinds! {
     ExceedsAuthorization = (UNPROCESSABLE_ENTITY, "exceeds-authorization"),
     ProcessorUnavailable = (SERVICE_UNAVAILABLE, "processor-unavailable"),
 
-    // Every service. `service-kit` and `service-db` send these and more, and the shop reads or forwards them.
+    // Generic errors from `service-kit` and `service-db`, as far as the shop reads or forwards them.
     InvalidRequest = (BAD_REQUEST, "invalid-request"),
     FaultsDisabled = (FORBIDDEN, "faults-disabled"),
     NotFound = (NOT_FOUND, "not-found"),
@@ -112,6 +114,7 @@ problem_kinds! {
 }
 
 impl ProblemKind {
+    /// Returns the kind with this slug, or `None` if this release does not know it.
     pub fn from_slug(slug: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.slug() == slug)
     }

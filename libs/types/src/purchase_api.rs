@@ -1,6 +1,7 @@
 //! Describes the headers and the responses of `POST /v1/purchases`, for `/openapi.json`.
 //!
-//! Checkout executes this request, and the front door passes it on. Both use this one description.
+//! Checkout executes this request, and the front door (the edge service) proxies it. Both use this
+//! description.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,8 @@ use utoipa::{IntoParams, IntoResponses, ToSchema as _};
 use crate::checkout::PurchaseView;
 use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy, examples};
 
-/// The errors of a purchase. The kinds of a row have the same status, and the remark is true for all of them.
+/// The errors of a purchase. Each row becomes a paragraph: the names of its kinds, followed by the remark.
+/// All kinds in a row must have the same HTTP status.
 const ERRORS: &[(&[ProblemKind], &str)] = {
     use ProblemKind::*;
     &[
@@ -69,42 +71,53 @@ pub struct PurchaseAnswers;
 
 impl IntoResponses for PurchaseAnswers {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
-        let bought = with_purchase(
+        let created = purchase_response(
             "Tickets issued. The payment is authorized, and will be captured shortly",
             examples::completed_purchase(),
         )
         .header("Idempotent-Replayed", header("`true` if this is the stored response to an earlier request"));
-        let continues =
-            with_purchase("The purchase is still in progress; poll `Location`", examples::pending_purchase());
-        let mut answers = vec![(StatusCode::CREATED, bought), (StatusCode::ACCEPTED, continues)];
-        for (status, rows) in errors_by_status() {
-            let mut answer = ResponseBuilder::new().description(rows.join("\n\n"));
+        let accepted = purchase_response(
+            "The purchase is still in progress; poll `Location`",
+            examples::pending_purchase(),
+        );
+        let mut responses = vec![(StatusCode::CREATED, created), (StatusCode::ACCEPTED, accepted)];
+
+        for (status, paragraphs) in error_paragraphs_by_status() {
+            let mut response = ResponseBuilder::new().description(paragraphs.join("\n\n"));
             if status == StatusCode::SERVICE_UNAVAILABLE {
-                answer = answer.header("Retry-After", header("Seconds to wait before retrying"));
+                response = response.header("Retry-After", header("Seconds to wait before retrying"));
             }
-            answers.push((status, answer));
+            responses.push((status, response));
         }
-        answers
+
+        responses
             .into_iter()
-            .map(|(status, answer)| (status.as_str().to_owned(), answer.build().into()))
+            .map(|(status, response)| (status.as_str().to_owned(), response.build().into()))
             .collect()
     }
 }
 
-fn errors_by_status() -> BTreeMap<StatusCode, Vec<String>> {
-    let mut errors: BTreeMap<_, Vec<_>> = BTreeMap::new();
+/// Renders the rows of [`ERRORS`] and groups them, because OpenAPI allows only one response per status.
+fn error_paragraphs_by_status() -> BTreeMap<StatusCode, Vec<String>> {
+    let mut paragraphs: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (kinds, remark) in ERRORS {
+        let status = kinds[0].status();
         let slugs: Vec<_> = kinds.iter().map(|kind| format!("`{}`", kind.slug())).collect();
-        errors.entry(kinds[0].status()).or_default().push(format!("{}{remark}", slugs.join(", ")));
+        let paragraph = format!("{}{remark}", slugs.join(", "));
+        paragraphs.entry(status).or_default().push(paragraph);
     }
-    errors
+    paragraphs
 }
 
-fn with_purchase(description: &str, example: serde_json::Value) -> ResponseBuilder {
+/// Describes a response with a purchase as its body, and the purchase's URL in `Location`.
+fn purchase_response(description: &str, example: serde_json::Value) -> ResponseBuilder {
     let mut body = Content::new(Some(Ref::from_schema_name(PurchaseView::name())));
     body.example = Some(example);
-    let answer = ResponseBuilder::new().description(description).content("application/json", body);
-    answer.header("Location", header("The purchase's URL"))
+
+    ResponseBuilder::new()
+        .description(description)
+        .content("application/json", body)
+        .header("Location", header("The purchase's URL"))
 }
 
 fn header(description: &str) -> Header {

@@ -1,5 +1,8 @@
-//! A purchase that runs step by step: what it reports at its [breakpoints](service_kit::breakpoints), and the
-//! row that two such purchases compete for.
+//! Types for running a purchase step by step, as in a debugger.
+//!
+//! To demonstrate a race condition, two real purchases pause at [breakpoints](service_kit::breakpoints) in
+//! and after a critical section. At each one, a purchase gives a [`Report`] of the [`Step`] that it has just
+//! finished. [`Row`] is the database row that the two compete for. Every `token` here is a fencing token.
 
 use std::time::Duration;
 
@@ -59,7 +62,7 @@ pub struct Report {
     /// write would use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
-    /// How long ago the step ended. The breakpoint adds it.
+    /// How long ago the step ended. The request does not serialize this field: the breakpoint adds it.
     #[serde(default, skip_serializing)]
     pub waited_us: u64,
 }

@@ -70,10 +70,13 @@ macro_rules! names {
         impl FromStr for $name {
             type Err = Invalid;
             fn from_str(text: &str) -> Result<Self, Invalid> {
-                Self::ALL.iter().copied().find(|s| s.name().eq_ignore_ascii_case(text.trim())).ok_or_else(|| {
-                    let known: Vec<_> = Self::ALL.iter().map(|s| s.name()).collect();
-                    Invalid::expected(format!("known names are {}", known.join(", ")))
-                })
+                for &value in Self::ALL {
+                    if value.name().eq_ignore_ascii_case(text.trim()) {
+                        return Ok(value);
+                    }
+                }
+                let known: Vec<_> = Self::ALL.iter().map(|value| value.name()).collect();
+                Err(Invalid::expected(format!("known names are {}", known.join(", "))))
             }
         }
 
@@ -296,6 +299,7 @@ mod tests {
         for strategy in Strategy::ALL {
             assert_eq!(strategy.name().parse::<Strategy>().as_ref(), Ok(strategy));
         }
+
         let error = "mutex".parse::<Strategy>().expect_err("unknown").to_string();
         assert!(error.contains("raft-unfenced"), "{error}");
     }
@@ -309,23 +313,26 @@ mod tests {
 
     #[test]
     fn a_strategy_implies_a_charge_strategy_and_stable_payment_keys() {
-        for (money, seats) in [
+        // A charge strategy, and the strategies that default to it.
+        let cases = [
             ("none", "none"),
             ("process", "process"),
             ("raft", "raft raft-unfenced raft-early raft-global"),
             ("unique", "optimistic atomic row advisory transaction serializable"),
             ("unique", "redis redis-checked etcd consul"),
-        ] {
-            for name in seats.split(' ') {
+        ];
+
+        for (charge_strategy, strategy_names) in cases {
+            for name in strategy_names.split(' ') {
                 let strategy: Strategy = name.parse().expect("a strategy");
-                assert_eq!(strategy.default_charge_strategy().name(), money, "{name}");
+                assert_eq!(strategy.default_charge_strategy().name(), charge_strategy, "{name}");
                 assert_eq!(strategy.default_payment_key(), PaymentKey::Stable);
             }
         }
     }
 
     /// Any buyer may choose such a strategy while others use different locks, so its own lock is not enough
-    /// (decision 0013).
+    /// (see `docs/decisions/0013-every-write-compares-what-it-read.md`).
     #[test]
     fn a_strategy_that_never_oversells_has_its_write_checked() {
         for strategy in Strategy::ALL.iter().filter(|strategy| strategy.never_oversells()) {

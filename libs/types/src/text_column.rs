@@ -1,6 +1,7 @@
 //! [`text_column!`](crate::text_column!): stores an enum as text, in SQLite and in PostgreSQL.
 //!
-//! `#[derive(sqlx::Type)]` does the same, but only if both drivers are compiled a second time, for the macro.
+//! `#[derive(sqlx::Type)]` does the same, but only if both database drivers are compiled a second time, as
+//! dependencies of the derive macro.
 
 /// Implements sqlx's traits for an enum without fields:
 /// `text_column!(Door { Open = "open", Shut = "shut" });`.

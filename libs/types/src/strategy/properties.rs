@@ -1,7 +1,8 @@
-//! [`Properties`]: the columns of the table of strategies, and the values that each can have.
+//! [`Properties`]: the columns of the strategy table, and their possible values. A *strategy* is a way to
+//! protect the critical section that reads and then writes an event's stock of seats.
 //!
-//! The table itself is [`Strategy::properties`](super::Strategy::properties). The services decide by
-//! these values and not by the name of a strategy, so a new combination of them needs no other code.
+//! The table itself is [`Strategy::properties`](super::Strategy::properties). The services branch on
+//! these values and not on a strategy's name, so a new combination of them needs no other code.
 
 use std::fmt;
 
@@ -16,13 +17,13 @@ pub struct Properties {
     pub summary: &'static str,
 }
 
-/// What a request takes before it reads the stock. The crate `guard` implements each kind.
+/// The lock that a request acquires before it reads the stock. The crate `guard` implements each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lock {
     NoLock,
     /// A mutex in this instance. Other instances do not see it.
     Mutex,
-    /// A lock of the lock cluster.
+    /// A lock in the lock cluster, this project's Raft-based lock service.
     Cluster(Scope),
     /// A key in Redis that expires.
     Redis,
@@ -68,14 +69,14 @@ impl Isolation {
     }
 }
 
-/// What the write at the end of the section checks. Inventory's `store/section.rs` has the SQL.
+/// What the write at the end of the critical section checks. Inventory's `store/section.rs` has the SQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Check {
     /// The write is unconditional.
     Nothing,
     /// The row still has the version that was read. If not, the request reads again.
     Version,
-    /// The version, and that the row has no newer fencing token. Only for `Cluster(PerEvent)`: the
+    /// Like `Version`, and the row has no newer fencing token. Only for `Cluster(PerEvent)`: the
     /// row stores one token, and the tokens of different locks cannot be compared.
     Token,
     /// Enough seats are free. The database compares and subtracts in one step.
@@ -98,7 +99,7 @@ pub enum Oversells {
     OnOverlap,
 }
 
-/// Where the menus of the page list a strategy.
+/// Where the web page's menus list a strategy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MenuPlace {
     /// The usual choices.
