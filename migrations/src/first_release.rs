@@ -2,6 +2,9 @@
 //!
 //! For each service, this module says how to recognize such a database, and how to copy its rows
 //! into the tables of migration 0001. The crate `service-db` runs the conversion.
+//!
+//! A database is recognized by the checksum that sqlx stored for its first migration. An *engine* is SQLite
+//! or PostgreSQL.
 
 /// Copies the rows of inventory, on both engines.
 pub const INVENTORY: &str = include_str!("../inventory/from-432e785.sql");
@@ -20,10 +23,12 @@ pub const GATEWAY: &str = include_str!("../gateway/from-432e785.sql");
 pub struct Conversion {
     /// The name of the service's first migration, which is the same in all releases.
     pub name: &'static str,
-    /// The old tables, each before those that it refers to.
+    /// The old tables, ordered so that each comes before the tables that it references.
     pub tables: &'static [&'static str],
-    /// One pair for SQLite and one for PostgreSQL. The numbers are the first 8 bytes of the old migration's
-    /// checksum, with LF and with CRLF as line ends. The SQL copies the rows.
+    /// `([lf_checksum, crlf_checksum], copy_sql)`, first for SQLite and then for PostgreSQL.
+    ///
+    /// Each number is the first 8 bytes of the old migration's checksum, which depends on whether the file
+    /// had LF or CRLF line endings. `copy_sql` copies the rows into the new tables.
     pub engines: [([u64; 2], &'static str); 2],
 }
 

@@ -1,8 +1,8 @@
-//! The tables of the four databases, as SQL files that are compiled into the programs.
+//! The schemas of the four services' databases, as SQL migrations that are embedded in the binaries.
 //!
 //! Each service has a folder, with the same migrations for SQLite and for PostgreSQL. A database stores the
 //! checksum of each migration that it has run. So a released file never changes, not even a comment or a line
-//! end: add a new one.
+//! ending. To change a schema, add a migration.
 //!
 //! The crate `service-db` runs the migrations. It also converts the databases of the first release, as
 //! [`first_release`] describes them.
