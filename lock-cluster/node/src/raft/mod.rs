@@ -5,11 +5,11 @@
 //!
 //! | folder | responsibility |
 //! |---|---|
-//! | `storage` | the [write-ahead log](log), [snapshots](snapshot), the state machine and the data directory
-//! | | `transport` | encrypted connections to the other members: handshake, replication stream and RPCs | |
-//! `membership` | bootstrap, learner promotion and reconfiguration | | `leadership` | heartbeat and election
-//! timers, leadership transfer, and the leader's health | | `integrity` | checks that stop a member whose
-//! data is lost, stale or diverged |
+//! | `storage` | the [write-ahead log](log), [snapshots](snapshot), the state machine and the data directory |
+//! | `transport` | encrypted connections to the other members: handshake, replication stream and RPCs |
+//! | `membership` | bootstrap, learner promotion and reconfiguration |
+//! | `leadership` | heartbeat and election timers, leadership transfer, and the leader's health |
+//! | `integrity` | checks that stop a member whose data is lost, stale or diverged |
 //!
 //! [`Consensus`] is the handle that the lock service uses, and `start` creates it. The folders add their own
 //! methods to it. `status` and `log_tail` report its state, and `address_book` tracks address changes.

@@ -10,11 +10,11 @@ pub(crate) enum UnusableData {
     /// The directory lacks something that the member has acknowledged.
     #[error("{0}")]
     Lost(String),
+    /// The member has committed entries that conflict with the leader's log.
     #[error(
         "its history differs from the cluster's: its committed entries conflict with the log of the leader, \
          member {leader}. This happens if members are restored from copies made at different times"
     )]
-    /// The member has committed entries that conflict with the leader's log.
     Diverged { leader: u64 },
 }
 

@@ -72,10 +72,10 @@ pub(super) struct HandshakeResponse {
 pub(super) enum Rejection {
     #[error("it expected a different member at this address")]
     OtherMember,
+    /// `opening` is the initiator's cluster, and `accepting` the acceptor's.
     #[error(
         "it belongs to cluster {opening}, not to {accepting}: the addresses of two clusters are mixed up"
     )]
-    /// `opening` is the initiator's cluster, and `accepting` the acceptor's.
     OtherCluster { opening: ClusterId, accepting: ClusterId },
     #[error(
         "its disk id differs from the one recorded for this member, so its votes and log entries are lost. \

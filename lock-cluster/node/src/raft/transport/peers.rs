@@ -135,7 +135,7 @@ impl Peers {
             return self.check(member, None);
         };
 
-        // Only a peer whose disk id is in the log can make this member halt.
+        // Only a peer whose disk id is in the log can declare this member's data stale.
         let is_current_member = self.recorded_disk(member) == Some(disk);
         if let Some(seen) = extension.seen
             && is_current_member

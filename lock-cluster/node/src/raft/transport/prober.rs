@@ -28,7 +28,7 @@ use crate::timing::advice;
 const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A peer that has not responded for this long is logged as unreachable.
 const PROBE_OVERDUE: Duration = Duration::from_secs(2);
-/// How many slow responses in a row are reported. A single one is normal on a busy machine.
+/// A peer is reported after this many slow responses in a row. A single one is normal on a busy machine.
 const SLOW_IN_A_ROW: u32 = 3;
 
 /// The task that probes one peer. Dropping it stops the task.
