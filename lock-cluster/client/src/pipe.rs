@@ -230,7 +230,8 @@ fn deliver(
     resent_ids: RangeToInclusive<u64>,
 ) {
     let Some(call) = in_flight.remove(&id) else { return };
-    // If a resent call is rejected, the original's outcome is still unknown. Dropping the sender says so.
+    // If a resent call is rejected, the original's outcome is still unknown. Dropping the sender makes
+    // `Pipe::call` return `None`.
     if answer.is_err() && resent_ids.contains(&id) {
         return;
     }

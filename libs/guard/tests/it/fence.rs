@@ -1,7 +1,7 @@
 //! The table `fence`: what its stored tokens do to later locks, and which rows may be deleted.
 //!
-//! Checkout and billing keep one row per purchase key or payment id. It has the highest fencing token that
-//! has read it, and its *owner*: the purchase or payment that was created, if any.
+//! Checkout and billing keep one row per purchase key or payment id. It has the highest fencing token of any
+//! reader, and its *owner*: the purchase or payment that was created, if any.
 
 use std::time::Duration;
 
