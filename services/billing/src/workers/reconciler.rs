@@ -63,10 +63,10 @@ impl Reconciler {
                 payment_key: PaymentKey::Stable,
             };
             let operation = Operation::Reconcile { attempt_id: row.attempt_id };
-            match self.payments.run(terms, row.payment_id, operation).await {
-                Err(error @ (PaymentError::Unknown | PaymentError::Database(_))) => return Err(error),
-                // Any other result concerns only this payment, so the scan continues.
-                _ => {}
+            let result = self.payments.run(terms, row.payment_id, operation).await;
+            // Only these errors end the scan. Any other result concerns only this payment.
+            if let Err(error @ (PaymentError::Unknown | PaymentError::Database(_))) = result {
+                return Err(error);
             }
         }
         Ok(())

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use ticketing_types::Strategy;
 
-use crate::support::{Fixture, RequestExt, Totals, eur, payment};
+use crate::support::{Fixture, RequestExt, Totals, eur, payment_body};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_input_is_refused_and_nothing_is_charged() {
