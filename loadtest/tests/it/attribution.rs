@@ -146,7 +146,7 @@ async fn assert_lock_alone_fails(service: &str, experiment: &str, damage: &str) 
     assert_eq!(status, Some(exit::VIOLATION));
     assert_eq!(lock_alone["verdict"], json!("fail"));
     assert!(count > 0);
-    assert_eq!(lock_alone["rounds"][0]["refused_writes"][service], 0, "no check has helped the lock");
+    assert_eq!(lock_alone["rounds"][0]["refused_writes"][service], 0, "the lock alone has no write check");
     assert!(output.lines().any(|line| line.contains(service) && line.contains(&format!(" {count} fail "))));
     shop
 }
@@ -158,7 +158,7 @@ async fn the_lock_alone_fails_in_inventory_if_its_instances_lock_in_different_cl
     let lock_and_check = &read_side(shop.folder.path(), 0, "raft")["rounds"][0];
     assert!(
         lock_and_check["refused_writes"]["inventory"].as_u64().unwrap() > 0,
-        "the check has done the work"
+        "the write check must reject the stale writes"
     );
 }
 

@@ -71,7 +71,7 @@ async fn a_real_shop_oversells_events_only_without_the_lock() {
         let oversold_events = estimates["oversold_events"].as_u64();
 
         assert_eq!(per_1000.map(|count| count > 0.0), expected);
-        assert_eq!(per_500, per_1000.map(|count| count / 2.0), "--capacity names the hall");
+        assert_eq!(per_500, per_1000.map(|count| count / 2.0), "the estimate must use --capacity");
         assert_eq!(oversold_events.map(|count| count > 0), expected);
     }
 

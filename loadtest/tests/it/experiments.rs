@@ -112,7 +112,7 @@ fn assert_only_unprotected_sides_have_damage(report: &serde_json::Value, page: &
         assert!(protected["goose_requests"].as_u64().unwrap() >= 30);
         for service in ["inventory", "checkout", "billing"] {
             assert!(protected["grants_per_sale"][service].as_f64().unwrap() >= 1.0, "{differs}, {service}");
-            assert_eq!(protected["refused_writes"][service], 0, "the lock has done all the work");
+            assert_eq!(protected["refused_writes"][service], 0, "the lock must prevent stale writes");
         }
     }
 }

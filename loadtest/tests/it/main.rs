@@ -132,7 +132,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
 
     // The JSON report.
     let report = read_report(dir.path());
-    assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "programs know this word");
+    assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "scripts rely on this value");
     assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
     for (index, collides) in [true, false, false].into_iter().enumerate() {
         let sales = report["timelines"][index]["sales"].as_array().unwrap();
@@ -162,7 +162,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert_eq!(has_bar, [false, true, true], "beside none, which sells more, the lock would look fast");
 
     let costs = &page[position("What does a protection cost?")..];
-    assert!(!costs.contains("<strong>none<"), "its extra tickets make it look slow");
+    assert!(!costs.contains("<strong>none<"), "overselling would make `none` look slow");
 
     // All three name the build profiles.
     let shop_profile = format!("shop {}", profiles::current());

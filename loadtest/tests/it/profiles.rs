@@ -71,7 +71,7 @@ async fn throughput_starts_a_new_shop_per_round_and_shows_an_error_margin() {
         "printf '%s\\n' '#!/bin/sh' 'echo >>starts' 'exec {shop:?} \"$@\"' >counted; chmod +x counted"
     );
     let (status, _) = run(testkit::command("sh").args(["-c", &write_wrapper]).current_dir(dir.path())).await;
-    assert_eq!(status, Some(exit::OK));
+    assert_eq!(status, Some(0));
 
     let args =
         "throughput --rounds 2 --seconds 100ms --strategies atomic --measure latency --against ./counted";

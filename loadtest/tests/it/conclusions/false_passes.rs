@@ -73,7 +73,7 @@ async fn a_sale_report_shows_a_missed_threshold_on_an_audit_count() {
     assert_eq!(
         read_text(dir.path(), "again.html").matches("<svg").count(),
         6,
-        "it has the seats and the charts"
+        "the page must show the seats and the charts"
     );
 }
 

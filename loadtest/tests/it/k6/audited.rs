@@ -121,7 +121,7 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
     }
 
     let declined = "export default () => buy(['gala'], {}, __VU == 1 ? 'card_ok' : 'card_declined');";
-    assert_eq!(compare(&url, "atomic", declined).await.0, Some(exit::OK), "this is part of a sale");
+    assert_eq!(compare(&url, "atomic", declined).await.0, Some(exit::OK), "declined cards are normal");
 }
 
 #[tokio::test]

@@ -11,10 +11,10 @@ use super::recorded::{Facts, assert_like_k6, case_key};
 /// Returns a folder with these files.
 pub(super) fn write_files(files: &[(&str, &str)]) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
-    for (name, output) in files {
+    for (name, content) in files {
         let path = folder.path().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(path, output).unwrap();
+        std::fs::write(path, content).unwrap();
     }
     folder
 }

@@ -174,11 +174,11 @@ async fn the_suggested_typescript_bundle_gives_the_same_verdict_as_k6() {
         shell.args(["-c", command]).env("npm_config_yes", "true").env("npm_config_prefer_offline", "true");
         crate::run(shell.current_dir(files.path()).kill_on_drop(true)).await.0
     };
-    if shell("npx esbuild --version").await != Some(exit::OK) {
+    if shell("npx esbuild --version").await != Some(0) {
         return testkit::skip("npx, and the package esbuild from its registry");
     }
     let suggested_command = output.split('`').nth(1).unwrap();
-    assert_eq!(shell(suggested_command).await, Some(exit::OK));
+    assert_eq!(shell(suggested_command).await, Some(0));
     assert_eq!(
         run_both_with(files.path(), ["tests/s.bundle.js", "tests/s.ts"], exit::K6_THRESHOLDS).await,
         "A 1 function false"

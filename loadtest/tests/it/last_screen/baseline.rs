@@ -9,7 +9,7 @@ use crate::{exit, has_phrase, loadtest, read_report};
 async fn the_terminal_and_the_page_compare_the_time_to_a_ticket_and_name_the_other_settings() {
     let proxy = ShopProxy::start(None).await;
     let dir = tempfile::tempdir().unwrap();
-    let sale = async |message: &str| loadtest(&format!("{message} --target {}", proxy.url), dir.path()).await;
+    let sale = async |args: &str| loadtest(&format!("{args} --target {}", proxy.url), dir.path()).await;
 
     // Record a baseline without a lock, and give it a known median. `old.json` also lacks the options.
     sale(&format!("{SALE} --strategy none --users 8 --capacity 2")).await;

@@ -16,7 +16,7 @@ async fn the_counts_precede_the_table_and_the_report_charts_no_cost_of_a_single_
     let (_, output) =
         repeat_until_contested(command(&compare_args(&proxy), dir.path()).env("TERM", "xterm")).await;
     let lead = "\nWithout a lock, the shop sold 20 tickets for 5 seats; with the lock, 5.\n\n";
-    let (_, rest) = output.split_once(lead).expect("the lead");
+    let (_, rest) = output.split_once(lead).expect("the summary's first sentence");
     let (table, notes) = rest.split_once("\n\n").unwrap();
 
     assert!(table.contains("20 buyers want 5 seats"));

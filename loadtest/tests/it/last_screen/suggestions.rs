@@ -61,7 +61,7 @@ async fn each_sale_that_is_suggested_shows_what_it_promises() {
         // The first buyer clicks twice, and must come early enough to get a seat.
         let sale = SALE.replace("--increase-rate 1000", "--increase-rate 10");
         let args = format!("{sale} --users 8 {flags} --request-log log.json --target {}", proxy.url);
-        testkit::repeat_until("the sale takes its planned course", async || {
+        testkit::repeat_until("the sale makes the expected suggestion", async || {
             has_phrase(&loadtest(&args, dir.path()).await.1, purpose).then_some(())
         })
         .await;

@@ -134,8 +134,8 @@ async fn only_the_fields_of_a_seat_are_compared() {
         ),
     ];
 
-    for_each_concurrent(cases, async |(sale, flags, status, args)| {
-        assert_race(sale, &HALF_REPAIRED, flags, status, args).await;
+    for_each_concurrent(cases, async |(sale, flags, status, message)| {
+        assert_race(sale, &HALF_REPAIRED, flags, status, message).await;
     })
     .await;
 }

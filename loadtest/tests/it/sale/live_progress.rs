@@ -190,7 +190,7 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
         assert_eq!(status, Some(exit::OK), "{output}");
         assert!(output.contains(&format!("the dashboard is at {url}")), "{output}");
         assert_eq!(read_report(dir.path())["result"]["verdict"], "untested");
-        assert!(!dir.path().join("goose-runs").exists(), "a report without a result");
+        assert!(!dir.path().join("goose-runs").exists(), "goose wrote its own report");
     })
     .await;
 }

@@ -26,13 +26,15 @@ async fn only_an_administrator_breaks_a_lock() {
     // So is one with a wrong token: a retry of the acquire shows that the lock is still held.
     let url = format!("{}/v1/locks/a/b/break", cluster.url(0));
     let http = reqwest::Client::builder().no_proxy().build().expect("a client");
-    let rejected = http.post(&url).bearer_auth("let me in?").json(&body).send().await.expect("it answers");
+    let rejected =
+        http.post(&url).bearer_auth("let me in?").json(&body).send().await.expect("the node responds");
     assert_eq!(rejected.status(), 401);
     assert_eq!(rejected.headers()[reqwest::header::WWW_AUTHENTICATE], "Bearer");
     session.expect_grant(1, &["a/b"], 0).await;
 
     // The admin token breaks the lock.
-    let accepted = http.post(&url).bearer_auth(ADMIN_TOKEN).json(&body).send().await.expect("it answers");
+    let accepted =
+        http.post(&url).bearer_auth(ADMIN_TOKEN).json(&body).send().await.expect("the node responds");
     assert_eq!(accepted.status(), 200);
 
     // The holder finds out from a retry, or from a keep-alive, which lists the broken acquire ids.
@@ -66,8 +68,8 @@ async fn a_break_affects_only_the_grant_with_the_given_token() {
 
     // The current token breaks the grant, and the waiter gets the lock.
     let broken = admin.break_lock("gate", grant.fencing_token()).await.expect("broken");
-    assert_eq!(broken.names, names, "what was granted together is broken together");
-    let token = waiter_task.await.expect("the next one is granted");
+    assert_eq!(broken.names, names, "a break must revoke all locks of the grant");
+    let token = waiter_task.await.expect("the waiter gets the lock");
     assert!(token > grant.fencing_token());
 
     // The holder learns of it with its next keep-alive, and its session continues.
@@ -84,7 +86,7 @@ async fn the_admin_client_sees_every_member() {
     let cluster = Cluster::start(3).await;
     let admin = cluster.admin();
 
-    let status = eventually(DEADLINE, "a leader that sees its followers in step", async || {
+    let status = eventually(DEADLINE, "both followers to catch up", async || {
         let leader = cluster.url(cluster.leader().await);
         let status = admin.status_of(&leader).await.ok()?;
         let all_caught_up = status.replication.iter().all(|follower| follower.lag == 0);

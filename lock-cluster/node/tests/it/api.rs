@@ -135,10 +135,10 @@ impl Api {
         let addr = url.strip_prefix("http://").expect("a plain URL");
         let mut stream = TcpStream::connect(addr).await.expect("the node listens");
         let request = format!("{method} {path} HTTP/1.1\r\nhost: {addr}\r\nconnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await.expect("it is sent");
+        stream.write_all(request.as_bytes()).await.expect("the write succeeds");
 
         let mut response = String::new();
-        stream.read_to_string(&mut response).await.expect("it is answered");
+        stream.read_to_string(&mut response).await.expect("the node responds");
         let status =
             response.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status line");
         (status, response)

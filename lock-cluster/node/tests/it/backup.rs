@@ -16,7 +16,7 @@ const RESTORE_MARGIN: u64 = 1 << 32;
 fn error_slug(result: Result<Restored, LockError>) -> String {
     match result {
         Err(LockError::Invalid { slug, .. }) => slug,
-        other => panic!("it should be refused: {other:?}"),
+        other => panic!("the restore was not rejected: {other:?}"),
     }
 }
 
@@ -67,7 +67,8 @@ async fn an_invalid_restore_is_rejected_and_changes_nothing() {
     for body in [json!({}), json!({ "last_token": "1" }), json!({ "last_token": -1 })] {
         let url = format!("{}/v1/cluster/restore", cluster.url(0));
         let http = reqwest::Client::builder().no_proxy().build().expect("a client");
-        let response = http.post(url).bearer_auth(ADMIN_TOKEN).json(&body).send().await.expect("it answers");
+        let response =
+            http.post(url).bearer_auth(ADMIN_TOKEN).json(&body).send().await.expect("the node responds");
         assert_eq!(response.status(), 400, "{body}");
     }
 
@@ -77,9 +78,9 @@ async fn an_invalid_restore_is_rejected_and_changes_nothing() {
 
     // A backup needs the admin token.
     let url = format!("{}/v1/cluster/backup", cluster.url(0));
-    let reply = cluster.api.send_once(Method::GET, &url, None).await.expect("it answers");
+    let reply = cluster.api.send_once(Method::GET, &url, None).await.expect("the node responds");
     reply.expect_problem(401, "unauthorized");
 
     let token_after = client.acquire(&["yard".to_owned()], WAIT).await.expect("granted").fencing_token();
-    assert_eq!(token_after, token_before + 1, "none of it has touched the counter");
+    assert_eq!(token_after, token_before + 1, "a rejected restore changed the token counter");
 }

@@ -160,7 +160,7 @@ async fn paths_methods_and_bodies_that_are_wrong_get_a_problem() {
     let url = format!("{}{}", cluster.url(0), session.path());
     let send = async |content_type: &str, body: String| {
         let request = http.put(&url).header("content-type", content_type).body(body);
-        let response = request.send().await.expect("it answers");
+        let response = request.send().await.expect("the node responds");
         let status = response.status().as_u16();
         let problem: Value = response.json().await.expect("a problem");
         (status, problem)
@@ -184,7 +184,7 @@ async fn a_node_serves_its_health_status_metrics_and_openapi_document() {
     let follower_url = cluster.url(cluster.follower().await);
     let api = &cluster.api;
     let get = async |path: &str| {
-        api.send_once(Method::GET, &format!("{follower_url}{path}"), None).await.expect("it answers")
+        api.send_once(Method::GET, &format!("{follower_url}{path}"), None).await.expect("the node responds")
     };
 
     get("/healthz").await.expect(200);
@@ -209,7 +209,7 @@ async fn a_node_serves_its_health_status_metrics_and_openapi_document() {
     let status = api
         .send_once(Method::GET, &format!("{leader_url}/v1/cluster"), None)
         .await
-        .expect("it answers")
+        .expect("the node responds")
         .expect(200);
     assert_eq!(status["replication"].as_array().map(Vec::len), Some(2));
     assert!(!status.to_string().contains("secret"));

@@ -27,12 +27,12 @@ async fn cancel_at_each_await(cluster: &Cluster, client: &LockClient) {
     for polls in 0..POLLS_MAX {
         if let Some(result) = cut_after(polls, client.acquire(&gate(), WAIT)).await {
             result.expect("granted").release().await.expect("released");
-            assert!(polls >= 2, "it waits for an answer at least");
+            assert!(polls >= 2, "an acquire must wait for at least one response");
             return;
         }
         cluster.until_all_locks_free().await;
     }
-    panic!("it is not granted within {POLLS_MAX} polls");
+    panic!("the lock was not granted within {POLLS_MAX} polls");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

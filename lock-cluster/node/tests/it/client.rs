@@ -59,7 +59,7 @@ async fn a_cancelled_acquire_leaves_no_holder_and_no_waiter() {
     // Cancel an acquire while it waits.
     let names = gate();
     tokio::select! {
-        result = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {result:?}"),
+        result = client.acquire(&names, WAIT_MAX) => panic!("the acquire did not wait: {result:?}"),
         () = until_waiters(&cluster.api, "gate", 1) => {}
     }
     until_waiters(&cluster.api, "gate", 0).await;
@@ -100,7 +100,7 @@ async fn a_paused_holder_sees_its_lock_as_lost_before_the_next_grant() {
 
     // A lost session is replaced by the next acquire.
     next_grant.release().await.expect("released");
-    drop(client.acquire(&gate(), WAIT).await.expect("a new session holds it"));
+    drop(client.acquire(&gate(), WAIT).await.expect("granted to a new session"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -151,7 +151,7 @@ async fn a_client_opens_a_new_session_when_too_many_acquires_are_unacknowledged(
     }
 
     assert!(!held.is_lost());
-    assert_ne!(client.session_id(), Some(held.session_id()), "later attempts are another session's");
+    assert_ne!(client.session_id(), Some(held.session_id()), "later acquires must use a new session");
 
     // The old session is closed once its last lock is released.
     held.release().await.expect("released");
@@ -276,7 +276,7 @@ async fn a_session_that_rejects_acquires_is_replaced() {
     let client = cluster.client("a client", TTL).await;
     for fault in SessionFault::ALL {
         client.acquire(&gate(), WAIT).await.expect("granted").release().await.expect("released");
-        let old_session_id = client.session_id().expect("it is open");
+        let old_session_id = client.session_id().expect("a session is open");
         let session = Session { api: cluster.api.clone(), id: old_session_id };
 
         fault.inject(&cluster, &session).await;
@@ -285,7 +285,7 @@ async fn a_session_that_rejects_acquires_is_replaced() {
         let grant = grant.unwrap_or_else(|error| panic!("{fault:?}: {error}"));
         assert_ne!(grant.session_id(), old_session_id, "{fault:?}");
         grant.release().await.expect("released");
-        client.check(DEADLINE).await.expect("it gets locks");
+        client.check(DEADLINE).await.expect("the client's health check passes");
     }
 }
 

@@ -89,13 +89,13 @@ impl Cluster {
         self.launch(at).await;
         let Member { id, peer_addr, client_addr } = self.member(at).clone();
         let member = AddMember { id, peer_addr, client_addr, voter: role == JoinAs::Voter };
-        self.admin().add_member(&member).await.expect("it is taken in");
+        self.admin().add_member(&member).await.expect("the member is added");
     }
 
     /// Removes a member and shuts it down.
     pub(crate) async fn remove(&mut self, at: usize) {
         let id = self.member(at).id;
-        self.admin().remove_member(id).await.expect("it is removed");
+        self.admin().remove_member(id).await.expect("the member is removed");
         if self.runs(at) {
             self.stop(at).await;
         }

@@ -21,8 +21,8 @@ mod three_in_one_process;
 async fn a_lone_node_continues_its_tokens_after_a_restart() {
     let dir = tempfile::tempdir().expect("a temporary directory");
 
-    let first_token = lone_node::run(dir.path()).await.expect("it runs");
-    let second_token = lone_node::run(dir.path()).await.expect("it runs again");
+    let first_token = lone_node::run(dir.path()).await.expect("the example succeeds");
+    let second_token = lone_node::run(dir.path()).await.expect("the second run succeeds");
 
     assert!(second_token > first_token);
 }
@@ -32,7 +32,7 @@ async fn three_nodes_in_one_process_survive_a_failover() {
     let dir = tempfile::tempdir().expect("a temporary directory");
 
     let (token_before, token_after) =
-        three_in_one_process::run(&testkit::lock_members(3), dir.path()).await.expect("it runs");
+        three_in_one_process::run(&testkit::lock_members(3), dir.path()).await.expect("the example succeeds");
 
     assert!(token_after > token_before);
 }
@@ -41,7 +41,7 @@ async fn three_nodes_in_one_process_survive_a_failover() {
 async fn a_program_works_while_it_holds_the_lock_and_leaves_nothing() {
     let cluster = Cluster::start(3).await;
 
-    let outcome = client::run(cluster.urls().into_iter()).await.expect("it runs");
+    let outcome = client::run(cluster.urls().into_iter()).await.expect("the example succeeds");
 
     assert_eq!(outcome, "done");
     eventually(BEFORE_EXPIRY, "no session", async || (cluster.counts().await == Counts::ZERO).then_some(()))

@@ -23,7 +23,7 @@ async fn tokens_increase_and_responses_survive_an_election_and_a_full_restart() 
     // After an election, retries of acquires 1 and 2 find them still held and still released.
     let leader = cluster.leader().await;
     cluster.stop(leader).await;
-    assert_eq!(session.expect_grant(1, &["held"], 0).await, held_token, "the new leader remembers");
+    assert_eq!(session.expect_grant(1, &["held"], 0).await, held_token, "the election lost a grant");
     session.acquire(2, &["gate"], 0).await.expect_problem(409, "already-released");
     let token_after_election = session.expect_grant(3, &["gate"], 0).await;
     assert!(token_after_election > first_token);
@@ -32,7 +32,7 @@ async fn tokens_increase_and_responses_survive_an_election_and_a_full_restart() 
     // The same holds after a restart of all nodes.
     cluster.stop_all().await;
     cluster.start_all().await;
-    assert_eq!(session.expect_grant(1, &["held"], 0).await, held_token, "the disks remember");
+    assert_eq!(session.expect_grant(1, &["held"], 0).await, held_token, "the restart lost a grant");
     session.acquire(3, &["gate"], 0).await.expect_problem(409, "already-released");
     let token_after_restart = session.expect_grant(4, &["gate"], 0).await;
     assert!(token_after_restart > token_after_election);
@@ -64,7 +64,7 @@ async fn waiters_of_a_leader_that_stops_keep_their_place() {
     cluster.stop(leader).await;
     cluster.leader().await;
     until_waiters(&cluster.api, "gate", 3).await;
-    assert!(!grant.is_lost(), "an election costs no session its life");
+    assert!(!grant.is_lost(), "the session must survive the election");
 
     // The tokens show the order in which the waiters are served.
     grant.release().await.expect("released");
@@ -88,14 +88,14 @@ async fn without_a_quorum_nothing_is_granted_and_with_it_everything_keeps_runnin
         cluster.stop(at).await;
     }
     let url = cluster.url(survivor);
-    let reply = eventually(DEADLINE, "a node that knows it is alone", async || {
+    let reply = eventually(DEADLINE, "the leader to detect quorum loss", async || {
         let reply = cluster.api.send_once(Method::GET, &format!("{url}/v1/locks/gate"), None).await.ok()?;
         (reply.status == 503).then_some(reply)
     })
     .await;
     assert!(matches!(reply.slug(), "no-leader" | "outcome-unknown"), "{}", reply.body);
     let ready_url = format!("{url}/readyz");
-    eventually(DEADLINE, "a node that does not call itself ready", async || {
+    eventually(DEADLINE, "the readiness check to fail", async || {
         let reply = cluster.api.send_once(Method::GET, &ready_url, None).await.ok()?;
         (reply.status == 503).then_some(())
     })
@@ -123,7 +123,7 @@ async fn a_follower_that_is_left_alone_names_no_leader() {
         let url = format!("{}{path}", cluster.url(survivor));
         cluster.api.send_once(Method::GET, &url, None).await.expect("an answer")
     };
-    eventually(DEADLINE, "a follower that knows it is alone", async || {
+    eventually(DEADLINE, "the follower to report no leader", async || {
         (get_from_survivor(&cluster, "/v1/locks/gate").await.status == 503).then_some(())
     })
     .await;
@@ -204,9 +204,9 @@ async fn lost_replies_are_retried_and_nothing_is_granted_twice() {
 
     let mut tokens = Vec::new();
     for _ in 0..ACQUIRES {
-        let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted in spite of it");
+        let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted after retries");
         tokens.push(grant.fencing_token());
-        grant.release().await.expect("released in spite of it");
+        grant.release().await.expect("released after retries");
     }
     assert!(tokens.is_sorted_by(|before, after| before < after), "{tokens:?}");
 

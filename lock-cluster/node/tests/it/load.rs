@@ -48,12 +48,12 @@ impl Checker {
     /// Records the start of a critical section. An overlap, or a token that has not increased, is a
     /// violation.
     fn enter(&self, name: &str, token: u64) {
-        let mut locks = self.locks.lock().expect("no panic in here");
+        let mut locks = self.locks.lock().expect("not poisoned");
         let ObservedLock { is_held, highest_token } = locks.entry(name.to_owned()).or_default();
         if *is_held || token <= *highest_token {
             let violation =
                 format!("{name} was granted with token {token}: inside {is_held}, highest {highest_token}");
-            self.violations.lock().expect("no panic in here").push(violation);
+            self.violations.lock().expect("not poisoned").push(violation);
         }
 
         *is_held = true;
@@ -62,7 +62,7 @@ impl Checker {
     }
 
     fn leave(&self, name: &str) {
-        if let Some(lock) = self.locks.lock().expect("no panic in here").get_mut(name) {
+        if let Some(lock) = self.locks.lock().expect("not poisoned").get_mut(name) {
             lock.is_held = false;
         }
     }
@@ -113,7 +113,7 @@ impl Load {
             client.close().await;
         }
 
-        let violations = self.checker.violations.lock().expect("no panic in here").clone();
+        let violations = self.checker.violations.lock().expect("not poisoned").clone();
         assert_eq!(violations, Vec::<String>::new());
         self.checker.grants.load(Ordering::Relaxed)
     }

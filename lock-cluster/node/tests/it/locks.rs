@@ -59,7 +59,7 @@ async fn waiters_are_granted_in_the_order_in_which_they_came() {
 
     holder.release(1).await.expect(204);
     for waiter in waiter_tasks {
-        waiter.await.expect("it was granted");
+        waiter.await.expect("the waiter gets the lock");
     }
 
     let grants = grants.lock().await;
@@ -129,13 +129,13 @@ async fn the_same_acquire_id_is_answered_alike_by_every_node() {
     let follower = cluster.follower().await;
     let body = Session::acquire_body(1, &["gate"], 0);
     let url = format!("{}{}/acquisitions", cluster.url(follower), session.path());
-    let reply = cluster.api.send_once(Method::POST, &url, Some(&body)).await.expect("it answers");
+    let reply = cluster.api.send_once(Method::POST, &url, Some(&body)).await.expect("the node responds");
     let redirect = reply.expect_problem(421, "not-leader");
     let leader_url = redirect["leader"]["client_url"].as_str().expect("a URL");
     assert_eq!(redirect["leader"]["id"], cluster.leader().await + 1);
     let url = format!("{leader_url}{}/acquisitions", session.path());
     let retried =
-        cluster.api.send_once(Method::POST, &url, Some(&body)).await.expect("it answers").expect(201);
+        cluster.api.send_once(Method::POST, &url, Some(&body)).await.expect("the node responds").expect(201);
     assert_eq!(retried["fencing_token"], token);
 
     // The id cannot be reused for other names, after its release, or after its acknowledgement.
@@ -246,7 +246,7 @@ async fn the_lock_list_supports_a_prefix_and_a_limit() {
     // A waiter for two names is in both queues.
     let other = cluster.session().await;
     let waiter_task = tokio::spawn(async move { other.acquire(1, &["b/1", "a/1"], 60_000).await });
-    eventually(DEADLINE, "a waiter in both lines", async || {
+    eventually(DEADLINE, "a waiter in both queues", async || {
         let lock_a = cluster.api.get("/v1/locks/a/1").await.expect(200);
         let lock_b = cluster.api.get("/v1/locks/b/1").await.expect(200);
         (lock_a["waiters"].as_array()?.len() == 1 && lock_b["waiters"].as_array()?.len() == 1).then_some(())

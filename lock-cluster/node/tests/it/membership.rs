@@ -39,7 +39,7 @@ async fn growing_and_shrinking_under_load_loses_no_session_and_grants_nothing_tw
     for at in [3, 4] {
         cluster.join(at, JoinAs::Learner).await;
         let id = node_id(at);
-        cluster.admin().promote_member(id).await.expect("it has caught up");
+        cluster.admin().promote_member(id).await.expect("the learner is promoted");
         load.wait_for_grants(GRANTS_PER_STEP).await;
     }
     assert_eq!(cluster.voters().await, [1, 2, 3, 4, 5]);
@@ -88,7 +88,7 @@ async fn a_member_that_loses_its_disk_under_load_is_rejected_until_it_is_added_a
         // Restart it with its old configuration, including `--bootstrap`.
         cluster.launch(victim).await;
         let failure = tokio::time::timeout(DEADLINE, cluster.node(victim).failed()).await;
-        let failure = failure.expect("it notices in time");
+        let failure = failure.expect("the node detects its lost disk in time");
         assert!(failure.contains("disk id differs"), "{failure}");
         cluster.stop(victim).await;
         load.wait_for_grants(GRANTS_PER_STEP).await;
@@ -187,7 +187,7 @@ async fn a_change_that_would_stop_the_cluster_is_refused() {
 
     let detail = expect_rejection(cluster.admin().remove_member(live_id).await, "membership-refused");
     assert!(detail.contains("would lose its quorum"), "{detail}");
-    cluster.admin().remove_member(node_id(dead)).await.expect("the dead one can go");
+    cluster.admin().remove_member(node_id(dead)).await.expect("the dead member is removed");
     assert_eq!(cluster.voters().await.len(), 2);
 }
 

@@ -7,10 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use lock_api::frame::{FrameReader, decode, put};
-use lock_api::{
-    Acquire, Answer, Call, Done, KeepAlive, OpenSession, PROTOCOL, REQUEST_BYTES_MAX, Reason, Request,
-    Response,
-};
+use lock_api::{Acquire, Answer, Call, Done, KeepAlive, OpenSession, PROTOCOL, Reason, Request, Response};
 use lock_core::{AcquireId, Label, LockNames, SessionId, TtlMs, WaitMs};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -41,12 +38,12 @@ impl RawPipe {
         let upgrade = format!(
             "GET /v1/pipe HTTP/1.1\r\nhost: {addr}\r\nconnection: Upgrade\r\nupgrade: {PROTOCOL}\r\n\r\n"
         );
-        stream.write_all(upgrade.as_bytes()).await.expect("it is sent");
+        stream.write_all(upgrade.as_bytes()).await.expect("the write succeeds");
 
         // Read byte by byte, so that nothing after the HTTP headers is consumed.
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
-            head.push(stream.read_u8().await.expect("it is answered"));
+            head.push(stream.read_u8().await.expect("the node responds"));
         }
         assert!(head.starts_with(b"HTTP/1.1 101 "), "{}", String::from_utf8_lossy(&head));
 
@@ -57,8 +54,8 @@ impl RawPipe {
 
     pub(crate) async fn send(&mut self, request: &Request) {
         let mut frame = BytesMut::new();
-        put(&mut frame, request, usize::MAX).expect("a request is a frame");
-        self.send_bytes(&frame).await.expect("it is sent");
+        put(&mut frame, request, usize::MAX).expect("the request is encoded");
+        self.send_bytes(&frame).await.expect("the write succeeds");
     }
 
     async fn send_bytes(&mut self, bytes: &[u8]) -> std::io::Result<()> {
@@ -72,7 +69,7 @@ impl RawPipe {
 
     /// Returns the next response, or `None` once the pipe is closed.
     pub(crate) async fn next(&mut self) -> Option<Response> {
-        let frame = timeout(BEFORE_EXPIRY, self.reader.next(usize::MAX)).await.expect("it says something");
+        let frame = timeout(BEFORE_EXPIRY, self.reader.next(usize::MAX)).await.expect("a frame or EOF");
         frame.ok().flatten().map(|frame| decode(&frame).expect("a response"))
     }
 
@@ -127,7 +124,7 @@ async fn over_http(cluster: &Cluster, url: &str, call: &Call) -> Normalized {
     };
     let body = (!body.is_null()).then_some(&body);
     let reply = cluster.api.send_once(method, &format!("{url}{path}"), body).await;
-    let reply = reply.expect("it answers");
+    let reply = reply.expect("the node responds");
     Normalized {
         status: reply.status.as_u16(),
         slug: reply.slug().to_owned(),
@@ -253,11 +250,13 @@ async fn responses_can_arrive_out_of_order_and_closing_a_pipe_abandons_its_waits
     drop(pipe);
     until_waiters(&cluster.api, "gate", 0).await;
     let lock = cluster.api.get("/v1/locks/gate").await.expect(200);
-    assert_eq!(lock["holder"]["fencing_token"], granted.fencing_token.get(), "what was answered stays");
+    assert_eq!(lock["holder"]["fencing_token"], granted.fencing_token.get(), "a delivered grant is kept");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_malformed_frame_closes_only_its_own_pipe() {
+    // This limit is part of the protocol, so the test states it instead of importing it.
+    const REQUEST_BYTES_MAX: u32 = 8_192;
     let cluster = Cluster::start(1).await;
     let session = cluster.session().await;
     let mut healthy_pipe = RawPipe::open(&cluster.url(0)).await;
@@ -265,7 +264,7 @@ async fn a_malformed_frame_closes_only_its_own_pipe() {
     // A frame starts with its length as a little-endian `u32`. This one declares four bytes, and has two.
     let half_frame = vec![4, 0, 0, 0, 1, 5];
     let cases: [(&str, Vec<u8>); 5] = [
-        ("a length beyond the limit", (REQUEST_BYTES_MAX as u32 + 1).to_le_bytes().to_vec()),
+        ("a length beyond the limit", (REQUEST_BYTES_MAX + 1).to_le_bytes().to_vec()),
         ("the longest length", vec![0xff; 4]),
         ("HTTP", b"GET / HTTP/1.1\r\n\r\n".to_vec()),
         ("a frame without a request", vec![3, 0, 0, 0, 9, 9, 9]),
@@ -273,9 +272,9 @@ async fn a_malformed_frame_closes_only_its_own_pipe() {
     ];
     for (description, bytes) in cases {
         let mut pipe = RawPipe::open(&cluster.url(0)).await;
-        pipe.send_bytes(&bytes).await.expect("it is sent");
+        pipe.send_bytes(&bytes).await.expect("the write succeeds");
         if bytes == half_frame {
-            pipe.writer.shutdown().await.expect("it is said");
+            pipe.writer.shutdown().await.expect("the write half is closed");
         }
         assert!(pipe.next().await.is_none(), "{description} is not answered");
     }
@@ -334,7 +333,7 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
     assert!(response.answer.is_ok(), "{response:?}");
     let all_are_waiting =
         || async { (cluster.counts().await.waiters == ACQUIRES_MAX as usize).then_some(()) };
-    testkit::eventually(DEADLINE, "all of them wait", all_are_waiting).await;
+    testkit::eventually(DEADLINE, "all acquires to be queued", all_are_waiting).await;
 
     // Expect two responses: one to the release, and one to the acquire that it cancels.
     pipe.call(0, Call::Release(first_session.expect("a session"), AcquireId::new(0))).await;
@@ -359,7 +358,7 @@ async fn a_client_that_does_not_read_gets_backpressure_and_is_disconnected() {
     let url = cluster.url(0);
     let addr = url.strip_prefix("http://").expect("a plain URL");
     let socket = TcpSocket::new_v4().expect("a socket");
-    socket.set_recv_buffer_size(8 * KIB as u32).expect("a small window");
+    socket.set_recv_buffer_size(8 * KIB as u32).expect("the receive buffer size is set");
     let stream = socket.connect(addr.parse().expect("an address")).await;
     let mut pipe = RawPipe::upgrade(stream.expect("the node listens"), addr).await;
 
@@ -369,9 +368,13 @@ async fn a_client_that_does_not_read_gets_backpressure_and_is_disconnected() {
 
     // Only the time without progress counts. Without the node's deadline, the kernel closes the connection
     // after 30 s.
-    while timeout(Duration::from_secs(25), pipe.send_bytes(&pings)).await.expect("it hangs up").is_ok() {
+    while timeout(Duration::from_secs(25), pipe.send_bytes(&pings))
+        .await
+        .expect("the node disconnects")
+        .is_ok()
+    {
         sent_bytes += pings.len();
-        assert!(sent_bytes < 256 * MIB, "a node takes in without end what it cannot answer");
+        assert!(sent_bytes < 256 * MIB, "the node applies no backpressure");
     }
 }
 
@@ -388,7 +391,7 @@ async fn a_node_that_stops_tells_its_pipes_and_does_not_wait_for_them() {
     assert_eq!(code, 200, "{metrics}");
     assert!(metrics.contains("lock_pipes{"), "{metrics}");
 
-    timeout(BEFORE_EXPIRY, cluster.stop(0)).await.expect("it stops");
+    timeout(BEFORE_EXPIRY, cluster.stop(0)).await.expect("the node stops in time");
     let response = waiting_pipe.next().await.expect("an answer");
     assert_eq!(response.answer.expect_err("no grant").reason, Reason::ShuttingDown);
     assert!(waiting_pipe.next().await.is_none());

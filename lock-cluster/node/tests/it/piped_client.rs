@@ -56,7 +56,7 @@ async fn all_calls_of_a_client_share_one_pipe() {
             }));
         }
         for task in tasks {
-            task.await.expect("no one fails");
+            task.await.expect("no task panics");
         }
 
         let open_pipes = pipe_count(&cluster, cluster.leader().await).await;
@@ -67,7 +67,7 @@ async fn all_calls_of_a_client_share_one_pipe() {
 
     let leader = cluster.leader().await;
     drop(client);
-    eventually(BEFORE_EXPIRY, "it ends with its client", async || {
+    eventually(BEFORE_EXPIRY, "the dropped client's pipe to close", async || {
         (pipe_count(&cluster, leader).await == 0).then_some(())
     })
     .await;
@@ -84,7 +84,7 @@ async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
         // Cancel an acquire while it waits.
         let names = gate();
         tokio::select! {
-            result = client.acquire(&names, WAIT_MAX) => panic!("it does not wait: {result:?}"),
+            result = client.acquire(&names, WAIT_MAX) => panic!("the acquire did not wait: {result:?}"),
             () = until_waiters(&cluster.api, "gate", 1) => {}
         }
         until_waiters(&cluster.api, "gate", 0).await;
@@ -228,9 +228,9 @@ async fn a_waiter_on_a_blackholed_connection_reconnects_and_keeps_its_queue_posi
     let token = gate_grant.fencing_token();
     gate_grant.release().await.expect("released");
     let grant = first_waiter.await.expect("no panic").expect("granted");
-    assert_eq!(proxy.blackholed_closed(), 0, "it has not waited for the end of the silent connection");
-    assert_eq!(grant.fencing_token(), token + 2, "the next one after the yard");
+    assert_eq!(proxy.blackholed_closed(), 0, "the retry must not wait for the old connection to close");
+    assert_eq!(grant.fencing_token(), token + 2, "only `yard` was granted in between");
     grant.release().await.expect("released");
     drop(second_waiter.await.expect("no panic").expect("granted"));
-    yard_grant.release().await.expect("it was not lost");
+    yard_grant.release().await.expect("the other lock is still held");
 }

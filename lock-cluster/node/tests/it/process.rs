@@ -15,7 +15,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_lock-node");
 fn start(members: &[Member], at: usize, root_dir: &Path) -> Program {
     let mut command = testkit::command(PROGRAM);
     command.args(founder_flags(members, at, root_dir));
-    Program::spawn(&format!("lock-node-{}", members[at].id), command).expect("it starts")
+    Program::spawn(&format!("lock-node-{}", members[at].id), command).expect("the node starts")
 }
 
 /// Starts all members, and waits until they are ready.
@@ -66,7 +66,7 @@ async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
         nodes[leader] = start(&members, leader, root_dir.path());
         nodes[leader].ready(DEADLINE).await;
     }
-    assert!(!held.is_lost(), "the session lived on");
+    assert!(!held.is_lost(), "the session must survive each failover");
 
     // Kill all nodes. Acknowledged grants must be on their disks.
     for node in &mut nodes {
@@ -80,7 +80,7 @@ async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
     client.close().await;
     for mut node in nodes {
         let status = node.terminate(DEADLINE).await;
-        assert!(status.success(), "SIGTERM ends it in order: {status}");
+        assert!(status.success(), "SIGTERM must cause a clean exit: {status}");
     }
 }
 
@@ -119,7 +119,8 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
 
 #[test]
 fn help_lists_the_main_flags_and_an_open_peer_port_needs_a_secret() {
-    let run = |args: &[&str]| testkit::blocking_command(PROGRAM).args(args).output().expect("it runs");
+    let run =
+        |args: &[&str]| testkit::blocking_command(PROGRAM).args(args).output().expect("lock-node starts");
 
     let output = run(&["--help"]);
     let help = String::from_utf8_lossy(&output.stdout);

@@ -54,7 +54,7 @@ async fn a_session_that_is_not_kept_alive_dies_and_frees_its_locks() {
     // The successor gets the lock when the short session expires.
     successor.expect_grant(1, &["gate"], 30_000).await;
     let lifetime = opened_at.elapsed();
-    assert!(lifetime >= ttl, "it lives at least its TTL, this one {lifetime:?}");
+    assert!(lifetime >= ttl, "the session expired before its TTL: {lifetime:?}");
     expiring.keep_alive(None).await.expect_problem(410, "session-expired");
     expiring.acquire(2, &["gate"], 0).await.expect_problem(410, "session-expired");
     expiring.release(1).await.expect_problem(410, "session-expired");
@@ -128,7 +128,7 @@ async fn no_answer_to_another_client_contains_a_session_id() {
     let broken = json!(admin.break_lock("gate", token).await.expect("broken"));
 
     for acquisition in [&lock["holder"], &lock["waiters"][0], &broken] {
-        assert_eq!(acquisition["acquire_id"], 1, "it is no secret");
+        assert_eq!(acquisition["acquire_id"], 1, "acquire ids are public");
     }
     for response in [list, lock, status, conflict, broken] {
         for session in [&holder, &waiter] {

@@ -33,7 +33,7 @@ async fn a_client_that_dies_between_commit_and_answer_leaves_nothing_after_its_t
 
     // Aborting the task closes its connection, as the kernel does for a killed process.
     client_task.abort();
-    assert!(client_task.await.is_err(), "it was not told that it holds the lock");
+    assert!(client_task.await.is_err(), "the client must die before it gets the response");
 
     // Disarm the fault, because the leader waits for each `Expire` to complete before it proposes the next.
     cluster.disarm(leader, "lock.after-commit").await;

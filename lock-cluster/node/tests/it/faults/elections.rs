@@ -61,7 +61,7 @@ async fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
     };
 
     let expiry = async {
-        let opened_at = opened_rx.await.expect("it is opened");
+        let opened_at = opened_rx.await.expect("the dead session is opened");
         let expired_at = until_dead_session_expires(&cluster).await;
         (opened_at, expired_at)
     };

@@ -107,9 +107,9 @@ async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_
     let old_token = held.fencing_token();
     held.release().await.expect("released at the new leader");
 
-    let granted = timeout(BEFORE_EXPIRY, waiter_task).await.expect("the waiter moves on");
+    let granted = timeout(BEFORE_EXPIRY, waiter_task).await.expect("the waiter finds the new leader");
     let granted = granted.unwrap().expect("granted by the new leader");
-    assert_eq!(granted.fencing_token(), old_token + 1, "it has kept its place in the queue");
+    assert_eq!(granted.fencing_token(), old_token + 1, "the waiter must keep its queue position");
     cluster.thaw(leader);
 }
 

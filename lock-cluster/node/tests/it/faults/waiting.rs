@@ -25,9 +25,9 @@ async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
     let waiter = RawSession::open(&cluster, ttl).await;
     let result = timeout(BEFORE_EXPIRY, waiter.acquire("gate", WAIT_MAX)).await;
     let lifetime = waiter.opened_at.elapsed();
-    let (status, body) = result.expect("it gets an answer");
+    let (status, body) = result.expect("the waiter gets a response");
     assert_eq!(status, StatusCode::GONE, "{body}");
-    assert!(lifetime >= ttl, "its session ended before its time: {lifetime:?}");
+    assert!(lifetime >= ttl, "the session expired before its TTL: {lifetime:?}");
     assert!(!grant.is_lost(), "the holder still holds");
 
     // The release frees the lock, and the expired waiter does not get it even on a retry.
@@ -73,7 +73,7 @@ async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     until_waiters(&cluster, "gate", DEAD_WAITERS + 1).await;
 
     grant.release().await.unwrap();
-    let granted = timeout(BEFORE_EXPIRY + ttl, live_waiter).await.expect("the live one gets its turn");
+    let granted = timeout(BEFORE_EXPIRY + ttl, live_waiter).await.expect("granted in time");
     let granted = granted.unwrap().expect("granted");
     assert!(!granted.is_lost());
 
@@ -85,5 +85,5 @@ async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     let expired = statuses.iter().filter(|status| **status == StatusCode::GONE).count();
 
     // On a busy machine the sessions open far apart, and some of them live until it is their turn.
-    assert!(expired > 0, "none of them died waiting: {statuses:?}");
+    assert!(expired > 0, "no session expired while it waited: {statuses:?}");
 }

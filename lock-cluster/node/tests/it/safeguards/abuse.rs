@@ -44,7 +44,7 @@ impl Fleet {
     /// Counts a node's open file descriptors, which include its sockets.
     fn open_files(&self, at: usize) -> usize {
         let files = std::fs::read_dir(format!("/proc/{}/fd", self.pid(at)));
-        files.expect("it runs").count()
+        files.expect("the node is running").count()
     }
 }
 
@@ -78,7 +78,7 @@ async fn flood(addr: &str) -> Flood {
             }
         }
     }
-    assert!(connections.len() > 900, "{} are no crowd", connections.len());
+    assert!(connections.len() > 900, "{} connections are too few for a flood", connections.len());
     Flood { _connections: connections, _guard: guard }
 }
 
@@ -90,9 +90,9 @@ async fn strangers_are_disconnected_from_the_peer_port() {
 
     // Send nothing, HTTP, an invalid handshake, and garbage.
     for payload in [&b""[..], b"GET / HTTP/1.1\r\n\r\n", &[0xa5; HANDSHAKE_BYTES], &[0xff; 1_000]] {
-        let mut stream = TcpStream::connect(fleet.peer_addr(leader)).await.expect("it listens");
-        stream.write_all(payload).await.expect("it is sent");
-        assert!(is_disconnected(stream).await, "{payload:?} was waited for");
+        let mut stream = TcpStream::connect(fleet.peer_addr(leader)).await.expect("the node listens");
+        stream.write_all(payload).await.expect("the write succeeds");
+        assert!(is_disconnected(stream).await, "the connection stayed open after {payload:?}");
     }
     fleet.until_logged(&[leader], "does not know the cluster's secret").await;
     fleet.assert_grants().await;
@@ -173,11 +173,11 @@ async fn idle_pipes_are_evicted_for_new_requests() {
     );
     let mut pipes = Vec::new();
     for _ in 0..TOO_MANY_CLIENTS {
-        let mut stream = TcpStream::connect(fleet.client_addr(leader)).await.expect("it listens");
-        stream.write_all(upgrade.as_bytes()).await.expect("it is sent");
+        let mut stream = TcpStream::connect(fleet.client_addr(leader)).await.expect("the node listens");
+        stream.write_all(upgrade.as_bytes()).await.expect("the write succeeds");
         let mut status = [0; "HTTP/1.1 101".len()];
         let result = timeout(BEFORE_EXPIRY, stream.read_exact(&mut status)).await;
-        result.expect("it answers").expect("it answers whole");
+        result.expect("the node responds").expect("a complete HTTP status");
         assert_eq!(&status, b"HTTP/1.1 101", "{}", String::from_utf8_lossy(&status));
         pipes.push(stream);
     }
@@ -186,7 +186,7 @@ async fn idle_pipes_are_evicted_for_new_requests() {
     // The oldest pipes have lost their slots.
     for mut pipe in pipes.into_iter().take(TOO_MANY_CLIENTS - CLIENT_SLOTS) {
         let closed = timeout(BEFORE_EXPIRY, pipe.read_to_end(&mut Vec::new())).await;
-        assert!(closed.is_ok(), "it is disconnected");
+        assert!(closed.is_ok(), "an evicted pipe is still open");
     }
 }
 
@@ -244,7 +244,7 @@ async fn requests_that_arrive_too_slowly_are_closed() {
             task.await.expect("no panic");
         }
     };
-    timeout(BEFORE_EXPIRY, bodies_ended).await.expect("bodies are not waited for");
+    timeout(BEFORE_EXPIRY, bodies_ended).await.expect("slow request bodies time out");
 
     let mut evicted = 0;
     for task in &mut header_tasks {
@@ -253,7 +253,7 @@ async fn requests_that_arrive_too_slowly_are_closed() {
             evicted += 1;
         }
     }
-    assert!(evicted >= 100, "{evicted} heads were cut short, with 256 seats for 400 and others");
+    assert!(evicted >= 100, "only {evicted} of {TOO_MANY_CLIENTS} slow connections were evicted");
     header_tasks.iter().for_each(tokio::task::JoinHandle::abort);
 }
 

@@ -129,7 +129,7 @@ impl Fleet {
 
     /// Tells [`SMALL_DISK_SCRIPT`] to enlarge the file system and restart the node.
     fn enlarge_disk(&self, at: usize) {
-        std::fs::write(self.data_dir(at).with_extension("room"), "").expect("there is room outside");
+        std::fs::write(self.data_dir(at).with_extension("room"), "").expect("the signal file is written");
     }
 }
 
@@ -209,7 +209,7 @@ async fn a_node_that_cannot_grow_its_log_stops_with_the_reason_and_loses_nothing
 
     let acknowledged = load_until_nodes_stop(&fleet, &sessions).await;
     println!("{} grants were acknowledged before the disk was full", acknowledged.len());
-    assert!(acknowledged.len() > 50, "it had room for more than {}", acknowledged.len());
+    assert!(acknowledged.len() > 50, "the disk was full after only {} grants", acknowledged.len());
     assert!(!fleet.wait_for_exit(0).await.success());
     let log = fleet.log(0);
     assert!(log.contains("the member had to stop"), "{log}");
@@ -220,9 +220,9 @@ async fn a_node_that_cannot_grow_its_log_stops_with_the_reason_and_loses_nothing
     assert_grants_survived(&sessions, &acknowledged).await;
     let unused_id = 900;
     let new_grant = sessions[0].acquire(unused_id, &["more"], 0).await.expect(201);
-    let highest_token = acknowledged.values().max().expect("there are some");
+    let highest_token = acknowledged.values().max().expect("at least one grant");
     assert!(new_grant["fencing_token"].as_u64() > Some(*highest_token), "{new_grant}");
-    tokio::time::timeout(DEADLINE, fleet.assert_grants()).await.expect("it is well");
+    tokio::time::timeout(DEADLINE, fleet.assert_grants()).await.expect("the node grants locks again");
 }
 
 /// Uses a file system that is really full. A file size limit gives a different error, and only at the end of
@@ -231,7 +231,7 @@ async fn a_node_that_cannot_grow_its_log_stops_with_the_reason_and_loses_nothing
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_room() {
     let mut fleet = Fleet::with_size(1);
-    std::fs::create_dir_all(fleet.data_dir(0)).expect("a place to mount it");
+    std::fs::create_dir_all(fleet.data_dir(0)).expect("the mount point is created");
     if !can_mount(&fleet.data_dir(0)).await {
         return;
     }
@@ -243,14 +243,14 @@ async fn a_node_on_a_file_system_that_is_full_stops_and_goes_on_when_there_is_ro
 
     let acknowledged = load_until_nodes_stop(&fleet, &sessions).await;
     println!("{} grants were acknowledged", acknowledged.len());
-    assert!(acknowledged.len() > 50, "it had room for more");
+    assert!(acknowledged.len() > 50, "the disk was full too early");
     fleet.until_logged(&[0], "the member had to stop").await;
     fleet.until_logged(&[0], "No space left on device").await;
 
     fleet.enlarge_disk(0);
     fleet.until_ready(0).await;
     assert_grants_survived(&sessions, &acknowledged).await;
-    tokio::time::timeout(DEADLINE, fleet.assert_grants()).await.expect("it is well");
+    tokio::time::timeout(DEADLINE, fleet.assert_grants()).await.expect("the node grants locks again");
     fleet.kill(0).await;
 }
 
@@ -294,28 +294,28 @@ async fn a_corrupt_log_or_snapshot_fails_startup_with_its_path() {
 
     // Flip one bit in the middle of the write-ahead log.
     let log_dir = fleet.data_dir(0).join("log");
-    let files = std::fs::read_dir(&log_dir).expect("it has a log");
+    let files = std::fs::read_dir(&log_dir).expect("the log directory exists");
     let mut paths = files.map(|file| file.expect("a file").path());
     let chunk = paths.find(|path| path.extension().is_some_and(|extension| extension == "wal"));
     let chunk = chunk.expect("a log has a file");
-    let intact = std::fs::read(&chunk).expect("it can be read");
+    let intact = std::fs::read(&chunk).expect("the log file is readable");
     let mut damaged = intact.clone();
     damaged[intact.len() / 2] ^= 1;
-    std::fs::write(&chunk, damaged).expect("it is damaged");
+    std::fs::write(&chunk, damaged).expect("the corrupt log is written");
     fleet.start(0, &[]);
     assert!(!fleet.wait_for_exit(0).await.success());
     fleet.until_logged(&[0], &format!("the log in {}", log_dir.display())).await;
 
     // Repair the log, and plant an invalid snapshot.
-    std::fs::write(&chunk, intact).expect("it is mended");
+    std::fs::write(&chunk, intact).expect("the log is restored");
     let snapshot = fleet.data_dir(0).join("snapshots").join("snapshot");
-    std::fs::write(&snapshot, b"not a snapshot").expect("it is damaged, too");
+    std::fs::write(&snapshot, b"not a snapshot").expect("the invalid snapshot is written");
     fleet.start(0, &[]);
     assert!(!fleet.wait_for_exit(0).await.success());
     fleet.until_logged(&[0], &format!("the snapshot {} is damaged", snapshot.display())).await;
 
     // With intact files, the node starts again.
-    std::fs::remove_file(snapshot).expect("there was none before");
+    std::fs::remove_file(snapshot).expect("the invalid snapshot is deleted");
     fleet.start_all().await;
     fleet.assert_grants().await;
 }

@@ -28,10 +28,10 @@ async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
     let admin = |fleet: &Fleet| ClusterClient::new(fleet.client_config(Some(ADMIN_TOKEN))).expect("a client");
     let our_admin = admin(&ours);
     let their_admin = admin(&theirs);
-    let before = their_admin.status_of(&theirs.url(0)).await.expect("it answers");
-    let our_status = our_admin.status_of(&ours.url(0)).await.expect("it answers");
-    let our_id = our_status.cluster_id.expect("founded");
-    let their_id = before.cluster_id.expect("founded");
+    let before = their_admin.status_of(&theirs.url(0)).await.expect("the node responds");
+    let our_status = our_admin.status_of(&ours.url(0)).await.expect("the node responds");
+    let our_id = our_status.cluster_id.expect("a cluster id");
+    let their_id = before.cluster_id.expect("a cluster id");
     assert_ne!(our_id, their_id);
 
     // Try to add their member to our cluster.
@@ -43,7 +43,7 @@ async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
     };
     let result = our_admin.add_member(&foreign_member).await;
     let Err(LockError::Invalid { slug, detail }) = result else {
-        panic!("it was taken in: {result:?}");
+        panic!("the foreign member was not rejected: {result:?}");
     };
     assert_eq!(slug, "membership-refused");
     assert!(detail.contains("log for the cause"), "{detail}");
@@ -52,12 +52,12 @@ async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
     theirs.until_logged(&[0], &reason).await;
 
     // Their cluster is unaffected.
-    let after = their_admin.status_of(&theirs.url(0)).await.expect("it answers");
+    let after = their_admin.status_of(&theirs.url(0)).await.expect("the node responds");
     assert_eq!(after.term, before.term);
     assert_eq!(after.members.len(), 1);
     assert_eq!(after.cluster_id, Some(their_id));
 
-    our_admin.remove_member(FOREIGN_ID).await.expect("it goes as it came");
+    our_admin.remove_member(FOREIGN_ID).await.expect("the foreign member is removed");
     for fleet in [&ours, &theirs] {
         fleet.assert_grants().await;
     }

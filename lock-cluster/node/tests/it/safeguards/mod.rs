@@ -86,7 +86,7 @@ impl Fleet {
             .stdout(Stdio::null())
             .stderr(log.expect("a file for its log"))
             .kill_on_drop(true);
-        self.nodes[at] = Some(command.spawn().expect("it starts"));
+        self.nodes[at] = Some(command.spawn().expect("the node starts"));
     }
 
     /// Builds a node's command line. With an open-file limit, a shell sets the limit and then runs the node.
@@ -118,26 +118,26 @@ impl Fleet {
 
     /// Kills a node with SIGKILL.
     async fn kill(&mut self, at: usize) {
-        let mut node = self.nodes[at].take().expect("it runs");
-        node.kill().await.expect("it is killed");
+        let mut node = self.nodes[at].take().expect("the node is running");
+        node.kill().await.expect("the node is killed");
     }
 
     async fn kill_all(&mut self) {
         for mut node in self.nodes.iter_mut().filter_map(Option::take) {
-            node.kill().await.expect("it is killed");
+            node.kill().await.expect("the node is killed");
         }
     }
 
     /// Waits for a node to exit by itself.
     async fn wait_for_exit(&mut self, at: usize) -> ExitStatus {
-        let mut node = self.nodes[at].take().expect("it runs");
+        let mut node = self.nodes[at].take().expect("the node is running");
         let result = tokio::time::timeout(DEADLINE, node.wait()).await;
-        result.expect("it ends").expect("it can be waited for")
+        result.expect("the node exits in time").expect("an exit status")
     }
 
     fn is_running(&mut self, at: usize) -> bool {
-        let node = self.nodes[at].as_mut().expect("it was started");
-        node.try_wait().expect("it can be asked for").is_none()
+        let node = self.nodes[at].as_mut().expect("the node was started");
+        node.try_wait().expect("the process status").is_none()
     }
 
     async fn until_ready(&self, at: usize) {
@@ -145,8 +145,8 @@ impl Fleet {
     }
 
     fn pid(&self, at: usize) -> u32 {
-        let node = self.nodes[at].as_ref().expect("it runs");
-        node.id().expect("it was not waited for")
+        let node = self.nodes[at].as_ref().expect("the node is running");
+        node.id().expect("a process id")
     }
 
     fn url(&self, at: usize) -> String {

@@ -28,7 +28,10 @@ fn start_without_member_list(fleet: &mut Fleet, at: usize, flags: &[&str]) {
 
 async fn add_voter(fleet: &Fleet, admin: &ClusterClient, at: usize) {
     let Member { id, peer_addr, client_addr } = fleet.members[at].clone();
-    admin.add_member(&AddMember { id, peer_addr, client_addr, voter: true }).await.expect("it is added");
+    admin
+        .add_member(&AddMember { id, peer_addr, client_addr, voter: true })
+        .await
+        .expect("the member is added");
     fleet.until_ready(at).await;
 }
 
@@ -58,7 +61,7 @@ async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_clus
     for lists_all_members in [false, true] {
         fleet.kill(FOUNDER).await;
         std::fs::remove_dir_all(fleet.data_dir(FOUNDER)).unwrap();
-        admin.remove_member(fleet.members[FOUNDER].id).await.expect("it is removed");
+        admin.remove_member(fleet.members[FOUNDER].id).await.expect("the member is removed");
         if lists_all_members {
             fleet.start(FOUNDER, &[])
         } else {

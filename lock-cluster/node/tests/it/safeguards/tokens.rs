@@ -48,7 +48,7 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
         let grant = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
         let cluster_client = ClusterClient::new(fleet.client_config(Some(token))).expect("a client");
         let broken = cluster_client.break_lock("gate", grant.fencing_token()).await;
-        assert_eq!(broken.is_ok(), token == ADMIN_TOKEN, "clients do not administer");
+        assert_eq!(broken.is_ok(), token == ADMIN_TOKEN, "only the admin token may break a lock");
         client.close().await;
     }
 
@@ -56,11 +56,11 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
     let http = reqwest::Client::builder().no_proxy().build().expect("a client");
     let get_text = async |path: &str| {
         let request = http.get(format!("{}{path}", fleet.url(0))).bearer_auth(CLIENT_TOKEN);
-        let response = request.send().await.expect("it answers");
+        let response = request.send().await.expect("the node responds");
         assert_eq!(response.status(), 200, "{path}");
         response.text().await.expect("text")
     };
-    let arguments = std::fs::read(format!("/proc/{}/cmdline", fleet.pid(0))).expect("it runs");
+    let arguments = std::fs::read(format!("/proc/{}/cmdline", fleet.pid(0))).expect("the node is running");
     let outputs = [
         ("its log", fleet.log(0)),
         ("the cluster's status", get_text("/v1/cluster").await),
