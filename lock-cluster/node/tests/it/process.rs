@@ -88,7 +88,7 @@ async fn after_kill_9_of_the_leader_the_next_grant_has_a_higher_token() {
 async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one() {
     let members = lock_members(3);
     let root_dir = tempfile::tempdir().expect("a temporary directory");
-    let mut nodes = start_all(&members, root_dir.path()).await;
+    let nodes = start_all(&members, root_dir.path()).await;
     let urls: Vec<String> = members.iter().map(Member::client_url).collect();
     let cluster = ClusterClient::new(ClientConfig::new(&urls)).expect("a client");
     let config = ClientConfig { ttl: TTL, ..ClientConfig::new(&urls) };

@@ -85,7 +85,7 @@ impl Worker<'_> {
         match verdict.ok().flatten() {
             Some(Verdict::Granted(_)) => self.hold(&acquire).await,
             Some(_) if self.client.chance(DUPLICATE_PERCENT) => {
-                drop(self.send_acquire(&acquire, HEDGE_AFTER).await)
+                self.send_acquire(&acquire, HEDGE_AFTER).await;
             }
             _ => {}
         }

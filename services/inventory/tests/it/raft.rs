@@ -288,7 +288,7 @@ testkit::for_each_engine! {
                     if reply.status != 201 {
                         return 0;
                     }
-                    if index % 4 == 0 {
+                    if index.is_multiple_of(4) {
                         shop.release(index + 1, &id).await.is(204);
                         return 0;
                     }
