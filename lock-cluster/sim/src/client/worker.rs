@@ -16,7 +16,7 @@ use crate::runtime::{SimRt, local_time};
 
 /// How long after the end of its wait an acquire is hedged, that is, also sent to the next node.
 const HEDGE_GRACE: Duration = Duration::from_secs(1);
-/// How long after the end of its wait an acquire is abandoned.
+/// How long after the end of an acquire's wait the client gives up on a response.
 const TIMEOUT_GRACE: Duration = Duration::from_secs(4);
 /// The hedging delay of releases and duplicate acquires.
 const HEDGE_AFTER: Duration = Duration::from_millis(800);

@@ -83,8 +83,9 @@ struct LockHistory {
     attempts: BTreeMap<Attempt, Timeline>,
     /// The position at which each session was lost.
     lost_sessions: BTreeMap<SessionId, usize>,
-    /// The administrator's attempts to break a lock, and the tokens that they named.
+    /// The administrator's attempts to break any lock, because the history records only their tokens.
     breaks: Vec<Operation>,
+    /// The tokens in `breaks`.
     broken_tokens: BTreeSet<u64>,
     /// The position at which each unfinished read began, by the read's id.
     pending_reads: BTreeMap<u64, usize>,

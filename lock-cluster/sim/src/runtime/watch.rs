@@ -11,8 +11,7 @@ use tokio::sync::{Notify, watch};
 /// The watch channel that openraft and the lock service use in the simulation.
 pub(crate) struct OrderedWatch;
 
-/// One end of the channel. It wraps tokio's sender or receiver, which stores the value, but
-/// never waits on it.
+/// One end of the channel. Tokio's sender or receiver stores the value, and `signal` wakes the receivers.
 #[derive(Clone)]
 pub(crate) struct End<E> {
     inner: E,
