@@ -62,7 +62,7 @@ pub(super) async fn try_all(
         if verdict == Verdict::Pass {
             outcome.passed.extend(applied.iter().map(|edit| edit.name.clone()));
         } else if undetected.len() < applied.len() {
-            // The findings are limited, so those of other edits may have displaced the rest.
+            // The audit lists few findings per invariant, so retry the edits that it did not name.
             batches.push(undetected);
         } else if undetected.len() > 1 {
             batches.extend(undetected.into_iter().map(|edit| vec![edit]));

@@ -308,7 +308,7 @@ async fn saving_stops_an_endless_program_and_progress_follows_the_verdict() {
     let Lab(next) = WHOLE[step(Exercise(1))] else { panic!("a lab follows exercise 1") };
     assert!(read(folder, PROGRESS_FILE).ends_with(&format!("at: lab {next}\ndone: exercise 1\n")));
 
-    // Code that cannot run keeps the tick, but a wrong solution loses it.
+    // The exercise stays done if the code cannot run, but not if the solution is wrong.
     save(folder, "01-race.py", "(");
     learner.wait_for("for your earlier solution").await;
     save(folder, "01-race.py", "");

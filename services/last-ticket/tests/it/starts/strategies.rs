@@ -130,8 +130,6 @@ async fn checkout_is_not_ready_with_a_strategy_that_inventory_cannot_serve() {
     command.args(["checkout", "--listen", "127.0.0.1:0", "--strategy", "row"]).current_dir(&dir);
     let url = inventory.ready(DEADLINE).await;
     command.args(["--inventory-urls", &url, "--billing-urls", &url]);
-    // Use no lock cluster: the default URLs could reach a shop that is running on this machine.
-    command.env("LOCK_URLS", "");
     let mut checkout = Program::spawn("checkout", command).unwrap();
 
     let readiness_request = testkit::http_client().get(checkout.ready(DEADLINE).await + "/readyz");

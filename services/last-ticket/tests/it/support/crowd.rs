@@ -158,7 +158,7 @@ pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], 
     }
 }
 
-/// Fails if a request got no response, or one that contention must not cause (the audit's invariant I9).
+/// Fails if a request got no response, or one that contention must not cause (invariant I9).
 #[track_caller]
 pub(crate) fn assert_allowed(records: &[Record]) {
     let disallowed: Vec<_> = records.iter().filter(|record| !record.answer.is_allowed()).collect();
