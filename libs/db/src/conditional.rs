@@ -219,11 +219,11 @@ mod tests {
     #[test]
     fn a_parameter_without_a_value_is_an_error() {
         let write = ConditionalWrite::new("update t set a = $a where b = $a_read").bind("a", 1_i64);
-        let error = write.number_parameters().expect_err("one is missing");
+        let error = write.number_parameters().expect_err("`$a_read` has no value");
         assert!(error.to_string().contains("$a_read"));
 
         let write = write.bind("a_read", 0_i64).bind("unused", "x");
-        let (sql, values) = write.number_parameters().expect("all are there");
+        let (sql, values) = write.number_parameters().expect("every parameter has a value");
         assert_eq!(sql, "update t set a = $1 where b = $2");
         assert_eq!(values.len(), 2);
     }

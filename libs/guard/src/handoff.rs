@@ -222,7 +222,7 @@ mod tests {
 
         let started_at = tokio::time::Instant::now();
         let (second, ()) = tokio::join!(biased; queues.acquire(&names, LOCK_WAIT), async {
-            first.hand_off_or_release(Duration::from_millis(500)).expect("it is released").await;
+            first.hand_off_or_release(Duration::from_millis(500)).expect("the lock is released").await;
         });
 
         assert!(!second.unwrap().was_handed_off);

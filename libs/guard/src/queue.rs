@@ -116,7 +116,7 @@ mod tests {
                 })
             });
             for thread in threads {
-                thread.join().expect("it leaves");
+                thread.join().expect("the thread leaves the queue without a panic");
             }
             assert_eq!(queues.lock().len(), 0);
         }

@@ -223,7 +223,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_unknown_strategy_is_answered_with_the_known_ones() {
-        let problem = extract(&[("lock-strategy", "mutex")], FAULTS_ON).await.expect_err("unknown");
+        let problem =
+            extract(&[("lock-strategy", "mutex")], FAULTS_ON).await.expect_err("an unknown strategy");
 
         assert_eq!(problem.slug, "unknown-strategy");
         let known = problem.member::<Vec<String>>("known").expect("a list");

@@ -300,7 +300,7 @@ mod tests {
             assert_eq!(strategy.name().parse::<Strategy>().as_ref(), Ok(strategy));
         }
 
-        let error = "mutex".parse::<Strategy>().expect_err("unknown").to_string();
+        let error = "mutex".parse::<Strategy>().expect_err("an unknown strategy").to_string();
         assert!(error.contains("raft-unfenced"), "{error}");
     }
 

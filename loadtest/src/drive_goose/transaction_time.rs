@@ -28,7 +28,8 @@ pub(crate) fn report(user: &GooseUser, started_at: Instant) {
         "success": true,
         "user": user.weighted_users_index,
     });
-    let metric: TransactionMetric = serde_json::from_value(fields).expect("these are the fields of goose");
+    let metric: TransactionMetric =
+        serde_json::from_value(fields).expect("the fields match goose's `TransactionMetric`");
 
     // Sending fails only after goose has stopped, when the metric is no longer needed.
     if let Some(logger) = user.logger.as_ref()

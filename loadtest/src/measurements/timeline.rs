@@ -107,7 +107,11 @@ mod tests {
         let first = ("a", Some(9), 10, 20);
         assert_eq!(collisions(&[("a", Some(9), 15, 30), first]), [false, true]);
         assert_eq!(collisions(&[first, ("a", Some(9), 25, 30)]), [false, false], "a seat was released");
-        assert_eq!(collisions(&[first, ("a", Some(8), 15, 30)]), [false, false], "it saw the first write");
+        assert_eq!(
+            collisions(&[first, ("a", Some(8), 15, 30)]),
+            [false, false],
+            "the second purchase saw the first write"
+        );
         assert_eq!(collisions(&[first, ("b", Some(9), 15, 30)]), [false, false], "another event");
         assert_eq!(collisions(&[("a", None, 10, 20), ("a", None, 15, 30)]), [false, false], "atomic");
     }

@@ -146,7 +146,7 @@ async fn run_sales(harness: &Harness, plans: &[Plan], pairs: &mut [Pair]) -> any
 
         try_join_all(pairs.iter().flatten().flatten().map(|purchase| purchase.wait(WAIT_MAX))).await?;
         for (index, (buyer, _)) in next_steps.into_iter().enumerate() {
-            let purchase = pairs[index][buyer].as_ref().expect("it was sent above");
+            let purchase = pairs[index][buyer].as_ref().expect("the purchase was started above");
             steps[index].push((buyer, purchase.step().await?));
         }
     }

@@ -63,7 +63,8 @@ async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
         let _alive_tx = alive_tx;
         pending::<()>().await;
     };
-    let stepper = Stepper::start(&recorder.shop, Stop::KeepingLock("lock"), request).await.expect("a start");
+    let stepper =
+        Stepper::start(&recorder.shop, Stop::KeepingLock("lock"), request).await.expect("a stepper");
     assert_eq!(recorder.orders.borrow().first(), Some(&wait_at("lock")));
 
     // The new settings arrive twice: immediately, and as a renewal.
@@ -74,7 +75,10 @@ async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
     // The default settings remove the breakpoint.
     drop(stepper);
     recorder.wait_for_orders(&Orders::default(), 1).await;
-    timeout(DEADLINE, alive_rx).await.expect("the request is stopped").expect_err("it sends nothing");
+    timeout(DEADLINE, alive_rx)
+        .await
+        .expect("the request is stopped")
+        .expect_err("the sender is dropped unused");
 }
 
 #[tokio::test]
@@ -98,12 +102,18 @@ async fn a_wait_without_a_step_ends_at_its_deadline_or_with_the_request() {
     let recorder = Recorder::start(StatusCode::OK).await;
     let (result_tx, result_rx) = oneshot::channel();
     let stepper =
-        Stepper::start(&recorder.shop, Stop::KeepingLock("read"), |_| result_rx).await.expect("a start");
+        Stepper::start(&recorder.shop, Stop::KeepingLock("read"), |_| result_rx).await.expect("a stepper");
 
-    timeout(DEADLINE, stepper.wait(Duration::ZERO)).await.expect("the deadline ends it").expect("an answer");
+    timeout(DEADLINE, stepper.wait(Duration::ZERO))
+        .await
+        .expect("the wait ends at its deadline")
+        .expect("an answer");
     assert!(!stepper.has_ended());
 
     result_tx.send("sold out").expect("the request runs");
-    timeout(DEADLINE, stepper.wait(Duration::MAX)).await.expect("the request ends it").expect("an answer");
+    timeout(DEADLINE, stepper.wait(Duration::MAX))
+        .await
+        .expect("the wait ends when the request ends")
+        .expect("an answer");
     assert_eq!(stepper.finish().await.expect("a release"), Ok("sold out"));
 }

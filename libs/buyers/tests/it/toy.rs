@@ -102,7 +102,8 @@ impl ToyShop {
 
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let addr = listener.local_addr().expect("an address");
-        let server = tokio::spawn(async move { axum::serve(listener, app).await.expect("serves") });
+        let server =
+            tokio::spawn(async move { axum::serve(listener, app).await.expect("the toy shop runs") });
         Self { addr, store: state.store, server }
     }
 

@@ -23,7 +23,7 @@ async fn a_refused_instance_lets_the_running_one_take_its_lock_again() {
 
     // The value can change once its holder is gone.
     drop(running);
-    eventually(DEADLINE, "the second instance's turn", async || {
+    eventually(DEADLINE, "the second instance's proposal to be accepted", async || {
         refused.propose("shop", 2).await.ok().filter(|proposal| *proposal == Proposal::Accepted)
     })
     .await;

@@ -162,7 +162,7 @@ async fn a_read_only_database_is_read_and_not_ready_until_it_can_write_again() {
 
     // Sessions that are open keep the setting.
     database.administer(&["alter database {db} reset all"]).await;
-    eventually(DEADLINE, "ready", async || db.ping().await.ok()).await;
+    eventually(DEADLINE, "a successful ping", async || db.ping().await.ok()).await;
     write(&db).await.unwrap();
 }
 
@@ -233,7 +233,7 @@ async fn a_role_that_cannot_write_is_not_ready_and_cannot_start() {
 
     // The read connection uses up the limit.
     run_sql(database.url(), "alter role shop connection limit 1").await;
-    eventually(DEADLINE, "the limit of connections", async || {
+    eventually(DEADLINE, "a ping to fail at the connection limit", async || {
         db.ping().await.err().filter(|error| error.to_string().contains("too many connections"))
     })
     .await;

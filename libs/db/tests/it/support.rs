@@ -36,7 +36,7 @@ pub(crate) async fn connect(url: &str) -> Db {
 
 /// Returns why a database cannot be opened.
 pub(crate) async fn open_error(url: &str) -> String {
-    format!("{:#}", Db::connect(url, MIGRATIONS).await.expect_err("it cannot be opened"))
+    format!("{:#}", Db::connect(url, MIGRATIONS).await.expect_err("opening the database must fail"))
 }
 
 /// Returns the SQL that an error message suggests between backticks.

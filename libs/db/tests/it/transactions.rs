@@ -190,7 +190,9 @@ async fn a_server_that_never_answers_keeps_neither_its_caller_nor_the_others_wai
         db.close().await;
         (read, written)
     };
-    let (read, written) = tokio::time::timeout(TOTAL_TIMEOUT, read_write_close).await.expect("an end");
+    let (read, written) = tokio::time::timeout(TOTAL_TIMEOUT, read_write_close)
+        .await
+        .expect("the read, write and close end in time");
 
     read.unwrap_err();
     let write_error = written.unwrap_err();

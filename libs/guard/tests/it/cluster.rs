@@ -60,16 +60,22 @@ async fn a_lock_excludes_others_and_the_next_holder_gets_a_higher_token() {
     let first = instance_1.enter(Strategy::Raft, &both_locks(), LONG_WAIT).await.expect("free");
     for strategy in [Strategy::Raft, Strategy::RaftUnfenced] {
         let result = instance_2.enter(strategy, &[event_lock(1)], SHORT_WAIT).await;
-        assert_eq!(result.map(|_| ()), Err(GuardError::WaitTimeout), "{strategy}: the names are the same");
+        assert_eq!(
+            result.map(|_| ()),
+            Err(GuardError::WaitTimeout),
+            "{strategy} must use the same lock names"
+        );
     }
     let first_token = fencing_token(first.rule);
     drop(first);
 
-    let second = instance_2.enter(Strategy::Raft, &both_locks(), LONG_WAIT).await.expect("released");
+    let second =
+        instance_2.enter(Strategy::Raft, &both_locks(), LONG_WAIT).await.expect("the released locks");
     assert!(fencing_token(second.rule) > first_token);
     drop(second);
 
-    let third = instance_1.enter(Strategy::RaftUnfenced, &both_locks(), LONG_WAIT).await.expect("released");
+    let third =
+        instance_1.enter(Strategy::RaftUnfenced, &both_locks(), LONG_WAIT).await.expect("the released locks");
     assert_eq!(third.rule, WriteRule::Plain);
     drop(third);
 
@@ -93,7 +99,7 @@ async fn a_paused_holder_loses_its_lock_to_one_with_a_higher_token() {
     let other = instance_2
         .enter(Strategy::Raft, &both_locks(), LONG_WAIT)
         .await
-        .expect("the session of the first is over");
+        .expect("the paused holder's session has expired");
     assert!(fencing_token(paused.rule) < fencing_token(other.rule));
     assert!(!later.is_lost(), "a later request of the same instance is not paused");
     drop((later, pause));
@@ -102,7 +108,10 @@ async fn a_paused_holder_loses_its_lock_to_one_with_a_higher_token() {
     // The stale holder's release must not free the new holder's lock.
     assert!(instance_1.enter(Strategy::Raft, &both_locks(), SHORT_WAIT).await.is_err());
     drop(other);
-    assert!(instance_1.enter(Strategy::Raft, &both_locks(), LONG_WAIT).await.is_ok(), "with a new session");
+    assert!(
+        instance_1.enter(Strategy::Raft, &both_locks(), LONG_WAIT).await.is_ok(),
+        "instance 1 gets the locks with a new session"
+    );
 
     instance_1.close().await;
     instance_2.close().await;
@@ -168,7 +177,7 @@ async fn a_lock_released_before_the_write_is_free_during_the_write() {
     early.before_write();
     assert!(
         instance_2.enter(Strategy::RaftEarly, &both_locks(), LONG_WAIT).await.is_ok(),
-        "the mistake: both are inside"
+        "the early release lets both instances into the critical section"
     );
 
     instance_1.close().await;

@@ -41,13 +41,13 @@ async fn assert_eventually_rejected(guards: &Guards, cluster: &LockCluster, db: 
         mentions_cause(&message)
     };
     let lock_fails = async || {
-        let error = guards.enter(Strategy::Raft, &names, WAIT).await.expect_err("no lock");
+        let error = guards.enter(Strategy::Raft, &names, WAIT).await.expect_err("locking to fail");
         mentions_cause(&error.to_string())
     };
     tokio::join!(
-        eventually(DEADLINE, "no start", start_fails),
-        eventually(DEADLINE, "not ready", readiness_fails),
-        eventually(DEADLINE, "no lock", lock_fails),
+        eventually(DEADLINE, "startup to fail", start_fails),
+        eventually(DEADLINE, "the readiness check to fail", readiness_fails),
+        eventually(DEADLINE, "locking to fail", lock_fails),
     );
 }
 
@@ -68,7 +68,7 @@ testkit::for_each_engine! {
 
         // An instance can start while its cluster is down, but is rejected once the cluster id is known.
         other_cluster.stop(0).await;
-        let third = start_instance(&other_cluster, &db).await.expect("its cluster is not known yet");
+        let third = start_instance(&other_cluster, &db).await.expect("startup with the cluster down");
         other_cluster.start_all().await;
         assert_eventually_rejected(&third, &other_cluster, &db).await;
 

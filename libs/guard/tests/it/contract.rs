@@ -170,7 +170,7 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture: 
     let work = async |guards: &Guards| {
         for _ in 0..10 {
             let (entry, _transaction) = fixture.hold(guards, "a").await;
-            assert_eq!(holders.fetch_add(1, SeqCst), 0, "{} lets two in", fixture.strategy);
+            assert_eq!(holders.fetch_add(1, SeqCst), 0, "{} allows two holders at once", fixture.strategy);
             tokens.lock().expect("no panic").extend(entry.fencing_token());
             sleep(Duration::from_millis(1)).await;
             holders.fetch_sub(1, SeqCst);
@@ -253,7 +253,7 @@ async fn a_cancelled_wait_leaves_nothing(fixture: &Fixture) {
         let held = fixture.hold(&instance_1, "b").await;
         let waiting =
             timeout(SHORT_WAIT, cut_after(polls, fixture.enter(&instance_2, &["a", "b"], LONG_WAIT))).await;
-        assert!(!matches!(waiting, Ok(Some(_))), "it is held");
+        assert!(!matches!(waiting, Ok(Some(_))), "the waiter must not get a held lock");
         drop(held);
     }
 
@@ -336,7 +336,7 @@ async fn more_waiters_than_connections_wait_for_a_row_as_long_as_configured() {
     let Some(fixture) = Fixture::start(Strategy::Row).await else { return };
     let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
     let mut held = fixture.enter(&instance_1, &["a"], LONG_WAIT).await.expect("free");
-    let mut tx = held.transaction().await.expect("a lock").expect("its transaction");
+    let mut tx = held.transaction().await.expect("a lock").expect("the lock's transaction");
 
     // Hold the lock for longer than the pool's connection timeout.
     let holder =

@@ -26,7 +26,7 @@ async fn strategies_without_a_lock_let_everybody_in_and_differ_in_the_write_only
         (Strategy::Optimistic, WriteRule::CompareVersion),
     ] {
         let first = guards.enter(strategy, &names(), WAIT).await.expect("free");
-        let second = guards.enter(strategy, &names(), WAIT).await.expect("free for two");
+        let second = guards.enter(strategy, &names(), WAIT).await.expect("a second request enters too");
         assert_eq!(first.rule, rule, "{strategy}");
         assert_eq!(second.rule, rule, "{strategy}");
     }
@@ -66,7 +66,8 @@ async fn an_unreachable_cluster_is_reported_in_bounded_time() {
     let names = names();
 
     let entering = guards.enter(Strategy::Raft, &names, Duration::ZERO);
-    let entered = tokio::time::timeout(Duration::from_secs(20), entering).await.expect("bounded");
+    let entered =
+        tokio::time::timeout(Duration::from_secs(20), entering).await.expect("the lock attempt ends in time");
     let error = entered.expect_err("no member runs there");
     assert_eq!(slug(error), "lock-unavailable");
 }

@@ -23,7 +23,8 @@ async fn add_etcd_root_user(server: &LockServer) {
 
 /// Runs a command as the default user. Its arguments are separated by spaces.
 pub(crate) fn redis_command(server: &LockServer, line: &str) {
-    let mut connection = redis::Client::open(server.url()).expect("a URL").get_connection().expect("it runs");
+    let mut connection =
+        redis::Client::open(server.url()).expect("a URL").get_connection().expect("a connection to Redis");
     redis::Cmd::new().arg(Vec::from_iter(line.split(' '))).exec(&mut connection).expect(line);
 }
 
@@ -33,7 +34,7 @@ async fn start_slow_login_proxy(server: &LockServer, delay: Duration) -> String 
     let (scheme, target) = url.split_once("://").expect("a URL");
     let target: Arc<str> = target.into();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let slow_url = format!("{scheme}{URL_CREDENTIALS}{}", listener.local_addr().expect("it listens"));
+    let slow_url = format!("{scheme}{URL_CREDENTIALS}{}", listener.local_addr().expect("an address"));
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
             tokio::spawn(forward(client, target.clone(), delay));

@@ -245,7 +245,9 @@ mod tests {
         breakpoints.states()["ana"].send_modify(|state| state.valid_until = soon);
 
         let ana = breakpoints.find("ana".to_owned());
-        timeout_at(soon + LEASE, ana.wait_at("read", 1, || ())).await.expect("it continues");
+        timeout_at(soon + LEASE, ana.wait_at("read", 1, || ()))
+            .await
+            .expect("the request continues when the lease expires");
         assert!(Instant::now() >= soon);
     }
 

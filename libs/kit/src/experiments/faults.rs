@@ -446,7 +446,7 @@ mod tests {
         let run = async |seed| {
             let faults = Faults::new(true, &[POINT]);
             let rule = Rule { percent: Percent(30), seed, ..always(Effect::Error(503)) };
-            faults.arm(POINT, rule).expect("known");
+            faults.arm(POINT, rule).expect("a known fault point");
             let mut fired = Vec::new();
             for _ in 0..200 {
                 fired.push(hit(&faults, &RequestFault::default()).await.is_err());
@@ -464,7 +464,7 @@ mod tests {
     #[tokio::test]
     async fn a_pause_stops_the_keep_alive_first() {
         let faults = Faults::new(true, &[POINT]);
-        faults.arm(POINT, always(Effect::Pause(Duration::ZERO))).expect("known");
+        faults.arm(POINT, always(Effect::Pause(Duration::ZERO))).expect("a known fault point");
 
         let mut stopped = false;
         let effect = faults.at(POINT, &RequestFault::default()).on_pause(|| stopped = true).hit().await;
@@ -476,7 +476,7 @@ mod tests {
     async fn a_scope_limits_a_rule_to_one_event() {
         let faults = Faults::new(true, &[POINT]);
         let scoped = Rule { scope: Some("ev-1".into()), ..always(Effect::Error(500)) };
-        faults.arm(POINT, scoped).expect("known");
+        faults.arm(POINT, scoped).expect("a known fault point");
         let request = RequestFault::default();
 
         assert_eq!(faults.at(POINT, &request).scope("ev-2").hit().await, Ok(None));
@@ -499,6 +499,9 @@ mod tests {
 
         let disabled = Faults::new(false, &[POINT]);
         assert_eq!(hit(&disabled, &request).await, Ok(None));
-        assert_eq!(disabled.arm(POINT, always(Effect::Exit)).expect_err("off").slug, "faults-disabled");
+        assert_eq!(
+            disabled.arm(POINT, always(Effect::Exit)).expect_err("faults are disabled").slug,
+            "faults-disabled"
+        );
     }
 }

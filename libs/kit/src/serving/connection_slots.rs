@@ -160,7 +160,7 @@ mod tests {
         let slots = Slots::new(3);
         let [first, second, third] = [(); 3].map(|()| slots.take().expect("a slot is free"));
         first.work();
-        let fourth = slots.take().expect("the second is idle for the longest time");
+        let fourth = slots.take().expect("the longest idle connection is replaced");
         assert!(is_evicted(&second));
         assert!(!is_evicted(&first));
         assert!(!is_evicted(&third));
@@ -195,7 +195,7 @@ mod tests {
 
         set_idle_since(Instant::now());
         let _second = second.await;
-        assert!(is_evicted(&first), "it has sent nothing");
+        assert!(is_evicted(&first), "a connection that has sent nothing is evicted");
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
             let idle = slots.take().expect("a slot is free");
             let busy = slots.take().expect("a slot is free");
             busy.work();
-            let evicting = slots.take().expect("the idle one is replaced");
+            let evicting = slots.take().expect("the idle connection is replaced");
 
             // These calls have no effect on an evicted connection.
             idle.work();

@@ -190,7 +190,11 @@ mod tests {
         for _ in 0..5 {
             checks.run("demo").await;
         }
-        assert_eq!(Arc::strong_count(&dependency), 3, "the test, the check and one run");
+        assert_eq!(
+            Arc::strong_count(&dependency),
+            3,
+            "only the test, the check and one run hold the dependency"
+        );
 
         drop(checks);
         tokio::task::yield_now().await;

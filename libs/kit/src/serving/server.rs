@@ -361,13 +361,13 @@ mod tests {
     #[tokio::test]
     async fn a_new_connection_that_loses_its_slot_gets_503() {
         let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
-        let addr = listener.local_addr().expect("it listens");
+        let addr = listener.local_addr().expect("an address");
         let (client, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
         let slots = Slots::new(1);
         let slot = slots.take().expect("a slot is free");
         let _evicting_slot = slots.take();
         let (stream, _) = accepted.expect("a connection");
-        let remote = Remote(stream.peer_addr().expect("it is connected"));
+        let remote = Remote(stream.peer_addr().expect("the client's address"));
 
         serve_connection(stream, remote, Router::new(), Arc::default(), CancellationToken::new(), slot).await;
 
@@ -381,7 +381,7 @@ mod tests {
     #[tokio::test]
     async fn the_kernel_closes_connections_whose_client_does_not_read() {
         let listener = bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a port");
-        let addr = listener.local_addr().expect("it listens");
+        let addr = listener.local_addr().expect("an address");
         let (_client, accepted) = tokio::join!(TcpStream::connect(addr), listener.accept());
         let (stream, _) = accepted.expect("a connection");
 

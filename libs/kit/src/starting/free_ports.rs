@@ -39,7 +39,7 @@ struct Blocks {
 pub fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     static BLOCKS_OF_PROCESS: Mutex<Blocks> = Mutex::new(Blocks { reserved: VecDeque::new(), unused: 0..0 });
     ensure!(count < BLOCK_LEN.into(), "{count} ports are too many at once");
-    let mut blocks = BLOCKS_OF_PROCESS.lock().expect("no one panics while holding it");
+    let mut blocks = BLOCKS_OF_PROCESS.lock().expect("no thread panics while it holds the lock");
     (0..count)
         .map(|_| blocks.next_port().with_context(|| format!("all ports from {FIRST_PORT} on are in use")))
         .collect()

@@ -53,10 +53,11 @@ mod tests {
     fn the_table_of_open_files_has_room_for_a_burst() {
         raise_nofile();
 
-        let status = std::fs::read_to_string("/proc/self/status").expect("Linux has it");
-        let table_size = status.lines().find_map(|line| line.strip_prefix("FDSize:")).expect("it is listed");
+        let status = std::fs::read_to_string("/proc/self/status").expect("Linux has /proc/self/status");
+        let table_size =
+            status.lines().find_map(|line| line.strip_prefix("FDSize:")).expect("an FDSize line");
         let table_size: u64 = table_size.trim().parse().expect("a number");
-        let limit = rlimit::Resource::NOFILE.get_soft().expect("it can be read");
+        let limit = rlimit::Resource::NOFILE.get_soft().expect("the soft limit on open files");
         assert!(table_size >= limit.min(NOFILE_FOR_BURST), "{table_size}");
     }
 }

@@ -188,8 +188,10 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
         assert_eq!(statuses(&peer)[1], Status::Silent);
 
         one_frozen.modes[1].send_replace(Mode::Healthy);
-        testkit::eventually(DEADLINE, "its return", async || (shares(&peer).await == [3, 3]).then_some(()))
-            .await;
+        testkit::eventually(DEADLINE, "the recovered instance to get calls again", async || {
+            (shares(&peer).await == [3, 3]).then_some(())
+        })
+        .await;
     };
 
     let both = async { tokio::join!(without_choice, with_choice) };
@@ -211,7 +213,7 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         let expected_reason = format!("{wrong_url}: it is other");
 
         let first_shares = repeat_if_late(async || shares(&new_peer(&urls)).await).await;
-        assert_eq!(first_shares, [6, 0], "from the first call on");
+        assert_eq!(first_shares, [6, 0], "the wrong service is skipped from the first call on");
 
         // A service that calls this peer names the wrong URL in its own `/readyz`.
         let readiness =

@@ -24,7 +24,7 @@ async fn a_request_to_a_reserved_port_never_reaches_another_program() {
     let url = format!("http://{addr}");
     let request = Outgoing::new(Method::GET, "/");
     let _reserved = ReservedPort::new(addr).unwrap();
-    TcpListener::bind(addr).expect_err("it is reserved");
+    TcpListener::bind(addr).expect_err("the port is reserved");
 
     // Our own server gets the port. It has no routes, so a 404 shows that the request arrived.
     let shutdown = CancellationToken::new();

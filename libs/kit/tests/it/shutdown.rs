@@ -25,7 +25,7 @@ async fn time_to_shut_down(mut demo: TestService) -> Duration {
 async fn a_bind_error_names_the_address() {
     let demo = start(Router::new());
     let addr = demo.running.as_ref().unwrap().addr;
-    let error = bind(addr).expect_err("taken").to_string();
+    let error = bind(addr).expect_err("the address is in use").to_string();
     assert!(
         error.starts_with(&format!("cannot listen on {addr}: another program is using this port")),
         "{error}"
@@ -79,7 +79,7 @@ async fn a_stream_that_never_ends_is_cut_within_five_seconds() {
 
     assert!(time >= DRAIN, "{time:?}");
     assert!(time < Duration::from_secs(5), "{time:?}");
-    response.bytes().await.expect_err("cut in the middle");
+    response.bytes().await.expect_err("the shutdown cuts off the response body");
 }
 
 #[tokio::test]

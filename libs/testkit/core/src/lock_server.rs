@@ -100,7 +100,7 @@ impl LockServer {
 
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
         let command = server_command(kind, ports, &flags, dir.path());
-        let program = Program::spawn(name, command).expect("it is installed");
+        let program = Program::spawn(name, command).expect("the lock server is installed");
         Some(Self { name, kind, ports, flags, dir, program })
     }
 
@@ -132,7 +132,7 @@ impl LockServer {
     /// its data.
     pub async fn start_again(&mut self) {
         let command = server_command(self.kind, self.ports, &self.flags, self.dir.path());
-        self.program = Program::spawn(self.name, command).expect("it was installed before");
+        self.program = Program::spawn(self.name, command).expect("the lock server is still installed");
         self.wait_until_ready().await;
     }
 

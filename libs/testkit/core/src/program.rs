@@ -107,7 +107,7 @@ impl Program {
 
         // Signals are asynchronous: on a busy machine, the program's other threads keep running until one
         // thread has received the signal.
-        let pid = self.pid().expect("it has got the signal");
+        let pid = self.pid().expect("a program that was just signalled has a process id");
         let has_stopped = async || signals::has_stopped(pid).then_some(());
         crate::eventually(DEADLINE, &format!("{} to stop", self.name), has_stopped).await;
     }

@@ -137,7 +137,7 @@ fn clone_request(request: &RequestBuilder) -> RequestBuilder {
 
 /// Describes an attempt for the test output, such as `POST /v1/purchases got 503 busy`.
 fn describe(request: &RequestBuilder, reply: &Reply) -> String {
-    let request = clone_request(request).build().expect("it was sent before");
+    let request = clone_request(request).build().expect("a request that was already sent is valid");
     format!("{} {} got {} {}", request.method(), request.url().path(), reply.status, reply.slug())
 }
 

@@ -81,7 +81,7 @@ impl Database {
     pub(crate) fn restart_server(&self) {
         let mut stdin = self.exclusive_server().supervisor_stdin.lock();
         let pipe = stdin.as_mut().expect("the server runs");
-        pipe.write_all(b"restart\n").expect("the shell reads");
+        pipe.write_all(b"restart\n").expect("the supervisor reads its stdin");
     }
 
     /// Copies `primary`, or else this server, with `pg_basebackup`. The next restart starts the copy, as a

@@ -117,7 +117,7 @@ mod tests {
             let check = parsed(typed).check(&[2000.0, 890.0, 1873.0, 1237.0], 0);
             assert_eq!(check.rule, label);
             assert_eq!(check.value, Some(value), "{typed}");
-            assert_eq!(parsed(label).label, label, "a suggested command repeats it");
+            assert_eq!(parsed(label).label, label, "a label must parse, as suggested commands use it");
         }
         for invalid in ["ticket_p0<5", "ticket_p101<5", "ticket_p95<fast", "ticket_p95==5", "ticket_rps<5"] {
             assert!(Threshold::parse(invalid).is_none(), "{invalid}");

@@ -299,8 +299,8 @@ mod tests {
             }
             let mean = gaps.iter().sum::<f64>() / gaps.len() as f64;
             assert!((0.85..0.97).contains(&mean), "rate {rate}: {mean}");
-            assert!(gaps.iter().any(|gap| *gap < 0.02), "they are random");
-            assert!(gaps.iter().any(|gap| *gap > 3.0), "they are random");
+            assert!(gaps.iter().any(|gap| *gap < 0.02), "the gaps between arrivals are random");
+            assert!(gaps.iter().any(|gap| *gap > 3.0), "the gaps between arrivals are random");
         }
     }
 

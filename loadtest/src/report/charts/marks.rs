@@ -96,7 +96,7 @@ mod tests {
             let drawn: Vec<_> = marks.groups.iter().map(|group| group.path.matches('M').count()).collect();
             assert_eq!(drawn, expected);
             assert_eq!(marks.scale, scale);
-            assert_eq!(marks.width, 500, "all have the same room");
+            assert_eq!(marks.width, 500, "the width is the same in every case");
         }
         assert!(Marks::of(Shape::Card, 10, &[("", "", 0)]).is_none());
     }

@@ -93,7 +93,7 @@ async fn no_process_is_left_after_a_verdict_or_a_signal() {
         assert!(pids.lines().count() >= CHILD_COUNT);
         for pid in pids.lines() {
             let process = Pid::from_raw(pid.parse().unwrap()).unwrap();
-            assert!(test_kill_process(process).is_err(), "{pid} is left");
+            assert!(test_kill_process(process).is_err(), "process {pid} still exists");
         }
     };
 

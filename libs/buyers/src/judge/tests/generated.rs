@@ -155,7 +155,7 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
     assert_eq!(
         covered.len(),
         races * SIDES.len() * FLAWS.len(),
-        "each race has had each side with each flaw"
+        "the cases must cover every combination of race, side and flaw"
     );
 }
 
@@ -200,7 +200,7 @@ fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
         assert_eq!(status == 2, expected == Unknown, "seed {seed}");
         covered.insert(expected);
     }
-    assert_eq!(covered.len(), 5, "each verdict has had a case");
+    assert_eq!(covered.len(), 5, "the cases must cover every verdict");
 }
 
 #[test]

@@ -150,7 +150,7 @@ mod tests {
         assert!(!health.is_lost(at_second(60)), "the caller may have been paused");
 
         health.record_missed_check(&NoResponse::NotSent("refused".into()));
-        assert!(!health.is_lost(at_second(4)), "it may be finishing its requests");
+        assert!(!health.is_lost(at_second(4)), "the instance may be finishing its requests");
         assert!(health.is_lost(at_second(5)));
 
         health.record_response(at_second(6));

@@ -144,7 +144,7 @@ async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
     b.stop().await;
     let result = caller.instances.list()[1].send(&http_client(), &Outgoing::get("/"), DEADLINE).await;
     assert!(matches!(result, Err(NoResponse::NotSent(_))), "{result:?}");
-    assert_eq!(caller.first_choices(4), ["a", "c", "a", "c"], "one refusal is enough to skip it");
+    assert_eq!(caller.first_choices(4), ["a", "c", "a", "c"], "b is skipped after one refused connection");
 
     // Discovery forgets b after its last allowed miss, and keeps a and c.
     for _ in 0..MISSES_MAX {

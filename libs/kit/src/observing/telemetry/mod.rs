@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_service_logs_no_line_for_a_flush_of_the_raft_log() {
-        let filter: Targets = DEFAULT_FILTER.parse().expect("it can be read");
+        let filter: Targets = DEFAULT_FILTER.parse().expect("the default filter is valid");
         for target in
             ["raft_log::raft_log::state_machine::payload_cache", "chunked_wal::wal", "openraft::engine"]
         {

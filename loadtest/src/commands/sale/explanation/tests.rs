@@ -156,7 +156,7 @@ fn assert_names_untested_races(sale: &AuditedSale, conclusion: &Conclusion, text
 fn assert_valid_suggestion(plan: &Plan, suggestion: &SuggestedCommand) {
     let SuggestedCommand { purpose, command } = suggestion;
     // This prefix covers --report-file, --request-log and --request-format.
-    assert!(!command.contains(" --re"), "it would replace a file: {command}");
+    assert!(!command.contains(" --re"), "the suggested command would overwrite a file: {command}");
 
     if command.contains(" sale ") {
         // A different load drops the script, so the script's threshold must become a flag.
