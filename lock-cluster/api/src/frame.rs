@@ -160,7 +160,7 @@ mod tests {
         // With its length byte, this string takes seven bytes.
         let length_before = out.len();
         assert!(put(&mut out, &"longer", 6).is_err());
-        assert_eq!(out.len(), length_before, "nothing of it is left");
+        assert_eq!(out.len(), length_before, "a rejected frame leaves no bytes in the buffer");
 
         // This stream delivers one byte at a time.
         let (mut write_end, read_end) = tokio::io::duplex(1);

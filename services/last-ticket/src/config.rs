@@ -88,7 +88,7 @@ impl Ports {
     /// There are fewer than [`Ports::COUNT`].
     pub fn deal(ports: Vec<u16>) -> Self {
         let mut ports = ports.into_iter();
-        let mut next = || ports.next().expect("one for each part");
+        let mut next = || ports.next().expect("a port for each listener");
         Self {
             front_door: next(),
             checkout: [next(), next()],

@@ -20,7 +20,7 @@ fn lock_bench(dir: &Path) -> Command {
 /// Returns the command's output, and its stdout and stderr as one text.
 async fn run_to_end(mut command: Command) -> (Output, String) {
     let output = tokio::time::timeout(DEADLINE, command.output()).await;
-    let output = output.expect("it ends in time").expect("it starts");
+    let output = output.expect("the command exits in time").expect("the command starts");
     let text = [&output.stdout[..], &output.stderr[..]].concat();
     (output, String::from_utf8_lossy(&text).into_owned())
 }
@@ -98,7 +98,7 @@ async fn ctrl_c_ends_all_servers_and_deletes_their_data() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let mut command = lock_bench(dir.path());
     command.args(["--measure-ms", "300000"]);
-    let mut bench = Program::spawn("lock-bench", command).expect("it starts");
+    let mut bench = Program::spawn("lock-bench", command).expect("the command starts");
     eventually(DEADLINE, "three lock nodes", async || (count_servers(dir.path()) >= 3).then_some(())).await;
 
     let status = bench.interrupt(DEADLINE).await;

@@ -71,7 +71,7 @@ fn sessions_have_a_limit() {
     assert_eq!(open(&mut state, CARL), Reply::Refused(Refusal::TooManySessions));
     assert!(
         matches!(open(&mut state, BEN), Reply::SessionOpened { created: false, .. }),
-        "it is open already"
+        "an open session can be reopened at the limit"
     );
 
     apply(&mut state, Command::CloseSession { session_id: session(ANA) });
@@ -128,7 +128,7 @@ fn names_have_a_limit() {
 
     let limit_reached = Reply::Refused(Refusal::TooManyNames);
     assert_eq!(acquire(&mut state, ANA, 2, &["b", "c"], NO_WAIT), limit_reached);
-    assert_eq!(acquire(&mut state, ANA, 2, &["a", "b", "c"], 1), limit_reached, "only the new ones count");
+    assert_eq!(acquire(&mut state, ANA, 2, &["a", "b", "c"], 1), limit_reached, "only new names count");
     assert_eq!(acquire(&mut state, ANA, 2, &["a", "b"], 1), QUEUED);
     assert_eq!(acquire(&mut state, ANA, 3, &["a", "c"], NO_WAIT), HELD);
 

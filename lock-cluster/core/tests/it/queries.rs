@@ -34,7 +34,7 @@ fn only_a_new_request_for_a_name_in_use_would_wait() {
 
     assert!(would_wait(4, &["free", "c"]));
     assert!(!would_wait(4, &["free"]));
-    assert!(!would_wait(2, &["c"]), "it repeats a request");
+    assert!(!would_wait(2, &["c"]), "a repeated request adds no waiter");
 }
 
 #[test]

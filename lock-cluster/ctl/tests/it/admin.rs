@@ -14,7 +14,7 @@ async fn a_backup_is_written_whole_and_restored_and_a_damaged_one_is_refused() {
 
     // The backup has the token of the only grant so far.
     let backup = shell.json(&["backup", &file]).await;
-    let bytes = std::fs::read(&file).expect("it was written");
+    let bytes = std::fs::read(&file).expect("the backup file exists");
     assert_eq!(backup["last_token"], 1);
     assert_eq!(dir.path().read_dir().expect("a directory").count(), 1, "no temporary file is left");
 
@@ -23,7 +23,7 @@ async fn a_backup_is_written_whole_and_restored_and_a_damaged_one_is_refused() {
 
     // A truncated backup is rejected.
     let truncated_file = dir.path().join("damaged").display().to_string();
-    std::fs::write(&truncated_file, &bytes[..bytes.len() - 1]).expect("it can be written");
+    std::fs::write(&truncated_file, &bytes[..bytes.len() - 1]).expect("the truncated backup is written");
     let output = shell.run(&["restore", &truncated_file]).await;
     assert_eq!(output.status.code(), Some(EXIT_FAILURE), "{output:?}");
     assert!(text(&output.stderr).contains("is not a backup"), "{output:?}");

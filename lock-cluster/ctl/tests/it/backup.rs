@@ -49,7 +49,7 @@ async fn a_symbolic_link_stays_and_its_file_gets_the_backup_with_the_same_permis
     let dir = tempfile::tempdir().expect("a folder");
     let path = |name: &str| dir.path().join(name);
     fs::write(path("file"), "").expect("a file");
-    fs::set_permissions(path("file"), fs::Permissions::from_mode(0o640)).expect("its mode");
+    fs::set_permissions(path("file"), fs::Permissions::from_mode(0o640)).expect("the file mode is set");
     fs::create_dir(path("sub")).expect("a folder");
 
     // (the link, its target, the file that must get the backup)

@@ -42,7 +42,7 @@ impl Job {
     fn start(shell: &Shell, name: &str, ttl: &str, redirection: &str, script: &str) -> Self {
         let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
         let terminal = openpt(flags).expect("a terminal");
-        grantpt(&terminal).and_then(|()| unlockpt(&terminal)).expect("it is usable");
+        grantpt(&terminal).and_then(|()| unlockpt(&terminal)).expect("an unlocked terminal");
 
         let dir = tempfile::tempdir().expect("a folder");
         let exec = format!("exec \"$@\" {redirection}");
@@ -50,7 +50,7 @@ impl Job {
         let wrapper = ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", &exec, "sh"];
         let mut command =
             shell.wrapped_command(&wrapper, &["lock", name, "--ttl", ttl, "--", "sh", "-c", script]);
-        command.current_dir(&dir).stdin(ioctl_tiocgptpeer(&terminal, flags).expect("its other end"));
+        command.current_dir(&dir).stdin(ioctl_tiocgptpeer(&terminal, flags).expect("the terminal's peer"));
         Self { lockctl: command.spawn().expect("lockctl starts"), keyboard: Some(terminal.into()), dir }
     }
 
@@ -72,7 +72,11 @@ impl Job {
     }
 
     fn press(&self, keys: &str) {
-        self.keyboard.as_ref().expect("it is open").write_all(keys.as_bytes()).expect("typed");
+        self.keyboard
+            .as_ref()
+            .expect("an open terminal")
+            .write_all(keys.as_bytes())
+            .expect("the keys are sent");
     }
 
     fn pid(&self) -> Pid {

@@ -70,7 +70,7 @@ async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
     let output = waiter.wait_with_output().await.expect("lockctl exits");
     assert_eq!(output.status.code(), Some(0));
     assert_eq!(text(&output.stdout), "mine\n");
-    assert_eq!(shell.run(&["show", "gate"]).await.status.code(), Some(EXIT_FAILURE), "it is free");
+    assert_eq!(shell.run(&["show", "gate"]).await.status.code(), Some(EXIT_FAILURE), "the lock is free");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -83,7 +83,7 @@ async fn names_that_are_dots_can_be_shown_and_broken() {
         let lock = shell.json(&["show", name]).await;
         assert_eq!(lock["name"], name);
 
-        let token = lock["holder"]["fencing_token"].as_u64().expect("it is held").to_string();
+        let token = lock["holder"]["fencing_token"].as_u64().expect("the lock is held").to_string();
         let broken = shell.run(&["break", name, "--fencing-token", &token]).await;
         assert!(broken.status.success(), "{name}: {broken:?}");
         assert_eq!(wait_for_exit(&mut holder, DEADLINE).await, Some(EXIT_LOCK_LOST));

@@ -49,7 +49,7 @@ async fn a_command_whose_cluster_is_gone_is_killed() {
 async fn start_proxy(url: &str) -> (String, JoinSet<()>) {
     let member_addr = url.strip_prefix("http://").expect("a plain URL").to_owned();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let proxy_url = format!("http://{}", listener.local_addr().expect("it has an address"));
+    let proxy_url = format!("http://{}", listener.local_addr().expect("the proxy's address"));
 
     let mut tasks = JoinSet::new();
     tasks.spawn(async move {

@@ -38,7 +38,7 @@ fn read_identity(cluster: &Cluster, index: usize) -> String {
 /// Returns a member's identity file once it contains the cluster id, which can reach the log first.
 async fn wait_for_identity(cluster: &Cluster, index: usize, cluster_id: Uuid) -> String {
     let line = format!("cluster {cluster_id}\n");
-    eventually(DEADLINE, "its identity to name the cluster", async || {
+    eventually(DEADLINE, "the identity file to name the cluster", async || {
         Some(read_identity(cluster, index)).filter(|text| text.ends_with(&line))
     })
     .await
@@ -92,12 +92,12 @@ async fn a_majority_with_empty_disks_does_not_bootstrap_a_second_cluster() {
     cluster.launch(1).await;
     for index in [0, 2] {
         let reason = tokio::time::timeout(DEADLINE, cluster.node(index).failed()).await;
-        let reason = reason.expect("it notices in time");
+        let reason = reason.expect("the member fails in time");
         assert!(reason.contains("disk id differs"), "{reason}");
     }
     let survivor = cluster.service(1).status();
     assert_eq!(survivor.cluster_id, Some(cluster_id));
-    assert!(survivor.last_log_index >= last_index, "its log is intact");
+    assert!(survivor.last_log_index >= last_index, "the survivor's log is intact");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -126,7 +126,7 @@ async fn a_founder_that_crashed_before_it_wrote_its_identity_does_so_at_its_next
     let other = ClusterId::from_u128(7);
     fs::write(&file, format!("{without_cluster_id}cluster {other}\n")).unwrap();
     let result = start_node(cluster.config(0)).await;
-    let error = format!("{:#}", result.err().expect("it does not start"));
+    let error = format!("{:#}", result.err().expect("the node refuses to start"));
     assert!(error.contains("belongs to cluster"), "{error}");
 }
 

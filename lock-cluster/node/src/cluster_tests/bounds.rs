@@ -20,7 +20,7 @@ async fn compaction_bounds_the_log_length() {
     for _ in 0..6 * SNAPSHOT_EVERY {
         service.propose(Command::Expire).await.unwrap();
     }
-    eventually(DEADLINE, "a snapshot of nearly all of it", async || {
+    eventually(DEADLINE, "a snapshot of nearly the whole log", async || {
         let status = service.status();
         (status.snapshot_index? + 2 * SNAPSHOT_EVERY > status.applied_index?).then_some(())
     })
@@ -70,7 +70,7 @@ async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessio
     let permits = api.fill_connections();
     let problem = api.call_over_pipe(piped_acquire).await.unwrap_err();
     assert_eq!(problem.reason, Reason::Overloaded);
-    assert!(api.call_over_pipe(keep_alive).await.is_ok(), "it does not wait");
+    assert!(api.call_over_pipe(keep_alive).await.is_ok(), "a keep-alive is still served");
     let response = post("acquisitions", acquire_json).await.unwrap();
     assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(post("keep-alive", "{}").await.unwrap().status(), StatusCode::OK);

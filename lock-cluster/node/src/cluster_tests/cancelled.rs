@@ -19,7 +19,7 @@ async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
         let acquire = service.acquire(session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
         if let Some(answer) = cut_after(polls, acquire).await {
             assert_granted(&answer.unwrap());
-            assert!(polls >= 2, "it waits for the log at least");
+            assert!(polls >= 2, "an acquire waits at least for its commit");
             return;
         }
         wait_for_cleanup(&service).await;
@@ -54,7 +54,7 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
         release(&service, holder, id).await;
         if let Some(answer) = outcome {
             assert_granted(&answer.unwrap());
-            assert!(polls >= 3, "it waits for the log and for its turn");
+            assert!(polls >= 3, "a queued acquire waits for its commit and for the lock");
             return;
         }
         wait_for_cleanup(&service).await;
@@ -85,7 +85,7 @@ async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     // The client does not retry, so the new leader abandons its acquire. A release then cannot grant the lock
     // to a client that is gone.
     let service = cluster.leader_service().await;
-    eventually(BEFORE_WAIT_TIMEOUT, "it is abandoned", async || {
+    eventually(BEFORE_WAIT_TIMEOUT, "the acquire to be abandoned", async || {
         (service.status().waiters == 0).then_some(())
     })
     .await;
@@ -111,13 +111,13 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     node.faults().switches().set("lock.after-commit", None).unwrap();
 
     let retry = tokio::time::timeout(Duration::from_millis(200), acquire()).await;
-    assert!(retry.is_err(), "it waits, and its client hangs up");
+    assert!(retry.is_err(), "the retry waits until its client disconnects");
 
     // The first request keeps its queue position for five seconds.
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(5)).await;
     tokio::time::resume();
-    eventually(BEFORE_WAIT_TIMEOUT, "it is abandoned", async || {
+    eventually(BEFORE_WAIT_TIMEOUT, "the acquire to be abandoned", async || {
         (service.status().waiters == 0).then_some(())
     })
     .await;

@@ -60,7 +60,7 @@ async fn responses_survive_a_failover_and_a_full_restart() {
     assert_eq!(
         cluster.acquire_now(session_id, 1, "gate").await,
         first_grant,
-        "and so do all of them from their disks"
+        "the answer is the same after all nodes restart"
     );
     let next_grant = cluster.acquire_now(session_id, 2, "yard").await;
     assert!(token(&next_grant) > token(&first_grant));
@@ -124,13 +124,13 @@ async fn a_leader_restored_from_a_snapshot_returns_the_same_responses() {
     // A new member receives the snapshot, and becomes the only voter.
     let added = cluster.add_voter().await;
     cluster.remove(0).await.unwrap();
-    let new_leader = eventually(DEADLINE, "the new one to lead", async || {
+    let new_leader = eventually(DEADLINE, "the new member to lead", async || {
         let service = cluster.service(added);
         (service.status().role == Role::Leader && service.propose(Command::Expire).await.is_ok())
             .then_some(service)
     })
     .await;
-    eventually(DEADLINE, "the old one to step down, and to name itself no longer", async || {
+    eventually(DEADLINE, "the old leader to stop reporting itself as leader", async || {
         let status = cluster.service(0).status();
         let names_itself = status.leader == Some(status.id);
         (status.role == Role::Removed && !names_itself).then_some(())

@@ -15,7 +15,7 @@ const OBSERVATION_TIME: Duration = Duration::from_millis(if thorough::enabled!()
 
 /// Waits until the member fails, and returns the reason.
 async fn failure_reason(cluster: &Cluster, index: usize) -> String {
-    tokio::time::timeout(DEADLINE, cluster.node(index).failed()).await.expect("it notices in time")
+    tokio::time::timeout(DEADLINE, cluster.node(index).failed()).await.expect("the member fails in time")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -32,8 +32,8 @@ async fn a_member_that_lost_its_disk_is_rejected_with_recovery_advice() {
     let reason = failure_reason(&cluster, lost).await;
     assert!(reason.contains("add it again"), "{reason}");
     let status = cluster.service(lost).status();
-    assert_eq!(status.applied_index, None, "it has received no entry");
-    assert_eq!(status.term, 0, "it has not voted");
+    assert_eq!(status.applied_index, None, "the member that lost its disk has applied no entry");
+    assert_eq!(status.term, 0, "the member that lost its disk has not voted");
     cluster.stop(lost).await;
 
     // A member with a new id can replace it, too.
@@ -64,7 +64,7 @@ async fn a_founder_that_lost_its_disk_does_not_bootstrap_again() {
     cluster.stop(0).await;
 
     cluster.launch(2).await;
-    assert_eq!(cluster.acquire_now(session_id, 1, "gate").await, grant, "the others remember");
+    assert_eq!(cluster.acquire_now(session_id, 1, "gate").await, grant, "the other members keep the grant");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,14 +108,14 @@ async fn a_member_that_is_added_again_under_its_id_is_recorded_with_its_new_disk
     cluster.allow_elections();
     cluster.launch(lost).await;
     cluster.promote(lost).await.unwrap();
-    eventually(DEADLINE, "its disk to be recorded", async || is_disk_recorded().then_some(())).await;
+    eventually(DEADLINE, "the new disk to be recorded", async || is_disk_recorded().then_some(())).await;
     cluster.wait_for_catch_up().await;
 }
 
 /// Asserts that the member does not fail within 200 ms.
 async fn assert_keeps_running(cluster: &Cluster, index: usize) {
     let failure = tokio::time::timeout(Duration::from_millis(200), cluster.node(index).failed()).await;
-    assert!(failure.is_err(), "it stops: {failure:?}");
+    assert!(failure.is_err(), "the member has failed: {failure:?}");
 }
 
 /// Removes a member, and adds it again under its id with an empty disk, as a voter.
@@ -126,7 +126,7 @@ async fn replace_disk(cluster: &mut Cluster, index: usize) {
     cluster.launch(index).await;
     cluster.add(index).await.unwrap();
     cluster.promote(index).await.unwrap();
-    eventually(DEADLINE, "its disk to be recorded", async || {
+    eventually(DEADLINE, "the new disk to be recorded", async || {
         let status = cluster.service(index).status();
         status.members.iter().all(|member| member.disk_recorded).then_some(())
     })
@@ -170,7 +170,7 @@ async fn a_removed_member_does_not_reject_a_replaced_disk() {
     cluster.wait_for_catch_up().await;
 
     cluster.remove(removed).await.unwrap();
-    eventually(DEADLINE, "it to know that it was removed", async || {
+    eventually(DEADLINE, "the member to learn of its removal", async || {
         (cluster.service(removed).status().role == Role::Removed).then_some(())
     })
     .await;

@@ -50,7 +50,8 @@ async fn restore_mismatched_copies() -> Cluster {
 /// Starts the member with the newest copy, and asserts that it stops as diverged, not as a stale copy.
 async fn assert_newest_stops(cluster: &mut Cluster) {
     cluster.launch(NEWEST).await;
-    let reason = tokio::time::timeout(DEADLINE, cluster.node(NEWEST).failed()).await.expect("it stops");
+    let reason =
+        tokio::time::timeout(DEADLINE, cluster.node(NEWEST).failed()).await.expect("the member stops");
     for expected in
         ["its history differs from the cluster's", "lockctl members remove 3", "without --bootstrap"]
     {
@@ -82,7 +83,8 @@ async fn a_diverged_member_with_a_shorter_log_stops_and_the_printed_steps_recove
         cluster.remove(index).await.unwrap();
     }
     // A removed leader keeps leading until it has transferred leadership.
-    eventually(DEADLINE, "it leads alone", async || (cluster.leader().await == NEWEST).then_some(())).await;
+    eventually(DEADLINE, "the only voter to lead", async || (cluster.leader().await == NEWEST).then_some(()))
+        .await;
     assert_eq!(cluster.acquire_now(holder, 2, "gate").await, AcquireAnswer::Ended(EndReason::Held));
     assert!(token(&cluster.acquire_now(holder, 3, "yard").await) > first_token);
 }
@@ -120,7 +122,7 @@ async fn a_copy_of_the_leader_with_another_history_is_refused_and_stops_no_origi
         let request =
             AppendEntriesRequest { vote, prev_log_id: Some(entry), entries: vec![], leader_commit: None };
         let mut client = copy.new_client(before.id, &members[&before.id]).await;
-        client.append_entries(request, RPCOption::new(DEADLINE)).await.expect_err("it is refused");
+        client.append_entries(request, RPCOption::new(DEADLINE)).await.expect_err("the append is refused");
     }
 
     assert_eq!(follower.failed().now_or_never(), None);
@@ -152,7 +154,7 @@ async fn a_mismatched_log_and_snapshot_are_rejected_with_recovery_advice() {
     fs::rename(newer.join("snapshots/snapshot"), older.join("snapshots/snapshot")).unwrap();
     for data_dir in [older, newer] {
         let result = start_node(NodeConfig { data_dir, ..cluster.config(0) }).await;
-        let reason = format!("{:#}", result.err().expect("it does not start"));
+        let reason = format!("{:#}", result.err().expect("the node refuses to start"));
         assert!(reason.contains("do not belong together"), "{reason}");
         assert!(reason.contains("put it back"), "{reason}");
     }
@@ -177,7 +179,7 @@ async fn a_log_that_was_emptied_is_refused_and_one_without_entries_is_not() {
     let contents = fs::read(&file).unwrap();
     for length in 0..contents.len() {
         fs::write(&file, &contents[..length]).unwrap();
-        let reason = start_node(cluster.config(1)).await.err().expect("it does not start");
+        let reason = start_node(cluster.config(1)).await.err().expect("the node refuses to start");
         assert!(format!("{reason:#}").contains("its log is gone"), "{length}: {reason:#}");
     }
 }

@@ -14,7 +14,7 @@ async fn a_dead_holder_and_49_dead_waiters_are_gone_within_a_second_after_their_
     let dir = tempfile::tempdir().unwrap();
     let held_flushes = HeldFlushes::default();
     let (_consensus, service) = lone_node(dir.path(), held_flushes.clone()).await;
-    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the node to lead", async || service.propose(Command::Expire).await.ok()).await;
 
     // From here on, time is virtual, and a task completes the log flushes every millisecond.
     *held_flushes.lock().unwrap() = Some(Vec::new());

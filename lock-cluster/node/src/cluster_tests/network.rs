@@ -19,7 +19,7 @@ async fn a_node_that_does_not_know_the_secret_is_kept_out() {
     cluster.launch(2).await;
     // Before the first connection attempts, the assertions below would hold with any secret.
     let outages = &cluster.node(2).peers.outages;
-    eventually(DEADLINE, "its calls to both members to fail", async || {
+    eventually(DEADLINE, "member 3's calls to both peers to fail", async || {
         (!outages.is_reachable(1) && !outages.is_reachable(2)).then_some(())
     })
     .await;
@@ -64,7 +64,7 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
     assert!(matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader), "{problem:?}");
     let wait_result = tokio::time::timeout(BEFORE_WAIT_TIMEOUT, waiter)
         .await
-        .expect("long before its wait is over")
+        .expect("the acquire returns long before its wait timeout")
         .unwrap();
     assert_eq!(wait_result, Err(Reason::OutcomeUnknown.into()), "this node does not know how it ended");
 
@@ -80,7 +80,7 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
     assert_granted(&cluster.acquire_now(session_id, 3, "yard").await);
     let read_waiter = |state: &LockState| state.acquisition(session_id, AcquireId::new(2));
     let waiter_state = cluster.retry_at_leader(async |leader| leader.read(read_waiter).await).await;
-    assert_eq!(waiter_state, Ok(Some(AcquireAnswer::Queued)), "it stays queued for a retry");
+    assert_eq!(waiter_state, Ok(Some(AcquireAnswer::Queued)), "the waiter stays queued for a retry");
 
     cluster.heal(old_leader);
     cluster.wait_for_catch_up().await;
@@ -115,7 +115,7 @@ async fn strangers_on_the_peer_port_are_disconnected() {
         // An invalid handshake is disconnected at once, and a missing or partial one after a timeout.
         let _ = tokio::time::timeout(DEADLINE, stranger.read_to_end(&mut received))
             .await
-            .expect("it is disconnected");
+            .expect("the node closes the connection");
     }))
     .await;
 

@@ -258,7 +258,7 @@ async fn a_copied_cluster_never_dials_an_unlisted_original_member() {
         trial.cluster.node(trial.cluster.leader().await).consensus.record_addresses().await;
         trial.stop().await;
     }
-    assert!(original.accept().now_or_never().is_none(), "the original was called");
+    assert!(original.accept().now_or_never().is_none(), "a copy has called the original cluster");
 }
 
 #[thorough::only]
@@ -296,14 +296,15 @@ async fn a_copy_of_one_member_that_calls_the_others_gets_none_of_their_clients()
     let copied_dir = copy_dir(&cluster.dirs[2]);
     cluster.launch(2).await;
     let has_reached_both_peers = |node: &Node| (node.consensus.round_trips().len() == 2).then_some(());
-    eventually(DEADLINE, "the original's calls", async || has_reached_both_peers(cluster.node(2))).await;
+    eventually(DEADLINE, "member 3 to reach its peers", async || has_reached_both_peers(cluster.node(2)))
+        .await;
 
     // The copy of member 3 starts at other ports.
     let mut members = cluster.members.clone();
     members[2] = member_on_free_ports(3);
     let config = NodeConfig::member(3, &members, copied_dir.path()).unwrap();
     let copy = start_node(NodeConfig { peer_secret: cluster.secret.clone(), ..config }).await.unwrap();
-    eventually(DEADLINE, "the copy's calls", async || {
+    eventually(DEADLINE, "the copy to call its peers", async || {
         has_reached_both_peers(&copy).or(copy.failed().now_or_never().map(drop))
     })
     .await;

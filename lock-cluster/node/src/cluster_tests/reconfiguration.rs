@@ -71,7 +71,7 @@ async fn a_voter_that_has_just_died_is_not_counted_on_when_another_is_removed() 
     assert!(detail.contains("would lose its quorum"), "{detail}");
 
     cluster.propose(Command::Expire).await.expect("two of three are enough");
-    cluster.remove(dead).await.expect("the dead one can go");
+    cluster.remove(dead).await.expect("the dead member can be removed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -124,7 +124,7 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
     }
     for index in [rejoining, other] {
         let service = cluster.service(index);
-        eventually(DEADLINE, "it to know that it was removed", async || {
+        eventually(DEADLINE, "the member to learn of its removal", async || {
             (service.status().role == Role::Removed).then_some(())
         })
         .await;
@@ -138,7 +138,7 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
     cluster.node(rejoining).consensus.set_campaigning(false);
     cluster.add(rejoining).await.unwrap();
     cluster.promote(rejoining).await.unwrap();
-    eventually(DEADLINE, "it to follow again", async || {
+    eventually(DEADLINE, "the rejoined member to follow the leader", async || {
         (cluster.service(rejoining).status().role == Role::Follower).then_some(())
     })
     .await;
@@ -171,11 +171,11 @@ async fn refusal_of_a_slow_learner(bottleneck: Bottleneck, effect: &str) -> Stri
     })
     .await;
 
-    let problem = leader.promote(member_id(learner)).await.expect_err("it is too slow");
+    let problem = leader.promote(member_id(learner)).await.expect_err("a slow learner is refused");
     assert_eq!(problem.reason, Reason::MembershipRefused, "{problem}");
 
     faults.set(point, None).unwrap();
-    leader.promote(member_id(learner)).await.expect("it is fast again");
+    leader.promote(member_id(learner)).await.expect("the learner is promoted once the delay is gone");
     problem.detail
 }
 

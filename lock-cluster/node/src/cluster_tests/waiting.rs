@@ -53,7 +53,7 @@ async fn timed_out_and_dropped_acquires_leave_no_waiter() {
     });
     wait_for_waiters(&service, 1).await;
     waiter.abort();
-    eventually(BEFORE_WAIT_TIMEOUT, "it is abandoned", async || {
+    eventually(BEFORE_WAIT_TIMEOUT, "the acquire to be abandoned", async || {
         (service.status().waiters == 0).then_some(())
     })
     .await;

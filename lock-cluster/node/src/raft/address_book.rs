@@ -266,7 +266,7 @@ mod tests {
             assert_eq!(book.to_show(2, &log).as_ref(), log.get(&2));
 
             book.announce(2, Announced { disk: DiskId::new(), ..announcement(announced) });
-            assert_eq!(book.to_show(2, &log).as_ref(), log.get(&2), "that was an earlier member 2");
+            assert_eq!(book.to_show(2, &log).as_ref(), log.get(&2), "another disk's address is ignored");
         }
     }
 }

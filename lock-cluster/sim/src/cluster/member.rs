@@ -105,7 +105,7 @@ impl Machine {
 
         // Unlike a real node, bootstrap without asking the peers first: a simulated disk is never lost
         // completely.
-        if consensus.may_found().await.expect("it has just started") {
+        if consensus.may_found().await.expect("Raft is running right after its start") {
             let founded = consensus.found(ClusterId::from_u128(1), &BTreeMap::new()).await;
             founded.expect("no other task founds the cluster");
         }

@@ -189,7 +189,7 @@ impl Checker {
     /// Checks that a read is not stale. `seen` is the holder's token, or `None` if the lock was seen free.
     fn check_read(&mut self, read_id: u64, seen: Option<u64>) -> Result<(), String> {
         let PendingRead { name, held, start_step } =
-            self.pending_reads.remove(&read_id).expect("the client began to look");
+            self.pending_reads.remove(&read_id).expect("the start of the read was recorded");
 
         if let Some(token) = seen
             && let Some(&release_step) = self.released.get(&token)

@@ -35,7 +35,7 @@ pub fn hand_overs(seed: u64, count: u64) -> u64 {
             SimRt::sleep(Duration::from_micros(500)).await;
             let Attempt { session: session_id, id: acquire_id } = holder;
             service.propose(Command::Release { session_id, acquire_id }).await.expect("there is a leader");
-            acquire_task.await.expect("it gets the lock");
+            acquire_task.await.expect("the waiter gets the lock");
 
             // The clients swap roles.
             holder = waiter;

@@ -53,5 +53,5 @@ async fn open_session(world: &World, client: Endpoint, ttl: Duration) -> Arc<Ses
     let acknowledges = true;
     let give_up = || false;
     let session = Session::open(caller, world.recorder.clone(), ttl, acknowledges, give_up).await;
-    session.expect("it does not give up")
+    session.expect("the client retries until the session is open")
 }

@@ -43,7 +43,7 @@ pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
         let leader_id = leader.id();
         let followers: Vec<_> = world.ids().filter(|other| *other != leader_id).collect();
         for &follower in &followers {
-            world.network.member(follower).expect("it runs").stop_campaigning();
+            world.network.member(follower).expect("the follower is running").stop_campaigning();
         }
 
         match mishap {

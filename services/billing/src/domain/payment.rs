@@ -296,7 +296,11 @@ pub(crate) mod tests {
 
         assert_eq!(label(&authorize, &authorizing, NOW), "in progress");
         assert_eq!(label(&authorize, &authorizing, expiry), "authorize");
-        assert_eq!(label(&Operation::Void, &authorizing, NOW), "void", "a void may overtake");
+        assert_eq!(
+            label(&Operation::Void, &authorizing, NOW),
+            "void",
+            "a void does not wait for an authorization in progress"
+        );
         assert_eq!(label(&Operation::Capture, &claimed(Status::Capturing), NOW), "in progress");
         assert_eq!(label(&Operation::Void, &claimed(Status::Capturing), NOW), "in progress");
     }

@@ -44,7 +44,7 @@ testkit::for_each_engine! {
             serde_json::from_value(capture_batch().await["payment_ids"].take()).expect("ids");
         captured.sort();
         assert_eq!(captured, ["p-1", "p-2"]);
-        assert_eq!(capture_batch().await, json!({"payment_ids": []}), "they are captured already");
+        assert_eq!(capture_batch().await, json!({"payment_ids": []}), "no payment is captured twice");
 
         for id in ["p-1", "p-2"] {
             assert_eq!(fixture.get(id).await.state(), "captured");

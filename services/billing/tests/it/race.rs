@@ -28,7 +28,7 @@ async fn assert_duplicates_charge_once(fixture: &Fixture, id: &str, strategies: 
 
     let replies = join_all((0..DUPLICATES).map(|index| send(index, fixture.authorize(id, "card_ok")))).await;
     let created = replies.iter().filter(|reply| reply.status == 201).count();
-    assert_eq!(created, 1, "{strategies:?}: one of them authorized it");
+    assert_eq!(created, 1, "{strategies:?}: exactly one duplicate creates the payment");
     assert!(replies.iter().all(|reply| reply.is_success()), "{strategies:?}: {replies:?}");
 
     let captures = join_all((0..DUPLICATES).map(|index| send(index, fixture.capture(id)))).await;

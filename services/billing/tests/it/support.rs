@@ -62,7 +62,7 @@ impl Fixture {
     pub(crate) async fn stop(self) {
         self.shutdown.cancel();
         for running in self.running {
-            running.join().await.expect("stops well");
+            running.join().await.expect("the service stops cleanly");
         }
     }
 

@@ -184,7 +184,7 @@ async fn a_full_sold_out_queue_sheds_new_buyers_but_no_retry() {
 
     tokio::time::advance(Duration::from_secs(3)).await;
     let rejection = shedder.admit(late).await.unwrap_err().into_response();
-    assert_eq!(rejection.headers()[RETRY_AFTER], "3", "as long as the overload has lasted");
+    assert_eq!(rejection.headers()[RETRY_AFTER], "3", "Retry-After is the overload's duration so far");
 }
 
 #[tokio::test(start_paused = true)]

@@ -79,7 +79,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_copy_has_only_the_headers_that_the_services_read() {
-        let copy = to_outgoing(request("/v1/events?limit=1")).await.expect("small");
+        let copy = to_outgoing(request("/v1/events?limit=1")).await.expect("the body is within the limit");
 
         let header_names: Vec<_> = copy.headers.keys().map(HeaderName::as_str).collect();
         assert_eq!(header_names, ["lock-strategy", "traceparent"]);

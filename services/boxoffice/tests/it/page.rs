@@ -131,7 +131,7 @@ async fn the_page_gets_each_strategy_with_its_label_and_whether_it_is_safe() {
 async fn behind_a_proxy_the_qr_code_has_the_address_that_the_browser_shows() {
     let door = FrontDoor::start(config()).await;
     let qr_code = door.get("/qr.svg?origin=https%3A%2F%2Fshop.example").await.text().await.expect("text");
-    let expected = qrcode::QrCode::new("https://shop.example/buy").expect("short");
+    let expected = qrcode::QrCode::new("https://shop.example/buy").expect("the URL fits in a QR code");
     assert_eq!(qr_code, expected.render::<qrcode::render::svg::Color>().build());
 }
 

@@ -62,7 +62,7 @@ async fn proxying_keeps_the_url_and_body_and_filters_the_headers() {
     assert_eq!(echoed["body"], "{\"some\": \"body\"}");
 
     let request =
-        a.requests().into_iter().find(|request| request.line.starts_with("POST")).expect("it arrived");
+        a.requests().into_iter().find(|request| request.line.starts_with("POST")).expect("a forwarded POST");
     assert_eq!(request.headers["lock-strategy"], "none");
     assert_eq!(request.headers["host"].to_str().ok(), Some(a.addr.to_string().as_str()));
     assert!(request.headers.contains_key("traceparent"), "a trace begins at the front door");
@@ -89,7 +89,7 @@ async fn a_stopped_instance_is_skipped_until_it_recovers() {
     // Restart `a` at the same address.
     let a = Stub::start_at(addr, Router::new().fallback(any(|| async { "a" })));
     door.wait_for_health(&url, "up").await;
-    testkit::eventually(DEADLINE, "it gets requests again", async || {
+    testkit::eventually(DEADLINE, "the restarted instance to get requests", async || {
         door.get("/v1/events").await;
         (a.count("GET /v1/events") > 0).then_some(())
     })
@@ -116,7 +116,7 @@ async fn only_idempotent_requests_are_retried_after_a_lost_response() {
     let request_counts = |line: &str| (a.count(line), b.count(line));
 
     // Each idempotent request reaches `a`, loses its response, and is retried on `b`.
-    assert_eq!(send(Method::GET, "/v1/events/gala", None).await.status(), 200, "it only reads");
+    assert_eq!(send(Method::GET, "/v1/events/gala", None).await.status(), 200, "a GET is retried");
     assert_eq!(request_counts("GET /v1/events/gala"), (1, 1));
     assert_eq!(send(Method::POST, "/v1/purchases", Some("k")).await.status(), 200, "a key makes it safe");
     assert_eq!(request_counts("POST /v1/purchases"), (1, 1));
@@ -134,7 +134,7 @@ async fn only_idempotent_requests_are_retried_after_a_lost_response() {
         assert_eq!(
             request_counts(&format!("POST {path}")),
             (a_before + 1, b_before),
-            "not sent a second time"
+            "the POST is not retried"
         );
     }
 }

@@ -122,7 +122,7 @@ async fn the_stream_tells_what_changes_and_ends_with_the_front_door() {
     tokio::time::timeout(DEADLINE, read).await.expect("all events arrive in time");
     assert_eq!(fencing_token(&text), Some(7), "the stub leader's token");
     assert_eq!(last_event(&text, "stock").map(|stock| stock["available"].clone()), Some(json!(2)));
-    assert_eq!(text.matches("event: stock").count(), 1, "what has not changed is not told again");
+    assert_eq!(text.matches("event: stock").count(), 1, "unchanged stock is not sent again");
 
     let read_during_shutdown = async { tokio::join!(read_to_end(&mut stream), door.stop()) };
     tokio::time::timeout(SHUTDOWN_TIMEOUT, read_during_shutdown)

@@ -248,7 +248,7 @@ async fn buyers_who_disconnect_after_their_admission_shorten_the_queue() {
     wait_for_delayed_purchases(&shop).await;
     leaving.shutdown().await;
     let have_left = async || (metric(&shop, "http_requests_in_flight").await == 0).then_some(());
-    eventually(DEADLINE, "the disconnects", have_left).await;
+    eventually(DEADLINE, "the disconnected buyers' requests to end", have_left).await;
 
     let _queue = queue_up(&shop, SHORTENED_QUEUE_MAX).await;
     let late = send(shop.buy_request("k", &order("late", 1))).await;
@@ -281,7 +281,7 @@ async fn a_purchase_reports_its_time_in_the_admission_queue_apart_from_its_lock_
 
     let timings = &waiter.await.unwrap().is(201).body["timings"];
     assert!(timings["admission_wait_ms"].as_f64() >= Some(QUEUED_MS as f64), "{timings}");
-    assert_eq!(timings["lock_wait_ms"], 2.0, "as inventory says");
+    assert_eq!(timings["lock_wait_ms"], 2.0, "the lock wait comes from inventory");
 }
 
 /// Waits until every event permit is held by a purchase that [`LONG_DELAY`] has stopped.

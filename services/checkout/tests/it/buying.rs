@@ -27,7 +27,7 @@ for_each_engine! {
         assert_eq!(body["status"], "completed");
         assert_eq!(body["tickets"].as_array().unwrap().len(), 2);
         assert_eq!(body["amount"], json!({ "amount_minor": 2 * PRICE_MINOR, "currency": "EUR" }));
-        assert_eq!(body["timings"]["lock_wait_ms"], 2.0, "as inventory says: {body}");
+        assert_eq!(body["timings"]["lock_wait_ms"], 2.0, "the lock wait comes from inventory: {body}");
         assert!(body["timings"]["payment_ms"].as_f64().unwrap() > 0.0);
         assert!(body["timings"]["total_ms"].as_f64().unwrap() > 0.0);
 
@@ -220,7 +220,7 @@ for_each_engine! {
         let listed_id = shop.get("/v1/purchases").await.body["purchases"][0]["id"].take();
         shop.mock.unblock();
 
-        assert_ne!(buyer.await.unwrap().status, 503, "that would say that there is no purchase");
+        assert_ne!(buyer.await.unwrap().status, 503, "a 503 would imply that no purchase exists");
         shop.wait_for_status(listed_id.as_str().unwrap(), "completed").await;
     }
 

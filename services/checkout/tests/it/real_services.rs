@@ -232,7 +232,7 @@ for_each_engine! {
                 let is_expected = reply.status == 201 || reply.slug() == "purchase-in-progress";
                 assert!(is_expected, "{strategy}: {} {}", reply.status, reply.text);
             }
-            let bought = replies.iter().find(|reply| reply.status == 201).expect("one of them drove it");
+            let bought = replies.iter().find(|reply| reply.status == 201).expect("one request succeeds");
             assert_eq!(shop.charged(&bought.id()).await, CHARGED_ONCE, "{strategy}");
             assert!(shop.buy(0, "k-1", strategy, &body).await.replayed());
         }

@@ -156,7 +156,7 @@ for_each_engine! {
         };
         assert!(attempts <= 10 * attempts_each, "{attempts} tries for 10 purchases in {elapsed:?}");
 
-        testkit::eventually(DEADLINE, "the end of all", async || {
+        testkit::eventually(DEADLINE, "all purchases to finish", async || {
             worker.run_once().await.unwrap();
             (mock.captures() == 10).then_some(())
         })
@@ -172,7 +172,7 @@ for_each_engine! {
             let store = open(&db).await;
             let abandoned = abandon(&store, &db, &mock, &format!("k-{steps_taken}"), steps_taken).await;
 
-            store.cancel(&abandoned.id).await.unwrap().expect("it is not over");
+            store.cancel(&abandoned.id).await.unwrap().expect("the purchase can still be cancelled");
             recover(&mut new_worker(&db, &mock).await, 1).await;
 
             // The third step confirms the hold.

@@ -154,7 +154,7 @@ impl Shop {
     pub(crate) async fn close(self) {
         self.shutdown.cancel();
         for instance in self.instances {
-            instance.join().await.expect("no part of it panicked");
+            instance.join().await.expect("no checkout task panicked");
         }
     }
 }

@@ -100,7 +100,7 @@ for_each_engine! {
         let store = open(&db).await;
         let mut replaced = purchase("ann", "k", Strategy::Atomic);
         assert!(store.insert(&replaced).await.unwrap());
-        let successor = store.claim(&replaced.id).await.unwrap().expect("its claim has run out");
+        let successor = store.claim(&replaced.id).await.unwrap().expect("the first claim has expired");
         assert!(successor.claim_no > replaced.claim_no);
 
         // Both drivers save at the same moment.
@@ -139,7 +139,7 @@ for_each_engine! {
         // A lease is not renewed if its driver has not written for `silence_max`.
         lease_settings.silence_max = Duration::ZERO;
         let silent_owner = Store::open(db.url(), lease_settings).await.unwrap();
-        testkit::eventually(DEADLINE, "silence", async || {
+        testkit::eventually(DEADLINE, "the idle driver's lease to expire", async || {
             (silent_owner.renew().await.unwrap() == 0).then_some(())
         })
         .await;

@@ -35,7 +35,7 @@ testkit::for_each_engine! {
         let call = authorize_body("k-1", "p-1", "card_lost_reply");
         let lost = gateway.try_call("/v1/authorizations", call.clone()).await;
         assert!(lost.is_err(), "no answer, not even a status: {lost:?}");
-        assert_eq!(gateway.totals("p-1").await, Some(AUTHORIZED_ONCE), "but charged");
+        assert_eq!(gateway.totals("p-1").await, Some(AUTHORIZED_ONCE), "the card is still charged");
 
         // A retry with the same key gets the stored result.
         let authorized = gateway.call("/v1/authorizations", call).await;

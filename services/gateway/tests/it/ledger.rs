@@ -51,7 +51,7 @@ testkit::for_each_engine! {
         let late = gateway.authorize("k-2", "p-1", "card_ok").await;
         assert_eq!(late.outcome(), (409, "reference-closed"));
 
-        assert_eq!(gateway.void("v-2", "p-2").await.status, 201, "also when nothing is there yet");
+        assert_eq!(gateway.void("v-2", "p-2").await.status, 201, "a void needs no earlier authorization");
         let late = gateway.authorize("k-3", "p-2", "card_ok").await;
         assert_eq!(late.outcome(), (409, "reference-closed"));
 
@@ -137,7 +137,7 @@ testkit::for_each_engine! {
         assert_eq!(lines[2]["amount"], json!({"amount_minor": 200, "currency": "EUR"}));
 
         let lookup = gateway.call("/v1/ledger/lookup", json!({"references": ["p-0", "p-1", "p-9"]})).await;
-        assert_eq!(lookup.body["totals"].as_array().map(Vec::len), Some(1), "the unknown are left out");
+        assert_eq!(lookup.body["totals"].as_array().map(Vec::len), Some(1), "unknown references are omitted");
         gateway.stop().await;
     }
 

@@ -47,13 +47,13 @@ impl Gateway {
         let shutdown = CancellationToken::new();
         let service = ServiceArgs { enable_faults: true, ..ServiceArgs::new("gateway-1", db.url()) };
         let config = Config { service, late: slow_card_delay };
-        let running = start(config, shutdown.clone()).await.expect("starts");
+        let running = start(config, shutdown.clone()).await.expect("the gateway starts");
         Self { url: format!("http://{}", running.addr), http: http_client(), shutdown, running }
     }
 
     pub(crate) async fn stop(self) {
         self.shutdown.cancel();
-        self.running.join().await.expect("stops well");
+        self.running.join().await.expect("the gateway stops cleanly");
     }
 
     /// Posts once, and returns an error if the response is lost.

@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn lines_are_multiplied_and_summed() {
-        let sum = total_price([(money(250, "EUR"), 2), (money(1, "EUR"), 3)]).expect("it fits");
+        let sum = total_price([(money(250, "EUR"), 2), (money(1, "EUR"), 3)]).expect("no overflow");
         assert_eq!(sum, money(503, "EUR"));
     }
 

@@ -101,7 +101,7 @@ testkit::for_each_engine! {
         assert_eq!(write, HoldWrite::StaleToken(fixture.event_id.clone()));
         let h3 = HoldId::parse("h3").expect("an id");
         assert_eq!(fixture.store.find_hold(&h3).await.expect("a read"), None);
-        fixture.store.count_stale_token(&fixture.event_id).await.expect("counted");
+        fixture.store.count_stale_token(&fixture.event_id).await.expect("the stale token is counted");
 
         let records = fixture.store.records(&fixture.event_id).await.expect("a read").expect("records");
         assert_eq!(records.event.available, 3);
@@ -230,7 +230,7 @@ testkit::for_each_engine! {
         assert_eq!(store.confirm(expired_first).await.expect("a write"), []);
 
         assert_eq!(fixture.read_stock().await.available, 4, "only the expired hold has returned its seat");
-        assert_eq!(store.confirm(confirmed_first).await.expect("a write"), [], "it is confirmed once");
+        assert_eq!(store.confirm(confirmed_first).await.expect("a write"), [], "a hold is confirmed once");
         assert_eq!(store.due_holds(after_expiry, 10).await.expect("a read"), []);
         store.db.close().await;
     }

@@ -251,6 +251,6 @@ async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took
     assert!((lock_wait_ms - seconds * 1000.0).abs() < tolerance_ms, "{timings}, {seconds} s");
 
     let atomic = shop.place(0, "h2", &order, Strategy::Atomic).await.is(201);
-    assert!(atomic.body["timings"]["available_read"].is_null(), "its write does not use the read");
+    assert!(atomic.body["timings"]["available_read"].is_null(), "`atomic` reports no stock read");
     shop.close().await;
 }

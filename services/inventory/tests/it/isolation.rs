@@ -106,7 +106,7 @@ async fn serializable_retries_after_a_failed_read_or_commit() {
     let shop = Shop::open(&db, 1).await;
     shop.create_event("gala", 1).await;
     let mut connection = sqlx_postgres::PgConnection::connect(db.url()).await.expect("a connection");
-    sqlx::raw_sql(FAIL_FIRST_READ_AND_COMMIT).execute(&mut connection).await.expect("it runs");
+    sqlx::raw_sql(FAIL_FIRST_READ_AND_COMMIT).execute(&mut connection).await.expect("the fault is installed");
 
     shop.place(0, "ana", &cart("ana", &[("gala", 1)]), Serializable).await.is(201);
 

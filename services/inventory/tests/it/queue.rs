@@ -33,7 +33,7 @@ async fn another_event_sells_while_more_buyers_than_connections_wait_for_a_lock_
         // Another instance holds the lock of the gala. PostgreSQL must not end its idle transaction.
         let mut holder =
             other_instance.enter(strategy, &[format!("event/{gala}")], LOCK_WAIT).await.expect("free");
-        let mut tx = holder.transaction().await.expect("a lock").expect("its transaction");
+        let mut tx = holder.transaction().await.expect("a lock").expect("the lock's transaction");
         let no_timeout = "set local idle_in_transaction_session_timeout = 0";
         with_tx!(tx, c => sqlx::query(no_timeout).execute(c).await.map(drop)).expect("a setting");
 

@@ -48,7 +48,7 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     program.kill().await;
     let first_attempts = crowd.records().await;
     eprintln!("killed: {:?}", outcomes(&first_attempts));
-    assert!(first_attempts.iter().any(|record| record.answer.is_silent()), "it was killed in the middle");
+    assert!(first_attempts.iter().any(|record| record.answer.is_silent()), "the kill interrupts a request");
 
     let restarted_at = Instant::now();
     let mut program = program::start(dir.path(), &ports).await;

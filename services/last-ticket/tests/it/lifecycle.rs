@@ -107,7 +107,7 @@ async fn the_startup_error_names_a_port_that_is_in_use() {
     for port in [ports.front_door, ports.billing[1], ports.lock_clients[2], ports.lock_peers[0]] {
         let _listener = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
         let output = program::command(dir.path(), &ports).kill_on_drop(true).output();
-        let output = tokio::time::timeout(DEADLINE, output).await.expect("it gives up").unwrap();
+        let output = tokio::time::timeout(DEADLINE, output).await.expect("the shop exits in time").unwrap();
 
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success(), "port {port}: {stderr}");

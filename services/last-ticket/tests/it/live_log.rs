@@ -57,7 +57,7 @@ async fn a_leader_without_its_followers_has_no_majority() {
     let followers = (1..=3).filter(|id| *id != leader);
     for (follower, expected_connected) in followers.zip([2, 1]) {
         api.shop.cut_off(follower, None).await.unwrap();
-        eventually(DEADLINE, "one node less", async || {
+        eventually(DEADLINE, "the isolated follower to show as disconnected", async || {
             let cluster = api.get("/v1/topology?fresh=true").await.body["cluster"].take();
             (cluster["connected"] == expected_connected && cluster["voters"] == MEMBERS).then_some(())
         })

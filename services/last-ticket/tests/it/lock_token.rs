@@ -99,7 +99,7 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
         // The `raft` strategy needs the lock cluster, while `atomic` needs only the database.
         let reply = send_retrying(hold_request(api, port(&unauthorized), "gala", "raft")).await;
         let reply = reply.problem(503, "lock-unavailable");
-        assert_eq!(reply.header("retry-after"), Some("60"), "it does not pass by itself");
+        assert_eq!(reply.header("retry-after"), Some("60"), "a rejected token is not a transient error");
         assert!(reply.body["detail"].as_str().unwrap().contains("client token"), "{}", reply.body);
         send_retrying(hold_request(api, port(&unauthorized), "gala", "atomic")).await.is(201);
 
@@ -115,7 +115,7 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
             ..defaults()
         };
         let front_door = boxoffice::start(front_door, shutdown.clone()).await.unwrap();
-        let status = testkit::eventually(DEADLINE, "a front door that is refused to say so", async || {
+        let status = testkit::eventually(DEADLINE, "the front door to report the refusal", async || {
             let readiness = send_retrying(api.request_on(port(&front_door), Method::GET, "/readyz")).await;
             let detail = readiness.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
             detail.contains("LOCK_CLIENT_TOKEN").then_some(readiness.status)

@@ -170,7 +170,7 @@ async fn sigterm_stops_a_judge_whose_verdict_is_not_read() {
             assert_ne!(log.read_buf(&mut text).await.unwrap(), 0);
         }
     };
-    tokio::time::timeout(DEADLINE, wait_for_verdict).await.expect("the judge continues");
+    tokio::time::timeout(DEADLINE, wait_for_verdict).await.expect("the verdict is logged in time");
 
     assert_eq!(end_of(judge, Some("TERM")).await.status.code(), Some(1));
 }

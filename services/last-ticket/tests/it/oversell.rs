@@ -29,7 +29,7 @@ async fn without_a_lock_concurrent_buyers_oversell_and_the_report_counts_it() {
     assert_oversells(&shop.api, Strategy::None).await;
 
     let report = run_retrying(&shop, Strategy::None, CAPACITY, BUYERS).await;
-    assert_eq!(report.fault, None, "nothing was added to make it fail");
+    assert_eq!(report.fault, None, "no fault was injected");
     let oversold = report.outcomes["201"] as i64 - i64::from(CAPACITY);
     assert_eq!(report.oversold, oversold, "{report:#?}");
     let expected_verdict =

@@ -244,7 +244,7 @@ mod tests {
             let requests: Vec<Request> = (0..50).map(|id| Request { id, call: CALL }).collect();
             let server = run_calls(reader_of(&requests), writer, pending(), ignore_busy, succeed);
             let result = timeout(WRITE_DEADLINE + Duration::from_millis(1), server).await;
-            let error = result.expect("it is disconnected in time").unwrap_err();
+            let error = result.expect("the client is disconnected in time").unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::TimedOut);
             slow_reader.abort();
         }

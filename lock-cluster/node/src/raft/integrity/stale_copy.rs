@@ -147,7 +147,7 @@ mod tests {
         ];
         for (own, is_behind) in cases {
             assert_eq!(tracker.is_behind(observed, disk, own), is_behind, "{own:?}");
-            assert!(!tracker.is_behind(observed, DiskId::new(), own), "that was seen on its earlier disk");
+            assert!(!tracker.is_behind(observed, DiskId::new(), own), "progress on another disk is ignored");
         }
 
         // A received snapshot makes up for the entries that the log lacks.

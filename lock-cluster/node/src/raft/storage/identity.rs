@@ -376,7 +376,7 @@ mod tests {
         let identity = identity_with_log(dir.path(), 1);
 
         identity.found(first).unwrap();
-        assert!(identity.join(second).is_err(), "it founds its own");
+        assert!(identity.join(second).is_err(), "a founder cannot join another cluster");
 
         // The member restarts without having called `join`.
         let reloaded = Identity::load_or_create(dir.path(), 1).unwrap();

@@ -266,7 +266,7 @@ mod tests {
 
         durable::break_next_sync(dir.path(), FILE);
 
-        store.save(snapshot(1, 11, "eleven")).await.expect_err("its sync fails");
+        store.save(snapshot(1, 11, "eleven")).await.expect_err("the snapshot's fsync fails");
         assert_eq!(load_state(&store).await.as_deref(), Some(&b"ten"[..]));
     }
 

@@ -45,15 +45,15 @@ async fn nothing_is_answered_before_its_flush() {
     let dir = tempfile::tempdir().unwrap();
     let held = HeldFlushes::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
-    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the node to lead", async || service.propose(Command::Expire).await.ok()).await;
 
     let before = service.status();
     hold_flushes(&held);
     let mut proposal = Box::pin(service.propose(Command::Expire));
     assert_waits_for_flush(&mut proposal, &held).await;
     let while_held = service.status();
-    assert!(while_held.last_log_index > before.last_log_index, "it was appended");
-    assert_eq!(while_held.committed_index, before.last_log_index, "and not counted");
+    assert!(while_held.last_log_index > before.last_log_index, "the entry is appended");
+    assert_eq!(while_held.committed_index, before.last_log_index, "an unflushed entry is not committed");
 
     release_flushes(&held, || Ok(()));
     proposal.await.unwrap();
@@ -66,7 +66,7 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let dir = tempfile::tempdir().unwrap();
     let held = HeldFlushes::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
-    eventually(DEADLINE, "it leads", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the node to lead", async || service.propose(Command::Expire).await.ok()).await;
 
     hold_flushes(&held);
     let mut proposal = Box::pin(service.propose(Command::Expire));
@@ -74,9 +74,9 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let disk_full = || io::Error::new(io::ErrorKind::StorageFull, "no space left on device");
     release_flushes(&held, || Err(disk_full()));
 
-    let reason = tokio::time::timeout(DEADLINE, consensus.stopped()).await.expect("it stops");
+    let reason = tokio::time::timeout(DEADLINE, consensus.stopped()).await.expect("Raft stops");
     assert!(reason.contains("no space left"), "{reason}");
-    assert!(proposal.await.unwrap_err().reason.outcome_unknown(), "it may yet be on the disk");
+    assert!(proposal.await.unwrap_err().reason.outcome_unknown(), "the entry may have reached the disk");
     assert!(service.propose(Command::Expire).await.is_err());
 }
 
@@ -97,14 +97,15 @@ async fn a_new_leader_does_not_count_its_unflushed_entries_towards_the_quorum() 
     let second_port = listen(&members[1], &identities[1], &second);
     identities[0].found(cluster_id()).unwrap();
     first.found(cluster_id(), &Default::default()).await.unwrap();
-    eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "member 1 to lead", async || first_service.propose(Command::Expire).await.ok())
+        .await;
 
     // Create an entry that the second member has appended but not flushed. A quorum needs both members.
     hold_flushes(&held);
     let mut proposal = Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Command::Expire)));
     assert_waits_for_flush(&mut proposal, &held).await;
     let unflushed_index = first_service.status().last_log_index;
-    eventually(DEADLINE, "the second has it", async || {
+    eventually(DEADLINE, "member 2 to receive the entry", async || {
         (second_service.status().last_log_index >= unflushed_index).then_some(())
     })
     .await;
@@ -114,7 +115,7 @@ async fn a_new_leader_does_not_count_its_unflushed_entries_towards_the_quorum() 
     drop(proposal);
     drop(second_port);
     first.shutdown().await;
-    eventually(DEADLINE, "the second is out of reach", async || {
+    eventually(DEADLINE, "member 2 to be unreachable", async || {
         let connection = tokio::net::TcpStream::connect(&members[1].peer_addr).await;
         connection.is_err().then_some(())
     })
@@ -122,7 +123,7 @@ async fn a_new_leader_does_not_count_its_unflushed_entries_towards_the_quorum() 
     let (first, first_service) =
         start_member(&members, &identities[0], dirs[0].path(), HeldFlushes::default()).await;
     let _first_port = listen(&members[0], &identities[0], &first);
-    eventually(DEADLINE, "the second leads, and the first has all its entries", async || {
+    eventually(DEADLINE, "member 2 to lead, and member 1 to catch up", async || {
         let leader = second_service.status();
         let follower = first_service.status();
         let has_begun_term = leader.role == Role::Leader && leader.last_log_index > unflushed_index;
@@ -140,7 +141,7 @@ async fn a_new_leader_does_not_count_its_unflushed_entries_towards_the_quorum() 
     );
 
     release_flushes(&held, || Ok(()));
-    eventually(DEADLINE, "it is committed", async || {
+    eventually(DEADLINE, "the entry to be committed", async || {
         (second_service.status().committed_index > unflushed_index).then_some(())
     })
     .await;

@@ -25,14 +25,15 @@ async fn a_member_joins_the_cluster_of_its_first_leader_and_refuses_a_leader_wit
     // The first member's identity names no cluster, so the second rejects its vote requests.
     first.found(cluster_id(), &Default::default()).await.unwrap();
     let commit = found_within(OBSERVE_FOR, async || first_service.propose(Command::Expire).await.ok());
-    assert!(commit.await.is_none(), "the second has voted for it");
+    assert!(commit.await.is_none(), "member 2 has voted for a member without a cluster id");
     assert_eq!(second.cluster(), None);
     assert_eq!(identities[1].cluster(), None);
 
     // Once the first member's identity names the cluster, the second joins it and votes.
     identities[0].found(cluster_id()).unwrap();
-    eventually(DEADLINE, "the first leads", async || first_service.propose(Command::Expire).await.ok()).await;
-    assert!(identities[1].has_joined(cluster_id()), "written to its disk");
+    eventually(DEADLINE, "member 1 to lead", async || first_service.propose(Command::Expire).await.ok())
+        .await;
+    assert!(identities[1].has_joined(cluster_id()), "member 2 has stored the cluster id");
 
     for (service, consensus) in [(first_service, first), (second_service, second)] {
         service.stop();

@@ -112,7 +112,7 @@ mod tests {
         // A rejection is a new cause.
         assert!(outages.note_failure(PEER, &rejection));
         assert!(!outages.note_failure(PEER, &rejection));
-        assert!(!outages.note_response(PEER), "it still rejects connections");
+        assert!(!outages.note_response(PEER), "the peer still rejects connections");
 
         // The peer recovers.
         advance(DEBOUNCE_WINDOW).await;

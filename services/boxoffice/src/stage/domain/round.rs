@@ -172,7 +172,7 @@ mod tests {
     }
 
     fn plan(body: serde_json::Value) -> Result<Plan, Problem> {
-        serde_json::from_value::<StartRound>(body).expect("the shape is right").plan(RunId::named("test"))
+        serde_json::from_value::<StartRound>(body).expect("a well-formed request").plan(RunId::named("test"))
     }
 
     #[test]

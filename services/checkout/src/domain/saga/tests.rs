@@ -20,7 +20,7 @@ fn serialize(saga: &Saga) -> String {
 }
 
 fn deserialize(saved: &str) -> Saga {
-    serde_json::from_str(saved).expect("what was written can be read")
+    serde_json::from_str(saved).expect("a saved saga can be deserialized")
 }
 
 impl Saga {
@@ -249,7 +249,7 @@ fn a_purchase_found_after_a_crash_is_undone_only_if_its_hold_is_not_confirmed() 
     resumed.record(rejected("hold-confirmed"));
     assert_eq!(resumed.state(), State::ConfirmingHold);
     resumed.record(Outcome::Done { amount: None, tickets: tickets() });
-    assert!(!resumed.cancel(), "it must first be completed");
+    assert!(!resumed.cancel(), "the saga must complete before it can be cancelled");
     resumed.record(done(Some(price())));
     assert_eq!(resumed.status(), PurchaseStatus::Completed);
     assert_eq!(resumed.amount(), Some(price()));

@@ -80,7 +80,7 @@ impl Database {
     pub(super) async fn edit(&mut self, sql: &str) -> bool {
         match self.connection.execute(sql).await {
             Ok(rows) => {
-                assert!(rows > 0, "it changes nothing: {sql}");
+                assert!(rows > 0, "the edit changes no row: {sql}");
                 true
             }
             Err(error) => {

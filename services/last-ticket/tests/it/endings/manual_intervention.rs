@@ -88,7 +88,7 @@ async fn a_purchase_with_a_lost_authorization_finishes_after_a_manual_void() {
     send_retrying(api.request_on(api.ports().gateway, Method::POST, "/v1/voids").json(&void)).await.is(201);
     let is_cancelled =
         async || api.purchase_of(&purchase.name).await.filter(|view| view["status"] == "cancelled");
-    let finished = eventually(COMPLETION_TIMEOUT, "its end", is_cancelled).await;
+    let finished = eventually(COMPLETION_TIMEOUT, "the purchase to be cancelled", is_cancelled).await;
     assert_eq!(finished["tickets"][0]["invalid"], true, "{finished}");
 
     let audit = api.get(&format!("/v1/audit/{}?wait=30s", purchase.name)).await.body;

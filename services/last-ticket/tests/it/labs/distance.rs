@@ -37,8 +37,8 @@ async fn lab_3_sells_every_seat_once_and_pays_a_round_trip_for_each_lock() {
     assert_answers_first(&String::from_utf8_lossy(&output.stdout));
     assert!(printed.contains("with a distributed lock 10 10 0 "), "{printed}");
     assert!(printed.contains("A typical one waited "), "{printed}");
-    assert!(!printed.contains("noise"), "no figure needs an excuse: {printed}");
-    assert!(!printed.contains("mutex"), "no figure needs an excuse: {printed}");
+    assert!(!printed.contains("noise"), "the lab prints no warning about noise: {printed}");
+    assert!(!printed.contains("mutex"), "the lab prints no caveat about a mutex: {printed}");
 
     // A busy machine can hide the effect, but it cannot make a purchase faster than its round trips.
     let has_answer = printed.contains("The right answer is C: about 240 ms");

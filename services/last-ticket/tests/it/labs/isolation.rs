@@ -183,8 +183,8 @@ async fn a_temporary_server_ignores_foreign_variables_and_is_deleted_afterwards(
         printed.contains("counter + condition 1 count + unique 1 (23505) counter + for update 1 "),
         "{printed}"
     );
-    assert!(!printed.contains("counter + check"), "these need --details: {printed}");
-    assert!(!printed.contains(" of 9 "), "these need --details: {printed}");
+    assert!(!printed.contains("counter + check"), "this variant needs --details: {printed}");
+    assert!(!printed.contains(" of 9 "), "this count needs --details: {printed}");
     assert_eq!(files_in(&temp_dir).len(), 0);
 }
 

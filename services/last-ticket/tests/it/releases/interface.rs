@@ -42,7 +42,7 @@ pub(super) async fn no_route_or_field_is_gone(release: Release) {
     let removed = fs::read_to_string(release.file("removed.txt")).unwrap_or_default();
     for line in removed.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let match_count = missing.extract_if(.., |item| item.starts_with(line)).count();
-        assert!(match_count > 0, "it is not removed: {line}");
+        assert!(match_count > 0, "listed in removed.txt, but not removed: {line}");
     }
     assert!(missing.is_empty(), "{missing:#?}");
 }

@@ -35,7 +35,7 @@ testkit::for_each_engine! {
 
         // Neither attempt upgraded anything: this release had no `fence` table.
         for service in ["billing", "checkout"] {
-            execute(&config, service, "select * from fence").await.expect_err("it was migrated");
+            execute(&config, service, "select * from fence").await.expect_err("the database is not migrated");
         }
         assert!(read_files(&dir.path().join("lock-node-1/log")) == log_before, "a lock node has started");
     }

@@ -81,6 +81,6 @@ impl AllInOne {
     }
 
     pub(crate) async fn stop(self) {
-        self.shop.stop().await.expect("the shop stops well");
+        self.shop.stop().await.expect("the shop stops cleanly");
     }
 }

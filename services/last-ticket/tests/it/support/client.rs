@@ -99,7 +99,7 @@ impl ApiClient {
     /// Like [`Self::settled_audit`], with a custom timeout.
     pub(crate) async fn settled_audit_within(&self, event: &EventId, timeout: Duration) -> AuditReport {
         let mut last_audit = None;
-        let polling = eventually(2 * timeout, "rest", async || {
+        let polling = eventually(2 * timeout, "the audit to settle", async || {
             let audit = self.shop.audit(event).await.ok()?;
             let has_verdict = audit.verdict != Verdict::Unknown;
             let is_settled = has_verdict && audit.purchases.pending == 0 && audit.held == 0;

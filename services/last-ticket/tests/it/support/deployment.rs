@@ -107,7 +107,7 @@ impl Deployment {
         let original = self.command(name);
         let original = original.as_std();
         let mut args: Vec<_> = original.get_args().collect();
-        let flag_index = args.iter().position(|arg| *arg == flag).expect("one of its flags");
+        let flag_index = args.iter().position(|arg| *arg == flag).expect("the command has this flag");
         args[flag_index + 1] = value.as_ref();
         let variables = original.get_envs().filter_map(|(name, value)| Some((name, value?)));
         let mut command = testkit::command(original.get_program());

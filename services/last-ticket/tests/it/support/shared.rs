@@ -58,7 +58,7 @@ impl ShopThread {
 
 impl Drop for ShopThread {
     fn drop(&mut self) {
-        let (stop_tx, thread) = self.stop.take().expect("it is dropped once");
+        let (stop_tx, thread) = self.stop.take().expect("`drop` runs only once");
         drop(stop_tx);
         // A second panic would abort all tests.
         assert!(thread.join().is_ok() || std::thread::panicking(), "the shared shop has not stopped well");

@@ -185,7 +185,10 @@ async fn a_member_keeps_spares_for_votes_and_entries_and_replaces_them() {
     // The second round shows that closed spares are replaced.
     for _ in 0..2 {
         let spares = || [Purpose::Rpc, Purpose::Append].map(|purpose| peer.count_spares(purpose));
-        eventually(DEADLINE, "spares", async || spares().iter().all(|count| *count >= 2).then_some(())).await;
+        eventually(DEADLINE, "two spare connections for each purpose", async || {
+            spares().iter().all(|count| *count >= 2).then_some(())
+        })
+        .await;
         peer.close_spares();
     }
     tokio::join!(first.shutdown(), second.shutdown());

@@ -51,7 +51,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
 
     let reply = timeout(testkit::DEADLINE, heartbeats).await;
     reply.expect("a heartbeat is answered");
-    assert!(dropped_heartbeats > 0, "the line was not slow");
+    assert!(dropped_heartbeats > 0, "the connection was too fast to drop a heartbeat");
     follower.abort();
 }
 

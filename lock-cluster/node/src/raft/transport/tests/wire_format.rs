@@ -105,7 +105,7 @@ fn the_handshake_extension_is_optional_and_its_encoding_is_stable() {
     assert_eq!(
         lock_api::frame::decode::<HandshakeResponse>(&extended).unwrap().disk,
         DISK,
-        "for earlier releases"
+        "earlier releases can decode the extended response"
     );
 }
 

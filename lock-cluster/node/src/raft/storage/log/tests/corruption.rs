@@ -163,7 +163,7 @@ fn assert_refused_or_same(sample: &SampleLog, damaged: &[u8], case: &str) {
         Err(error) => {
             let message = error.to_string();
             let dir = sample.dir.path().display().to_string();
-            assert!(message.contains(&dir), "{case}: it says where: {message}");
+            assert!(message.contains(&dir), "{case}: the error names the directory: {message}");
         }
         Ok(log) => {
             let expected = &sample.checkpoints.last().unwrap().contents;

@@ -150,7 +150,7 @@ async fn one_request_to_a_follower_is_bounded_by_size_and_never_empty() {
     assert_eq!(
         log.limited_get_log_entries(3, 4).await.unwrap().len(),
         1,
-        "larger than the bound, but it must go somehow"
+        "an entry above the size limit is still returned"
     );
 }
 
