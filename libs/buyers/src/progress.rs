@@ -50,7 +50,7 @@ impl std::panic::UnwindSafe for Progress {}
 impl std::panic::RefUnwindSafe for Progress {}
 
 impl Progress {
-    /// Starts a phase in which `expected` requests will be sent.
+    /// Starts a phase and resets the response count. `expected` is its planned requests, without retries.
     pub fn enter(&self, phase: Phase, expected: u64) {
         let mut progress = self.lock();
         progress.phase = phase;

@@ -12,16 +12,16 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::burst::{BuyerTask, FinishedRequest, run_simultaneously, single_request_buyer};
-use crate::plan::REQUESTS_PER_TRIPLE;
+use crate::plan::{REQUESTS_PER_TRIPLE, RETRY_ATTEMPTS_MAX};
 use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop, StormPlan};
 
 /// The maximum number of attempts per retrying buyer.
-pub const ATTEMPTS_MAX: u32 = 12;
+pub const ATTEMPTS_MAX: u32 = RETRY_ATTEMPTS_MAX;
 /// The timeout of a "lost reply" buyer's first attempt, before jitter.
 const FIRST_TIMEOUT_MS: u64 = 300;
 /// The range of the jitter that is added to [`FIRST_TIMEOUT_MS`].
 const TIMEOUT_JITTER_MS: u64 = 400;
-/// The jitter's increase from one buyer to the next. It is coprime with the range, so every value is used.
+/// The jitter's increase per buyer. It is coprime with the range, so no value repeats until all are used.
 const JITTER_STEP_MS: u64 = 149;
 
 /// Runs the storm. Does nothing if the plan has none.
@@ -59,7 +59,8 @@ fn lost_reply_buyer(shop: &Shop, plan: &Plan, index: u32) -> BuyerTask {
     })
 }
 
-/// Sends an order until its response calls for no retry, and then once more to get the replay.
+/// Sends an order until its response calls for no retry, and then once more to get the replay. Stops after
+/// [`ATTEMPTS_MAX`] requests in any case.
 async fn retry_until_known(
     shop: &Shop,
     order: &Order,

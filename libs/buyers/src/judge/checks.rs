@@ -22,7 +22,7 @@ pub(super) fn all(evidence: &Evidence) -> BTreeMap<String, Invariant> {
     let mut checks: BTreeMap<String, Invariant> =
         names.into_iter().map(|name| (name.to_owned(), worst_audit_result(evidence, name))).collect();
 
-    // I6 requires that every purchase and hold finishes.
+    // I6 requires that every purchase, hold and payment finishes.
     if !evidence.at_rest {
         let seconds = evidence.plan.rest_timeout.as_secs();
         let still_pending = unknown(format!("purchases or holds were still pending after {seconds} s"));
