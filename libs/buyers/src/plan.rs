@@ -16,6 +16,8 @@ use crate::Order;
 
 /// How many copies of its purchase a "triple" buyer of the retry storm sends.
 pub(crate) const REQUESTS_PER_TRIPLE: u32 = 3;
+/// The maximum number of attempts per retrying buyer of the retry storm.
+pub(crate) const RETRY_ATTEMPTS_MAX: u32 = 12;
 const RUN_ID_LEN: usize = 12;
 
 /// Identifies a run: 12 characters of `0-9a-f`. Two runs with the same seed need different events.
@@ -147,7 +149,7 @@ impl Plan {
     pub fn storm_capacity(&self) -> u32 {
         let Some(storm) = self.storm else { return 1 };
         let requests_max =
-            storm.triples * REQUESTS_PER_TRIPLE + storm.lost_replies * crate::storm::ATTEMPTS_MAX;
+            storm.triples * REQUESTS_PER_TRIPLE + storm.lost_replies * RETRY_ATTEMPTS_MAX;
         requests_max.max(1)
     }
 
