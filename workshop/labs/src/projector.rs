@@ -144,6 +144,12 @@ mod tests {
     }
 
     #[test]
+    fn a_result_without_a_table_has_an_empty_one_instead_of_null() {
+        let lab = body_of(Phase::Result(Err(missed::UNEXPECTED_SQLITE)));
+        assert_eq!(lab["result"], json!([]));
+    }
+
+    #[test]
     fn an_older_shop_gets_only_the_fields_that_it_knows() {
         let known = ["title", "question", "guesses", "result", "why", "shows_log"];
         for phase in [Phase::Experiment { shows_log: false }, Phase::Result(Ok(1))] {
