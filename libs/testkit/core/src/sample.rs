@@ -1,4 +1,4 @@
-//! Picks a subset of a test's cases for the quick run, which is `cargo test` without `THOROUGH=1`.
+//! Picks a fixed subset of a test's cases, for tests that would be too slow with all of them.
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
