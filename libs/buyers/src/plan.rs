@@ -148,8 +148,7 @@ impl Plan {
     /// nothing guards the key.
     pub fn storm_capacity(&self) -> u32 {
         let Some(storm) = self.storm else { return 1 };
-        let requests_max =
-            storm.triples * REQUESTS_PER_TRIPLE + storm.lost_replies * RETRY_ATTEMPTS_MAX;
+        let requests_max = storm.triples * REQUESTS_PER_TRIPLE + storm.lost_replies * RETRY_ATTEMPTS_MAX;
         requests_max.max(1)
     }
 
