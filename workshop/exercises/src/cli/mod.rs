@@ -4,6 +4,7 @@
 mod causes;
 mod check;
 mod errors;
+mod language;
 mod limits;
 mod line_ends;
 mod old_helper;
@@ -28,8 +29,9 @@ use crate::lang::{Lang, tr, translate};
 use crate::layout::{self, paragraph};
 use crate::plan::{self, exercise_command};
 use crate::program::Program;
+pub use language::Language;
 pub use runtime::OldRuntime;
-pub use starters::{Language, create_file};
+pub use starters::create_file;
 pub use task::{Judgement, Task};
 pub use watch::Sources;
 

@@ -5,8 +5,7 @@
 
 use std::fs;
 
-use super::Language;
-use super::starters::HELPER_NAME;
+use super::language::{HELPER_NAME, Language};
 use super::watch::read_head;
 use crate::catalogue::HELPER;
 use crate::lang::{Lang, tr, translate};

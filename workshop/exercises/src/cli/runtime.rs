@@ -8,8 +8,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::Language;
-use super::starters::HELPER_NAME;
+use super::language::{HELPER_NAME, Language};
 use crate::judge::Error;
 use crate::lang::{Lang, tr};
 use crate::plan::exercise_command;

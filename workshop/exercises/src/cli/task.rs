@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use super::report::Report;
 use super::runtime::OldRuntime;
-use super::starters::{self, Language};
 use super::watch::Sources;
-use super::{check, hint};
+use super::{Language, check, hint, starters};
 use crate::catalogue::{EXERCISES, Exercise};
 use crate::lang::Lang;
 use crate::program::Program;
