@@ -18,7 +18,8 @@ use crate::field::parse_duration;
 #[derive(Debug, Clone, clap::Parser)]
 #[command(args_override_self = true, mut_args = switch::with_optional_value)]
 pub struct RunArgs {
-    // This field comes first, because clap forgets the source of a value when it reads the value.
+    // This field must come first: it inspects `--insecure-skip-tls-verify`, which clap removes from the
+    // matches when it fills that flag's own field.
     #[command(flatten)]
     pub(crate) options: OptionFlags,
 
@@ -86,7 +87,7 @@ pub struct RunArgs {
     #[arg(long, env = "LOADTEST_REPORT_FILE", value_name = "FILE")]
     pub report_file: Vec<String>,
 
-    /// For callers of the library: return a recording also without a report file.
+    /// For callers of the library: return a recording even without a report file.
     #[arg(skip)]
     pub records: bool,
 

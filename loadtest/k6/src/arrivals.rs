@@ -50,7 +50,7 @@ fn start_iterations(
 
         test.record(&[(BuiltIn::DroppedIterations, 1.0)], Some(&scenario.name));
 
-        // Only one VU is added at a time.
+        // Add no VU while the previous one is still starting, or once the limit has been reported.
         if !pool.begin_growing() {
             continue;
         }

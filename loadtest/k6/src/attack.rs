@@ -1,9 +1,9 @@
 //! Runs the goose "attack" (its term for a load test), with one goose user for each k6 virtual user (VU).
 //!
 //! A user runs one transaction, which sends the requests of its VU until the test ends. `GooseUser::request`
-//! can send only one request at a time, and starts its timer as soon as it is called. So three kinds of
-//! requests are sent directly with the HTTP client: `http.batch`, `http.asyncRequest`, and requests that wait
-//! for other VUs in order to be sent together.
+//! can send only one request at a time, and starts its timer as soon as it is called. So a request bypasses
+//! it and uses the HTTP client directly if it may overlap with others (`http.batch`, `http.asyncRequest`), if
+//! it waits for other VUs (the tag `together`), or if goose does not support its method.
 //!
 //! goose would treat every non-2xx status as an error, and count requests that k6 does not count. So its
 //! automatic metrics are disabled. If a report or its dashboard needs them, the VU reports each request that
@@ -73,16 +73,7 @@ pub(crate) fn start_goose(test: &Arc<Test>, user_count: usize) -> Result<(Users,
 
 /// Runs `transaction` once on each goose user, and blocks until all have finished.
 fn run_attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<(), GooseError> {
-    let mut config = GooseConfiguration::default();
-    // goose requires a host, which its dashboard shows. Each request has an absolute URL.
-    config.host = Some(format!("script:{}", args.script.file_name().unwrap_or_default().display()));
-    config.users = Some(users);
-    config.iterations = Some(1);
-
-    // The rate is in users per second, so all users start practically at once.
-    config.increase_rate = Some("1000000".to_owned());
-    config.report_file.clone_from(&args.report_file);
-    config.no_metrics = !args.needs_goose_metrics();
+    let mut config = base_config(users, args);
 
     // The dashboard always saves goose's own report, which lacks the verdict of the test. So that report
     // goes to a temporary folder.
@@ -92,12 +83,6 @@ fn run_attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<
         config.dashboard_port = Some(args.dashboard_port);
         config.output_dir = Some(folder.path().join("run").to_string_lossy().into_owned());
     }
-
-    config.no_transaction_metrics = true;
-    config.no_scenario_metrics = true;
-    config.no_print_metrics = true;
-    config.no_telnet = true;
-    config.quiet = 1;
 
     // Each request replaces this client, so it need not load CA certificates.
     let placeholder_client = GooseClientBuilder::new().without_cookies().accept_invalid_certs(true);
@@ -115,6 +100,25 @@ fn run_attack(users: usize, args: &RunArgs, transaction: Transaction) -> Result<
     })
 }
 
+fn base_config(users: usize, args: &RunArgs) -> GooseConfiguration {
+    let mut config = GooseConfiguration::default();
+    // goose requires a host, which its dashboard shows. Each request has an absolute URL.
+    config.host = Some(format!("script:{}", args.script.file_name().unwrap_or_default().display()));
+    config.users = Some(users);
+    config.iterations = Some(1);
+
+    // The rate is in users per second, so all users start practically at once.
+    config.increase_rate = Some("1000000".to_owned());
+    config.report_file.clone_from(&args.report_file);
+    config.no_metrics = !args.needs_goose_metrics();
+    config.no_transaction_metrics = true;
+    config.no_scenario_metrics = true;
+    config.no_print_metrics = true;
+    config.no_telnet = true;
+    config.quiet = 1;
+    config
+}
+
 /// A goose user's only transaction: it handles its VU's messages until the test ends.
 async fn serve(user: &mut GooseUser, mut messages: mpsc::UnboundedReceiver<Message>) -> TransactionResult {
     let mut in_flight = FuturesUnordered::new();
@@ -124,14 +128,14 @@ async fn serve(user: &mut GooseUser, mut messages: mpsc::UnboundedReceiver<Messa
         tokio::select! {
             message = messages.recv() => match message.unwrap_or(Message::End) {
                 Message::Send(job) => {
-                    let is_alone = job.is_blocking && job.sync_handle.is_none() && in_flight.is_empty();
+                    let is_alone = job.is_only_request && job.sync_handle.is_none() && in_flight.is_empty();
                     if is_alone && GOOSE_METHODS.contains(job.request.method()) {
-                        send_alone(user, *job).await;
+                        send_through_goose(user, *job).await;
                     } else {
-                        in_flight.push(Box::pin(send_concurrently(*job)));
+                        in_flight.push(Box::pin(send_directly(*job)));
                     }
                 }
-                Message::Count(group, time) => record_request(user, &group, time).await?,
+                Message::Record(group, time) => record_request(user, &group, time).await?,
                 Message::End => return Ok(()),
             },
             Some(()) = in_flight.next() => {}
@@ -150,14 +154,14 @@ async fn record_request(user: &mut GooseUser, group: &Group, time: Duration) -> 
     result
 }
 
-/// Sends a request through goose, over the VU's own connection.
-async fn send_alone(user: &mut GooseUser, job: Job) {
+/// Temporarily gives the goose user the VU's client, so that the request uses the VU's own connection.
+async fn send_through_goose(user: &mut GooseUser, job: Job) {
     let placeholder_client = std::mem::replace(&mut user.client, job.client);
     let request = GooseRequest::builder()
         .set_request_builder(RequestBuilder::from_parts(user.client.clone(), job.request))
         .build();
     {
-        // These futures are kilobytes large. With `pin!`, only a reference is passed on, and not a copy.
+        // These futures take kilobytes, so pin them here and pass references instead of moving them.
         let send = pin!(async { Ok(user.request(request).await.map_err(RequestError::other)?.response?) });
         let reply = pin!(Reply::receive(send, job.body_policy));
         deliver_reply(job.caller, job.not_before, reply).await;
@@ -167,7 +171,7 @@ async fn send_alone(user: &mut GooseUser, job: Job) {
 }
 
 /// Sends a request directly with the HTTP client, so that others can be in flight at the same time.
-async fn send_concurrently(job: Job) {
+async fn send_directly(job: Job) {
     let Job { request, client, body_policy, sync_handle, .. } = job;
     let reply = pin!(async {
         let Some(sync_handle) = sync_handle else {

@@ -1,6 +1,6 @@
 //! The syntax of a threshold: a name, an operator and a limit, with or without spaces.
 //!
-//! The caller decides which names and which units it knows.
+//! The caller decides which names and units are valid.
 
 /// A comparison of two numbers.
 #[derive(Debug, Clone, Copy)]
@@ -12,7 +12,7 @@ pub struct Operator {
 
 type Compare = fn(&f64, &f64) -> bool;
 
-/// Longer symbols come first, because the first match counts.
+/// Longer symbols come first, so that `<=` is not mistaken for `<` or `=`.
 const OPERATORS: [(&str, Compare); 8] = [
     ("===", f64::eq),
     ("==", f64::eq),

@@ -13,9 +13,9 @@ use crate::events::AsyncRequest;
 use crate::vu::Vu;
 
 /// How many times [`discard`] tries to drain the job queue. Each attempt ends at the first job that fails.
-const INTERRUPTED_JOBS_MAX: usize = 20;
+const DRAIN_ATTEMPTS_MAX: usize = 20;
 
-/// Runs all pending work. Returns the result of a call, or the value of its promise.
+/// Runs all pending work. Then returns `result`, or its resolved value if it is a promise.
 pub(crate) fn finish<'js>(vu: &Rc<Vu>, result: Value<'js>) -> Result<Value<'js>> {
     let call = Call::new(vu, result.ctx());
     let ctx = &call.ctx;
@@ -45,7 +45,7 @@ pub(crate) fn discard(vu: &Vu, ctx: &Ctx) -> bool {
     // The engine cannot drop a job without running it. The attempts are limited, because jobs may spawn new
     // jobs faster than interrupts end them.
     let is_empty =
-        (0..INTERRUPTED_JOBS_MAX).any(|_| ctx.drain_jobs().map_err(|job| job.into_value(ctx)).is_ok());
+        (0..DRAIN_ATTEMPTS_MAX).any(|_| ctx.drain_jobs().map_err(|job| job.into_value(ctx)).is_ok());
 
     // As in k6, a request with a response is counted, and one in flight is cancelled.
     for request in vu.events.take().requests {

@@ -116,7 +116,7 @@ impl Runner<'_, '_> {
     /// Gives the VU the scenario's tags and `__ENV`.
     fn enter_scenario(&self, scenario: &Scenario) -> Result<(), Failure> {
         let Self { test, script, .. } = *self;
-        script.vu.reset_tags("");
+        script.vu.reset_tags(""); // The root group has an empty path.
         let scenario_tag = ("scenario".to_owned(), scenario.name.clone());
         script.vu.tags.borrow_mut().extend(scenario.tags.iter().cloned().chain([scenario_tag]));
 
@@ -127,7 +127,7 @@ impl Runner<'_, '_> {
         Ok(())
     }
 
-    /// Returns the number of the next iteration, if this VU is to run one. The executors differ only in this.
+    /// Returns the next iteration's number, or `None` if the executor has no more for this VU's window.
     fn claim_iteration(&self, index: usize, end: Instant) -> Option<u64> {
         let running = &self.load.scenarios[index];
         let next_number = || running.started.fetch_add(1, Relaxed);
@@ -146,6 +146,26 @@ impl Runner<'_, '_> {
         }
     }
 
+    /// Sets the iteration numbers that the script can read, and clears the cookies unless they are kept.
+    fn prepare_iteration(&mut self, scenario: usize, number_in_scenario: u64) -> Result<(), Failure> {
+        let Self { test, script, .. } = *self;
+        let vu = &script.vu;
+        let number_in_vu = self.iterations.iter().sum();
+        let number_in_vu_and_scenario = self.iterations[scenario];
+        self.iterations[scenario] += 1;
+        vu.iteration.set(Some(Iteration {
+            scenario,
+            number_in_scenario,
+            number_in_vu,
+            number_in_vu_and_scenario,
+        }));
+        script.attempt(|| script.ctx.globals().set("__ITER", number_in_vu))?;
+        if !test.options().http.keeps_cookies {
+            vu.jar.borrow_mut().clear();
+        }
+        Ok(())
+    }
+
     /// Runs one iteration and records its metrics. An exception in the script is logged, and is not an error.
     fn run_iteration(
         &mut self,
@@ -157,19 +177,7 @@ impl Runner<'_, '_> {
         let vu = &script.vu;
         let options = test.options();
 
-        let number_in_vu = self.iterations.iter().sum();
-        let number_in_vu_and_scenario = self.iterations[scenario];
-        self.iterations[scenario] += 1;
-        vu.iteration.set(Some(Iteration {
-            scenario,
-            number_in_scenario,
-            number_in_vu,
-            number_in_vu_and_scenario,
-        }));
-        script.attempt(|| script.ctx.globals().set("__ITER", number_in_vu))?;
-        if !options.http.keeps_cookies {
-            vu.jar.borrow_mut().clear();
-        }
+        self.prepare_iteration(scenario, number_in_scenario)?;
 
         let start = Instant::now();
         let result = script.call(&options.scenarios[scenario].exec, self.setup_data.clone(), deadline);

@@ -1,7 +1,7 @@
 //! [`Field`]: reads the options of a test as leniently as k6. Names are case-insensitive, and numbers may be
 //! quoted.
 //!
-//! Each value keeps its path, so that an error can name the line or the environment variable that set it.
+//! Each value keeps its path, so that an error can name the line, variable or flag that set it.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -112,7 +112,7 @@ impl<'a> Field<'a> {
         self.take(name, read)?.ok_or_else(|| self.invalid(format!("`{name}` is missing")))
     }
 
-    /// Warns of each member that was not taken.
+    /// Warns about each member that was not taken.
     pub(crate) fn warn_about_unknown(self) -> Result<(), Failure> {
         for unknown in self.members()? {
             unknown.warn("this option has no effect");

@@ -5,7 +5,7 @@
 //! arrives. Executors, metrics and thresholds are implemented here: goose has one plan for all users, and no
 //! custom metrics.
 //!
-//! A module uses only those that come after it in this list:
+//! The modules, from the highest layer to the lowest:
 //!
 //! | layer | modules | what they do |
 //! |---|---|---|
@@ -28,7 +28,7 @@
 //!
 //! * `atob`, `btoa` and `import()` work, and `try` catches a `require` of a missing file.
 //! * A getter that is imported from CommonJS keeps its first value.
-//! * A name that a k6 module lacks only gets a warning.
+//! * Importing a name that a k6 module lacks only causes a warning.
 //! * The `max` of a gauge can be negative, as in k6 2.2.
 //! * An option that is `NaN` exits with 104, and a missing local import with 107.
 //! * `--out json` has `null` for infinity. A reader that closes the standard output does not stop the test.

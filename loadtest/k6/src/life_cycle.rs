@@ -44,7 +44,7 @@ pub struct Outcome {
     /// A timeline of the requests that the summary counts. `None` unless [`RunArgs`](crate::RunArgs) asks for
     /// a report.
     pub recording: Option<Recording>,
-    /// Why files of `handleSummary` were not written. As in k6, that does not fail the test.
+    /// Why `handleSummary`'s files were not written, if any are missing. As in k6, the test can still pass.
     pub missing_files: Option<String>,
     /// The verdict on each threshold.
     pub thresholds: Vec<summary::ThresholdResult>,
@@ -64,7 +64,7 @@ pub(crate) fn run(
     let options = test.options.get_or_init(|| options);
 
     let vus = schedule::assign(&options.scenarios);
-    let vus_max = count_vus(test, vus.len())?;
+    let vus_max = count_max_vus(test, vus.len())?;
     let outputs = Outputs::open(&options.outputs, &options.system_tags);
     test.metrics.lock().outputs = outputs.map_err(|why| Exit::Other.because(why))?;
     monitor::describe(test, vus_max);
@@ -99,7 +99,7 @@ fn close_outputs(test: &Test) {
     }
 }
 
-/// Only the first failure decides the exit status, so a later one is logged to keep it visible.
+/// Stops the test. If a different failure has already decided the exit status, logs this one instead.
 fn stop_or_log(test: &Test, failure: Failure) {
     if test.check_not_stopped().is_err_and(|first| first.message != failure.message) {
         test.log("ERRO", &failure.message);
@@ -132,8 +132,8 @@ fn read_options(script: &Script) -> Result<Options, Failure> {
     Options::read(root, &functions, &test.args, &mut test.metrics.lock())
 }
 
-/// Returns the planned VUs plus those that arrival rates may add.
-fn count_vus(test: &Test, planned: usize) -> Result<usize, Failure> {
+/// Returns the planned VUs plus those that arrival-rate scenarios may add, up to [`limits::VUS`].
+fn count_max_vus(test: &Test, planned: usize) -> Result<usize, Failure> {
     let too_many = |option: &str, vus: usize| {
         format!(
             "{}: {vus} VUs are too many: at most {}",
@@ -173,7 +173,7 @@ fn run_phases(test: &Arc<Test>, vus: Vec<Vec<Assignment>>) {
     if let Err(failure) = scenarios::finish(test, load) {
         test.stop(failure);
     }
-    if let Some(timeout) = options.teardown
+    if let Some(timeout) = options.teardown_timeout
         && let Err(failure) = teardown(test, timeout, load.setup_data.as_deref())
     {
         stop_or_log(test, failure);
@@ -193,7 +193,7 @@ fn set_up_and_start(
         test.metrics.lock().built_in_series(metric).is_always_shown = true;
     }
 
-    let data = match test.options().setup {
+    let data = match test.options().setup_timeout {
         Some(timeout) => setup(test, timeout)?,
         None => None,
     };
@@ -247,9 +247,9 @@ fn call_phase<'js>(
     result.map_err(|error| error.into_failure(&script.vu, timeout_failure))
 }
 
-/// Returns the text for the standard output, and why files of `handleSummary` are missing.
+/// Writes the summary. Returns the values of [`Outcome::summary`] and [`Outcome::missing_files`].
 fn summarize(test: &Arc<Test>, data: &serde_json::Value, verdicts: &[Verdict]) -> (String, Option<String>) {
-    let custom_outputs = match test.options().handle_summary {
+    let custom_outputs = match test.options().summary_timeout {
         Some(timeout) => handle_summary(test, data, timeout),
         None => Ok(None),
     };

@@ -46,7 +46,7 @@ impl Linking {
         self.version.load(SeqCst)
     }
 
-    /// Returns the format of a module. `detect` runs only the first time.
+    /// Returns the format of a module. `detect` runs only if it is not cached yet.
     pub(crate) fn format(&self, module: &str, detect: impl FnOnce() -> Format) -> Format {
         if let Some(format) = self.with_info(module, |info| info.format) {
             return format;
@@ -71,7 +71,7 @@ impl Linking {
         let is_new = self.with_info(base, |info| info.imports.insert(module.to_owned()));
         if is_new && has_star() {
             self.with_info(module, |info| {
-                // The engine may have the module already, with fewer names.
+                // The engine may already have loaded the module with fewer exports, so force a restart.
                 if !info.needs_all_names && info.format.is_some_and(|format| format != Format::EsModule) {
                     self.version.fetch_add(1, SeqCst);
                 }
@@ -89,7 +89,7 @@ impl Linking {
         };
         let candidates: Vec<_> = self.modules.lock().keys().filter(matches_error).cloned().collect();
 
-        let mut added_to = None;
+        let mut provider_format = None;
         // An ES module may re-export the name with `export *`.
         for module in candidates.iter().flat_map(|module| self.transitive_imports(module)) {
             self.with_info(&module, |info| {
@@ -99,11 +99,11 @@ impl Linking {
                     if info.names.insert(name.to_owned()) {
                         self.version.fetch_add(1, SeqCst);
                     }
-                    added_to = info.format;
+                    provider_format = info.format;
                 }
             });
         }
-        added_to
+        provider_format
     }
 
     /// Records a CommonJS file's exports, if a `*` import needs them. As in k6, only its first run counts.

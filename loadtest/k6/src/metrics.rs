@@ -1,8 +1,8 @@
 //! The metrics and checks of a test.
 //!
-//! Tags are not stored. A metric has one series for all its samples, and one for each selection of tags that
-//! a threshold names. A trend keeps every value, so its percentiles are exact. The outputs get each sample
-//! with its tags.
+//! A metric aggregates its samples in one series, plus one per tag filter, as in a threshold on
+//! `http_reqs{status:200}`. A sample's own tags are not stored, only written to the `--out` files. A trend
+//! keeps every value, so its percentiles are exact.
 
 use std::time::Duration;
 
@@ -200,7 +200,7 @@ impl Metric {
         Self { kind, unit, series: vec![Series { name: name.to_owned(), ..Series::default() }] }
     }
 
-    /// Returns the kind and the unit as k6's `type` and `contains` fields.
+    /// Returns the kind and the unit as k6's `type` and `contains` fields: the lowercase variant names.
     pub(crate) fn type_and_contains(&self) -> [String; 2] {
         [format!("{:?}", self.kind), format!("{:?}", self.unit)].map(|name| name.to_lowercase())
     }
@@ -250,7 +250,7 @@ impl Series {
         }
         self.sum += value;
 
-        // Some trends have only zeros, so storing starts at the first nonzero value.
+        // Some trends have only zeros, so storing starts at the first nonzero value and backfills them.
         if kind == Kind::Trend && self.nonzero > 0 {
             self.values.resize(self.samples as usize - 1, 0.0);
             self.values.push(value);

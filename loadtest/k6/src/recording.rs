@@ -1,6 +1,6 @@
 //! [`Recording`]: each request of a test with its time, for a report.
 //!
-//! One function adds a request to both the summary and the recording, so they always agree. A request takes
+//! `Transfer::record` adds a request to both the metrics and the recording, so they agree. A request takes
 //! 16 bytes here, because requests with the same name and result share one [`Group`].
 
 use std::collections::HashSet;
@@ -29,7 +29,7 @@ pub struct Recording {
     groups: IndexMap<String, Arc<Group>>,
     /// The distinct request names so far.
     names: HashSet<String>,
-    /// The first URL requested from each server.
+    /// The first URL requested from each server, up to [`limits::REPORT_HOSTS`].
     hosts: Vec<Url>,
     /// A reusable buffer for the group key, which saves an allocation per request.
     key: String,
@@ -56,7 +56,7 @@ pub struct Group {
     pub name: String,
     /// 0 if there was no response.
     pub status: u16,
-    /// Why the requests count in `http_req_failed`.
+    /// Why the requests failed, or `None` if they succeeded.
     pub error: Option<String>,
 }
 
@@ -109,7 +109,7 @@ impl Recording {
         let _ = write!(self.key, "{method} {status} {error:?} {name}");
         match self.groups.get_index_of(&self.key) {
             Some(position) => position,
-            // The text of an error can differ for each request.
+            // Error texts can be unique to a request, so beyond the limit they are merged.
             None if self.groups.len() >= limits::REPORT_GROUPS && error.is_some_and(|text| text != OTHER) => {
                 self.group_index(method, name, status, Some(OTHER))
             }

@@ -70,7 +70,8 @@ pub(crate) fn start(
     Ok(())
 }
 
-/// Counts the iterations that never started, and waits for ramps that end with no VUs.
+/// Counts the remaining iterations of partly run scenarios as dropped. Then waits for the scheduled end of
+/// the duration-based scenarios, because a ramp can outlast its last VU.
 pub(crate) fn finish(test: &Test, load: &Load) -> Result<(), Failure> {
     let mut end = load.start;
     for (scenario, running) in test.options().scenarios.iter().zip(&load.scenarios) {

@@ -18,7 +18,7 @@ pub(crate) struct Assignment {
     /// When iterations may start. There are several if a ramp needs the VU again within its graceful
     /// ramp-down.
     pub(crate) windows: Vec<Range<Duration>>,
-    /// When an iteration is interrupted.
+    /// When an iteration that is still running gets interrupted.
     pub(crate) deadline: Duration,
 }
 
@@ -67,7 +67,7 @@ fn assignments(index: usize, scenario: &Scenario) -> Vec<Assignment> {
     for nth in 1..=peak_vus {
         let mut vu_assignments: Vec<Assignment> = Vec::new();
         // Each pair is when the VU is added and removed. A single time means that it stays until the end.
-        for times in crossings(scenario.vus as u64, stages, nth).chunks(2) {
+        for times in add_and_remove_times(scenario.vus as u64, stages, nth).chunks(2) {
             let added_at = scenario.start + times[0];
             let removed_at = times.get(1).map(|&time| scenario.start + time);
             let window = added_at..removed_at.unwrap_or(whole.windows[0].end);
@@ -90,8 +90,8 @@ fn assignments(index: usize, scenario: &Scenario) -> Vec<Assignment> {
     assignments
 }
 
-/// Returns the times at which a ramp alternately adds and removes its `nth` VU.
-fn crossings(mut from: u64, stages: &[Stage], nth: u64) -> Vec<Duration> {
+/// Returns the times at which a ramp alternately adds and removes its `nth` VU. It starts with `from` VUs.
+fn add_and_remove_times(mut from: u64, stages: &[Stage], nth: u64) -> Vec<Duration> {
     let mut stage_start = Duration::ZERO;
     let mut times = Vec::new();
     if nth <= from {
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn a_ramp_removes_its_vus_in_the_reverse_order() {
         // The ramp goes from 1 VU to 3, and then to 0. Each pair is when a VU is added and removed.
-        let times = [1, 2, 3].map(|nth| to_millis(crossings(1, &stages(&[3, 0]), nth)));
+        let times = [1, 2, 3].map(|nth| to_millis(add_and_remove_times(1, &stages(&[3, 0]), nth)));
         assert_eq!(times, [[0, 2000], [500, 1666], [1000, 1333]]);
     }
 

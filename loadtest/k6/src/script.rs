@@ -35,7 +35,8 @@ pub(crate) enum Exported {
     SetupData,
 }
 
-/// Starts an engine, runs the init code, and then `work`.
+/// Starts an engine, runs the init code, and then `work`. The init code may run several times, until the
+/// export names of all imported modules are known (see [`crate::linking`]).
 pub(crate) fn load<T>(vu: Vu, work: impl FnOnce(&Script) -> Result<T, Failure>) -> Result<T, Failure> {
     let vu = Rc::new(vu);
     let sources = &vu.test.sources;
@@ -105,8 +106,9 @@ impl<'js> Script<'js> {
             let convert =
                 Call::new(&self.vu, &self.ctx).compile("export.js", include_str!("api/export.js"))?;
             let is_proxy = Function::new(self.ctx.clone(), |value: Value| value.is_proxy())?;
-            // An option that is NaN gets the same error as other wrong options, with its line.
-            let result: Object = convert.call((value, is_proxy, what == Exported::Options))?;
+            // A NaN option is rejected later, by the validation that can name its line.
+            let keeps_nan = what == Exported::Options;
+            let result: Object = convert.call((value, is_proxy, keeps_nan))?;
             Ok((result.get("json")?, result.get::<_, Option<String>>("refused")?))
         })?;
         let Some(invalid_value) = invalid_value else { return Ok(json) };
@@ -215,7 +217,7 @@ fn handle_exception(vu: &Vu, ctx: &Ctx, error: rquickjs::Error) -> CallError {
     CallError::Threw(message)
 }
 
-/// Describes the limit that the VU has exceeded, if any. `text` is the text of its exception.
+/// Describes the limit that the VU has exceeded, if any. QuickJS reports its limits in the exception `text`.
 fn exceeded_limit(vu: &Vu, text: &str) -> Option<String> {
     if text == "InternalError: out of memory" {
         Some(format!("out of memory: a VU has at most {} MiB", limits::VU_HEAP_BYTES / limits::MIB))

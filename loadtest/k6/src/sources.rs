@@ -32,7 +32,7 @@ impl Sources {
         Self { main, linking: Linking::default(), modules: Mutex::default(), data: Mutex::default() }
     }
 
-    /// Returns the text of a JavaScript file.
+    /// Returns the text of a JavaScript file, reading it on first use.
     pub(crate) fn module(&self, path: &str) -> Result<Arc<str>, String> {
         let mut modules = self.modules.lock();
         if let Some(text) = modules.get(path) {
@@ -87,7 +87,7 @@ impl Sources {
     }
 }
 
-/// Like [`Sources::locate`], in these files. Returns the first file if none has a word.
+/// Like [`Sources::locate`], in these files. Falls back to the first file's path, without a line.
 pub(crate) fn locate_in(files: &[(&String, &Arc<str>)], words: &[impl AsRef<str>]) -> String {
     // Prefer a match that ends with a later word, and then one that includes more of the earlier words.
     for end in (1..=words.len()).rev() {

@@ -1,7 +1,7 @@
-//! [`Test`]: the state that all threads of a load test share. Most of them are virtual users (VUs), which run
+//! [`Test`]: the state that all threads of a load test share. Most threads are virtual users (VUs), which run
 //! the script.
 //!
-//! A thread waits by parking. Whatever it may wait for unparks it: a response, the start, and [`Test::stop`].
+//! A thread waits by parking. It is unparked by a response, the start of the scenarios, or [`Test::stop`].
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Display;
@@ -159,7 +159,8 @@ impl Test {
     /// Waits until the scenarios start.
     pub(crate) fn wait_for_start(&self) -> Result<&Load, Failure> {
         loop {
-            // Report the start even if a stop followed it: VUs may already be waiting for their dispatcher.
+            // If the test has both started and stopped, the start wins: an arrival-rate dispatcher must
+            // still run, to release the VUs that are waiting in its pool.
             let stop_check = self.check_not_stopped();
             if let Some(load) = self.load.get() {
                 return Ok(load);
@@ -180,7 +181,8 @@ impl Test {
 
     /// Passes a VU's event to its scenario's meeting points.
     pub(crate) fn report_to_meetings(&self, scenario: Scenario, vu: usize, event: Event) {
-        // After a stop, the VUs end one by one. That must not complete a group. `teardown` still runs.
+        // After a stop, exiting VUs must not release the requests that were waiting for them. `teardown` has
+        // no scenario, and can still send its own.
         if scenario.is_some() && self.check_not_stopped().is_err() {
             return;
         }
@@ -195,13 +197,13 @@ impl Test {
         self.metrics.lock().add_built_in(samples, &tags);
     }
 
-    /// Adds a request to the recording, and to the metrics of goose.
+    /// Adds a request to the recording and to goose's metrics, if they are enabled.
     pub(crate) fn record_request(&self, vu: usize, request: &FinishedRequest) {
         let mut recording = self.recording.lock();
         let Some(recording) = recording.as_mut() else { return };
         let group = recording.add(self.elapsed(), request);
         if self.args.needs_goose_metrics() {
-            self.users().send_message(vu, Message::Count(Arc::clone(group), request.time));
+            self.users().send_message(vu, Message::Record(Arc::clone(group), request.time));
         }
     }
 
@@ -223,7 +225,7 @@ impl Test {
     }
 
     /// Logs a failed request or an exception. k6 logs all of them. A program with a [`Hook`] prints its own
-    /// report, which would be lost among thousands of equal lines if the server stops.
+    /// report, which would be lost among thousands of identical lines if the server stops.
     pub(crate) fn log_failure(&self, level: &str, message: impl Display) {
         if self.hook.is_none() || self.failure_count.fetch_add(1, Ordering::Relaxed) < FAILURES_LOGGED_MAX {
             self.log(level, message);

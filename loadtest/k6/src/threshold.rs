@@ -12,7 +12,7 @@ use crate::field::Field;
 use crate::metrics::{Id, Kind, Metrics, Stat};
 use crate::output::DEFAULT_TAGS;
 
-/// The HTTP client does not report these times. They are always 0, so each threshold would pass.
+/// The HTTP client does not report these times. They are always 0, so a threshold would be meaningless.
 const UNSUPPORTED_METRICS: [&str; 2] = ["http_req_sending", "http_req_tls_handshaking"];
 /// The tags that k6 adds if `systemTags` names them.
 pub(crate) const OPTIONAL_TAGS: [&str; 4] = ["ip", "iter", "ocsp_status", "vu"];
@@ -78,6 +78,21 @@ fn select_series(
         None => (selector, ""),
     };
 
+    let tags = parse_tag_filter(filter, system_tags)?;
+
+    if UNSUPPORTED_METRICS.contains(&name) {
+        return Err("this metric is always 0 here, because its time is part of another one".to_owned());
+    }
+    let (id, _, metric) =
+        metrics.all.get_full_mut(name).ok_or_else(|| format!("there is no metric `{name}`"))?;
+    let series = metric.select(&format!("{name}{{{filter}}}"), tags);
+    metric.series[0].is_always_shown = true;
+    metric.series[series].is_always_shown = true;
+    Ok((id, series))
+}
+
+/// Parses `name:value,name:value`. Rejects unsupported and disabled system tags.
+fn parse_tag_filter(filter: &str, system_tags: &[String]) -> Result<Vec<(String, String)>, String> {
     let mut tags = Vec::new();
     for tag in filter.split_terminator(',') {
         let (key, value) = tag.split_once(':').ok_or("write a tag as name:value")?;
@@ -92,16 +107,7 @@ fn select_series(
         }
         tags.push((key.to_owned(), value.to_owned()));
     }
-
-    if UNSUPPORTED_METRICS.contains(&name) {
-        return Err("this metric is always 0 here, because its time is part of another one".to_owned());
-    }
-    let (id, _, metric) =
-        metrics.all.get_full_mut(name).ok_or_else(|| format!("there is no metric `{name}`"))?;
-    let series = metric.select(&format!("{name}{{{filter}}}"), tags);
-    metric.series[0].is_always_shown = true;
-    metric.series[series].is_always_shown = true;
-    Ok((id, series))
+    Ok(tags)
 }
 
 impl Threshold {
@@ -119,7 +125,7 @@ impl Threshold {
         }
 
         let source: String = rule.parse("a string")?;
-        let (allowed_stats, example): (&[&str], _) = match kind {
+        let (stat_prefixes, example): (&[&str], _) = match kind {
             Kind::Counter => (&["count", "rate"], "count==10 or rate>5"),
             Kind::Gauge => (&["value"], "value<10"),
             Kind::Rate => (&["rate"], "rate<0.01"),
@@ -128,7 +134,8 @@ impl Threshold {
 
         let parse = || {
             let (name, operator, limit) = condition::parse(&source)?;
-            let is_allowed = allowed_stats.iter().any(|stat| name.starts_with(stat));
+            let is_allowed = stat_prefixes.iter().any(|prefix| name.starts_with(prefix));
+            // `condition` also accepts a single `=`, but k6 does not.
             if operator.symbol == "=" || !is_allowed {
                 return None;
             }

@@ -1,8 +1,8 @@
 //! [`Vu`]: the state of one virtual user (VU), which only its own thread uses.
 //!
 //! A call into the script is *interrupted* at its deadline, or when the test stops. A script can catch the
-//! exception that this causes. So from then on every k6 function throws, and the engine aborts a loop that
-//! calls none.
+//! exception that this causes. So from then on every k6 function throws, and the engine's interrupt
+//! handler aborts code that calls none of them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -191,8 +191,7 @@ impl Vu {
         self.record_with(&[], |metrics, tags| metrics.add_built_in(samples, tags));
     }
 
-    /// Records the bytes of an iteration, of `setup` or of `teardown`. As in k6, they are one sample, and not
-    /// one for each request.
+    /// Records the traffic since the last call. As in k6, it is sampled per iteration, not per request.
     pub(crate) fn record_bytes(&self) {
         let bytes = self.outbox.bytes.take();
         self.record(&[

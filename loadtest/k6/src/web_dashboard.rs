@@ -25,13 +25,13 @@ const DEFAULT_PORT: u16 = 5665;
 pub struct WebDashboard {
     /// The file for a page with the results.
     pub export: Option<PathBuf>,
-    /// What does not work as it does in k6.
+    /// Warnings about settings that were ignored or could not be applied.
     pub warnings: Vec<String>,
 }
 
 impl WebDashboard {
-    /// Reads the variables, and takes the output `web-dashboard` out of the flags. Switches the dashboard on
-    /// if they ask for it.
+    /// Reads the variables, and removes `web-dashboard` from `args.out`. If either asks for a live
+    /// dashboard and its port is free, enables it in `args`.
     pub fn take(args: &mut RunArgs) -> Self {
         let mut settings = take_settings(args);
         let mut take =

@@ -1,4 +1,4 @@
-//! Encodes a request body. An object becomes a form, and a multipart form if it has a file.
+//! Encodes a request body. An object becomes a URL-encoded form, or a multipart form if it has a file.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ use super::call::{Call, bytes, is_binary, members, non_nullish, text};
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b' ');
 /// Limits recursion when formatting a cyclic object.
 const DEPTH_MAX: usize = 8;
-/// The powers of ten for which a number is printed without an exponent.
+/// The powers of ten for which k6 prints a float without an exponent.
 const PLAIN_EXPONENTS: Range<i32> = -4..6;
 
 /// Returns the body, and the content type of a form.
@@ -72,9 +72,9 @@ fn multipart(fields: &[(String, Value)], boundary: &str) -> Result<Vec<u8>> {
         let mut head = format!("--{boundary}\r\nContent-Disposition: form-data; name={}", quote(name));
         let content = match as_file(value) {
             Some(file) => {
-                let name = text(&file.get("filename")?)?;
+                let filename = text(&file.get("filename")?)?;
                 let content_type = text(&file.get("content_type")?)?;
-                head += &format!("; filename={}\r\nContent-Type: {content_type}", quote(&name));
+                head += &format!("; filename={}\r\nContent-Type: {content_type}", quote(&filename));
                 bytes(&file.get("data")?)?
             }
             None => format_field(value, 0)?.into_bytes(),
@@ -116,7 +116,7 @@ fn format_field(value: &Value, depth: usize) -> Result<String> {
     Ok(format!("map[{}]", members.collect::<Result<Vec<_>>>()?.join(" ")))
 }
 
-/// Go prints a large or small number with an exponent of two digits, unless k6 stores it as a whole number.
+/// Formats a number as k6 does: an exact integer in full, and a very large or small float like `1.5e-07`.
 fn format_number(number: f64) -> String {
     if number.is_infinite() {
         let text = if number > 0.0 { "+Inf" } else { "-Inf" };

@@ -27,7 +27,7 @@ pub(crate) struct Call<'js> {
     pub(super) args: Vec<Value<'js>>,
 }
 
-/// Functions by name.
+/// A table of Rust functions with their JavaScript names.
 pub(super) type Functions = [(&'static str, for<'js> fn(&Call<'js>) -> Result<Value<'js>>)];
 
 /// Arguments and return values.
@@ -47,7 +47,7 @@ impl<'js> Call<'js> {
         self.args.get(index).cloned().unwrap_or_else(|| Value::new_undefined(self.ctx.clone()))
     }
 
-    /// Returns an argument as a string, which is empty if the argument is missing.
+    /// Returns an argument as a string, which is empty if the argument is missing or `null`.
     pub(super) fn text(&self, index: usize) -> Result<String> {
         non_nullish(self.arg(index)).as_ref().map_or(Ok(String::new()), text)
     }
@@ -127,7 +127,7 @@ impl<'js> Call<'js> {
     }
 
     /// Adds methods that stop the test when they are called.
-    pub(super) fn add_unsupported(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
+    pub(super) fn add_unsupported_methods(&self, object: &Object<'js>, names: &[&'static str]) -> Result<()> {
         for &name in names {
             object.set(name, self.function(move |call| Err(call.unsupported(format!("`{name}()`"))))?)?;
         }
@@ -180,8 +180,7 @@ impl Call<'_> {
         Exception::throw_message(&self.ctx, &message.to_string())
     }
 
-    /// Stops the whole test. If this only threw an exception, a test that cannot do its work could still
-    /// pass.
+    /// Stops the whole test. A mere exception would end only the iteration, and the test could still pass.
     pub(super) fn unsupported(&self, what: impl Display) -> Error {
         self.stop(Exit::Script, format!("{what} is not supported"))
     }

@@ -13,7 +13,8 @@ use serde_json::json;
 use super::call::{Call, is_truthy, members, text};
 use crate::http::Jar;
 
-/// A hidden method that passes the jar back to Rust. A class with Rust data would need an `unsafe` trait.
+/// A hidden `CookieJar` method that puts its jar into `Vu::selected_jar`, where [`jar_of`] picks it up.
+/// Storing the jar in the JavaScript object itself would require implementing an `unsafe` trait.
 const SELECT_KEY: &str = "__select";
 
 /// A method of a `CookieJar`. Its first JavaScript argument is always the URL.

@@ -42,7 +42,7 @@ fn shared_array<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.only_in_init("new SharedArray()")?;
     let name = call.text(0)?;
     let arrays = &call.vu.test.shared_arrays;
-    // The lock is not held while the function runs, because that may create another array.
+    // The lock is not held while the factory runs, because it may create another array.
     if !arrays.lock().contains_key(&name) {
         let elements = create_elements(call)?;
         arrays.lock().entry(name.clone()).or_insert(elements);

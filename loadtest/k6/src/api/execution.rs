@@ -94,7 +94,8 @@ fn fail<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.to_js(())
 }
 
-/// Returns an object through which the script reads and changes the tags of its VU.
+/// Returns a `Proxy` through which the script reads and changes its VU's tags. The traps' arguments are
+/// `(target, name)`, followed by the value for `set`.
 fn tags<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let traps = call.object(&[
         ("get", |call| {

@@ -17,8 +17,8 @@ use crate::vu::Vu;
 
 pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
     call.object(&[
-        ("get", |call| request(call, "GET", [call.arg(0), call.to_js(())?, call.arg(1)])),
-        ("head", |call| request(call, "HEAD", [call.arg(0), call.to_js(())?, call.arg(1)])),
+        ("get", |call| request(call, "GET", args_without_body(call)?)),
+        ("head", |call| request(call, "HEAD", args_without_body(call)?)),
         ("post", |call| request(call, "POST", request_args(call, 0))),
         ("put", |call| request(call, "PUT", request_args(call, 0))),
         ("patch", |call| request(call, "PATCH", request_args(call, 0))),
@@ -37,7 +37,7 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
         ("CookieJar", |call| cookies::object(call, &Jar::default())),
         ("expectedStatuses", params::expected_statuses),
         ("setResponseCallback", |call| {
-            call.vu.expected.replace(params::expected(call, call.arg(0))?);
+            call.vu.expected.replace(params::read_response_callback(call, call.arg(0))?);
             call.to_js(())
         }),
     ])
@@ -48,11 +48,16 @@ fn request_args<'js>(call: &Call<'js>, first: usize) -> [Value<'js>; 3] {
     std::array::from_fn(|index| call.arg(first + index))
 }
 
+/// Expands the arguments `(url, params)` to `(url, undefined, params)`.
+fn args_without_body<'js>(call: &Call<'js>) -> Result<[Value<'js>; 3]> {
+    Ok([call.arg(0), call.to_js(())?, call.arg(1)])
+}
+
 /// Sends a request, and blocks the virtual user until it has finished.
 fn request<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Value<'js>> {
     let params = params::read(call, method, args)?;
-    let is_blocking = call.vu.events.borrow().requests.is_empty();
-    let mut transfer = Transfer::start(&call.vu.test, &call.vu.outbox, Params { is_blocking, ..params });
+    let is_only_request = call.vu.events.borrow().requests.is_empty();
+    let mut transfer = Transfer::start(&call.vu.test, &call.vu.outbox, Params { is_only_request, ..params });
     if let Err(interrupted) = call.vu.wait(None, || transfer.advance(&call.vu.test)) {
         transfer.cancel(&call.vu.test);
         return Err(interrupted.into());
@@ -74,8 +79,7 @@ fn async_request<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.to_js(promise)
 }
 
-/// Sends the requests of an array or an object at the same time, and returns the responses under the same
-/// keys.
+/// `http.batch` sends an array or object of requests concurrently. The responses have the same keys.
 fn batch<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     call.not_in_init("a request")?;
     let responses = match call.arg(0) {
@@ -126,7 +130,7 @@ fn run_batch(vu: &Vu, mut queue: VecDeque<(String, Params)>) -> Result<Vec<(Stri
 
 /// Whether the limits allow a batch to start this request now.
 fn can_start(params: &Params, in_flight: &[(String, Transfer)], options: &HttpOptions) -> bool {
-    // Requests tagged `together` must be sent at once, so the batch limits do not apply.
+    // Requests tagged `together` must be sent at once, so `batch` and `batchPerHost` do not apply.
     if params.meeting_point().is_some() {
         return in_flight.len() < limits::PENDING_EVENTS;
     }

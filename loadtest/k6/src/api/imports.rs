@@ -64,7 +64,8 @@ pub(crate) fn run_main<'js>(call: &Call<'js>) -> Result<(Object<'js>, Option<Pro
     Ok((module.namespace()?, Some(evaluated)))
 }
 
-/// Returns the file whose init code runs: the outermost one since the last `require`.
+/// Returns the file whose top-level code is running. That is the outermost stack frame, not counting those
+/// that led to the current `require`.
 pub(super) fn running_file(call: &Call) -> Result<String> {
     let outer_frames = match call.ctx.userdata::<Object>() {
         Some(state) => state.get::<_, Option<usize>>("outerFrames")?.unwrap_or(0),
@@ -115,21 +116,21 @@ fn declare_es_module<'js>(call: &Call<'js>, path: &str) -> Result<Module<'js>> {
     Ok(module)
 }
 
-/// Runs an ES module, unless it has run before, and returns its exports. `running` are the files on the
-/// stack.
+/// Runs an ES module, unless it has run before, and returns its exports. The file `base` requires it as
+/// `name`, which resolves to `module`.
 fn import_now<'js>(
     call: &Call<'js>,
     base: &str,
     name: &str,
     module: &str,
-    running: &[String],
+    files_on_stack: &[String],
 ) -> Result<Object<'js>> {
     let source = format!("export * as all from {};", json!(name));
     let importer = Module::declare(call.ctx.clone(), format!("{base}{IMPORTER_SUFFIX}"), source)?;
 
     // The engine cannot link a module while that module runs.
     let dependencies = call.vu.test.sources.linking.transitive_imports(module);
-    if let Some(file) = running.iter().find(|file| dependencies.contains(*file)) {
+    if let Some(file) = files_on_stack.iter().find(|file| dependencies.contains(*file)) {
         return Err(call.unsupported(format!("`require('{name}')` in a cycle of imports with {file}")));
     }
 
@@ -183,6 +184,7 @@ fn record_missing_export(call: &Call, error: Error) -> Error {
 
     let thrown = call.ctx.catch();
     let sources = &call.vu.test.sources;
+    // QuickJS names the export and its module only in the error's text.
     let message = thrown.as_exception().and_then(|error| error.message()).unwrap_or_default();
     let missing = message.strip_prefix("Could not find export '").and_then(|rest| rest.strip_suffix('\''));
     let Some((name, module)) = missing.and_then(|rest| rest.split_once("' in module '")) else {

@@ -1,6 +1,6 @@
 //! The modules and globals that a script uses.
 //!
-//! They are written in Rust, because each virtual user would compile and store its own copy of JavaScript.
+//! Most are written in Rust, because each virtual user must compile and store its own copy of any JavaScript.
 //! An unsupported k6 function has a stub, which stops the test and reports the caller's file and line.
 //!
 //! `globals` uses `imports`, which loads files, CommonJS files (`commonjs`) and k6's modules (`modules`). All

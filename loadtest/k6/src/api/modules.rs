@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use rquickjs::{Module, Object, Result, Value};
+use rquickjs::{Function, Module, Object, Result, Value};
 use serde_json::json;
 
 use super::call::Call;
@@ -47,7 +47,7 @@ pub(super) fn is_built_in(name: &str) -> bool {
     find(name).is_some()
 }
 
-/// Declares a built-in module. Its default export has all named exports as members.
+/// Declares a built-in module. Its functions are both named exports and members of its default export.
 pub(super) fn declare<'js>(call: &Call<'js>, name: &str) -> Result<Module<'js>> {
     let (source, api) = source_of(call, name)?;
     let module = Module::declare(call.ctx.clone(), name, source)?;
@@ -73,13 +73,7 @@ fn source_of<'js>(call: &Call<'js>, name: &str) -> Result<(String, Object<'js>)>
     if needs_stubs {
         for function in unsupported_functions(name) {
             missing.remove(function);
-            let url = name.to_owned();
-            let stub = call.function(move |call| {
-                let why =
-                    format!("`{function}()` is not supported without its library: {}", download_advice(&url));
-                Err(call.stop(Exit::Script, why))
-            });
-            api.set(function, stub?)?;
+            api.set(function, stub(call, name, function)?)?;
         }
     }
 
@@ -99,6 +93,15 @@ fn source_of<'js>(call: &Call<'js>, name: &str) -> Result<(String, Object<'js>)>
         };
     }
     Ok((source, api))
+}
+
+/// Creates a stand-in for a library function that we lack. Calling it stops the test.
+fn stub<'js>(call: &Call<'js>, url: &str, function: &'static str) -> Result<Function<'js>> {
+    let url = url.to_owned();
+    call.function(move |call| {
+        let why = format!("`{function}()` is not supported without its library: {}", download_advice(&url));
+        Err(call.stop(Exit::Script, why))
+    })
 }
 
 /// Returns the functions of a real library that our replacement lacks.

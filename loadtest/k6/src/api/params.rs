@@ -14,7 +14,8 @@ use crate::transfer::{BodyType, Cookie, Params};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Reads URL, body and parameters. As in k6, an invalid one gives a response with an error, not an exception.
+/// Reads a request's arguments. As in k6, an invalid one is reported like a failed request, so its exception
+/// is caught and stored in [`Params::argument_error`].
 pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -> Result<Params> {
     call.not_in_init("a request")?;
     let vu = &call.vu;
@@ -32,7 +33,7 @@ pub(super) fn read<'js>(call: &Call<'js>, method: &str, args: [Value<'js>; 3]) -
         body_type: if options.discards_bodies { BodyType::None } else { BodyType::Text },
         expected: vu.expected.borrow().clone(),
         throws: options.throws,
-        is_blocking: false,
+        is_only_request: false,
         argument_error: None,
     };
 
@@ -84,7 +85,7 @@ fn apply_arguments<'js>(
 fn apply_param<'js>(call: &Call<'js>, params: &mut Params, name: &str, value: Value<'js>) -> Result<()> {
     match name {
         // Only this parameter gives `null` a meaning: it disables the expected statuses.
-        "responseCallback" => params.expected = expected(call, value)?,
+        "responseCallback" => params.expected = read_response_callback(call, value)?,
         _ if value.is_undefined() || value.is_null() => {}
         "headers" => {
             for (name, value) in members(&value)? {
@@ -141,7 +142,10 @@ pub(super) fn expected_statuses<'js>(call: &Call<'js>) -> Result<Value<'js>> {
 }
 
 /// Reads the result of [`expected_statuses`], or `null`.
-pub(super) fn expected<'js>(call: &Call<'js>, callback: Value<'js>) -> Result<Option<ExpectedStatuses>> {
+pub(super) fn read_response_callback<'js>(
+    call: &Call<'js>,
+    callback: Value<'js>,
+) -> Result<Option<ExpectedStatuses>> {
     let Some(callback) = non_nullish(callback) else { return Ok(None) };
     let bounds = callback.as_object().and_then(|callback| callback.get::<_, Vec<u16>>("bounds").ok());
     let bounds =

@@ -4,6 +4,8 @@
 //! iteration. So getters on the prototype build them lazily. A `Proxy` builds them all when the script
 //! enumerates the properties, as `JSON.stringify` does.
 
+use std::borrow::Cow;
+
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, HeaderName};
 use rquickjs::function::This;
@@ -19,7 +21,7 @@ use crate::vu::ResponseClass;
 
 /// The hidden property that caches the result of `json()`. Scripts often call it once per check.
 const JSON_CACHE_KEY: &str = "__json";
-/// The hidden function that builds one of the [`LAZY_MEMBERS`].
+/// The hidden function that builds one of the [`LAZY_MEMBERS`], given its index.
 const BUILD_KEY: &str = "__build";
 
 type BuildMember = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
@@ -68,7 +70,7 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
         BodyType::Binary => call.to_array_buffer(&body),
     };
 
-    let (prototype, traps) = class(call)?;
+    let (prototype, traps) = prototype_and_traps(call)?;
     let response = Object::new_proto(call.ctx.clone(), Some(&prototype))?;
     response.set("status", reply.status)?;
     response.set("body", body?)?;
@@ -89,14 +91,14 @@ pub(super) fn redact_userinfo(url: &str) -> String {
     }
 }
 
-/// Returns the prototype and the traps that all responses of a virtual user share.
-fn class<'js>(call: &Call<'js>) -> Result<(Object<'js>, Object<'js>)> {
+/// Creates these two objects on first use. All responses of a virtual user share them.
+fn prototype_and_traps<'js>(call: &Call<'js>) -> Result<(Object<'js>, Object<'js>)> {
     if let Some(ResponseClass { prototype, traps }) = call.vu.response_class.borrow().clone() {
         return Ok((prototype.restore(&call.ctx)?, traps.restore(&call.ctx)?));
     }
 
     let prototype = call.object(&[("json", json)])?;
-    call.add_unsupported(&prototype, &["html", "submitForm", "clickLink"])?;
+    call.add_unsupported_methods(&prototype, &["html", "submitForm", "clickLink"])?;
     call.add_unsupported_members(&prototype, &["tls_version", "tls_cipher_suite", "ocsp"])?;
     for (index, (name, _)) in LAZY_MEMBERS.into_iter().enumerate() {
         // The first access stores the value on the response itself, where it shadows this accessor.
@@ -173,7 +175,8 @@ fn request<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Object<'js>> {
     request.set("method", sent.map_or(transfer.params.method.as_str(), |sent| sent.method.as_str()))?;
     request.set("url", &transfer.first_url)?;
     if let Some(sent) = sent {
-        let list = |values: Vec<Text>| call.to_js(values.iter().map(|value| &**value).collect::<Vec<_>>());
+        let list =
+            |values: Vec<Cow<str>>| call.to_js(values.iter().map(|value| &**value).collect::<Vec<_>>());
         request.set("headers", headers(call, &sent.headers, list)?)?;
         request.set("cookies", cookies::of_request(call, &sent.headers)?)?;
         request.set("body", &*String::from_utf8_lossy(&sent.body))?;
@@ -181,13 +184,11 @@ fn request<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Object<'js>> {
     Ok(request)
 }
 
-type Text<'a> = std::borrow::Cow<'a, str>;
-
 /// Converts headers to an object. `combine` turns all values of one header into the property's value.
 fn headers<'js>(
     call: &Call<'js>,
     headers: &HeaderMap,
-    combine: impl Fn(Vec<Text>) -> Result<Value<'js>>,
+    combine: impl Fn(Vec<Cow<str>>) -> Result<Value<'js>>,
 ) -> Result<Object<'js>> {
     let object = Object::new(call.ctx.clone())?;
     for name in headers.keys() {

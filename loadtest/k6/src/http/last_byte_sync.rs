@@ -4,8 +4,8 @@
 //! 1. Each request opens its connection, and waits for the others.
 //! 2. Each writes all but the last byte of its body. The server reads the headers, which is slow if it has
 //!    just started.
-//! 3. All last bytes are written, and the requests without a body. That is little work for both sides, so it
-//!    is quick.
+//! 3. Each writes its last byte, or the whole request if it has no body. This takes so little work that the
+//!    requests complete almost simultaneously.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -27,8 +27,8 @@ use super::overlap::{GroupTracker, OverlapStats, RequestTracker};
 use super::reply::track_connection;
 use crate::limits;
 
-/// The time that a server gets to accept the connections, and again to read the headers. The client cannot
-/// see either.
+/// The time that a server gets to accept the connections, and again to read the headers. It is a fixed
+/// delay, because the client cannot observe either event.
 const SERVER_SETTLE_TIME: Duration = Duration::from_millis(20);
 
 /// The gap between a group's new connections, and the limit on the sum of the gaps. A burst would overflow a
@@ -61,10 +61,10 @@ struct Group {
     tracker: Arc<GroupTracker>,
 }
 
-/// A request that counts as open until this is dropped.
+/// A request that counts as in flight from when its headers are written until this is dropped.
 pub(crate) struct OpenRequest(Arc<RequestTracker>);
 
-/// A body that holds its last byte back.
+/// A body that holds its last byte back. Its channels come from [`SyncHandle`], and are `None` once used.
 struct HeldBody {
     unsent: Bytes,
     sending: Option<watch::Receiver<()>>,
@@ -167,7 +167,7 @@ async fn preconnect(client: &Client, url: &Url, connect_timeout: Duration) {
 }
 
 impl OpenRequest {
-    /// Returns the time since its last byte was written, if it was.
+    /// Ends the request. Returns the time since its last byte, or `None` if that was never written.
     pub(crate) fn end(self) -> Option<Duration> {
         self.0.end()
     }
@@ -197,7 +197,7 @@ impl Body for HeldBody {
             }
             self.release_rx = None;
             size = self.unsent.len();
-            self.tracker.complete();
+            self.tracker.record_last_byte();
         }
         if size == 0 {
             return Poll::Ready(None);
@@ -208,9 +208,9 @@ impl Body for HeldBody {
 
     /// hyper first calls this when it writes the headers, even for an empty body.
     fn is_end_stream(&self) -> bool {
-        self.tracker.begin();
+        self.tracker.record_headers();
         if self.unsent.is_empty() {
-            self.tracker.complete();
+            self.tracker.record_last_byte();
         }
         self.unsent.is_empty()
     }
@@ -240,7 +240,7 @@ mod tests {
         let mut group = SyncHandle::group(2, is_complete, Arc::clone(&stats));
         let sync_handle = group.remove(0);
         let other = group.remove(0);
-        // The test takes the place of the group's task.
+        // Take the senders, so that the test triggers step 3 instead of `schedule_release`.
         let release_txs = std::mem::take(&mut *other.group.release_txs.lock());
         let send = tokio::spawn(async move {
             let mut request = client.post(url).body("seat!").build()?;

@@ -30,14 +30,13 @@ pub(crate) struct OverlapStats {
 pub(super) struct GroupTracker {
     stats: Arc<Mutex<OverlapStats>>,
     in_flight: Mutex<InFlight>,
-    first_headers_at: OnceLock<Instant>,
-    first_completed_at: OnceLock<Instant>,
+    earliest_headers_at: OnceLock<Instant>,
+    earliest_last_byte_at: OnceLock<Instant>,
 }
 
 #[derive(Default)]
 struct InFlight {
     current: u64,
-    /// The highest number so far.
     peak: u64,
 }
 
@@ -70,8 +69,8 @@ impl GroupTracker {
         Arc::new(Self {
             stats,
             in_flight: Mutex::default(),
-            first_headers_at: OnceLock::new(),
-            first_completed_at: OnceLock::new(),
+            earliest_headers_at: OnceLock::new(),
+            earliest_last_byte_at: OnceLock::new(),
         })
     }
 
@@ -88,11 +87,11 @@ impl GroupTracker {
 
 impl RequestTracker {
     /// Records that the headers are being written. Only the first call counts.
-    pub(super) fn begin(&self) {
+    pub(super) fn record_headers(&self) {
         let mut stage = self.stage.lock();
         let group = &self.group;
         if matches!(*stage, Stage::Prepared) {
-            *stage = Stage::HeadersSent(group.first_headers_at.get_or_init(Instant::now).elapsed());
+            *stage = Stage::HeadersSent(group.earliest_headers_at.get_or_init(Instant::now).elapsed());
 
             let mut in_flight = group.in_flight.lock();
             let mut stats = group.stats.lock();
@@ -107,12 +106,12 @@ impl RequestTracker {
         }
     }
 
-    /// Records that the last byte is being written. Only the first call after `begin` counts.
-    pub(super) fn complete(&self) {
+    /// Records that the last byte is being written. Only the first call after the headers counts.
+    pub(super) fn record_last_byte(&self) {
         let mut stage = self.stage.lock();
         if matches!(*stage, Stage::HeadersSent(_)) {
             *stage = Stage::LastByteSent(Instant::now());
-            let delay = self.group.first_completed_at.get_or_init(Instant::now).elapsed();
+            let delay = self.group.earliest_last_byte_at.get_or_init(Instant::now).elapsed();
             self.group.record_spread(delay);
         }
     }

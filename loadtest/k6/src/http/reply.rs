@@ -68,7 +68,7 @@ pub(super) fn record_connection<T>(connection: T) -> T {
     connection
 }
 
-/// Returns the result of a request, and when it got a new connection, if it did.
+/// Returns the result of a request, and the time at which it connected (`None` without a new connection).
 pub(super) async fn track_connection<T>(request: impl Future<Output = T>) -> (T, Option<Instant>) {
     CONNECTED_AT.scope(Cell::new(None), async { (request.await, CONNECTED_AT.with(Cell::get)) }).await
 }
@@ -217,6 +217,7 @@ impl From<reqwest::Error> for RequestError {
             Some(io::ErrorKind::ConnectionReset) => {
                 (Self::CONNECTION_RESET, "read: connection reset by peer")
             }
+            // hyper-util does not export its connect error type, so match its text.
             _ if causes().any(|cause| cause.to_string() == "dns error") => {
                 (Self::NO_SUCH_HOST, "lookup: no such host")
             }

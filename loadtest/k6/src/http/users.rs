@@ -20,7 +20,7 @@ pub(crate) type Queue = mpsc::UnboundedSender<Message>;
 pub(crate) enum Message {
     Send(Box<Job>),
     /// Record a request with this duration in goose's metrics.
-    Count(Arc<Group>, Duration),
+    Record(Arc<Group>, Duration),
     End,
 }
 
@@ -37,8 +37,8 @@ pub(crate) struct Job {
     /// The client that owns the request's connection.
     pub(crate) client: reqwest::Client,
     pub(crate) body_policy: BodyPolicy,
-    /// Whether the VU waits for this request alone.
-    pub(crate) is_blocking: bool,
+    /// Whether the VU blocks on this request, and has no other in flight.
+    pub(crate) is_only_request: bool,
     /// The earliest time at which the `rps` option allows this request.
     pub(crate) not_before: Option<Instant>,
     /// Set if the request belongs to a group that is sent at the same moment.

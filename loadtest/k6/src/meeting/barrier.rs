@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub(super) struct Barrier<T> {
     vus: HashMap<usize, VuState>,
-    /// The oldest first.
+    /// The waiting groups, oldest first.
     groups: Vec<Group<T>>,
 }
 
@@ -90,8 +90,8 @@ impl<T> Barrier<T> {
                 group.requests.retain(|&(owner, _)| owner != vu);
                 self.vus.entry(vu).or_default().joined_groups -= 1;
             }
-            // An iteration that began earlier may have been in the previous group, and the next one will be
-            // in this one.
+            // An iteration that is older than the group may have passed this meeting point before the group
+            // existed. The VU's next iteration could then still join, so keep waiting for it.
             if began >= group.created_at {
                 group.absent.insert(vu);
             }

@@ -2,12 +2,12 @@
 //! scenario have one, too. Each value of the tag names a *meeting point*.
 //!
 //! `barrier` decides when a group is complete. [`SyncHandle`] then opens its connections and sends it.
-//! Connections open only then, because a server with few threads cannot serve the last VUs' logins while the
-//! first ones occupy it.
+//! Connecting earlier could tie up all threads of a small server with idle connections, while the remaining
+//! VUs still need it, for example to log in.
 //!
 //! `batch` and `batchPerHost` do not limit a group, but `rps` delays it as a whole. A redirect does not wait
-//! again. With `noConnectionReuse`, the connections open up to 5 ms apart, so that a small server resets
-//! none.
+//! again. With `noConnectionReuse`, the connections open up to 5 ms apart, so that they do not overflow
+//! a small server's accept queue.
 
 mod barrier;
 
@@ -117,8 +117,8 @@ impl Meetings {
     }
 }
 
-/// Interleaves a group's requests round-robin by server. If each shop instance has its own mutex, only the
-/// first request to each one races.
+/// Interleaves a group's requests round-robin by server. If each server has its own mutex, only the first
+/// request to each one races, so those must be sent close together.
 fn round_robin_by_server(requests: Vec<(usize, Job)>) -> impl Iterator<Item = (usize, Job)> {
     let mut requests_per_server = HashMap::<String, usize>::new();
     let mut by_round = Vec::new();

@@ -43,8 +43,8 @@ pub(super) fn read(args: &RunArgs, warn: &dyn Fn(String)) -> Result<Option<Confi
     Ok(Some((options, Origin::File { path, text })))
 }
 
-/// Whether this is an entry without effect that k6 writes itself. `collectors` holds its cloud login, which
-/// only `out` would use.
+/// Whether an entry can be ignored. k6 itself writes such entries when it saves the file: empty defaults, and
+/// its cloud login in `collectors`.
 fn has_no_effect(name: &str, value: &Value) -> bool {
     match name {
         "collectors" | "noUsageReport" => true,

@@ -1,5 +1,5 @@
-//! Merges the options of the configuration file, the script, the `K6_…` variables and the flags. A later one
-//! replaces an earlier one as a whole: tags and thresholds of two layers are not combined.
+//! Merges the options of the configuration file, the script, the `K6_…` variables and the flags. An option in
+//! a later layer replaces the earlier value entirely, so two layers' tags or thresholds are not combined.
 
 use serde_json::{Map, Value, json};
 

@@ -1,6 +1,6 @@
-//! The options of a test, checked before anything is sent.
+//! The options of a test, checked before anything is sent. Numeric defaults are the same as k6's.
 //!
-//! An unsupported k6 option is an error. A name that k6 does not know either gets a warning, as in k6.
+//! An unsupported k6 option is an error. A name that is also unknown to k6 only gets a warning.
 
 mod config;
 mod layers;
@@ -30,12 +30,7 @@ const UNSUPPORTED_OPTIONS: &str = "blacklistIPs blockHostnames consoleOutput dns
     executionSegmentSequence hosts httpDebug linger localIPs paused tlsAuth tlsCipherSuites tlsVersion";
 
 const DEFAULT_TREND_STATS: [&str; 6] = ["avg", "min", "med", "max", "p(90)", "p(95)"];
-const DEFAULT_SETUP_TEARDOWN_TIMEOUT: Duration = Duration::from_secs(60);
-const DEFAULT_SUMMARY_TIMEOUT: Duration = Duration::from_secs(120);
 const DEFAULT_USER_AGENT: &str = concat!("goose-k6/", env!("CARGO_PKG_VERSION"));
-const DEFAULT_REDIRECTS_MAX: u64 = 10;
-const DEFAULT_BATCH: usize = 20;
-const DEFAULT_BATCH_PER_HOST: usize = 6;
 
 pub(crate) struct Options {
     /// All options as the script can read them.
@@ -45,12 +40,12 @@ pub(crate) struct Options {
     pub(crate) scenarios: Vec<Scenario>,
     pub(crate) thresholds: Vec<Threshold>,
     pub(crate) tags: Vec<(String, String)>,
-    /// The timeout of `setup`, if it is to run.
-    pub(crate) setup: Option<Duration>,
-    /// The timeout of `teardown`, if it is to run.
-    pub(crate) teardown: Option<Duration>,
-    /// The timeout of `handleSummary`, if the script has that function.
-    pub(crate) handle_summary: Option<Duration>,
+    /// `None` if `setup` is disabled or not exported.
+    pub(crate) setup_timeout: Option<Duration>,
+    /// `None` if `teardown` is disabled or not exported.
+    pub(crate) teardown_timeout: Option<Duration>,
+    /// `None` if `handleSummary` is not exported.
+    pub(crate) summary_timeout: Option<Duration>,
     /// The tags that k6 adds to samples.
     pub(crate) system_tags: Vec<String>,
     pub(crate) outputs: Vec<Spec>,
@@ -117,21 +112,17 @@ impl Options {
         }
 
         let summary_timeout =
-            root.take("handleSummaryTimeout", Field::duration)?.unwrap_or(DEFAULT_SUMMARY_TIMEOUT);
-        let mut timeout_of = |function: &str| {
-            let is_disabled = root.take(&format!("no{function}"), Field::flag)?.unwrap_or(false);
-            let timeout = root.take(&format!("{function}Timeout"), Field::duration)?;
-            Ok((is_exported(function) && !is_disabled)
-                .then(|| timeout.unwrap_or(DEFAULT_SETUP_TEARDOWN_TIMEOUT)))
-        };
+            root.take("handleSummaryTimeout", Field::duration)?.unwrap_or(Duration::from_secs(120));
+        let setup_timeout = read_phase_timeout(&mut root, "noSetup", "setupTimeout")?;
+        let teardown_timeout = read_phase_timeout(&mut root, "noTeardown", "teardownTimeout")?;
 
         let options = Self {
             json,
             from_outside,
             scenarios,
-            setup: timeout_of("setup")?,
-            teardown: timeout_of("teardown")?,
-            handle_summary: is_exported("handleSummary").then_some(summary_timeout),
+            setup_timeout: setup_timeout.filter(|_| is_exported("setup")),
+            teardown_timeout: teardown_timeout.filter(|_| is_exported("teardown")),
+            summary_timeout: is_exported("handleSummary").then_some(summary_timeout),
             thresholds: threshold::read_all(&mut root, args, &system_tags, metrics)?,
             outputs: read_outputs(&mut root, args, &system_tags)?,
             system_tags,
@@ -159,11 +150,9 @@ impl HttpOptions {
         let rps = root.take("rps", Field::count)?.filter(|&rps| rps > 0);
         Ok(Self {
             user_agent: root.take("userAgent", Field::text)?.unwrap_or_else(|| DEFAULT_USER_AGENT.to_owned()),
-            max_redirects: root.take("maxRedirects", Field::count)?.unwrap_or(DEFAULT_REDIRECTS_MAX),
-            batch: root.take("batch", Field::count)?.map_or(DEFAULT_BATCH, or_unlimited),
-            batch_per_host: root
-                .take("batchPerHost", Field::count)?
-                .map_or(DEFAULT_BATCH_PER_HOST, or_unlimited),
+            max_redirects: root.take("maxRedirects", Field::count)?.unwrap_or(10),
+            batch: root.take("batch", Field::count)?.map_or(20, or_unlimited),
+            batch_per_host: root.take("batchPerHost", Field::count)?.map_or(6, or_unlimited),
             request_interval: rps.map(|rps| Duration::from_secs_f64(1.0 / rps as f64)),
             throws: root.take("throw", Field::flag)?.unwrap_or(false),
             discards_bodies: root.take("discardResponseBodies", Field::flag)?.unwrap_or(false),
@@ -187,6 +176,17 @@ fn reject_unsupported(root: &mut Field) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Reads the timeout of `setup` or `teardown`. Returns `None` if the option `skip_option` is true.
+fn read_phase_timeout(
+    root: &mut Field,
+    skip_option: &str,
+    timeout_option: &str,
+) -> Result<Option<Duration>, Failure> {
+    let is_skipped = root.take(skip_option, Field::flag)?.unwrap_or(false);
+    let timeout = root.take(timeout_option, Field::duration)?.unwrap_or(Duration::from_secs(60));
+    Ok((!is_skipped).then_some(timeout))
 }
 
 fn read_system_tags(root: &mut Field) -> Result<Vec<String>, Failure> {

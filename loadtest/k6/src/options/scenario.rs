@@ -17,11 +17,11 @@ const DEFAULT_MAX_DURATION: Duration = Duration::from_secs(600);
 /// One workload of a test: the function that its virtual users (VUs) run, when, and how often.
 pub(crate) struct Scenario {
     pub(crate) name: String,
-    /// The scenario as written in the script.
+    /// The scenario as written in the options, or as generated from the shorthand options.
     pub(crate) json: Value,
     pub(crate) executor_name: String,
     pub(crate) executor: Executor,
-    /// The VUs at the start.
+    /// The initial number of VUs.
     pub(crate) vus: usize,
     pub(crate) start: Duration,
     /// No iteration starts later than this after `start`.
@@ -112,7 +112,7 @@ fn read_shorthand(root: &mut Field, has_scenarios: bool) -> Result<Option<Value>
         (None, None, Some(stages)) if !has_scenarios => {
             json!({ "executor": "ramping-vus", "startVUs": vus, "stages": stages })
         }
-        // As in k6 since version 2.1.
+        // `vus` alone runs that many iterations, as in k6 since version 2.1.
         (None, None, None) if !has_scenarios && vus > Some(1) => {
             json!({ "executor": "shared-iterations", "vus": vus, "iterations": vus })
         }
@@ -162,6 +162,7 @@ impl Scenario {
         if !is_exported(&scenario.exec) {
             return Err(field.invalid(format!("the script exports no function `{}`", scenario.exec)));
         }
+        // `take` has removed the known members.
         match field.members()?.first() {
             Some(unknown) => Err(unknown.invalid(format!("not supported by {}", scenario.executor_name))),
             None => Ok(scenario),

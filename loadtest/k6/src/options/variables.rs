@@ -1,4 +1,4 @@
-//! Reads the `K6_…` environment variables. Each one sets an option or a flag, or gets a warning.
+//! Reads the `K6_…` environment variables. They set options, flags and outputs. Unknown ones get a warning.
 //!
 //! A warning never shows the value, which may be a secret.
 
@@ -18,7 +18,7 @@ const WITHOUT_VARIABLE: [&str; 3] = ["executionSegment", "executionSegmentSequen
 /// Prefixes of the variables that `output` and `web_dashboard` read.
 const OUTPUT_PREFIXES: [&str; 2] = ["K6_CSV_", web_dashboard::VARIABLE];
 
-/// Returns the options that variables set. `options` are the names of all that could be set.
+/// Returns the options that are set by variables. `options` lists the option names to look for.
 pub(super) fn read<'a>(
     args: &RunArgs,
     options: impl Iterator<Item = &'a str>,
@@ -61,7 +61,7 @@ pub(super) fn read<'a>(
             None if name == "K6_TAGS" => {
                 ("tags", parse_tags(text).ok_or_else(|| invalid("write tags as name:value,name:value"))?)
             }
-            // k6 cannot read a condition from it, and drops all thresholds instead.
+            // k6 cannot parse conditions from this variable, and would drop all thresholds.
             None if name == "K6_THRESHOLDS" && !text.is_empty() => {
                 return Err(invalid(
                     "this variable is not supported: put the thresholds into a file for --config",

@@ -1,8 +1,8 @@
 //! [`File`]: one `--out` file and its writer thread.
 //!
 //! A bounded queue of a few megabytes provides backpressure: if the disk is too slow, the test waits, so no
-//! sample is dropped and memory does not grow. Each chunk ends at a line break, so a killed process leaves no
-//! partial line.
+//! sample is dropped and memory does not grow. Each chunk ends at a line break, so a process that is killed
+//! between two writes leaves no partial line in an uncompressed file.
 
 use std::fs;
 use std::io::{self, Write};
@@ -18,8 +18,7 @@ use crate::limits::{OUTPUT_CHUNK_BYTES, OUTPUT_CHUNKS, OUTPUT_STALL_TIMEOUT};
 
 /// Extra buffer capacity for the batch that crosses the chunk size.
 const SPARE_BUFFER_BYTES: usize = 8192;
-/// How often a full queue is checked for room.
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
+const FULL_QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 pub(super) struct File {
     pub(super) path: String,
@@ -45,7 +44,7 @@ impl File {
     /// Creates the file, and starts its writer thread. A path that ends in `.gz` is compressed.
     pub(super) fn create(path: &str) -> Result<Self, String> {
         let write_error = |error| format!("cannot write {path}: {error}");
-        // The process may have replaced its standard output by a pipe, to filter the lines of goose.
+        // Do not open `/dev/stdout` as a file: it may be redirected to a pipe that filters goose's output.
         let is_stdout = path == "-" || path == "/dev/stdout";
         let file = if is_stdout { None } else { Some(fs::File::create(path).map_err(write_error)?) };
         let metadata = file.as_ref().map(fs::File::metadata).transpose().map_err(write_error)?;
@@ -102,8 +101,8 @@ impl File {
     /// Waits until everything has been written.
     pub(super) fn close(mut self) -> Result<(), String> {
         self.enqueue();
-        // Fill the queue with empty chunks, so that the stall timeout applies to each queued chunk, not to
-        // all together.
+        // Push the remaining text through the queue with empty chunks. Each `send` has its own stall timeout,
+        // so a slow writer does not fail as long as it makes progress.
         for _ in 0..OUTPUT_CHUNKS {
             self.send(Chunk::Text(Vec::new()));
         }
@@ -138,7 +137,7 @@ impl File {
                 }
             };
             self.has_delayed = true;
-            thread::sleep(POLL_INTERVAL);
+            thread::sleep(FULL_QUEUE_POLL_INTERVAL);
         }
     }
 
@@ -167,7 +166,7 @@ fn write_chunks(chunks: &Receiver<Chunk>, writer: &mut impl Write) -> io::Result
     Ok(())
 }
 
-/// Standard output with backpressure. Its own queue is unbounded, so each write waits for it to drain.
+/// Standard output with backpressure. `kit_output`'s queue is unbounded, so each write waits for it to drain.
 struct Stdout;
 
 impl Write for Stdout {

@@ -13,13 +13,13 @@ pub(super) struct Json {
     /// The ids of the metrics whose declaration has been written.
     declared: HashSet<usize>,
     /// The serialized tags that end each line of a batch. The buffer is reused to save an allocation.
-    tags: Vec<u8>,
+    line_end: Vec<u8>,
 }
 
 impl Json {
     /// Appends the batch's lines to `buffer`. `describe` returns the declaration of a metric, given its id.
     pub(super) fn write(&mut self, batch: &Batch, describe: impl Fn(usize) -> Value, buffer: &mut Vec<u8>) {
-        self.serialize_tags(batch.tags);
+        self.prepare_line_end(batch.tags);
         let time = batch.time.to_rfc3339_opts(SecondsFormat::Nanos, true);
 
         // A write to memory cannot fail, and the name of a metric needs no escapes.
@@ -35,23 +35,23 @@ impl Json {
             let _ = write!(buffer, r#"{{"metric":"{name}","type":"Point","data":{{"time":"{time}","value":"#);
             // JSON has no infinity.
             let _ = if value.is_finite() { write!(buffer, "{value}") } else { write!(buffer, "null") };
-            buffer.extend(&self.tags);
+            buffer.extend(&self.line_end);
         }
     }
 
-    /// Prepares the end of each line: the tags, and the closing braces of `data` and of the sample.
-    fn serialize_tags(&mut self, tags: &[(&str, &str)]) {
-        self.tags.clear();
-        self.tags.extend(br#","tags":{"#);
+    /// Serializes the tags, followed by the closing braces of `data` and of the sample.
+    fn prepare_line_end(&mut self, tags: &[(&str, &str)]) {
+        self.line_end.clear();
+        self.line_end.extend(br#","tags":{"#);
         for (index, (name, value)) in tags.iter().enumerate() {
             if index > 0 {
-                self.tags.push(b',');
+                self.line_end.push(b',');
             }
-            write_string(name, &mut self.tags);
-            self.tags.push(b':');
-            write_string(value, &mut self.tags);
+            write_string(name, &mut self.line_end);
+            self.line_end.push(b':');
+            write_string(value, &mut self.line_end);
         }
-        self.tags.extend(b"}}}\n");
+        self.line_end.extend(b"}}}\n");
     }
 }
 

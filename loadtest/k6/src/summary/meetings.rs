@@ -57,8 +57,8 @@ pub(super) fn warnings(data: &Value) -> Vec<String> {
 /// Whether the lack of overlapping requests means that no race was tested.
 ///
 /// An overlap anywhere in the same scenario is enough: if an earlier step takes the seat, only the winner
-/// reaches the next meeting point. `setup` runs the same steps alone, so outside a scenario any overlap is
-/// enough.
+/// reaches the next meeting point. A point outside the scenarios, as in `setup`, has only one virtual user,
+/// so an overlap anywhere in the test is enough for it.
 fn proves_nothing(data: &Value, point: &Value) -> bool {
     let scenario = &point["scenario"];
     !points(data).any(|other| has_overlap(other) && (scenario.is_null() || other["scenario"] == *scenario))

@@ -140,7 +140,7 @@ fn format_checks(group: &Value, indent: &str) -> String {
 }
 
 /// Whether a metric with a threshold is prefixed with ✓ or ✗. As in k6, marks appear only in a summary
-/// without a thresholds section. Users' scripts search for lines that begin with the metric name.
+/// without a thresholds section. Elsewhere they would break scripts that grep for a leading metric name.
 #[derive(Clone, Copy, PartialEq)]
 enum Marks {
     Shown,
@@ -196,7 +196,7 @@ fn format_stats(data: &Value, metric: &Value) -> String {
 /// Formats a value in the unit of its metric.
 pub(super) fn format_value(data: &Value, metric: &Value, value: f64) -> String {
     match metric["contains"].as_str() {
-        // Rounded down, so that 100% means all. The 1e-9 absorbs floating-point error.
+        // Rounded down, so that 99.999% does not show as 100%. The 1e-9 absorbs floating-point error.
         _ if metric["type"] == "rate" => format!("{:.2}%", (value * 10_000.0 + 1e-9).floor() / 100.0),
         Some("time") => format_time(value, data["options"]["summaryTimeUnit"].as_str()),
         Some("data") => indicatif::DecimalBytes(value as u64).to_string(),

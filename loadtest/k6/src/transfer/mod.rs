@@ -7,7 +7,7 @@ mod params;
 
 use std::borrow::Cow;
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use reqwest::header::{self, HeaderValue};
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -17,6 +17,7 @@ use crate::http::{
     BodyPolicy, Caller, Connection, Job, Reply, Request, RequestError, is_expected, size_of_headers,
 };
 use crate::metrics::{BuiltIn, ms};
+use crate::options::HttpOptions;
 use crate::outbox::{ByteCounts, Outbox};
 use crate::recording::FinishedRequest;
 use crate::test::Test;
@@ -65,6 +66,7 @@ impl Transfer {
         loop {
             match self.receive(test) {
                 Next::Wait => return false,
+                // A retry waits neither for the rate limit nor at a meeting point.
                 Next::Retry => self.submit(test, None, None),
                 Next::Redirect => self.send(test),
                 Next::End => return true,
@@ -126,7 +128,7 @@ impl Transfer {
 
     /// Sends the request that the parameters describe.
     fn send(&mut self, test: &Test) {
-        let mut request = match self.params.request(&self.outbox) {
+        let mut request = match self.params.build_request(&self.outbox) {
             Ok(request) => request,
             Err(error) => return self.fail(test, error),
         };
@@ -153,13 +155,7 @@ impl Transfer {
             Err(error) => return self.fail(test, error.into()),
         };
 
-        let mut outgoing = reqwest::Request::new(request.method.clone(), request.url.clone());
-        *outgoing.headers_mut() = request.headers.clone();
-        if options.closes_connections {
-            outgoing.headers_mut().entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
-        }
-        *outgoing.body_mut() = (!request.body.is_empty()).then(|| request.body.clone().into());
-        *outgoing.timeout_mut() = Some(self.params.timeout);
+        let outgoing = to_reqwest(request, self.params.timeout, options);
 
         let decompresses = self.params.body_type != BodyType::None;
         let keeps_body = decompresses || test.hook.as_ref().is_some_and(|hook| hook.reads_body(request));
@@ -172,7 +168,7 @@ impl Transfer {
                 decompresses,
                 follows_redirect: self.params.redirects_left > 0,
             },
-            is_blocking: self.params.is_blocking,
+            is_only_request: self.params.is_only_request,
             not_before,
             sync_handle: None,
             caller: Caller { reply_tx, thread: std::thread::current() },
@@ -233,6 +229,7 @@ impl Transfer {
             }
         };
         add_tag("name", name);
+        // As in k6, a `name` tag also replaces the URL.
         add_tag("url", name);
         add_tag("method", params.method.as_str());
         add_tag("status", status.as_str());
@@ -259,10 +256,21 @@ impl Transfer {
             (BuiltIn::Receiving, ms(reply.receiving)),
             (BuiltIn::Failed, f64::from(is_expected == Some(false))),
         ];
-        // Without expected statuses, the last sample is left out.
+        // Without expected statuses, the last sample, `Failed`, is left out.
         let count = if is_expected.is_some() { samples.len() } else { samples.len() - 1 };
         test.metrics.lock().add_built_in(&samples[..count], &tags);
     }
+}
+
+fn to_reqwest(request: &Request, timeout: Duration, options: &HttpOptions) -> reqwest::Request {
+    let mut outgoing = reqwest::Request::new(request.method.clone(), request.url.clone());
+    *outgoing.headers_mut() = request.headers.clone();
+    if options.closes_connections {
+        outgoing.headers_mut().entry(header::CONNECTION).or_insert(HeaderValue::from_static("close"));
+    }
+    *outgoing.body_mut() = (!request.body.is_empty()).then(|| request.body.clone().into());
+    *outgoing.timeout_mut() = Some(timeout);
+    outgoing
 }
 
 /// Redacts a URL's user and password, as k6 does in its tags.

@@ -27,8 +27,8 @@ pub(crate) struct Params {
     pub(crate) expected: Option<ExpectedStatuses>,
     /// Whether a request error throws an exception, instead of being returned in the response.
     pub(crate) throws: bool,
-    /// Whether the virtual user waits for this request alone.
-    pub(crate) is_blocking: bool,
+    /// Whether the virtual user blocks on this request, and has no other in flight.
+    pub(crate) is_only_request: bool,
     /// Why the request cannot be made. k6 does not count such a request.
     pub(crate) argument_error: Option<RequestError>,
 }
@@ -63,7 +63,7 @@ impl Params {
         self.tags.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    pub(super) fn request(&self, outbox: &Outbox) -> Result<Request, RequestError> {
+    pub(super) fn build_request(&self, outbox: &Outbox) -> Result<Request, RequestError> {
         let mut url = match outbox.parse_url(&self.url) {
             Ok(url) if matches!(url.scheme(), "http" | "https") => url,
             Err(error) if self.url.contains("://") => {
@@ -121,7 +121,7 @@ impl Params {
         }
         self.redirects_left -= 1;
 
-        // 301 to 303 switch to GET, whereas 307 and 308 keep the method and the body.
+        // 301 to 303 turn any method but HEAD into GET, whereas 307 and 308 keep the method and the body.
         if reply.status <= StatusCode::SEE_OTHER.as_u16() && self.method != "HEAD" {
             self.method = "GET".to_owned();
             self.body = Bytes::new();
