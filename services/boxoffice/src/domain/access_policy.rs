@@ -21,7 +21,7 @@ pub(crate) enum Caller {
 
 use Caller::{Anyone, Presenter};
 
-/// All routes: method, path and callers.
+/// The routes behind the authorization layer: method, path pattern, and who may call it.
 static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/events", Anyone),
     (Method::POST, "/v1/events", Presenter),
@@ -52,7 +52,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/locks/{*name}", Anyone),
     (Method::GET, "/v1/topology", Anyone),
     (Method::GET, "/v1/stream", Anyone),
-    (Method::GET, "/v1/audit", Presenter), // reads all four databases whole
+    (Method::GET, "/v1/audit", Presenter), // scans all four databases
     (Method::GET, "/v1/audit/{event_id}", Anyone),
     (Method::GET, "/v1/audit/{event_id}/statements", Anyone),
     (Method::GET, "/v1/rounds", Anyone),

@@ -27,7 +27,7 @@ impl SignInLink {
         Self { code, token, expires_at: now + LIFETIME, is_used: AtomicBool::new(false) }
     }
 
-    /// Returns the presenter's token to the first request that has the code as its bearer token.
+    /// Returns the presenter's token if the request's bearer token is the code, unused and unexpired.
     pub(crate) fn redeem(&self, headers: &HeaderMap, now: Instant) -> Option<&Secret> {
         let is_valid = now < self.expires_at && bearer::shows(headers, &self.code);
         if !is_valid {

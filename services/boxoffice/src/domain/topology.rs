@@ -192,7 +192,7 @@ impl Topology {
         reasons
     }
 
-    /// Describes each service that has no ready instance, then each that has an instance that cannot sell.
+    /// Describes the services without a ready instance, then those with a ready instance that cannot sell.
     fn service_reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         for service in self.services.iter().filter(|service| !service.has_instance_up()) {
@@ -240,7 +240,7 @@ impl Topology {
     }
 }
 
-/// Selects the locks with the longest queues.
+/// Selects the locks with the longest queues, truncates those queues, and redacts the lock names.
 pub(crate) fn most_contended(mut locks: Vec<Lock>) -> Vec<Lock> {
     locks.sort_by_key(|lock| Reverse(lock.waiters_total));
     locks.truncate(SHOWN_MAX);

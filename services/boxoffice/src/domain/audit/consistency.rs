@@ -111,6 +111,7 @@ impl<'a> FinishedPurchase<'a> {
         let rows = index.payments(purchase.id.as_str()).iter();
         let payments = rows.map(|&row| Some((row, row.details.as_ref()?))).collect::<Option<_>>()?;
         let entries = match index.ledger(purchase) {
+            // An older payment gateway sends totals without their entries.
             Some(totals) if totals.entries.is_empty() => return None,
             Some(totals) => totals.entries.as_slice(),
             None => &[],
@@ -124,8 +125,7 @@ impl<'a> FinishedPurchase<'a> {
         self.compare_requests()?;
         self.entries.iter().try_for_each(|entry| self.compare_entry(entry))?;
 
-        // If a race left several rows, only one must match the purchase's outcome. The others stay as they
-        // were.
+        // If a race left several rows, it is enough that one of them matches the purchase's outcome.
         let outcomes = self.payments.iter().map(|(payment, details)| {
             self.compare_outcome(payment)?;
             self.compare_ledger(index, payment, details)
@@ -203,6 +203,7 @@ impl<'a> FinishedPurchase<'a> {
             )?,
         }
 
+        // A void without an amount has no price to compare.
         if entry.kind == EntryKind::Void && entry.amount.amount_minor() == 0 {
             return Ok(());
         }
@@ -271,7 +272,7 @@ impl<'a> FinishedPurchase<'a> {
         self.compare_refunds(details)
     }
 
-    /// Checks that the ledger has at most one authorization, and that billing knows of it.
+    /// Checks that the ledger has at most one authorization, and that billing's records agree with it.
     fn compare_authorization(
         &self,
         payment: &PaymentRecord,

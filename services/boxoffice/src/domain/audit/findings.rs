@@ -31,8 +31,8 @@ impl Findings {
         self.unknowns.push(message);
     }
 
-    /// Records that two services' counts differ. That is a violation only if the sale is at rest, because
-    /// the services are not read at the same instant.
+    /// Records that two services' counts differ. That is a violation only if the sale is at rest (no pending
+    /// purchase, no held seat), because the services are not read at the same instant.
     pub(super) fn mismatch(&mut self, at_rest: bool, message: String) {
         if at_rest {
             self.fail(message)

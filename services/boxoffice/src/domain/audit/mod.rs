@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | I1 | capacity = available + held + sold, none below 0 | inventory |
 //! | I2 | no more sold than there are seats, or than a buyer may have; every ticket belongs to one finished purchase | inventory, checkout |
-//! | I3 | a completed purchase is charged its price once, any other not at all | checkout, payment gateway |
+//! | I3 | a completed purchase is charged its price once, a rejected or cancelled one costs nothing | checkout, payment gateway |
 //! | I4 | one buyer and key: at most one purchase, at most one charge | checkout, payment gateway |
 //! | I5 | no more refunded than charged | payment gateway, billing |
 //! | I6 | nothing is unfinished after its deadline | checkout, inventory, billing |
@@ -81,7 +81,7 @@ pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>
     }
 }
 
-/// Whether a report is final. A verdict `fail` is not enough: its numbers may still grow.
+/// Whether a report is final. A `fail` verdict is not enough: its numbers may still grow.
 pub(crate) fn is_complete(report: &AuditReport) -> bool {
     report.purchases.pending == 0
         && report.invariants.values().all(|invariant| invariant.verdict != Verdict::Unknown)

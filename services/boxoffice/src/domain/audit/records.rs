@@ -236,7 +236,7 @@ impl<'a> RecordIndex<'a> {
         let mut repeated = 0;
         for purchase in self.purchases().iter().filter(|purchase| purchase.payment_key == PaymentKey::Fresh) {
             let saved_payments = self.payments(purchase.id.as_str()).len() as i64;
-            // Without billing's record, nothing explains a charge.
+            // Without billing's record, a retry cannot be told apart from a race.
             if saved_payments > 0 {
                 repeated += (self.charges(purchase) - saved_payments).max(0);
             }
@@ -279,8 +279,8 @@ impl<'a> RecordIndex<'a> {
     }
 
     /// Counts the free seats that buyers were wrongly denied. A seat that was ever held or sold does not
-    /// count, because rejections during that time were correct. Nor does an order for two seats when only one
-    /// is left.
+    /// count, because rejections during that time were correct. Rejecting an order for two seats is also
+    /// correct if only one is left. Returns 0 until the sale is at rest.
     pub(super) fn undersold(&self) -> i64 {
         let Some(event) = self.event() else { return 0 };
         if !self.at_rest() {
@@ -302,7 +302,7 @@ pub(crate) fn charges_in(totals: &LedgerTotals) -> i64 {
     totals.authorizations.max(totals.captures)
 }
 
-/// Counts one buyer and key's charges beyond the first, given the number of charges per purchase.
+/// Counts the charges beyond the first, given the charge counts of the purchases that share a buyer and key.
 pub(crate) fn excess_charges(charges: impl Iterator<Item = i64>) -> i64 {
     (charges.sum::<i64>() - 1).max(0)
 }

@@ -6,8 +6,8 @@
 //! tables, and some event's audit must have seen each of them. Any other record is orphaned, and is reported
 //! as a *stray record*.
 //!
-//! This also holds during a sale, if the lists are read before the events. A purchase is saved before its
-//! seats are held and its card is charged, and is never deleted after that.
+//! The check is valid even during a sale, if the lists are read before the events. A purchase is saved
+//! before its seats are held and its card is charged, and is never deleted after that.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

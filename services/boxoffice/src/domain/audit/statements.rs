@@ -1,6 +1,7 @@
 //! Card statements: the charges that the audit counts, buyer by buyer.
 //!
-//! They come from the payment gateway's ledger, so a double charge appears as it would to the buyer.
+//! The number of charges comes from the payment gateway's ledger, so a double charge appears as it would to
+//! the buyer. Each charge is shown with its purchase's price.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +12,7 @@ use utoipa::ToSchema;
 
 use super::records::{RecordIndex, Records};
 
-/// How many buyers are listed.
-const BUYERS_MAX: usize = 100;
+const LISTED_BUYERS_MAX: usize = 100;
 
 /// The card statements of an event's buyers.
 #[derive(Debug, Serialize, ToSchema)]
@@ -49,7 +49,7 @@ impl Statements {
         let mut charges_by_buyer: BTreeMap<&Buyer, Vec<Money>> = BTreeMap::new();
         let mut refunded_by_buyer: BTreeMap<&Buyer, i64> = BTreeMap::new();
         for purchase in index.purchases() {
-            // Checkout saves the amount only with the sale, after the card was charged.
+            // The card may be charged before checkout has saved the amount. Then use the event's price.
             let amount = match purchase.amount_minor {
                 Some(amount_minor) => Money::new(amount_minor, price.currency()).ok(),
                 None => u32::try_from(purchase.quantity).ok().and_then(|quantity| price.times(quantity)),
@@ -66,7 +66,7 @@ impl Statements {
         }
 
         let mut statements = Vec::new();
-        for (buyer, charges) in charges_by_buyer.into_iter().take(BUYERS_MAX) {
+        for (buyer, charges) in charges_by_buyer.into_iter().take(LISTED_BUYERS_MAX) {
             let refunded =
                 refunded_by_buyer.get(buyer).and_then(|&sum| Money::new(sum, price.currency()).ok());
             statements.push(Statement { buyer: buyer.clone(), charges, refunded });

@@ -98,13 +98,13 @@ fn each_violation_fails_its_invariant() {
             purchases[OTHER_COMPLETED].buyer = purchases[COMPLETED].buyer.clone();
             purchases[OTHER_COMPLETED].idempotency_key = purchases[COMPLETED].idempotency_key.clone();
         }),
-        ("I5", "the card gateway refunded more than it charged", |records| {
+        ("I5", "the payment gateway refunded more than it charged", |records| {
             ledger(records).totals[COMPLETED].refunded_minor = PRICE + 1;
         }),
         ("I5", "billing refunded more than it charged", |records| {
             billing(records).payments[COMPLETED].refunded_minor = PRICE + 1;
         }),
-        ("I6", "a purchase is pending since an hour", |records| {
+        ("I6", "a purchase has been pending for an hour", |records| {
             let purchase = &mut checkout(records).purchases[COMPLETED];
             purchase.status = PurchaseStatus::Pending;
             purchase.updated_at = now() - TimeDelta::hours(1);
@@ -115,12 +115,12 @@ fn each_violation_fails_its_invariant() {
             hold.status = HoldStatus::Placed;
             hold.expires_at = now() - TimeDelta::minutes(5);
         }),
-        ("I6", "a payment stays authorized for ever", |records| {
+        ("I6", "a payment stays authorized forever", |records| {
             billing(records).payments[DECLINED].status = PaymentStatus::Authorized;
             checkout(records).purchases[DECLINED].updated_at = now() - TimeDelta::minutes(5);
         }),
         ("I7", "a released hold has a ticket", |records| inventory(records).holds[DECLINED].tickets = 1),
-        ("I7", "a completed purchase lost its hold to time", |records| {
+        ("I7", "a completed purchase has an expired hold", |records| {
             let hold = &mut inventory(records).holds[COMPLETED];
             hold.status = HoldStatus::Expired;
             hold.tickets = 0;

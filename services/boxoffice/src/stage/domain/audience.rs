@@ -1,8 +1,7 @@
 //! The audience of a talk: the phones that have joined, and the one poll that they answer.
 //!
-//! The presenter asks a question, closes it, and names the right option when the shop has shown it. Only then
-//! does the view have the tally, so that no phone can follow the majority. A phone remembers its own answer
-//! and compares it.
+//! The presenter asks a question, closes it, and names the right option after the demonstration. Only then is
+//! the tally published, so that no phone can follow the majority. Each phone checks its own answer locally.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -93,9 +92,9 @@ impl Audience {
 
         // A lab sends several updates per run. Reusing the poll's id keeps the answers between them.
         if let Some(previous) = self.lab_poll() {
-            let runs_again = question.is_open() && previous.poll.is_closed;
+            let is_new_run = question.is_open() && previous.poll.is_closed;
             let has_same_text = previous.question.question == question.question;
-            if has_same_text && !runs_again {
+            if has_same_text && !is_new_run {
                 question.id.clone_from(&previous.question.id);
             }
         }
@@ -141,6 +140,7 @@ impl CurrentPoll {
             (Some(old), Some(new)) => !old.is_same_page(new),
             _ => false,
         };
+        // The original page has disconnected, so another page that asks is giving the talk again.
         let is_new_talk = self.is_hidden && is_other_page;
         is_same_question && !is_new_talk
     }

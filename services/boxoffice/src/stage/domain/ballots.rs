@@ -57,9 +57,9 @@ impl<T: Copy + Eq + Hash> Ballots<T> {
         self.entries.retain(|ballot| keep(ballot.value));
     }
 
-    /// Evicts one entry: from the busiest IP address, then the busiest connection, then with the most
-    /// frequent value, then the newest. A per-address limit would reject an audience's phones, which often
-    /// share one address.
+    /// Evicts an entry of the IP address that has the most. Ties go to the connection with the most entries,
+    /// and then to the most frequent value. A fixed per-address limit would reject an audience's phones,
+    /// which often share one address.
     fn evict_from_busiest_client(&mut self) {
         let mut by_address = HashMap::new();
         let mut by_connection = HashMap::new();

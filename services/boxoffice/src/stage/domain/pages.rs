@@ -1,8 +1,8 @@
 //! Tracks the open pages (browser tabs), so that a closed page's faults, scene and poll can be ended.
 //!
 //! A page chooses a random id, and sends it with its event stream and with each request that starts
-//! something. The stream is the only liveness signal that both ends if the browser crashes and continues in a
-//! background tab.
+//! something. The stream serves as the liveness signal, because it closes when the browser crashes but stays
+//! open in a background tab.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};

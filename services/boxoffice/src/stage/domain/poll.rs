@@ -1,7 +1,7 @@
 //! A poll of a talk's audience: each phone chooses one option, and may change it until the poll is closed.
 //!
 //! The presenter's question (`POST /v1/poll/answers`) and the vote on a scene (`POST /v1/scene/votes`) each
-//! have one. They decide when it closes, and when the phones may see the tally.
+//! have one. `audience.rs` and `scene/` decide when theirs closes, and when the phones may see the tally.
 
 use std::net::SocketAddr;
 

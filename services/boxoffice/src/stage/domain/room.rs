@@ -10,7 +10,7 @@ use ticketing_types::{Cart, ChargeStrategy, EventId, Strategy};
 /// The id prefix of a room.
 pub(crate) const PREFIX: &str = "room-";
 
-/// Returns the strategy for the seats of a cart, and the one for its money.
+/// Returns a cart's seat strategy, which guards the stock, and its charge strategy.
 ///
 /// A strategy applies to the whole cart, and a room must not make another event unsafe. So this returns
 /// `None` unless all events are rooms with the same strategy. Checkout then uses its defaults.
@@ -26,7 +26,7 @@ pub(crate) fn strategy(event: &EventId) -> Option<Strategy> {
     name.parse().ok()
 }
 
-/// Returns a strategy that protects the money, even in a room that oversells.
+/// Returns a strategy that prevents double charges, even in a room that oversells.
 ///
 /// A charge strategy protects the buyer's idempotency keys, which all events share. So an unsafe one
 /// could also cause a double charge outside the room.
@@ -50,11 +50,11 @@ mod tests {
     #[test]
     fn a_room_sets_the_seat_strategy_and_keeps_a_safe_charge_strategy() {
         for &strategy in Strategy::ALL {
-            let (seats, money) =
+            let (seat_strategy, charge_strategy) =
                 strategies_for(&[&format!("room-{strategy}-1"), &format!("room-{strategy}-2")])
                     .expect("rooms");
-            assert_eq!(seats, strategy);
-            assert!(money.never_charges_twice(), "{strategy}");
+            assert_eq!(seat_strategy, strategy);
+            assert!(charge_strategy.never_charges_twice(), "{strategy}");
         }
     }
 

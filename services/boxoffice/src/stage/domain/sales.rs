@@ -1,7 +1,7 @@
 //! The latest sales, for the web page: which buyer got which seat, and when the stock was read and written.
 //!
-//! Every purchase passes through the front door, so it sees the sales of rounds, phones and shells alike.
-//! Sales are numbered. A reader passes the next number as a cursor, and so gets each sale once.
+//! These are the sales that this front door has proxied, whether for a load test, a phone or curl.
+//! Sales are numbered. A reader passes the next number as a cursor, and so gets no sale twice.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use ticketing_types::checkout::PurchaseView;
 use ticketing_types::id::shorten_uuids;
 use ticketing_types::{Buyer, EventId, IdempotencyKey, idempotency};
 
-/// How many sales are kept: as many as the largest round has.
+/// How many sales are kept: one for each buyer of the page's largest load test.
 const SALES_MAX: usize = 2000;
 
 /// One sale, as the page gets it.
@@ -28,7 +28,7 @@ struct Sale<'a> {
     /// When it finished reading and writing the stock, in microseconds since the Unix epoch.
     read_us: Option<i64>,
     written_us: Option<i64>,
-    /// The locks of its key and of its payment, shortened as in the lock cluster's log.
+    /// The lock names of its idempotency key and its payment, with the secret ids shortened.
     locks: Vec<String>,
 }
 
@@ -136,6 +136,6 @@ mod tests {
         }
         let (sent, next) = sales.since(0);
         assert_eq!(sent.map(|sent| sent.matches("ana").count()), Some(SALES_MAX));
-        assert_eq!(next, 2001);
+        assert_eq!(next, SALES_MAX as u64 + 1);
     }
 }

@@ -58,7 +58,7 @@ impl Tally {
         self.purchases.contains(id)
     }
 
-    /// Counts a purchase that has got its tickets.
+    /// Counts a purchase that received tickets.
     pub(crate) fn add(&mut self, room: &EventView, purchase: PurchaseView) {
         self.purchases.insert(purchase.id.clone());
 

@@ -14,10 +14,8 @@ use crate::stage::domain::pages::{Owner, Pages};
 use crate::state::AppState;
 use crate::upstream::Upstream;
 
-/// How often the worker looks for closed pages.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The timeout per instance.
-const DISARM_TIMEOUT: Duration = Duration::from_secs(2);
+const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pages that have armed fault points, by point. Locked while a point changes, so that a rule and its
 /// owner change together.
@@ -60,11 +58,12 @@ async fn disarm(faults: &PageFaults, state: &AppState, should_disarm: impl Fn(&m
 async fn try_disarm_point(state: &AppState, point: &str) -> bool {
     let request = Outgoing::new(Method::DELETE, format!("/v1/faults/{point}"));
     let instances = state.upstream_of_fault(point).map(Upstream::backends).unwrap_or_default();
-    let responses = join_all(instances.iter().map(|instance| instance.send(&request, DISARM_TIMEOUT))).await;
+    let responses =
+        join_all(instances.iter().map(|instance| instance.send(&request, INSTANCE_TIMEOUT))).await;
 
     responses.iter().all(|response| match response {
         Ok(response) => !response.status().is_server_error(),
-        // An instance that is down has lost its faults.
+        // An unreachable instance is assumed to be down, and faults do not survive a restart.
         Err(error) => matches!(error, NoResponse::NotSent(_)),
     })
 }

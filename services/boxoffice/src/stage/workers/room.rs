@@ -24,7 +24,7 @@ const CACHE_TTL: Duration = Duration::from_millis(500);
 /// The timeout for the call to inventory, and for all calls to checkout together. The next refresh continues
 /// an interrupted count.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// The seats of a room with more tickets are not counted.
+/// Counting stops once a room has sold more tickets than this.
 const TICKETS_MAX: i64 = 2000;
 
 /// The cached snapshot. It stays locked during a refresh, so that concurrent requests share the result.

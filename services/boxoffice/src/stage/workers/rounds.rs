@@ -16,17 +16,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::stage::domain::round::{RoundStatus, RoundView, StartRound};
 
-/// How many rounds are kept.
 const HISTORY_MAX: usize = 50;
-/// The `Retry-After` time while another round runs.
-const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// All rounds of this front door, newest first. Cheap to clone.
+/// The recent rounds of this front door, newest first. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Rounds {
     shop: Shop,
     history: Arc<Mutex<VecDeque<Round>>>,
-    /// Rounds in progress; the shutdown waits for them.
+    /// Rounds in progress; the shutdown waits briefly for them.
     pub(crate) tasks: Tasks,
     shutdown: CancellationToken,
 }
@@ -64,7 +61,7 @@ impl Rounds {
                 .problem()
                 .detail("another round is running; wait for it to finish")
                 .with("round", &running.view.id)
-                .retry_after(RETRY_AFTER));
+                .retry_after(Duration::from_secs(5)));
         }
         Ok(self.launch(&mut history, request, plan))
     }
@@ -140,7 +137,6 @@ impl Rounds {
         self.history.lock().iter().map(Round::current_view).collect()
     }
 
-    /// Returns the newest round with its progress.
     pub(crate) fn newest(&self) -> Option<RoundView> {
         self.history.lock().front().map(Round::current_view)
     }

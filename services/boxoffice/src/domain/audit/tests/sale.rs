@@ -200,7 +200,7 @@ fn payment_records(order: &Order) -> (PaymentRecord, LedgerTotals) {
         Outcome::Expired | Outcome::SoldOut => (PaymentStatus::Voided, &[Authorize, Void]),
     };
 
-    let count = |kind| if kinds.contains(&kind) { 1 } else { 0 };
+    let count = |kind| i64::from(kinds.contains(&kind));
     let entry_id = |kind| kinds.contains(&kind).then(|| format!("{id}-{kind:?}"));
     let entry = |&kind: &EntryKind| EntryRecord {
         id: entry_id(kind).expect("one of the kinds"),

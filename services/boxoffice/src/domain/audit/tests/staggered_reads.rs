@@ -38,21 +38,21 @@ fn records_after(capacity: i64, actions: &[Action]) -> Records {
     correct_sale(capacity, &purchases)
 }
 
-/// Reads checkout, inventory, billing and the ledger, and checkout again, at five moments in this order. A
+/// Reads checkout, inventory, billing, the ledger and checkout again, at five moments in this order. A
 /// moment selects how many of the actions have happened.
 fn read_staggered(capacity: i64, actions: &[Action], moments: [Index; 5]) -> Records {
     let mut moments = moments.map(|moment| moment.index(actions.len() + 1));
     moments.sort_unstable();
-    let [first, inventory, billing, gateway, second] =
+    let [at_checkout, at_inventory, at_billing, at_gateway, at_second_read] =
         moments.map(|count| records_after(capacity, &actions[..count]));
 
     let mut records = Records {
-        inventory: inventory.inventory,
-        billing: billing.billing,
-        gateway: gateway.gateway,
-        ..first
+        inventory: at_inventory.inventory,
+        billing: at_billing.billing,
+        gateway: at_gateway.gateway,
+        ..at_checkout
     };
-    records.merge_second_read(second.checkout);
+    records.merge_second_read(at_second_read.checkout);
     records
 }
 

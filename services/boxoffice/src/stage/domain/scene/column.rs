@@ -36,7 +36,7 @@ pub(crate) struct Column {
     /// When each step happened, from which `numbers` is computed.
     #[serde(skip)]
     happened_at: [Option<Instant>; STEP_COUNT],
-    /// When the presenter started the last step.
+    /// When the presenter last started a step.
     #[serde(skip)]
     pub(super) started_at: Option<Instant>,
     pub(super) keep_alive: KeepAlive,
@@ -61,8 +61,8 @@ pub(super) enum KeepAlive {
 impl Column {
     /// Returns the breakpoint settings ([`Orders`]) for a service's instances.
     pub(super) fn orders(&self, service: &str, challenge: Challenge) -> Orders {
-        // Include all later breakpoints, because the request may reach the next service before new settings
-        // do.
+        // `BREAKPOINTS[n]` pauses the request after step `n`. Include all later ones, because the request may
+        // reach the next service before new settings do.
         let current_step = self.started.saturating_sub(1);
         let mut wait_at = Vec::new();
         for (position, &breakpoint) in BREAKPOINTS.iter().enumerate().skip(current_step) {
@@ -95,8 +95,8 @@ impl Column {
             _ => {}
         }
 
-        // The lock is released as soon as the request continues. The next holder may have it before this
-        // report is made.
+        // An unlock is timed from its start: the lock is released as soon as the request resumes, so the next
+        // holder's report may precede this one.
         self.happened_at[position] = if position == UNLOCK { self.started_at } else { Some(at) };
     }
 
@@ -126,7 +126,7 @@ impl Column {
         !self.has_ended() && self.steps.len() < self.started
     }
 
-    /// Whether the last step was started.
+    /// Whether the charge was started. It is the final step, and follows the last breakpoint.
     pub(super) fn is_charging(&self) -> bool {
         self.started > BREAKPOINTS.len()
     }

@@ -12,7 +12,6 @@ mod votes;
 use std::time::Instant;
 
 use chrono::{DateTime, Utc};
-use lock_api::Holder;
 use serde::{Deserialize, Serialize};
 use service_kit::Problem;
 use service_kit::breakpoints::Orders;
@@ -68,7 +67,7 @@ pub(crate) struct Scene {
 /// The lock, as the lock cluster reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
-enum LockState {
+pub(crate) enum LockState {
     /// The protection has no lock.
     Unused,
     /// The lock cluster did not respond.
@@ -148,37 +147,36 @@ impl Scene {
         self.columns[column].orders(service, self.setup.challenge)
     }
 
-    /// Whether a step is about to finish. One that waits for the lock of the other purchase is not.
-    pub(crate) fn is_moving(&self) -> bool {
+    /// Whether a step is running, and is not blocked by the other purchase's lock.
+    pub(crate) fn has_unblocked_step(&self) -> bool {
         let is_locked = self.columns.iter().any(|column| column.token().is_some());
         let waits_for_lock = |column: &Column| is_locked && column.steps.is_empty();
         self.columns.iter().any(|column| column.is_running() && !waits_for_lock(column))
     }
 
-    /// Whether there can be a charge or a result.
+    /// Whether a purchase is far enough along for the audit to find a charge or a result.
     pub(crate) fn needs_audit(&self) -> bool {
         self.columns.iter().any(|column| column.is_charging() || column.has_ended())
     }
 
-    /// Records the lock's holder, which was read after the steps. `None` means that the lock cluster did not
-    /// respond, and `Some(None)` that the lock is free.
-    pub(crate) fn record_lock(&mut self, holder: Option<Option<Holder>>) {
-        let Some(holder) = holder else {
-            self.lock = LockState::Unknown;
-            return;
+    /// Records the lock's state. Read it after the steps, or a newly granted lock could look expired.
+    pub(crate) fn record_lock(&mut self, lock: LockState) {
+        self.lock = lock;
+        let holder_token = match lock {
+            LockState::Held { token } => Some(token),
+            LockState::Free => None,
+            LockState::Unknown | LockState::Unused => return,
         };
-        let token = holder.map(|holder| holder.fencing_token);
-        self.lock = token.map_or(LockState::Free, |token| LockState::Held { token });
 
         for column in &mut self.columns {
-            let has_lost_lock = column.token().is_some() && column.token() != token;
+            let has_lost_lock = column.token().is_some() && column.token() != holder_token;
             if has_lost_lock {
                 column.keep_alive = KeepAlive::Expired;
             }
         }
     }
 
-    /// Records an audit, which was read after the purchases' outcomes.
+    /// Sets the result once it is final. The audit must have been read after the purchases' outcomes.
     pub(crate) fn record_audit(&mut self, report: &AuditReport) {
         let have_ended = self.columns.iter().all(Column::has_ended);
         // A lock is released in the background. Wait for that, so that the final view shows it.

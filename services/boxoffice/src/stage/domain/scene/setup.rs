@@ -69,7 +69,7 @@ impl Challenge {
 
 impl Setup {
     /// Returns the strategies of both purchases. The protection applies only to the challenge's critical
-    /// section. The other one is always correct and takes no lock.
+    /// section. The other critical sections get a correct strategy that takes no lock.
     pub(crate) fn context(self) -> CallContext {
         let (seat_strategy, charge_strategy) = match self.protection {
             Protection::None => (Strategy::None, ChargeStrategy::None),

@@ -13,8 +13,8 @@ use crate::stage::domain::ballots::VOTER_LEN_MAX;
 use crate::stage::domain::pages::Owner;
 use crate::stage::domain::poll::Poll;
 
-/// How long votes are kept. The "Explore" page uses the same id in every talk, so only the elapsed time
-/// distinguishes a reconnect from the next talk.
+/// How long votes are kept. The web page `/explore` has the same page id in every talk, so only the elapsed
+/// time distinguishes a reconnect from the next talk.
 const SAVED_VOTES_TTL: Duration = Duration::from_secs(5 * 60);
 
 // A vote is stored as a poll with these two options.

@@ -29,10 +29,7 @@ use crate::state::AppState;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an action waits for its step to finish.
 const STEP_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a waiting action checks its step.
 const STEP_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The `Retry-After` time for buyers of the scene's event.
-const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// A scene ends after this time without an action.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
@@ -56,7 +53,7 @@ pub(crate) struct Scenes {
     saved_votes: parking_lot::Mutex<Option<SavedVotes>>,
 }
 
-/// A scene that has no result yet.
+/// The working copy of a scene. The first poll after its result drops it.
 struct RunningScene {
     scene: Scene,
     purchases: Purchases,
@@ -89,7 +86,7 @@ impl Scenes {
         let detail = format!("the presenter is selling {event_id} step by step; nothing was done");
         Err(ProblemKind::EventOnStage
             .problem()
-            .retry_after(RETRY_AFTER)
+            .retry_after(Duration::from_secs(5))
             .detail(detail)
             .with("event_id", event_id))
     }
@@ -103,7 +100,7 @@ impl Scenes {
         owner: Option<Owner>,
     ) -> Result<(), Problem> {
         if setup.has_transaction() {
-            check_transaction(state, setup.challenge).await?;
+            check_transaction_supported(state, setup.challenge).await?;
         }
 
         let event_id = EventId::parse(format!("scene-{:016x}", rand::random::<u64>())).expect("a valid id");
@@ -146,7 +143,7 @@ impl Scenes {
         // The action is already accepted. If an instance rejects the breakpoints now, the worker resends
         // them.
         while purchases.advance(state, scene).await.is_ok()
-            && scene.is_moving()
+            && scene.has_unblocked_step()
             && last_action_at.elapsed() < STEP_TIMEOUT
         {
             tokio::time::sleep(STEP_POLL_INTERVAL).await;
@@ -246,7 +243,7 @@ async fn create_event(state: &AppState, scene: &Scene) -> Result<(), Problem> {
 }
 
 /// Rejects a transaction scene that the shop cannot run. Its first step would never finish.
-async fn check_transaction(state: &AppState, challenge: Challenge) -> Result<(), Problem> {
+async fn check_transaction_supported(state: &AppState, challenge: Challenge) -> Result<(), Problem> {
     if challenge != Challenge::SellTwice {
         return Err(action_refused("only inventory has this protection; choose the challenge sell-twice"));
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use chrono::Utc;
 use futures::future::join_all;
-use lock_api::{Holder, Lock};
+use lock_api::Lock;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use service_kit::breakpoints::Orders;
@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::domain::audit::{Statements, evaluate};
 use crate::records;
-use crate::stage::domain::scene::{Challenge, Scene};
+use crate::stage::domain::scene::{Challenge, LockState, Scene};
 use crate::state::AppState;
 
 /// The timeout per call. All calls of one poll must together take less than the breakpoints' lease.
@@ -32,8 +32,7 @@ pub(super) struct Purchases {
 }
 
 struct Purchase {
-    /// The name under which its breakpoints are set.
-    name: String,
+    breakpoints_name: String,
     headers: HeaderMap,
     body: Value,
     /// The task that sends the request. `None` until the first step.
@@ -53,16 +52,16 @@ impl Purchases {
         let random_hex = || format!("{:032x}", rand::random::<u128>());
         let header_value = |text: &str| HeaderValue::from_str(text).expect("hexadecimal digits");
 
-        // Keys are scoped per buyer, so the two requests are one purchase only if both are Ana's.
+        // Keys are scoped per buyer, so the two requests are one purchase only if they have the same buyer.
         let key = random_hex();
         let purchases = scene.setup.challenge.buyers().map(|buyer| {
-            let name = random_hex();
+            let breakpoints_name = random_hex();
             let mut headers = HeaderMap::from(&scene.setup.context());
             headers.insert(IDEMPOTENCY_KEY, header_value(&key));
-            headers.insert(BREAKPOINTS, header_value(&name));
+            headers.insert(BREAKPOINTS, header_value(&breakpoints_name));
             let items = json!([{ "event_id": scene.event_id, "quantity": 1 }]);
             Purchase {
-                name,
+                breakpoints_name,
                 headers,
                 body: json!({ "buyer": buyer, "items": items, "card": "card_ok" }),
                 request: None,
@@ -114,7 +113,7 @@ impl Purchases {
         let guarded =
             call.timeout(CALL_TIMEOUT).send::<GuardedRow>().await.ok().map(|response| response.body);
         if scene.setup.has_lock() {
-            scene.record_lock(fetch_lock_holder(state, guarded.as_ref()).await);
+            scene.record_lock(fetch_lock_state(state, guarded.as_ref()).await.unwrap_or(LockState::Unknown));
         }
         scene.row = guarded.map(|guarded| guarded.row);
 
@@ -156,8 +155,8 @@ impl Purchase {
         self.request = Some(AbortOnDropHandle::new(task));
     }
 
-    /// Sets the breakpoints on all instances, because any of them may get the request. Returns the steps that
-    /// they report, and when each ended.
+    /// Sets the breakpoints on all reachable instances, because any of them may get the request. Returns the
+    /// steps that they report, and when each ended.
     async fn set_breakpoints(
         &self,
         state: &AppState,
@@ -166,7 +165,8 @@ impl Purchase {
         let mut calls = Vec::new();
         // Billing has no breakpoints, and only forwards their name.
         for service in state.services.iter().filter(|service| service.name != "billing") {
-            let mut request = Outgoing::new(Method::PUT, format!("/v1/breakpoints/{}", self.name));
+            let mut request =
+                Outgoing::new(Method::PUT, format!("/v1/breakpoints/{}", self.breakpoints_name));
             request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
             request.body = serde_json::to_vec(&orders(service.name)).expect("plain data").into();
 
@@ -197,11 +197,10 @@ impl Purchase {
     }
 }
 
-/// Asks the leader who holds the row's lock. Returns `None` if that is unknown, and `Some(None)` if it is
-/// free.
-async fn fetch_lock_holder(state: &AppState, row: Option<&GuardedRow>) -> Option<Option<Holder>> {
+/// Reads the row's lock from the lock cluster's leader.
+async fn fetch_lock_state(state: &AppState, row: Option<&GuardedRow>) -> Option<LockState> {
     let request = Outgoing::get(format!("/v1/locks/{}", row?.lock));
     let response = state.leader()?.send(&request, CALL_TIMEOUT).await.ok()?;
     let lock: Lock = serde_json::from_slice(response.body()).ok()?;
-    Some(lock.holder)
+    Some(lock.holder.map_or(LockState::Free, |holder| LockState::Held { token: holder.fencing_token }))
 }
