@@ -1,7 +1,7 @@
 //! The example events, which let a newcomer buy a ticket with one request.
 //!
 //! The front door creates an example event when the first purchase names it, so the lists and audits of a
-//! shop do not contain it before that. It creates only three in each run:
+//! shop do not contain it before that. There are three:
 //!
 //! - the gala of the API document;
 //! - a last ticket with a fixed id, for the manual and for errors;
@@ -85,8 +85,7 @@ pub(crate) async fn create_events(inventory: &Upstream, cart: &Cart) -> Result<(
         request.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         request.body = event_body(id).to_string().into();
         // The event has an id, so a retry cannot create a second one.
-        let is_repeatable = true;
-        let (head, body) = inventory.send(&request, is_repeatable).await?.into_parts();
+        let (head, body) = inventory.send_idempotent(&request).await?.into_parts();
 
         // A conflict is harmless: a user already created an event with this id. After any other error, the
         // purchase must not continue, or checkout would store "this event does not exist" as its key's

@@ -119,8 +119,8 @@ fn build_router(config: &Config, state: &AppState, stage: &Stage, page_files: Pa
     http::add_load_shedding(router, state.clone(), metrics)
 }
 
-/// Rejects settings that would let guests act as the presenter. Those that earlier releases accepted only
-/// cause a warning.
+/// Rejects settings that would let guests act as the presenter. `--allowed-hosts` without a token only causes
+/// a warning, because earlier releases accepted it.
 fn check_access(config: &Config) -> anyhow::Result<()> {
     let has_token = config.presenter.presenter_token.is_some();
     let public_url = config.public_url.fixed();
@@ -142,7 +142,7 @@ fn check_access(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the address at which this process reaches itself: nothing can connect to 0.0.0.0.
+/// Returns the address at which this process reaches itself: loopback replaces a wildcard such as 0.0.0.0.
 pub fn reachable(mut addr: SocketAddr) -> SocketAddr {
     if addr.ip().is_unspecified() {
         addr.set_ip(match addr.ip() {

@@ -40,7 +40,7 @@ const PURCHASES_MAX: usize = 3584;
 /// within this range. With more, a shortened queue would run empty. With fewer, a long queue would soon be
 /// full again, and checkout would have to reject far more requests itself.
 const SHED_FOR_RESPONSES: RangeInclusive<usize> = 32..=128;
-/// The repetition also ends after this time, because the buyers in the queue may have left.
+/// Shedding also ends after this time, because the buyers in the queue may have left.
 const SHED_DURATION_MAX: Duration = Duration::from_secs(1);
 /// At least this many recent idempotency keys are remembered, and at most twice as many.
 const KEYS_REMEMBERED: usize = 100_000;
@@ -82,10 +82,12 @@ impl FullQueue {
     }
 }
 
-/// A request to buy, as the hashes of its admission queue in checkout, and of its buyer and idempotency key.
+/// Identifies a purchase request to the [`LoadShedder`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PurchaseHashes {
+    /// The hash of its admission queue in checkout.
     queue: u64,
+    /// The hash of its buyer and idempotency key.
     key: u64,
 }
 
@@ -115,7 +117,6 @@ impl LoadShedder {
         problem.detail(format!("{reason}, so this request was not executed; send it again with the same key"))
     }
 
-    /// Computes the hashes by which the other methods know a purchase.
     pub(crate) fn identify(
         &self,
         order: &BuyTickets,
@@ -236,7 +237,7 @@ impl RecentKeys {
         *self.newer.entry(key).or_default() += 1;
     }
 
-    /// Uncounts a rejected request. If all of a key's requests were rejected, its next one counts as new.
+    /// Subtracts a rejected request. If all of a key's requests were rejected, its next one counts as new.
     fn remove_one(&mut self, key: u64) {
         // The rejected request may be the one in `older`, while the one in `newer` succeeded.
         if self.older.contains_key(&key) {

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
-/// A file that every page folder must contain.
+/// The file by which a page folder is recognized.
 const EXPLORE_HTML: &str = "explore/explore.html";
 /// The same file in a folder that was copied from version 0.4.
 const LEGACY_EXPLORE_HTML: &str = "stage.html";
@@ -41,8 +41,8 @@ impl PageFiles {
             ("/", "talk/talk.html"),
             ("/notes", "talk/notes.html"),
             ("/explore", if is_legacy { LEGACY_EXPLORE_HTML } else { EXPLORE_HTML }),
-            // The page changes this address itself. A redirect that names a tab would drop the presenter's
-            // `#token=…`.
+            // An old address, which the page's script rewrites. A redirect to `/explore#<tab>` would replace
+            // the fragment, and so lose the presenter's `#token=…`.
             ("/workbench", if is_legacy { "workbench.html" } else { EXPLORE_HTML }),
             ("/buy", "phone/phone.html"),
         ]

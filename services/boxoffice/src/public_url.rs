@@ -16,9 +16,9 @@ pub enum PublicUrl {
     /// No public URL: phones use the address at which the presenter opened the page.
     #[default]
     Unknown,
-    /// At this URL of a tunnel, a proxy or a container's host.
+    /// The URL of a tunnel, a proxy or a container's host.
     Fixed(String),
-    /// At this port of this machine, in whichever network the machine is at the moment.
+    /// A port on this machine. Its IP address is looked up on each use, because the network may change.
     InNetwork(u16),
 }
 

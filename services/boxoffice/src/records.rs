@@ -21,9 +21,7 @@ use tokio::time::Instant;
 use crate::domain::audit::{Records, ShopAudit, evaluate};
 use crate::upstream::Upstream;
 
-/// The maximum number of ids per lookup.
 const LOOKUP_BATCH_SIZE: usize = 1000;
-/// How long to retry a call.
 const RETRY_BUDGET: Duration = Duration::from_secs(3);
 /// After this time, a whole-shop audit skips the remaining events.
 const SHOP_AUDIT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -79,7 +77,7 @@ pub(crate) async fn audit(
 }
 
 /// Reads an event's records. The purchases come first, so that the other records include all effects of the
-/// finished ones.
+/// finished ones. Fails only if the event does not exist, and no purchase proves that it once did.
 pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result<Records, Problem> {
     let [checkout, inventory, billing, gateway] = services.each_ref().map(|service| &service.peer);
 

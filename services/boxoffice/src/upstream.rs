@@ -8,7 +8,7 @@
 //! * If the connection was refused, nothing was sent. The next instance gets the request, and the client sees
 //!   no error.
 //! * An instance that is shutting down rejects its queued requests with a marked response. They were not
-//!   executed, so they fail over too. Any other 503 goes to the client.
+//!   executed, so they fail over too. No other 503 fails over.
 //! * A request without a response may have been executed, so it fails over only if it is idempotent.
 //!   Otherwise the client learns that the outcome is unknown.
 
@@ -52,7 +52,7 @@ pub(crate) struct Upstream {
 }
 
 impl Upstream {
-    /// Creates a service with instances at these URLs. All requests carry `authorization`.
+    /// Creates a service with instances at these URLs. Its backends add `authorization` to their requests.
     pub(crate) fn new(
         http: &reqwest::Client,
         name: &'static str,
@@ -93,7 +93,11 @@ impl Upstream {
     pub(crate) fn view(&self) -> ServiceView {
         ServiceView {
             name: self.name.to_owned(),
-            instances: self.backends().iter().map(|backend| backend.view_as(self.name)).collect(),
+            instances: self
+                .backends()
+                .iter()
+                .map(|backend| backend.view_with_sales_check(self.name))
+                .collect(),
             detail: self.peer.instances().why_none(),
         }
     }
@@ -104,6 +108,16 @@ impl Upstream {
         // After a lost response, only a read-only request may be retried.
         let repeatable = request.method.is_safe();
         self.send(&request, repeatable).await
+    }
+
+    /// Sends a request that is safe to repeat, so it fails over even after a lost response.
+    pub(crate) async fn send_idempotent(&self, request: &Outgoing) -> Result<Response, Problem> {
+        self.send(request, true).await
+    }
+
+    /// Sends a request that fails over only if it is known not to have been executed.
+    pub(crate) async fn send_at_most_once(&self, request: &Outgoing) -> Result<Response, Problem> {
+        self.send(request, false).await
     }
 
     /// Sends a request to the best instance, then to the others as long as that is safe: always if nothing

@@ -1,7 +1,7 @@
 //! [`Cache`]: limits the work that scrapes of `/metrics` can cause.
 //!
-//! Any client may scrape, and a *count*, the query behind a group of metrics, scans whole tables. So only one
-//! count runs at a time, followed by a cooldown during which all scrapes get its cached result. A failed
+//! Any client may scrape, and a *count*, the query behind a group of metrics, scans whole tables. So a cache
+//! runs one count at a time, followed by a cooldown during which all scrapes get the cached result. A failed
 //! count has no result, but is also followed by a cooldown.
 //!
 //! A slow count outlasts the scrape that started it, and its cooldown may end before the next scrape. So its
@@ -19,12 +19,11 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a scrape waits for a count. Under Docker Compose, Prometheus's scrape timeout is 5 seconds.
 const SCRAPE_WAIT: Duration = Duration::from_secs(3);
-/// A count that takes longer than this has failed.
 pub(super) const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum age of a stale result. It allows a scrape interval of five minutes, after which Prometheus
 /// itself treats a value as absent.
 const STALE_AGE_MAX: Duration = Duration::from_secs(6 * 60);
-/// The cooldown is this many times as long as the count, within the next two limits.
+/// The cooldown is this many times as long as the count, clamped to the limits below.
 const COOLDOWN_FACTOR: u32 = 20;
 const COOLDOWN_MIN: Duration = Duration::from_secs(1);
 const COOLDOWN_MAX: Duration = Duration::from_secs(30);

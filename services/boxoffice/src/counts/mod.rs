@@ -23,7 +23,7 @@ use crate::state::AppState;
 /// Ids per lookup. This many fit into one request, even at their maximum length.
 const LOOKUP_BATCH_SIZE: usize = 500;
 
-/// Three counts that do not depend on each other, so that a service that is down hides only its own numbers.
+/// Three separately cached counts, so that an outage hides only those that need the failed service.
 /// Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Counts {
@@ -72,7 +72,7 @@ async fn count_pending(state: AppState) -> Result<Vec<Sample>, CallError> {
 async fn count_double_charges(state: AppState) -> Result<Vec<Sample>, CallError> {
     let [checkout, _inventory, _billing, gateway] = state.services.each_ref().map(|service| &service.peer);
 
-    // 1. A buyer pays twice only if checkout duplicated a purchase, or the payment gateway a charge.
+    // 1. A buyer pays twice only if checkout duplicated a purchase, or the gateway duplicated a charge.
     let mut duplicated_ids = BTreeSet::new();
     for service in [gateway, checkout] {
         let ids: Vec<PaymentId> = fetch(service.get("/v1/counts/repeated")).await?;

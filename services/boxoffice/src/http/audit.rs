@@ -20,7 +20,6 @@ use crate::domain::wait::Wait;
 use crate::records;
 use crate::state::AppState;
 
-/// How long an audit waits for a permit while too many others are running.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The initial backoff between attempts under `?wait=`. It doubles up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -161,7 +160,7 @@ async fn audit_shop(state: &AppState) -> Result<ShopReport, Problem> {
     Ok(report)
 }
 
-/// Waits until the limit on concurrent audits allows another one.
+/// Waits until the limit on concurrent audits allows another one. Fails after [`PERMIT_TIMEOUT`].
 async fn acquire_permit(state: &AppState) -> Result<SemaphorePermit<'_>, Problem> {
     match tokio::time::timeout(PERMIT_TIMEOUT, state.audit_permits.acquire()).await {
         Ok(Ok(permit)) => Ok(permit),

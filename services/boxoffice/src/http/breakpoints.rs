@@ -1,7 +1,7 @@
 //! Sets breakpoints for a presenter's purchase, by forwarding them to all instances of one service.
 //!
 //! A breakpoint pauses a request inside a critical section. The web page's step-by-step demo sets its own.
-//! This route lets `loadtest compare` pause a lock holder without taking the page over.
+//! This route lets `loadtest compare` pause a lock holder without starting that demo.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use ticketing_types::stepping::Step;
 use crate::state::AppState;
 use crate::upstream;
 
-/// The timeout per instance. It is much shorter than the 15 seconds after which breakpoints expire.
+/// Much shorter than the 15 seconds after which breakpoints expire.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Set a purchase's breakpoints.

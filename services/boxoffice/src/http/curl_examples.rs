@@ -1,7 +1,7 @@
 //! Adds an `example` field to errors about invalid requests: a complete, valid request as a curl command.
 //!
 //! An error names only the first mistake. Without an example, a newcomer would find the headers and fields
-//! one error at a time. The examples are those of the OpenAPI document.
+//! one error at a time. The examples come from the OpenAPI document, except for the purchase.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ impl CurlExamples {
     }
 }
 
-/// Substitutes the manual's purchase, so that a newcomer sees the same one there and in errors.
+/// Replaces the document's example purchase with the manual's, which a newcomer has already seen.
 fn replace_purchase_example(operation: &mut Value) {
     operation["requestBody"]["content"]["application/json"]["example"] =
         example::purchase(example::FIXED_EVENT);
@@ -130,7 +130,7 @@ fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<Stri
         let name = parameter["name"].as_str()?;
         let value = parameter["example"].as_str()?;
         match parameter["in"].as_str()? {
-            // Only the client knows the id of its purchase or round.
+            // The handlers' documentation uses this placeholder for ids that only the client knows.
             "path" if value.starts_with("id-of-your-") => return None,
             "path" => path = path.replace(&format!("{{{name}}}"), value),
             "header" => flags += &format!(" -H '{name}: {value}'"),
@@ -144,6 +144,7 @@ fn curl_arguments(method: &Method, path: &str, operation: &Value) -> Option<Stri
         let body = body["content"]["application/json"].get("example")?;
         flags += &format!(" -H 'Content-Type: application/json' -d $'{body}'");
     }
+    // The quote closes the URL, which `CurlExamples::command` opens.
     Some(format!("{path}'{flags}"))
 }
 

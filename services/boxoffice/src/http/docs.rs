@@ -66,7 +66,5 @@ pub(super) async fn openapi_of(
     let Some(upstream) = upstream else {
         return Err(Problem::not_found(format!("there is no OpenAPI document {document}")));
     };
-
-    let is_repeatable = true;
-    upstream.send(&Outgoing::get("/openapi.json"), is_repeatable).await
+    upstream.send_idempotent(&Outgoing::get("/openapi.json")).await
 }

@@ -71,7 +71,7 @@ fn example(slug: &str) -> Option<Example> {
     Some(ExampleBuilder::new().summary(slug).description(advice).value(Some(body)).build())
 }
 
-/// Returns an error of this kind, with sample values in its additional fields.
+/// Returns an error of this kind. The most common additional fields get sample values.
 fn sample_problem(kind: ProblemKind) -> service_kit::Problem {
     let problem = kind.problem();
     match kind {

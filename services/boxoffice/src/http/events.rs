@@ -65,8 +65,7 @@ pub(super) async fn list(State(state): State<AppState>, request: Request) -> Res
 pub(super) async fn create(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
     let request = upstream::to_outgoing(request).await?;
     // Not idempotent: without an id, a retry would create a second event.
-    let is_repeatable = false;
-    let response = state.inventory().send(&request, is_repeatable).await?;
+    let response = state.inventory().send_at_most_once(&request).await?;
 
     // The body is parsed here only to report its unknown fields in the header `Ignored-Input`.
     match extract::parse::<Parsed<CreateEvent>>(&request.body) {

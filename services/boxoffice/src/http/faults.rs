@@ -23,7 +23,6 @@ use crate::stage::{ForPage, Owner, Stage};
 use crate::state::AppState;
 use crate::upstream::{self, Backend, Upstream};
 
-/// The timeout per instance.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A fault point, aggregated over all instances that have it.
@@ -101,7 +100,7 @@ pub(super) async fn list(State(state): State<AppState>) -> Json<FaultsView> {
     Json(combined)
 }
 
-/// Reads one instance's fault points. Returns `None` without a valid response.
+/// Reads one instance's fault points. Returns `None` if it sends no valid response.
 async fn read_faults(instance: &Backend) -> Option<FaultsView> {
     let response = instance.send(&Outgoing::get("/v1/faults"), INSTANCE_TIMEOUT).await.ok()?;
     serde_json::from_slice(response.body()).ok()
@@ -179,8 +178,8 @@ async fn send_to_all(
     let request = upstream::to_outgoing(request).await?;
 
     let mut owners = stage.fault_owners().await;
-    // Record the owner first. If the page closes now, this handler is dropped, and some instances may already
-    // have the rule.
+    // Record the owner first. If the tab closes during the calls, this handler is dropped, and the instances
+    // that already have the rule must still be disarmed.
     let has_owner = owner.is_some();
     let previous_owner = owner.and_then(|owner| owners.insert(point.clone(), owner));
 
@@ -227,6 +226,7 @@ async fn send_to_all(
 
 /// Returns the error for a fault point whose prefix is unknown.
 fn unknown_point(state: &AppState, point: &str) -> Problem {
+    // `raft` and `lock` are the prefixes of the lock cluster's points.
     let prefixes: Vec<_> =
         state.services.iter().map(|service| service.name).chain(["raft", "lock"]).collect();
     let detail =

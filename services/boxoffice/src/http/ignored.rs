@@ -4,7 +4,7 @@
 //! request is not rejected, because earlier releases accepted it.
 //!
 //! The OpenAPI document says which query parameters and headers a route reads, and whether it reads a body.
-//! It does not list the other spellings of a field. So a handler whose body may have unknown fields finds
+//! It does not list the aliases of a body's fields. So a handler whose body may have unknown fields finds
 //! them while it parses: see [`Parsed`].
 
 use std::collections::HashMap;
@@ -27,7 +27,7 @@ use utoipa::openapi::{OpenApi, RefOr};
 /// after it, as in `Lock-Stratgy`. Browsers and proxies add many other headers, which no client relies on.
 const SIGNIFICANT_PREFIXES: [&str; 8] =
     ["idempoten", "lock", "strateg", "charge", "payment", "fault", "if-", "prefer"];
-/// Limits on the number of names and the bytes per name. Proxies reject a response with 4 KiB of headers.
+/// Limits on the number of names and the bytes per name. Some proxies allow only 4 KiB of response headers.
 const NAMES_MAX: usize = 10;
 const NAME_LEN_MAX: usize = 64;
 /// Marks a truncated name or list.

@@ -23,7 +23,6 @@ use crate::upstream::{self, Backend};
 
 /// The prefix of billing's lock names. A purchase id follows.
 const PAYMENT_LOCK_PREFIX: &str = "payment/";
-/// The timeout per member.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A member's view of the cluster, and its host.

@@ -14,7 +14,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::state::AppState;
 
-/// The timeout per member. Connections to a killed container hang instead of being refused.
+/// Short, because connections to a killed container hang instead of being refused.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize, IntoParams)]

@@ -14,7 +14,6 @@ use super::error_examples::{self, Problem};
 use crate::domain::access_policy::{Caller, allowed_caller};
 use crate::domain::wait::Wait;
 
-/// The name of the presenter's security scheme.
 const PRESENTER_SCHEME: &str = "presenter";
 
 /// The document without its routes.
@@ -61,6 +60,7 @@ pub(super) struct Outline;
 pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     let components = document.components.get_or_insert_default();
+    // `POST /v1/sign-in` names this scheme: its bearer token is the sign-in link's code.
     components.add_security_scheme("link", bearer.clone());
     components.add_security_scheme(PRESENTER_SCHEME, bearer);
     components.schemas.values_mut().for_each(widen_seed);

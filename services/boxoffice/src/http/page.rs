@@ -59,8 +59,8 @@ pub(super) fn routes(files: PageFiles, public_url: PublicUrl) -> Router {
     router.with_state(files)
 }
 
-/// Redirects mistyped addresses to `/buy`, the audience's page. A phone's keyboard adds capitals, a full stop
-/// or a space.
+/// Redirects mistyped addresses to `/buy`, the audience's page. A phone's keyboard may add capitals, a full
+/// stop or a space.
 pub(super) fn typo_redirects() -> Router {
     let redirect = async |RawQuery(query): RawQuery| match query {
         Some(query) => Redirect::temporary(&format!("/buy?{query}")),

@@ -1,7 +1,7 @@
 //! Authenticates the presenter: the person who gives a talk, and who alone may break the shop on purpose.
 //!
 //! The presenter's requests carry a secret token, which [`authorize`] checks before any handler runs. The
-//! page gets that token with [`sign_in`], from a link that the shop prints at its start.
+//! page gets that token with [`sign_in`], from a link that the shop prints at startup.
 
 use std::sync::Once;
 use std::time::Instant;
@@ -17,10 +17,8 @@ use service_kit::{Secret, bearer};
 use crate::domain::access_policy::{Caller, allowed_caller};
 use crate::state::AppState;
 
-/// Headers that proxies add to a request.
 const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-forwarded-host"];
 
-/// The end of each 401 message.
 const TOKEN_LOCATION_HINT: &str = "Under Docker Compose, `docker compose exec boxoffice cat \
     /secrets/presenter` prints the token. On Kubernetes, `helm status` shows how to get it. Otherwise it \
     is set by PRESENTER_TOKEN or --presenter-token-file; without these, the shop's startup message says \

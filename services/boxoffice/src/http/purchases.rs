@@ -1,6 +1,6 @@
 //! The public purchase routes: documents them for OpenAPI, and proxies their requests to checkout.
 //!
-//! Each sale is also reported to the stage, which holds the state of the presenter's page.
+//! A new sale (a 201 response) is also reported to the stage, which holds the state of the presenter's page.
 
 use axum::Router;
 use axum::body::{Bytes, to_bytes};
@@ -9,13 +9,14 @@ use axum::http::response::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
-use service_kit::{Problem, extract};
+use service_kit::{Outgoing, Problem, extract};
 use ticketing_types::checkout::{BuyTickets, PurchaseView};
 use ticketing_types::header::{CHARGE_STRATEGY, IDEMPOTENCY_KEY, IDEMPOTENT_REPLAYED, LOCK_STRATEGY};
 use ticketing_types::purchase_api::{PurchaseAnswers, PurchaseHeaders};
 use ticketing_types::{Cart, IdempotencyKey, PurchaseId};
 
 use super::ignored::{Ignored, Parsed};
+use crate::load_shedding::PurchaseHashes;
 use crate::stage::{Stage, room_strategies};
 use crate::state::AppState;
 use crate::{example, upstream};
@@ -47,29 +48,10 @@ pub(super) async fn buy(
     let _in_flight = state.shedder.start_purchase()?;
     let mut request = upstream::to_outgoing(request).await?;
     let key = idempotency_key(&request.headers);
+    let Prepared { purchase_hashes, ignored } = prepare(&state, &stage, &mut request, key.as_ref()).await?;
 
-    // 1. Prepare the request. Reject an event that the presenter is selling step by step, create an example
-    //    event if the cart names one, and add the strategies of a room (the sale for phones). An invalid
-    //    request is forwarded unchanged, so that checkout explains the error. Unknown fields are not errors:
-    //    `ignored` collects them for the response header `Ignored-Input`.
-    let mut ignored = Ignored::default();
-    let mut purchase_hashes = None;
-    if let Ok(Parsed { body: order, ignored: unknown_fields }) =
-        extract::parse::<Parsed<BuyTickets>>(&request.body)
-    {
-        stage.admit(&order.items)?;
-        if extract::is_json(&request.headers)
-            && let Some(key) = &key
-        {
-            purchase_hashes = Some(state.shedder.identify(&order, key, &request.headers));
-            example::create_events(state.inventory(), &order.items).await?;
-        }
-        add_room_strategies(&mut request.headers, &order.items);
-        ignored = unknown_fields;
-    }
-
-    // 2. Forward the request to checkout. If its event is sold out, it first waits for a permit. It may be
-    //    retried only if it has an idempotency key, by which checkout deduplicates it.
+    // Forward the request to checkout. If its event is sold out, it may first have to wait for a permit. It
+    // is repeatable only if it has an idempotency key, by which checkout deduplicates it.
     let is_repeatable = request.headers.contains_key(IDEMPOTENCY_KEY);
     let admission = match purchase_hashes {
         Some(hashes) => state.shedder.admit(hashes).await,
@@ -81,17 +63,50 @@ pub(super) async fn buy(
     };
     let (head, body) = buffer_response(ignored.attach_to(response)).await?;
 
-    // 3. Show a new sale on the pages. A replayed response is not a new sale.
+    // Show a new sale on the pages. A replayed response is not a new sale.
     let is_new_sale = head.status == StatusCode::CREATED && !head.headers.contains_key(IDEMPOTENT_REPLAYED);
     if is_new_sale && let Ok(purchase) = serde_json::from_slice(&body) {
         stage.show_sale(&purchase, key.as_ref());
     }
 
-    // 4. Record whether the event's queue is full or the event is sold out, for load shedding.
+    // Record whether the event's queue is full or the event is sold out, for load shedding.
     if let Some(hashes) = purchase_hashes {
         state.shedder.record_response(hashes, &head, &body);
     }
     Ok(Response::from_parts(head, body.into()))
+}
+
+#[derive(Default)]
+struct Prepared {
+    /// Identifies the purchase to the load shedder. `None` without a valid JSON body and idempotency key.
+    purchase_hashes: Option<PurchaseHashes>,
+    /// The body's unknown fields, for the response header `Ignored-Input`.
+    ignored: Ignored,
+}
+
+/// Handles the special events in a cart: rejects one that the presenter is selling step by step, creates
+/// example events, and adds a room's strategy headers.
+async fn prepare(
+    state: &AppState,
+    stage: &Stage,
+    request: &mut Outgoing,
+    key: Option<&IdempotencyKey>,
+) -> Result<Prepared, Problem> {
+    let Ok(Parsed { body: order, ignored }) = extract::parse::<Parsed<BuyTickets>>(&request.body) else {
+        // An invalid body is forwarded unchanged, so that checkout explains the error.
+        return Ok(Prepared::default());
+    };
+    stage.admit(&order.items)?;
+
+    let mut purchase_hashes = None;
+    if extract::is_json(&request.headers)
+        && let Some(key) = key
+    {
+        purchase_hashes = Some(state.shedder.identify(&order, key, &request.headers));
+        example::create_events(state.inventory(), &order.items).await?;
+    }
+    add_room_strategies(&mut request.headers, &order.items);
+    Ok(Prepared { purchase_hashes, ignored })
 }
 
 /// Handles the other methods of `/v1/purchases`, without requiring a token. A newcomer expects `GET` to list
@@ -163,9 +178,7 @@ pub(super) async fn show(State(state): State<AppState>, request: Request) -> Res
 )]
 pub(super) async fn cancel(State(state): State<AppState>, request: Request) -> Result<Response, Problem> {
     let request = upstream::to_outgoing(request).await?;
-    // Cancelling is idempotent.
-    let is_repeatable = true;
-    state.checkout().send(&request, is_repeatable).await
+    state.checkout().send_idempotent(&request).await
 }
 
 /// Returns the request's idempotency key, unless it is missing or invalid.

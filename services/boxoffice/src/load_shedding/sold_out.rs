@@ -2,7 +2,7 @@
 //!
 //! Checkout exempts these requests from its admission control, but each costs CPU time. Hundreds of them
 //! would fill its scheduler's run queue, and a real purchase would wait behind them at each of its steps. So
-//! they wait here in the front door, where waiting costs nothing.
+//! they wait here in the front door, where waiting uses no CPU time.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,9 +16,10 @@ use tokio::time::{Instant, timeout};
 pub(super) const FORWARDED_MAX: usize = 16;
 /// The maximum queue length. A burst of 1,000 must fit.
 pub(super) const WAITING_MAX: usize = 1024;
-/// After this wait, a request is forwarded without a permit. The permit holders may be stuck behind a lock.
+/// After this wait, a request is forwarded without a permit, in case the holders are stuck on a lock.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
-/// How long an event counts as sold out after checkout last said so. Its database may have been replaced.
+/// How long an event counts as sold out after checkout last said so. The entry must expire, because the
+/// database may be replaced.
 pub(super) const SOLD_OUT_TTL: Duration = Duration::from_secs(10);
 
 /// One queue for the requests of all sold-out events.

@@ -80,8 +80,8 @@ async fn only_the_newcomers_of_a_full_queue_are_refused_and_only_for_a_moment() 
 
 #[tokio::test(start_paused = true)]
 async fn a_fast_shop_gets_new_buyers_before_its_queue_is_empty() {
-    // Two instances with shortened queues, with full ones, and with the queues of several events.
-    // Shedding lasts for an eighth as many responses as there are purchases in flight, but 32 to 128.
+    // Shedding lasts for an eighth as many responses as there are purchases in flight, within 32 to 128.
+    // The loads are those of two checkout instances with short queues, full queues, and several events.
     for (in_flight, responses) in [(128, 32), (1088, 128), (3000, 128)] {
         let shedder = LoadShedder::new();
         let _permits: Vec<_> = (0..in_flight).map(|_| shedder.start_purchase().unwrap()).collect();
@@ -160,7 +160,7 @@ async fn only_new_buyers_of_a_sold_out_event_wait_for_a_permit_and_get_it_in_ord
     let refused_before = identify(&shedder, "ben", "gala", None);
     assert!(shedder.admit(refused_before).now_or_never().is_none(), "nothing is stored for his key");
 
-    // A freed permit goes to the first in line, even if the second is polled earlier.
+    // A freed permit goes to the first in the queue, even if the second is polled earlier.
     permits.pop();
     assert!(second.now_or_never().is_none());
     let permit = first.now_or_never().expect("the wait is over").expect("the buyer is admitted");
@@ -220,7 +220,7 @@ async fn buyers_need_no_permit_if_seats_may_return_or_the_sold_out_entry_expired
 fn the_oldest_keys_are_forgotten() {
     let mut keys = RecentKeys::default();
     let remembered = KEYS_REMEMBERED as u64;
-    // Fill both maps. The one further key then evicts the older map.
+    // Fill both maps. One more key then evicts the older map.
     for key in 0..=2 * remembered {
         keys.insert(key);
     }

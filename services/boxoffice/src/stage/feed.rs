@@ -13,7 +13,6 @@ use tokio::sync::Mutex;
 
 use crate::stage::state::Stage;
 
-/// How often the worker looks for changes.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What the pages have already received, so that only changes are sent.
@@ -30,7 +29,7 @@ pub(crate) async fn run(stage: Stage) {
     let sent = &Mutex::new(LastSent::default());
     let stage = &stage;
     let broadcast_changes = async || {
-        // This runs even if no stream is open, because phones poll instead.
+        // Expire phones and polls even if no stream is open, because phones read them without one.
         stage.audience().expire(&stage.pages, Instant::now());
 
         if stage.feed.receiver_count() > 0 {
@@ -54,10 +53,10 @@ pub(crate) fn changes(stage: &Stage, sent: &mut LastSent) -> Vec<Event> {
         ("locks", Some(to_json(&*stage.app.locks.borrow()))),
         // Changes every second. It tells a page that the two messages above are up to date.
         ("alive", Some(to_json(&Utc::now().timestamp()))),
-        // Before `cleared`, which resets the menus only if there is no scene.
+        // Must precede `cleared`, on which the page resets its menus unless it has a scene.
         ("scene", Some(to_json(&stage.scenes.view()))),
         ("cleared", Some(to_json(&*stage.cleared_at.borrow()))),
-        // Before `round`, because the page draws the round's seats where the lab was.
+        // Must precede `round` (a load test), which the page draws in place of the lab.
         ("lab", Some(to_json(&*stage.lab.borrow()))),
         ("audience", Some(to_json(&audience))),
         ("round", stage.rounds.newest().as_ref().map(to_json)),

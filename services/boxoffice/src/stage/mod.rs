@@ -1,10 +1,10 @@
 //! The *stage*: the part of the front door that exists only for talks and workshops.
 //!
 //! The presenter shows the shop on a web page, and the audience joins with phones. The stage keeps
-//! what they see. An ordinary purchase meets it in three places:
+//! what they see. An ordinary purchase calls it in three places:
 //!
 //! 1. [`Stage::admit`] keeps buyers out of a *scene*: two purchases that the presenter runs step by step.
-//! 2. [`room_strategies`] chooses the lock for a *room*: an event that is sold to the phones.
+//! 2. [`room_strategies`] chooses the strategies for a *room*: an event that is sold to the phones.
 //! 3. [`Stage::show_sale`] shows the completed purchase on the page.
 //!
 //! The rest of the front door uses only what this file exports. `domain/mod.rs` lists all parts.
@@ -39,10 +39,10 @@ impl Stage {
         self.sales.add(purchase, key);
     }
 
-    /// Locks the table that says which browser tab has switched on which fault, such as a delay.
+    /// Locks the map from each fault point (a fault injection hook) to the browser tab that armed it.
     ///
-    /// When a tab is closed, the stage switches its faults off, so that the shop does not stay broken.
-    /// Keep the table locked while you change a fault, so that both change together.
+    /// When a tab is closed, the stage disarms its faults, so that the shop does not stay broken.
+    /// Hold the guard while changing a fault, so that the fault and its owner change together.
     pub(crate) async fn fault_owners(&self) -> MutexGuard<'_, BTreeMap<String, Owner>> {
         self.page_faults.lock().await
     }

@@ -26,7 +26,7 @@ const REQUEST_HEADERS: [&str; 8] = [
 const RESPONSE_HEADERS: [&str; 6] =
     ["content-type", "location", "retry-after", "served-by", IDEMPOTENT_REPLAYED, IGNORED_INPUT];
 
-/// Copies a client's request: reads its body, and keeps the headers that are for the service.
+/// Converts a client's request for forwarding: checks its path, filters its headers and buffers its body.
 pub(crate) async fn to_outgoing(request: Request) -> Result<Outgoing, Problem> {
     let (parts, body) = request.into_parts();
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();

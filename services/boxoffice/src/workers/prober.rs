@@ -1,8 +1,8 @@
 //! The prober: periodically checks the readiness of all service instances and lock cluster members (*nodes*),
 //! and publishes the result as the topology that the web page shows.
 //!
-//! The checks are those of [`service_kit::instances`], which all callers use. While a page is open, the
-//! prober also reads the list of locks.
+//! The checks are those of [`service_kit::instances`]. While a page is open, the prober also reads the list
+//! of locks.
 //!
 //! Without a quorum, these checks take seconds, just when the page most needs to be current. A member's
 //! status needs no quorum, so the prober keeps polling it meanwhile.
@@ -22,7 +22,6 @@ use crate::domain::topology::{ClusterView, Health, InstanceView, NodeView, most_
 use crate::state::AppState;
 use crate::upstream::{Backend, Upstream};
 
-/// The timeout for each request to a member.
 const MEMBER_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// Probes until the front door stops.
@@ -51,7 +50,7 @@ async fn probe_all(state: &AppState, interval: Duration) -> Result<(), Infallibl
         topology.services = state.services.iter().map(Upstream::view).collect();
         let results = state.lock_cluster.backends().into_iter().zip(http_statuses);
         for (view, (node, http_status)) in topology.cluster.nodes.iter_mut().zip(results) {
-            view.instance = node_view(&node, http_status);
+            view.instance = instance_view(&node, http_status);
         }
     });
     Ok(())
@@ -79,8 +78,8 @@ fn node_indexes(state: &AppState) -> Range<usize> {
     0..state.lock_cluster.backends().len()
 }
 
-/// Returns a member's topology entry. `http_status` is from its response to `GET /v1/cluster`.
-fn node_view(node: &Backend, http_status: Option<StatusCode>) -> InstanceView {
+/// Describes a member's health. `http_status` is from its response to `GET /v1/cluster`.
+fn instance_view(node: &Backend, http_status: Option<StatusCode>) -> InstanceView {
     if http_status != Some(StatusCode::UNAUTHORIZED) {
         return node.view();
     }
@@ -130,7 +129,7 @@ fn update_nodes(state: &AppState, update: impl FnOnce(&mut Vec<NodeView>)) {
     });
 }
 
-/// Reads the locks from the leader, and keeps those with the longest queues.
+/// Reads up to 300 locks from the leader, and keeps those with the longest queues.
 async fn read_locks(leader: &Backend) -> Option<Vec<Lock>> {
     let response = leader.send(&Outgoing::get("/v1/locks?limit=300"), MEMBER_TIMEOUT).await.ok()?;
     let list: LockList = serde_json::from_slice(response.body()).ok()?;

@@ -51,7 +51,7 @@ fn inventory() -> Stub {
         "id": "gala",
         "name": "Gala",
         "capacity": 1,
-        "price": {"amount_minor": 5000, "currency": "EUR"},
+        "price": price(),
         "available": 0,
         "held": 0,
         "sold": 1,
@@ -362,6 +362,7 @@ async fn an_event_that_inventory_has_lost_fails() {
     let gateway = gateway(1);
     let door = start_front_door(&inventory, &checkout, &billing, gateway.url()).await;
 
+    // Checkout reports a purchase for this event, but inventory knows only `gala`.
     let report = door.get_json("/v1/audit/lost").await;
     assert_eq!(report["verdict"], "fail", "{report:#}");
     assert_eq!(

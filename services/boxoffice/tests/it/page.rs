@@ -96,8 +96,8 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
         outside.to_str().expect("text"),
         "link.js",
         ".hidden.js",
-        "explore",
-        "api.js",
+        "explore", // a folder
+        "api.js",  // exists only in the built-in page
         "%00",
     ];
     for name in unserved_names {

@@ -17,7 +17,7 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
     for folder in ["libs", "services", "lock-cluster/node"] {
         collect_slugs(&workspace.join(folder), &mut slugs);
     }
-    // The error for an unknown variant lists all variants.
+    // Get the lock cluster's slugs from serde, whose error for an unknown variant lists the valid ones.
     let variants = serde_json::from_value::<Reason>("?".into()).expect_err("no reason").to_string();
     slugs.extend(variants.split('`').filter(|text| is_slug(text)).map(str::to_owned));
     slugs.extend(ProblemKind::ALL.iter().map(|kind| kind.slug().to_owned()));
@@ -36,7 +36,7 @@ async fn every_error_of_the_shop_and_of_the_lock_cluster_is_explained() {
         }
     }
     assert!(missing.is_empty(), "add {missing:?} to src/domain/problems.md");
-    assert_eq!(door.get("/problems/name").await.status(), 404, "the head of a table is no error");
+    assert_eq!(door.get("/problems/name").await.status(), 404, "the column heading `name` is not a slug");
 }
 
 #[tokio::test]

@@ -55,7 +55,7 @@ fn purchase_json(index: usize) -> Value {
     })
 }
 
-/// Reads the room again if a stall of the machine has caused a 503.
+/// Reads the room, and retries after a 503, which a stalled test machine can cause.
 async fn read_room_retrying(door: &FrontDoor) -> Value {
     let read = async || Some(door.get_json("/v1/room").await).filter(|room| room["status"] != 503);
     repeat_until("the room is read in time", read).await

@@ -123,7 +123,7 @@ async fn only_idempotent_requests_are_retried_after_a_lost_response() {
     assert_eq!(send(Method::POST, "/v1/purchases/1/cancel", None).await.status(), 200);
     assert_eq!(request_counts("POST /v1/purchases/1/cancel"), (1, 1));
 
-    // Only checkout reads the key.
+    // These are not idempotent: a purchase without a key, and a new event, because inventory ignores the key.
     for (path, key) in [("/v1/purchases", None), ("/v1/events", Some("k"))] {
         let (a_before, b_before) = request_counts(&format!("POST {path}"));
         let response = send(Method::POST, path, key).await;
@@ -218,13 +218,13 @@ async fn beyond_loopback_the_presenters_routes_and_headers_require_the_token() {
         assert_ne!(with_token.status(), 401, "{method} {path} {header:?}");
     }
 
-    // Reading, and buying with `raft`, need no token.
+    // Buying with `raft` and listing events need no token.
     assert_eq!(send("POST", "/v1/purchases", Some(("lock-strategy", "raft")), "").await.status(), 200);
     assert_eq!(send("GET", "/v1/events", None, "").await.status(), 200);
 
     let public_config = Config { listen: ([0, 0, 0, 0], 0).into(), ..config() };
     let result = boxoffice::start(public_config, CancellationToken::new()).await;
-    assert!(result.is_err(), "a front door that others can reach has a presenter's token");
+    assert!(result.is_err(), "a front door that others can reach needs a presenter's token");
 }
 
 #[tokio::test]
@@ -397,7 +397,7 @@ async fn the_front_door_repeats_the_answer_of_a_full_queue() {
         json!({ "buyer": "ana", "card": "card_ok", "items": [{ "event_id": "gala", "quantity": 1 }] });
 
     let mut rejections = 0;
-    // The rejection is repeated for only a second, which a stall can exceed.
+    // The rejection is repeated for only a second, so try again if the test machine stalls.
     testkit::repeat_until("a refusal without a call to checkout", async || {
         let calls = checkout.count("POST");
         for key in ["first", "second"] {
@@ -428,7 +428,7 @@ async fn requests_for_a_sold_out_event_wait_at_the_front_door() {
         ticketing_types::ProblemKind::SoldOut.problem().with("cached", true)
     };
 
-    // After a stall, the front door may have forgotten the event, or may forward without a permit.
+    // Start over if the test machine stalls: the sold-out entry and the wait for a permit both time out.
     testkit::repeat_until("buyers that wait for a permit", async || {
         let checkout = Stub::start(Router::new().route("/v1/purchases", post(respond)));
         let config = Config { checkout_urls: vec![checkout.url()], answer_within: DEADLINE, ..config() };

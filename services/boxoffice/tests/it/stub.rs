@@ -63,7 +63,6 @@ impl Stub {
         Self::start_at(([127, 0, 0, 1], 0).into(), routes)
     }
 
-    /// Starts a stub at this address.
     pub(crate) fn start_at(addr: SocketAddr, routes: Router) -> Self {
         let shared = Shared { requests: Arc::default(), mode: Arc::new(Mutex::new(Mode::Healthy)) };
         let ready = {
@@ -175,7 +174,7 @@ pub(crate) fn leader_routes(id: u64) -> Router {
 
 /// An address that refuses connections.
 pub(crate) fn unreachable_url() -> String {
-    // Port 1 on the loopback: reserved, and never taken here.
+    // Port 1 is privileged, so it is never assigned as a free port.
     "http://127.0.0.1:1".to_owned()
 }
 

@@ -89,7 +89,8 @@ async fn the_status_of_a_lock_node_is_read_again_while_a_check_waits_for_a_major
         FrontDoor::start(Config { cluster: lock_args(vec![format!("http://{}", node.addr)]), ..config() })
             .await;
 
-    testkit::eventually(DEADLINE, "more readings than checks", async || {
+    // Each check also reads the status once. A lead of more than two must come from polling during a check.
+    testkit::eventually(DEADLINE, "more status reads than checks", async || {
         let term = door.get_json("/v1/topology").await["cluster"]["term"].as_u64()?;
         (term > readiness_checks.load(SeqCst) + 2).then_some(())
     })

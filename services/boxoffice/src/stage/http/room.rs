@@ -1,4 +1,4 @@
-//! `GET /v1/room`: shows the room to the phones.
+//! `GET /v1/room`: shows the *room*, the event whose tickets a talk's audience buys on its phones.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,4 +1,4 @@
-//! `GET /v1/stream`: sends the page what it shows, as it changes.
+//! `GET /v1/stream`: sends live updates to a page (a browser tab) as server-sent events.
 //!
 //! | event | data |
 //! |---|---|
@@ -13,8 +13,8 @@
 //! | `round` | the newest round with its progress |
 //! | `sales` | the sales since the last message; the first message has those that the front door still knows |
 //!
-//! Messages are written four times per second, if something has changed, and once for all pages
-//! (`stage/feed.rs`). Only the stock is read for each stream.
+//! A shared *feed* (`stage/feed.rs`) looks for changes four times per second, and broadcasts them to all
+//! streams. The stock is the exception: each stream polls it separately.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -37,7 +37,6 @@ use crate::stage::feed::{self, LastSent, POLL_INTERVAL};
 use crate::stage::state::Stage;
 use crate::state::AppState;
 
-/// How long inventory may take to return the stock.
 const STOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The size limit for inventory's response.
 const STOCK_LEN_MAX: usize = 64 * 1024;
@@ -75,7 +74,7 @@ pub(super) async fn stream(
     State(stage): State<Stage>,
     ApiQuery(StreamQuery { event_id, end_after, page }): ApiQuery<StreamQuery>,
 ) -> Result<impl IntoResponse, Problem> {
-    // If too many pages are open, the oldest stream ends. Its page connects again.
+    // If all slots are in use, this evicts the oldest stream, whose page then reconnects.
     let slot = stage.streams.take().expect("a stream is never marked as busy");
     let shutdown = stage.app.shutdown.clone();
     let page = page.map(|page| stage.pages.open(page));
@@ -147,8 +146,7 @@ fn stock_changes(state: AppState, event_id: EventId) -> impl Stream<Item = Event
 /// Returns inventory's JSON response, or `None` after any error or timeout.
 async fn fetch_stock(state: &AppState, request: &Outgoing) -> Option<String> {
     let fetch = async {
-        let repeatable = true;
-        let response = state.inventory().send(request, repeatable).await.ok()?;
+        let response = state.inventory().send_idempotent(request).await.ok()?;
         if !response.status().is_success() {
             return None;
         }
