@@ -13,7 +13,6 @@ use crate::{Db, db::Inner, pool::__in_time, postgres::AdvisoryLocks, sqlite::Fil
 /// connection.
 pub struct Agreement(Locks);
 
-/// The engine-specific locks that pin the values.
 enum Locks {
     Sqlite(FileLocks),
     Postgres(Box<AdvisoryLocks>),
@@ -37,8 +36,8 @@ impl Agreement {
         })
     }
 
-    /// Replaces this instance's value for `topic`. Call it regularly, because a server that restarts forgets
-    /// its locks.
+    /// Tries to pin `value` for `topic`, in place of this instance's earlier value. Call it regularly,
+    /// because a server that restarts forgets its locks.
     pub fn propose(&mut self, topic: &'static str, value: i32) -> BoxFuture<'_, sqlx::Result<Proposal>> {
         Box::pin(async move {
             match &mut self.0 {

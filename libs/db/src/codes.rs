@@ -1,8 +1,8 @@
 //! Classifies the error codes of SQLite and PostgreSQL.
 //!
-//! Sources: [PostgreSQL Error Codes](https://www.postgresql.org/docs/current/errcodes-appendix.html), where
-//! the first two characters of a code are its class, and
-//! [SQLite's result codes](https://www.sqlite.org/rescode.html), where the low byte is.
+//! Sources: [PostgreSQL Error Codes](https://www.postgresql.org/docs/current/errcodes-appendix.html), whose
+//! class is their first two characters, and
+//! [SQLite's result codes](https://www.sqlite.org/rescode.html), whose primary code is their low byte.
 
 use sqlx::error::DatabaseError;
 use sqlx_postgres::{PgDatabaseError, PgSeverity};

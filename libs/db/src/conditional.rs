@@ -76,12 +76,10 @@ impl ConditionalWrite {
 
     /// Writes and commits atomically, in one round trip. Returns whether the statement changed a row.
     pub async fn commit(&self, db: &Db) -> sqlx::Result<bool> {
-        // `__write` is `Db::write` with a flag. On PostgreSQL, the query is one statement and so is atomic:
-        // the flag saves `begin` and `commit`. SQLite runs its statements in a transaction, as always.
-        let is_single_query = true;
-        db.__write(is_single_query, |mut tx| async move {
+        // On PostgreSQL, the query is one statement, so it needs no `begin` or `commit`. On SQLite, its
+        // statements run together inside the transaction of a group commit.
+        db.__write(/* is_single_statement */ true, |mut tx| async move {
             let has_changed = self.run(&mut tx).await?;
-            // Tells `__write` to keep the changes, and to return `has_changed`.
             Ok(tx.commit(has_changed))
         })
         .await

@@ -53,7 +53,7 @@ pub enum Inner {
 impl Db {
     /// Opens the database at `url`, creates it if it is missing, and migrates it.
     ///
-    /// `sqlite://relative/or/absolute/path` or `postgres://user@host:port/database`.
+    /// The URL is `sqlite://relative/or/absolute/path` or `postgres://user@host:port/database`.
     pub async fn connect(url: &str, migrations: Migrations) -> anyhow::Result<Self> {
         let url = &with_scheme_if_server(url.trim());
         let engine = engine_of(url)?;
@@ -122,8 +122,7 @@ impl Db {
     where
         F: Future<Output = sqlx::Result<Ended<T>>>,
     {
-        let is_single_statement = false;
-        self.__write(is_single_statement, work).await
+        self.__write(/* is_single_statement */ false, work).await
     }
 
     /// Begins a transaction with these statements (`begin; …`), in one round trip. For a caller that locks,
@@ -172,7 +171,8 @@ impl Db {
                 result => return result,
             };
 
-            // SQLite itself reports contention only after a long wait for another process.
+            // SQLite itself reports contention only after a long wait for another process's write lock, so
+            // the readiness check should fail now, not after the last attempt.
             if self.engine() == Engine::Sqlite && error.as_database_error().is_some() {
                 self.note_write_rejection();
             }
@@ -224,7 +224,7 @@ impl Db {
         }
     }
 
-    /// Opens all write connections now, so that a burst does not wait for them. They stay open for a minute.
+    /// Fills the PostgreSQL write pool now, so that a burst in the next minute finds its connections open.
     pub async fn open_writers(&self) -> sqlx::Result<()> {
         match &self.inner {
             Inner::Sqlite(_) => Ok(()),

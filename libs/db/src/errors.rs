@@ -4,9 +4,9 @@
 //! * The transaction may have been committed ([`is_outcome_unknown`]): the commit's response was lost.
 //! * Nothing was written, and a retry may succeed ([`is_retryable`]): contention, a lost connection, a
 //!   database that is read-only or full.
-//! * Everything else is a bug.
+//! * Anything else would fail again, and usually indicates a bug.
 //!
-//! `codes.rs` has the codes of the two engines.
+//! `codes.rs` classifies the two engines' error codes.
 
 use std::{io, time::Duration};
 

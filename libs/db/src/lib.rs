@@ -31,7 +31,7 @@
 //! # }
 //! ```
 //!
-//! Rules of the two engines:
+//! What a caller needs to know:
 //!
 //! * **A write costs a round trip and a commit**, whether it has one row or many. [`Batch`] combines the
 //!   writes of concurrent requests.
@@ -40,7 +40,7 @@
 //!   first and writes later could find its snapshot stale.
 //! * **PostgreSQL gets two small pools**, one for writes and one for reads, so that writers that wait for
 //!   rows cannot block reads.
-//! * **No transaction spans a remote call or a wait for a lock.** This crate cannot check that.
+//! * **A transaction must not span a remote call or a wait for a lock.** This crate cannot enforce that.
 //! * **A commit's response can be lost.** Then the writes may or may not have happened: check
 //!   [`is_outcome_unknown`] before [`is_retryable`], and tell the client to send the same request again.
 

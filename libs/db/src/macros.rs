@@ -56,7 +56,7 @@ macro_rules! with_snapshot {
             // transaction.
             $crate::__Runs::run(connection, $db.__begin_snapshot()).await?;
             let $c = &mut *connection;
-            // Its own block, so that a `return` in `body` also ends the transaction.
+            // The async block keeps a `return` in `body` from skipping the commit.
             let result: sqlx::Result<_> = async { $body }.await;
             let value = result?;
             $crate::__Runs::run(connection, "commit").await.map(|()| value)
@@ -92,8 +92,7 @@ macro_rules! __read {
 #[macro_export]
 macro_rules! with_writer {
     ($db:expr, $c:ident => $body:expr) => {
-        // `true` marks the write as a single statement.
-        $db.__write(true, |mut tx| async move {
+        $db.__write(/* is_single_statement */ true, |mut tx| async move {
             let value = $crate::with_tx!(tx, $c => $body)?;
             Ok(tx.commit(value))
         })

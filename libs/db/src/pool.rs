@@ -36,8 +36,8 @@ use crate::{
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(10);
 /// The timeout for all queries of a snapshot together.
 const SNAPSHOT_TIMEOUT: Duration = WAIT_MAX.saturating_mul(3);
-/// Idle connections are closed after this long, because all instances share the server's default limit of
-/// 100.
+/// Returning a connection to the pool closes those that have been idle for this long, because all instances
+/// share the server's connection limit (100 by default).
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// A connection that was used within this time gets no ping.
 const PING_AFTER_IDLE: Duration = Duration::from_millis(5);
@@ -49,8 +49,8 @@ const STEADY_USES_MIN: u32 = 16;
 const STEADY_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// The ping timeout. A firewall that has dropped a connection sends no response.
 const PING_TIMEOUT: Duration = Duration::from_millis(500);
-/// No firewall drops a connection that has been idle for less than this. If its ping times out, the server is
-/// just busy, and a new connection would only add load.
+/// We assume that no firewall drops a connection that has been idle for less than this. If its ping times
+/// out, the server is just busy, and a new connection would only add load.
 const FIREWALL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// The timeout for asking a server whether it accepts writes. If it expires, the pool reconnects.
 const WRITABLE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -59,7 +59,6 @@ const SHORT_LIFETIME: Duration = Duration::from_secs(1);
 
 /// Connections to the same database.
 pub(crate) struct Pool<C: Connection> {
-    /// Opens a new connection.
     open: Box<dyn Fn() -> OpenFuture<C> + Send + Sync>,
     check: ReuseCheck<C>,
     primary: Arc<Primary>,
@@ -229,6 +228,7 @@ impl<C: Connection> Pool<C> {
                     Err(_) => idle_for < FIREWALL_TIMEOUT_MIN,
                 }
             }
+            // `acquire` has already checked the files.
             ReuseCheck::Files(_) => true,
         }
     }

@@ -45,8 +45,8 @@ impl Primary {
         self.0.lock().is_in_doubt = true;
     }
 
-    /// Whether another server has become the primary since [`Primary::get`] returned `earlier`. A rejected
-    /// write does not undo that.
+    /// Whether another server has become the primary since [`Primary::get`] returned `earlier`. Once a known
+    /// server has been replaced, this stays true even after [`Primary::forget`].
     pub(crate) fn has_replaced(&self, earlier: Option<ServerId>) -> bool {
         match earlier {
             Some(_) => self.0.lock().newest != earlier,

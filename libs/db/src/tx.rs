@@ -12,7 +12,11 @@ use sqlx::{Describe, Either, Execute, Executor, SqlStr};
 use sqlx_postgres::PgConnection;
 use sqlx_sqlite::{Sqlite, SqliteConnection, SqliteQueryResult, SqliteRow, SqliteStatement, SqliteTypeInfo};
 
-use crate::{errors::commit_error, work::Work, writer::Writer};
+use crate::{
+    errors::commit_error,
+    work::{Ending, Work},
+    writer::Writer,
+};
 
 /// A transaction of [`crate::Db::write`]. Queries go through [`crate::with_tx!`].
 ///
@@ -54,7 +58,7 @@ pub enum SqliteTx {
 #[must_use = "return it to `Db::write`"]
 pub struct Ended<T> {
     tx: Tx,
-    should_commit: bool,
+    ending: Ending,
     value: T,
 }
 
@@ -63,14 +67,14 @@ impl Tx {
         Self { inner }
     }
 
-    /// Keeps the writes, and returns `value` once they are durable.
+    /// Marks the transaction for commit. [`Ended::finish`] returns `value` once the writes are durable.
     pub fn commit<T>(self, value: T) -> Ended<T> {
-        Ended { tx: self, should_commit: true, value }
+        Ended { tx: self, ending: Ending::Commit, value }
     }
 
-    /// Undoes the writes, and returns `value`.
+    /// Marks the transaction for rollback. [`Ended::finish`] undoes the writes, and returns `value`.
     pub fn rollback<T>(self, value: T) -> Ended<T> {
-        Ended { tx: self, should_commit: false, value }
+        Ended { tx: self, ending: Ending::Rollback, value }
     }
 
     #[doc(hidden)]
@@ -84,7 +88,7 @@ impl<T> Ended<T> {
     /// recognises its error.
     pub async fn finish(self) -> sqlx::Result<T> {
         match self.tx.inner {
-            Inner::Sqlite(SqliteTx::Own { work, .. }) => work.finish(self.should_commit).await?,
+            Inner::Sqlite(SqliteTx::Own { work, .. }) => work.finish(self.ending).await?,
             // The group commit finished before the statement returned.
             Inner::Sqlite(SqliteTx::Shared(_)) => {}
             Inner::Postgres { work, is_single: true } => {
@@ -92,7 +96,7 @@ impl<T> Ended<T> {
                 work.ensure_on_primary().map_err(commit_error)?;
                 work.end(true);
             }
-            Inner::Postgres { work, is_single: false } => work.finish(self.should_commit).await?,
+            Inner::Postgres { work, is_single: false } => work.finish(self.ending).await?,
         }
         Ok(self.value)
     }

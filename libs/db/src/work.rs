@@ -41,6 +41,13 @@ impl<C: RunSql> Pool<C> {
     }
 }
 
+/// How a transaction ends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Ending {
+    Commit,
+    Rollback,
+}
+
 /// A connection with work in progress. Dropping it rolls the work back in the background.
 ///
 /// The connection keeps its slot in the pool meanwhile, so cancelled callers cannot cause extra server
@@ -68,16 +75,17 @@ impl<C: RunSql> Work<C> {
         }
     }
 
-    /// Commits or rolls back a transaction.
-    pub(crate) async fn finish(mut self, should_commit: bool) -> sqlx::Result<()> {
+    /// Commits or rolls back, and releases the connection. Fails if another server has become the primary.
+    pub(crate) async fn finish(mut self, ending: Ending) -> sqlx::Result<()> {
         self.ensure_on_primary()?;
 
-        let result = if should_commit {
-            let committed = __in_time(self.connection().run("commit")).await;
-            // If the primary changed during the commit, the new one may not have the writes.
-            committed.and_then(|()| self.ensure_on_primary()).map_err(commit_error)
-        } else {
-            __in_time(self.connection().run("rollback")).await
+        let result = match ending {
+            Ending::Commit => {
+                let committed = __in_time(self.connection().run("commit")).await;
+                // If the primary changed during the commit, the new one may not have the writes.
+                committed.and_then(|()| self.ensure_on_primary()).map_err(commit_error)
+            }
+            Ending::Rollback => __in_time(self.connection().run("rollback")).await,
         };
 
         let is_reusable = match &result {

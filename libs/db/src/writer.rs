@@ -25,7 +25,7 @@ pub struct Writer {
     statements: Arc<Batch<Statement, Results>>,
 }
 
-/// A statement, or several that run as one.
+/// One caller's SQL, which may consist of several statements separated by semicolons.
 #[derive(Debug)]
 struct Statement {
     sql: SqlStr,

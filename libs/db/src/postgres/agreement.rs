@@ -78,6 +78,7 @@ impl AdvisoryLocks {
         let proposal = session.propose(topic, value).await?;
         match proposal {
             Proposal::Accepted => self.refused_until.remove(topic),
+            // The next attempt may follow at once, unless `take_session` reconnects and postpones it.
             Proposal::Refused => self.refused_until.insert(topic, Instant::now()),
         };
         self.session = Some(session);

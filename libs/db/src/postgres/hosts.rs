@@ -1,7 +1,7 @@
 //! [`HostList`]: the servers in a database URL, and how one is chosen for a new connection.
 //!
 //! A connection goes to the first host that accepts writes, even for reads, because a standby could return
-//! stale data.
+//! stale data. The exception is a URL with a single host, which serves reads even while it is read-only.
 
 use std::{
     fmt, io,
@@ -89,7 +89,7 @@ impl HostList {
         })
     }
 
-    /// The options that all hosts share.
+    /// Returns the first host's options. The user, database and session settings are the same for all hosts.
     pub(super) fn options(&self) -> &PgConnectOptions {
         &self.options[0]
     }
@@ -229,7 +229,7 @@ impl fmt::Display for HostFailure {
             Self::Failed(error) if error_code(error).as_deref() == Some(PROTOCOL_VIOLATION) => {
                 write!(f, "{error}; {POOLER_ADVICE}")
             }
-            // The driver's message would show the character.
+            // The driver's message would reveal the offending character of the password.
             Self::Failed(sqlx::Error::Configuration(reason))
                 if reason.to_string().contains("saslprep password") =>
             {

@@ -1,9 +1,9 @@
 //! PostgreSQL: a database for each service on one server.
 //!
 //! An instance has four write connections. Reads have two of their own, because writers waiting for one row
-//! would otherwise delay every read. An instance that uses a lock cluster has one more (`agreement.rs`). A
-//! shop has six such instances and the payment gateway, and thus needs 48. So a load test's second shop still
-//! fits within PostgreSQL's default limit of 100.
+//! would otherwise delay every read. An instance that uses a lock cluster has a seventh (`agreement.rs`). By
+//! default, a shop has six such instances and the payment gateway, and so needs 6 × 7 + 6 = 48 connections.
+//! That leaves room for a load test's second shop within PostgreSQL's default limit of 100.
 //!
 //! From a URL to a connection: [`postgres_url`] reads it, `parameters.rs` interprets it, `hosts.rs` finds the
 //! server that accepts writes, and `settings.rs` prepares the session.
@@ -38,7 +38,6 @@ use crate::{
     work::{RunSql as _, Work},
 };
 
-/// The size of the write pool.
 const WRITERS_MAX: u32 = 4;
 /// The size of the pool for reads and health checks.
 const READERS_MAX: u32 = 2;
@@ -153,7 +152,8 @@ impl PostgresDb {
     /// settings may be stale.
     pub(crate) fn note_write_rejection(&self) {
         self.hosts.primary.forget();
-        if !self.writers.set_rejected_write(true) {
+        let was_already_noted = self.writers.set_rejected_write(true);
+        if !was_already_noted {
             self.writers.close_idle();
             self.readers.close_idle();
         }
@@ -223,7 +223,7 @@ async fn use_schema(connection: &mut PgConnection) -> anyhow::Result<String> {
 }
 
 /// Fails if the role lacks the insert privilege on one of the service's tables. They are recognised by having
-/// the same schema and owner as the migration history.
+/// the same schema and owner as the migration history, excluding those of extensions (`deptype = 'e'`).
 async fn check_permissions(connection: &mut PgConnection) -> sqlx::Result<()> {
     const SQL: &str = "select own.relname::text from pg_class as history join pg_class as own using (relnamespace, relowner)
         where history.oid = to_regclass($1) and own.oid <> history.oid and own.relkind = 'r'

@@ -52,6 +52,7 @@ pub(super) async fn ensure_no_mistyped_version(
     connection: &mut PgConnection,
     name: &str,
 ) -> anyhow::Result<()> {
+    // The added slash also strips the leading underscore that a URL ending in `//` left; see `resolve`.
     let is_mistyped = |other: &String| other != name && trim_stray_characters(&format!("/{other}")) == name;
     if let Some(other) = list_databases(connection).await?.into_iter().find(is_mistyped) {
         bail!(

@@ -1,7 +1,7 @@
 //! Turns the keywords of a URL, and the `PG…` variables, into the options of a connection to each host.
 //!
 //! Each [keyword of libpq](https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-PARAMKEYWORDS) is
-//! either honoured or rejected. The exceptions only tune a connection, and are ignored with a warning.
+//! honoured, rejected, or ignored with a warning; see [`KEYWORDS`].
 
 use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
 
@@ -142,7 +142,7 @@ impl Parameters {
         unused
     }
 
-    /// Returns the connect timeout per host. For psql, 0 or less means no limit, and 1 means 2.
+    /// Returns the connect timeout per host, if a positive one is set. As in psql, the minimum is 2 seconds.
     pub(super) fn connect_timeout(&self) -> anyhow::Result<Option<Duration>> {
         let seconds = self.get("connect_timeout").unwrap_or("0").trim().parse::<i32>();
         let seconds = seconds.ok().context("connect_timeout must be a number of seconds")?;
@@ -273,7 +273,7 @@ fn env_value(variable: &str) -> Option<String> {
 /// Returns the operating system's user name, which is the default role.
 fn system_user() -> String {
     match PgConnectOptions::new_without_pgpass().get_username() {
-        // From an empty PGUSER.
+        // The driver returns an empty name if PGUSER is set but empty.
         "" => env_value("USER").unwrap_or_default(),
         user => user.to_owned(),
     }

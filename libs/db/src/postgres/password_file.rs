@@ -20,8 +20,8 @@ pub(super) struct Login<'a> {
 }
 
 impl Login<'_> {
-    /// Searches `file`, or else `~/.pgpass`. A line for the database `shop` also applies to `shop_inventory`,
-    /// unless that has its own.
+    /// Searches `file` (by default `~/.pgpass`). A line for the database `shop` also applies to
+    /// `shop_inventory`, unless that has a line of its own.
     pub(super) fn find_password(&self, file: Option<&str>) -> Option<String> {
         let contents = read_if_private(file)?;
         let entries: Vec<_> =
@@ -50,7 +50,7 @@ fn password_if_matches<'a>(entry: &'a [String], login: [&str; 4]) -> Option<&'a 
     if is_match { entry.get(login.len()) } else { None }
 }
 
-/// Reads `file`, or else `~/.pgpass`. Returns `None` if it cannot be read, or if other users have access.
+/// Reads `file` (by default `~/.pgpass`). Returns `None` if it is unreadable, or if other users have access.
 fn read_if_private(file: Option<&str>) -> Option<String> {
     let file = match file {
         Some(file) => PathBuf::from(file),

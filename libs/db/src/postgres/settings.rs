@@ -63,14 +63,15 @@ pub(super) enum SessionAccess {
 ///
 /// * With `synchronous_commit = off`, a crash loses commits that were acknowledged. Any other value is
 ///   durable, and is kept. It is always set explicitly, so that a configuration reload cannot turn it off.
-/// * Only PostgreSQL 17 and later have `transaction_timeout`.
-/// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. PostgreSQL
-///   14 has that on Linux. Some other systems reject the setting.
+/// * Only PostgreSQL 17 and later have `transaction_timeout`, which is turned off.
+/// * With `client_connection_check_interval`, a statement ends soon after its socket was closed. It needs
+///   PostgreSQL 14 or later, and is set only on Linux, because some other systems reject it.
 pub(super) async fn prepare(connection: &mut PgConnection) -> sqlx::Result<SessionAccess> {
     let names = REQUIRED.map(|(name, _)| format!("'{name}'")).join(", ");
     let check_interval_ms = SOCKET_CHECK_INTERVAL.as_millis();
     // A pooler shares its sessions among clients, so this uses no prepared statement, and sets nothing
-    // unless the required settings have arrived (`has_settings`).
+    // unless the required settings have arrived (`has_settings`). The last two columns exist only to call
+    // `set_config`.
     let sql = format!(
         "select has_settings, current_setting('transaction_read_only') = 'on', pg_postmaster_start_time(),
             (select count(set_config(name, case when name = 'transaction_timeout' then '0'

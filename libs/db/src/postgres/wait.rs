@@ -53,9 +53,9 @@ async fn reason_to_wait(hosts: &HostList) -> Option<ConnectError> {
     };
 
     // A URL can name several hosts, and a standby may be up before its primary.
-    let is_standby =
+    let is_not_primary =
         |failure: &&HostFailure| matches!(failure, HostFailure::ReadOnly | HostFailure::Replaced);
-    let other_failures: Vec<_> = error.failures.iter().filter(|failure| !is_standby(failure)).collect();
+    let other_failures: Vec<_> = error.failures.iter().filter(|failure| !is_not_primary(failure)).collect();
     let can_waiting_help =
         !other_failures.is_empty() && other_failures.iter().all(|failure| is_transient(failure, hosts));
     can_waiting_help.then_some(error)

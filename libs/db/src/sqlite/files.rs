@@ -1,7 +1,7 @@
 //! Detects that an open database's file was deleted, moved or replaced.
 //!
 //! SQLite continues to write to such a file, and reports each commit as durable. But the next start would not
-//! find it. So the pools hand out no connection unless each path still names the open file.
+//! find it. So the pools stop handing out connections once they detect such a change.
 //!
 //! The WAL index (`-shm`) holds no data, but it holds the locks. Without it, a process that opens the
 //! database later would create a new one, and could write concurrently with this process.
@@ -41,7 +41,7 @@ impl Files {
     /// Remembers the files of the database at `path`. A connection must stay open from now on,
     /// because SQLite deletes the log and its index when the last one closes.
     pub(super) fn record(path: &Path) -> io::Result<Self> {
-        // SQLite follows symbolic links, and puts these two beside the real file.
+        // SQLite follows symbolic links, and puts the WAL and its index beside the real file.
         let real_path = path.canonicalize()?;
         let paths = [path.to_owned(), with_suffix(&real_path, "-wal"), with_suffix(&real_path, "-shm")];
 

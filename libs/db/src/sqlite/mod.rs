@@ -32,11 +32,13 @@ pub use self::contents::SqliteContents;
 use self::files::{FileId, Files, file_id};
 pub use self::path::sqlite_url;
 use self::path::{has_unused_query, path_of, uri_of, with_suffix};
+use self::writability::DiskProbe;
 use crate::{
     errors::{cannot_write, timed_out},
     migrate,
     pool::{Pool, PooledConnection},
     tx::SqliteTx,
+    work::Ending,
     writer::Writer,
 };
 
@@ -104,8 +106,7 @@ impl SqliteDb {
     /// error".
     pub(crate) fn explain(url: &str, error: anyhow::Error) -> anyhow::Error {
         let Ok(path) = absolute_path_of(url) else { return error };
-        let force_probe = false;
-        match writability::check_disk(&path, force_probe) {
+        match writability::check_disk(&path, DiskProbe::IfLowOnSpace) {
             Err(probe_error) if probe_error.kind() == std::io::ErrorKind::StorageFull => {
                 error.context("the disk is full")
             }
@@ -116,8 +117,8 @@ impl SqliteDb {
     /// Implements [`crate::Db::check`].
     pub(crate) async fn check(url: &str, migrator: &Migrator) -> anyhow::Result<()> {
         let path = absolute_path_of(url)?;
-        // Only a first start that was killed leaves a rollback journal, and a reader cannot open the file
-        // then.
+        // A rollback journal means that the first start was killed before it enabled the WAL. There is
+        // nothing to check then, and a read-only connection could not open the file.
         if !path.exists() || with_suffix(&path, "-journal").exists() {
             return Ok(());
         }
@@ -160,18 +161,18 @@ impl SqliteDb {
         let write_pool = self.writer().ok_or(sqlx::Error::PoolClosed)?.pool;
         let path = self.path.clone();
         let has_rejected_write = write_pool.has_rejected_write();
-        tokio::task::spawn_blocking(move || writability::check_disk(&path, has_rejected_write))
+        let disk_probe = if has_rejected_write { DiskProbe::Always } else { DiskProbe::IfLowOnSpace };
+        tokio::task::spawn_blocking(move || writability::check_disk(&path, disk_probe))
             .await
             .map_err(|_| sqlx::Error::WorkerCrashed)?
             .map_err(|error| cannot_write(format!("cannot write to the disk: {error}")))?;
 
         if has_rejected_write {
-            let probe = async {
+            let lock_probe = async {
                 let transaction = write_pool.begin("begin immediate").await?;
-                let should_commit = false;
-                transaction.finish(should_commit).await
+                transaction.finish(Ending::Rollback).await
             };
-            timeout(LOCK_PROBE_TIMEOUT, probe)
+            timeout(LOCK_PROBE_TIMEOUT, lock_probe)
                 .await
                 .map_err(|_| timed_out("another process holds the write lock on the database file"))??;
             write_pool.set_rejected_write(false);

@@ -10,10 +10,19 @@ use rustix::{fs::Access, io::Errno};
 
 use super::path::with_suffix;
 
-/// With this much free space, the probe is skipped unless the caller forces it.
+/// A disk with less free space than this counts as low on space.
 const AMPLE_FREE_BYTES: u64 = 16 * 1024 * 1024;
 /// The probe's size in bytes: more than a purchase adds to one database's WAL.
 const PROBE_LEN: usize = 256 * 1024;
+
+/// When [`check_disk`] probes with a real write.
+#[derive(PartialEq)]
+pub(super) enum DiskProbe {
+    /// Also if the disk is read-only, or its free space is unknown.
+    IfLowOnSpace,
+    /// For use after a rejected write, when the reported free space cannot be trusted.
+    Always,
+}
 
 /// Fails if this user cannot write one of the database's files. SQLite would open it read-only, and reject
 /// every write later.
@@ -28,16 +37,15 @@ pub(super) fn check_permissions(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails if the disk that holds `file` cannot take another write. Set `force_probe` after a rejected write,
-/// when the reported free space cannot be trusted.
-pub(super) fn check_disk(file: &Path, force_probe: bool) -> io::Result<()> {
+/// Fails if the disk that holds `file` cannot take another write.
+pub(super) fn check_disk(file: &Path, probe: DiskProbe) -> io::Result<()> {
     let folder = file.parent().unwrap_or(file);
     let has_ample_space = rustix::fs::statvfs(folder).is_ok_and(|disk| {
         let is_read_only = disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY);
         let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
         !is_read_only && free_bytes >= AMPLE_FREE_BYTES
     });
-    if has_ample_space && !force_probe {
+    if has_ample_space && probe == DiskProbe::IfLowOnSpace {
         return Ok(());
     }
 
