@@ -1,4 +1,5 @@
-//! Which file a SQLite URL names, and what happens if that file disappears.
+//! Tests which file a SQLite URL names, and what happens if that file disappears or is locked. "The check"
+//! is the readiness check, [`Db::ping`].
 
 use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _, path::Path, time::Duration};
 

@@ -81,9 +81,10 @@ async fn write_balance(db: &Db, id: Uuid, step: NextStep, gate: &Semaphore) -> s
         _ = gate.acquire().await;
         set_balance(&mut tx, id, 1).await?;
         match step {
-            NextStep::Commit | NextStep::CommitSingle => return Ok(tx.commit(())),
+            NextStep::CommitSingle | NextStep::FailSingle => unreachable!("handled above"),
+            NextStep::Commit => return Ok(tx.commit(())),
             NextStep::RollBack => return Ok(tx.rollback(())),
-            NextStep::Fail | NextStep::FailSingle => set_balance(&mut tx, id, INVALID_BALANCE).await?,
+            NextStep::Fail => set_balance(&mut tx, id, INVALID_BALANCE).await?,
             NextStep::FillDisk => fill_disk(&mut tx).await?,
             NextStep::FillDiskAndContinue => {
                 fill_disk(&mut tx).await.unwrap_err();
@@ -111,7 +112,7 @@ async fn insert_all(db: &Db, accounts: &[NewAccount]) -> sqlx::Result<Vec<Uuid>>
     })
 }
 
-/// Inserts more than the file may hold. The limit applies only to this connection.
+/// Simulates a full disk: forbids this connection to grow the file, and then inserts a large row.
 async fn fill_disk(tx: &mut Tx) -> sqlx::Result<()> {
     with_tx!(tx, c => {
         async {
@@ -237,7 +238,7 @@ async fn single_statements_of_two_instances_that_wait_at_the_same_time_share_a_c
     let instances = [connect(database.url()).await, connect(database.url()).await];
     let wal_path = format!("{}-wal", database.url().trim_start_matches("sqlite://"));
 
-    // The others wait for the first one.
+    // The single statements queue up while the first transaction holds the write connection.
     let steps: Vec<NextStep> = iter::once(NextStep::Commit).chain([NextStep::CommitSingle; 20]).collect();
     assert_only_commits_remain(&write_concurrently(&instances, &steps).await);
 

@@ -67,7 +67,7 @@ async fn a_session_that_was_idle_for_too_long_is_replaced() {
     let db = connect(database.url()).await;
     let let_sessions_expire = async || {
         // The sessions get the timeout only now, so that none ends while the test uses it. The barriers make
-        // each statement use another connection, so all of both pools get it.
+        // each statement use a different connection, so every pooled session gets it.
         let writers = &Barrier::new(WRITERS);
         let readers = &Barrier::new(READERS);
         let limit_writer = async |_| {
@@ -160,7 +160,7 @@ async fn a_read_only_database_is_read_and_not_ready_until_it_can_write_again() {
     assert_eq!(owners(&db).await, [("ana".to_owned(), 0)]);
     assert!(open_error(database.url()).await.contains("default_transaction_read_only"));
 
-    // Sessions that are open keep the setting.
+    // Open sessions stay read-only after the reset, so the pool must replace them.
     database.administer(&["alter database {db} reset all"]).await;
     eventually(DEADLINE, "a successful ping", async || db.ping().await.ok()).await;
     write(&db).await.unwrap();
@@ -279,8 +279,8 @@ async fn a_migration_may_stall_for_longer_than_a_write() {
     const RECORD_TIMEOUT: &str =
         "create table seen as select current_setting('idle_in_transaction_session_timeout')";
     let Some(database) = testkit::postgres().await else { return };
-    let migration =
-        Migration::new(1, "seen".into(), MigrationType::Simple, RECORD_TIMEOUT.into_sql_str(), false);
+    let sql = RECORD_TIMEOUT.into_sql_str();
+    let migration = Migration::new(1, "seen".into(), MigrationType::Simple, sql, /* no_tx */ false);
     let postgres = Box::leak(Box::new(Migrator::with_migrations(vec![migration])));
     let db = Db::connect(database.url(), Migrations { postgres, ..MIGRATIONS }).await.unwrap();
     assert_eq!(query_text(database.url(), "select * from seen").await, "10s");

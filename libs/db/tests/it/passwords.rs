@@ -52,8 +52,8 @@ fn random_password(seed: u64) -> String {
     password + MARKERS.choose(&mut rng).unwrap()
 }
 
-/// Returns URLs with this password. Their `sslmode` is wrong, so that no part of a password is used as a
-/// host.
+/// Returns URLs with this password. Each is invalid, mostly through its `sslmode`, so that no connection is
+/// attempted even if a part of the password is parsed as a host.
 fn urls_with(password: &str) -> Vec<String> {
     const BAD_QUERY: &str = "connect_timeout=2&sslmode=wrong";
     let encoded = utf8_percent_encode(password, NON_ALPHANUMERIC).to_string();

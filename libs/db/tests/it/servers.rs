@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
 use futures::future::join_all;
 use service_db::{Db, with_reader, with_writer};
@@ -17,37 +18,44 @@ use crate::support::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {
     let (Some(server), Some(openssl)) = (testkit::own_postgres().await, Tool::OPENSSL.find()) else { return };
-    // The server makes its certificate itself, so that the files belong to its user.
+    // `copy … to program` runs a shell command on the server, so that the files belong to its user.
     let create_certificate = "copy (select where false) to program \
         'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
         -subj /CN=localhost -addext subjectAltName=DNS:localhost \
         -addext basicConstraints=critical,CA:FALSE -keyout server.key -out server.crt'";
     server.administer(&[create_certificate, "alter system set ssl = on", "select pg_reload_conf()"]).await;
 
-    let base_url = server.url().to_owned();
-    let admin_url = format!("postgres://postgres@{}", address_of(&server));
-    let url = format!("{base_url}?sslmode=require");
+    let url = format!("{}?sslmode=require", server.url());
     let db = eventually(DEADLINE, "a connection with TLS", async || Db::connect(&url, MIGRATIONS).await.ok())
         .await;
     const HAS_TLS: &str = "select ssl from pg_stat_ssl where pid = pg_backend_pid()";
     let has_tls: bool = with_reader!(db, c => sqlx::query_scalar(HAS_TLS).fetch_one(c).await).unwrap();
     assert!(has_tls);
 
-    // Only the modes that begin with `verify` check the server's certificate.
     let dir = tempfile::tempdir().unwrap();
+    assert_only_verify_modes_check_the_certificate(&server, &openssl, dir.path()).await;
+    assert_x509_v1_is_refused_with_working_remedies(&server).await;
+}
+
+async fn assert_only_verify_modes_check_the_certificate(server: &TestDb, openssl: &Path, dir: &Path) {
+    let base_url = server.url();
+
+    // Trust a CA that has not signed the server's certificate.
     let request =
         "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other -keyout key -out root";
     let mut openssl = testkit::blocking_command(openssl);
-    assert!(openssl.args(request.split(' ')).current_dir(&dir).output().unwrap().status.success());
-    let wrong_ca = format!("sslrootcert={}/root", dir.path().display());
-    Db::connect(&format!("{url}&{wrong_ca}"), MIGRATIONS).await.unwrap();
+    assert!(openssl.args(request.split(' ')).current_dir(dir).output().unwrap().status.success());
+    let wrong_ca = format!("sslrootcert={}/root", dir.display());
+    Db::connect(&format!("{base_url}?sslmode=require&{wrong_ca}"), MIGRATIONS).await.unwrap();
     let error = open_error(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}")).await;
     assert!(error.contains("certificate"), "{error}");
     let waited = Db::wait_for_server(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}"), DEADLINE).await;
     waited.expect("a refused certificate is no reason to wait");
 
+    // Trust the server's own certificate.
+    let admin_url = format!("postgres://postgres@{}", address_of(server));
     let server_certificate = format!("{}/server.crt", query_text(&admin_url, "show data_directory").await);
-    let trusted_ca = dir.path().join("own");
+    let trusted_ca = dir.join("own");
     std::fs::copy(server_certificate, &trusted_ca).unwrap();
     // The certificate names only `localhost`. Columns: host, sslmode, whether the connection succeeds.
     let cases = [
@@ -61,7 +69,6 @@ async fn a_url_can_require_tls() {
         let result = Db::connect(&url, MIGRATIONS).await;
         assert_eq!(result.is_ok(), should_connect, "{host}, {mode}: {result:?}");
     }
-    assert_x509_v1_is_refused_with_working_remedies(&server).await;
 }
 
 async fn assert_x509_v1_is_refused_with_working_remedies(server: &TestDb) {

@@ -34,7 +34,7 @@ pub(crate) async fn connect(url: &str) -> Db {
     try_connect(url).await.unwrap()
 }
 
-/// Returns why a database cannot be opened.
+/// Opens a database, expects that to fail, and returns the error with its causes.
 pub(crate) async fn open_error(url: &str) -> String {
     format!("{:#}", Db::connect(url, MIGRATIONS).await.expect_err("opening the database must fail"))
 }

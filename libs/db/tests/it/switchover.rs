@@ -69,7 +69,8 @@ async fn all_connections_follow_the_primary_and_none_returns_to_the_old_one() {
     assert_eq!(query_text(&old_url, "select count(*)::text from account").await, "0");
 }
 
-/// One write takes the pooled connection, so the other one opens a connection to the new primary.
+/// Runs two statements at once on the write pool. One takes the pooled connection to the old primary, so the
+/// other connects to the new one. Only the new primary has an account, so a count of 0 must not be returned.
 async fn assert_no_stale_write_is_acknowledged(db: &Db) {
     const SQL: &str = "select count(*) from account";
     let barrier = &Barrier::new(2);

@@ -223,7 +223,7 @@ async fn a_transaction_is_retried_if_its_connection_breaks_before_the_commit() {
     assert_eq!(balance(&db, account.id).await, 7);
 }
 
-/// PostgreSQL aborts one of the two. (On SQLite they run one after the other.)
+/// PostgreSQL aborts one of the two, and `Db::write` retries it. SQLite has one writer, so cannot deadlock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_deadlocked_transactions_both_succeed_eventually() {
     let Some(database) = testkit::postgres().await else { return };

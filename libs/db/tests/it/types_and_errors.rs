@@ -54,7 +54,7 @@ async fn an_unknown_kind_of_url_is_refused_without_its_password() {
     assert!(!error.contains("secret"), "{error}");
 }
 
-/// Raises a SQLSTATE of each class in PostgreSQL's appendix A, in an autocommit statement.
+/// Raises SQLSTATEs from the error classes in appendix A of PostgreSQL's manual, in autocommit statements.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_sqlstate_class_maps_to_its_problem() {
     /// Each problem's slug (the API's error code), and the SQLSTATEs that must map to it.

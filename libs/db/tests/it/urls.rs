@@ -1,4 +1,4 @@
-//! Each URL that psql accepts leads to the same session, or is rejected with a reason.
+//! Tests PostgreSQL URLs against psql: the shop must open the same session, or reject the URL with a reason.
 
 use std::future::ready;
 use std::os::unix::fs::MetadataExt as _;
@@ -62,7 +62,7 @@ const ONLY_PSQL_ACCEPTS: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?options=-cdefault_transaction_read_only%3Don", "read-only"),
 ];
 
-/// URLs that both reject.
+/// URLs that both reject, each with a substring of the shop's error.
 const BOTH_REJECT: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?sslmod=require", "sslmod"),
     ("postgres://postgres@{server}/shop?sslmode=required", "sslmode"),
@@ -152,6 +152,7 @@ async fn start_server() -> Option<TestDb> {
 /// Returns the description of psql's session, or its error.
 async fn psql_session(url: &str) -> Result<String, String> {
     let mut psql = testkit::command(service_db::installed_postgres().unwrap().join("psql"));
+    // `-XAtw`: no psqlrc, unaligned output, no header, and no password prompt.
     let output = psql
         .args(["-XAtw", "-c", DESCRIBE_SESSION, url])
         .env("PGCLIENTENCODING", "UTF8")
@@ -207,6 +208,7 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
         testkit::skip_on_this_system("IPv6, for two of its URLs");
         server
     });
+    // Ana's password, with its colon escaped, follows a comment and an entry for another port.
     let passwords = tempfile::NamedTempFile::new().unwrap();
     let lines = [&folder, "localhost"].map(|host| format!("{host}:*:anas:ana:a?b#c\\:d+e=f\r\n"));
     std::fs::write(&passwords, format!("# a comment\n*:1:*:*:wrong\n{}", lines.concat())).unwrap();
@@ -230,7 +232,7 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
-/// psql rejects these, and earlier releases accept them.
+/// psql rejects these spellings, but they must keep working because earlier releases accepted them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_spellings_of_sqlx_work() {
     let Some(db) = testkit::postgres().await else { return };
@@ -249,6 +251,7 @@ async fn the_spellings_of_sqlx_work() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_prefix_that_leaves_no_room_for_the_name_of_a_service_is_named_as_the_cause() {
     let Some(db) = testkit::postgres().await else { return };
+    // PostgreSQL truncates names to 63 bytes, so with this prefix all services get the same database.
     let prefix = format!("{}{}", db.url(), "x".repeat(30));
     connect(&per_service_url(&prefix, "gateway")).await;
     run_sql(&prefix, "update _sqlx_migrations set checksum = 'of another service'").await;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 const KEY_LIFETIME_MINUTES: u32 = 24 * 60;
 
-/// What happens to a call. Except for the first four, it matters only if the key is new.
+/// What happens to a call. `Refuses` and the two 500 errors apply only if the idempotency key is new.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) enum Behavior {
     /// The call does not arrive.
@@ -30,6 +30,7 @@ pub(super) enum Behavior {
     FailsAndCompletes,
 }
 
+/// The card `declined` is always declined. The card `unknown` and the amount `0` are invalid.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Call {
     Charge { card: String, amount: String },

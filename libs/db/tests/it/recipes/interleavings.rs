@@ -193,12 +193,7 @@ async fn schedule(
     loop {
         // Wait for the latest step first, because finishing it can unblock the other program.
         for side in [next, 1 - next] {
-            while progress[side].phase.get() == Phase::InStep {
-                let is_slow = timeout(LOCK_CHECK_AFTER, progress[side].has_changed.notified()).await.is_err();
-                if is_slow && waits_for_lock(observer, pids[side]).await {
-                    break;
-                }
-            }
+            wait_until_step_ends_or_blocks(observer, &progress[side], pids[side]).await;
         }
 
         next = match [0, 1].map(|side| progress[side].phase.get()) {
@@ -226,6 +221,15 @@ async fn schedule(
     }
 }
 
+async fn wait_until_step_ends_or_blocks(observer: &mut PgConnection, progress: &Progress, pid: i32) {
+    while progress.phase.get() == Phase::InStep {
+        let is_slow = timeout(LOCK_CHECK_AFTER, progress.has_changed.notified()).await.is_err();
+        if is_slow && waits_for_lock(observer, pid).await {
+            break;
+        }
+    }
+}
+
 /// Describes the state of the search: the tables, and the results that each program has seen.
 async fn describe_state(observer: &mut PgConnection, dump_query: &str, progress: &[Progress; 2]) -> String {
     let mut session = Session { connection: observer, progress: None };
@@ -241,7 +245,7 @@ async fn waits_for_lock(observer: &mut PgConnection, pid: i32) -> bool {
 /// Returns the statement with these values in place of `$name` and `:name`.
 pub(super) fn substitute_parameters(statement: &str, values: &Row) -> String {
     let mut sql = statement.to_owned();
-    // In reverse order, `$event_id` comes before `$event`.
+    // Reverse alphabetical order replaces `$event_id` before its prefix `$event`.
     for (name, value) in values.iter().rev() {
         sql = sql.replace(&format!("${name}"), value).replace(&format!(":{name}"), value);
     }

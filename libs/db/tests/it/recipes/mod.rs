@@ -1,5 +1,5 @@
-//! Tests the manual's SQL, which people copy. All of it runs on PostgreSQL, in every interleaving of two
-//! clients.
+//! Tests the manual's SQL, which people copy. It runs on PostgreSQL, against crashes, gateway faults and the
+//! possible interleavings of two clients.
 //!
 //! `pages.rs` extracts the SQL, and `interleavings.rs` enumerates the interleavings. `shop.rs` is the
 //! manual's shop as a reader would write it, and `scenarios.rs` has its scenarios and invariants. `money.rs`
@@ -181,7 +181,7 @@ async fn the_money_is_wrong_without_any_one_of_its_rules() {
     let keeps_first = "do nothing";
     let overwrites = |column: &str| format!("(buyer, purchase_key) do update set {column} = ${column}");
 
-    // Columns: block, rule, replacement, case, expected result.
+    // Columns: block, rule, replacement, case, expected result. A `*` marks a purchase listed for review.
     #[rustfmt::skip]
     let mutations: [(_, _, &str, _, _); _] = [
         ("save", keeps_first, &overwrites("card"), "a retry with another card", "reserved"),
@@ -238,6 +238,7 @@ async fn each_pair_of_snippets_sells_each_seat_once() {
     let mut failures = Vec::new();
     for (sql, files) in &snippets {
         for other in snippets.keys().map(String::as_str).chain([WITHOUT_VERSION]) {
+            // A coupon snippet and a seat snippet use different tables, so they cannot race.
             if sql.contains("coupon") == other.contains("coupon")
                 && let Err(error) = snippet::verify(&mut harness, [sql, other]).await
             {
@@ -299,8 +300,10 @@ async fn generated_writes_get_the_right_verdict() {
             }
 
             let [has_id, has_stock, has_version, _] = selected;
-            let is_relative = has_stock && old_value == "available";
-            for (other, is_right) in [(&*sql, has_version || is_relative), (WITHOUT_VERSION, is_relative)] {
+            let is_guarded_decrement = has_stock && old_value == "available";
+            let rivals =
+                [(&*sql, has_version || is_guarded_decrement), (WITHOUT_VERSION, is_guarded_decrement)];
+            for (other, is_right) in rivals {
                 let verdict = snippet::verify(&mut harness, [&sql, other]).await;
                 assert_eq!(verdict.is_ok(), has_id && is_right, "{sql}, beside {other}: {verdict:?}");
             }

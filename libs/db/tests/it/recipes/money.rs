@@ -14,7 +14,7 @@ use super::pages::Recipes;
 use super::payment::{Payment, Transfer};
 use super::scenarios::{UNKNOWN_CARD, order};
 use super::shop::{Abort, Order, Program, World};
-use super::tables::{check_seats, open_events};
+use super::tables::{Counter, check_seats, open_events};
 
 const SEATS: i64 = 3;
 const DAY_MINUTES: u32 = 24 * 60;
@@ -30,9 +30,9 @@ pub(super) enum Event {
     Next(Behavior),
     /// The next request, job or webhook crashes after this many steps.
     CrashAfter(usize),
-    /// Pauses a purchase just before its gateway call; the next variant pauses just after it. If the purchase
-    /// is already paid, its cancellation is paused instead.
+    /// Pauses a purchase just before its gateway call. A paid one is cancelled, and its refund is paused.
     PauseBeforeCall(Order),
+    /// Like `PauseBeforeCall`, but pauses just after the call.
     PauseAfterCall(Order),
     /// All paused requests continue.
     Resume,
@@ -147,6 +147,7 @@ pub(super) async fn verify(
     // 2. The operator can resolve all of those.
     run.play(&[Operator]).await?;
     run.check_invariant().await?;
+    // Only an operator's decline or a failed refund justifies a manual refund.
     if needs_manual_refund && !events.iter().any(|event| matches!(event, Operator | RefundsFail)) {
         return Err("the shop has declined a card that was charged".into());
     }
@@ -208,7 +209,11 @@ impl Run<'_> {
             Job => program.run_job().await,
             Operator => program.resolve_review_list().await,
             EarlyWebhook | Webhooks => deliver_webhooks(&mut program, event).await,
-            _ => pause_or_resume(&mut program, &mut self.paused, event).await,
+            PauseBeforeCall(order) | PauseAfterCall(order) => {
+                pause(&mut program, &mut self.paused, order, event).await
+            }
+            Resume => resume(&mut program, &mut self.paused).await,
+            _ => unreachable!("`play` handles {event:?}"),
         };
         match result {
             Ok(()) => Ok(()),
@@ -232,8 +237,7 @@ impl Run<'_> {
     }
 
     async fn check_invariant(&mut self) -> Result<(), String> {
-        let trusts_counter = true;
-        let mut purchases = check_seats(self.harness, SEATS, trusts_counter).await?;
+        let mut purchases = check_seats(self.harness, SEATS, Counter::MustMatch).await?;
         purchases.sort_by(|a, b| a["buyer"].cmp(&b["buyer"]));
         for (purchase, status) in purchases.iter().zip(self.statuses().await) {
             let gateway = self.world.gateway.borrow();
@@ -275,18 +279,19 @@ async fn deliver_webhooks(program: &mut Program<'_>, event: Event) -> Result<(),
     Ok(())
 }
 
-async fn pause_or_resume(
+async fn resume(program: &mut Program<'_>, paused: &mut Vec<PausedPayment>) -> Result<(), Abort> {
+    while let Some(PausedPayment { payment, .. }) = paused.pop() {
+        program.complete(payment).await?;
+    }
+    Ok(())
+}
+
+async fn pause(
     program: &mut Program<'_>,
     paused: &mut Vec<PausedPayment>,
+    order: Order,
     event: Event,
 ) -> Result<(), Abort> {
-    let (PauseBeforeCall(order) | PauseAfterCall(order)) = event else {
-        while let Some(PausedPayment { payment, .. }) = paused.pop() {
-            program.complete(payment).await?;
-        }
-        return Ok(());
-    };
-
     // A new purchase gets as far as its payment. A paid one is cancelled, and gets as far as its refund.
     program.reserve(order).await?;
     program.return_seats(str::to_owned).await?;

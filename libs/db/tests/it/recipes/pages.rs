@@ -38,6 +38,7 @@ pub(super) fn status_transitions() -> Vec<String> {
     let (_, page) = pages().into_iter().find(|(path, _)| path.ends_with("sql-shop.md")).unwrap();
     let (_, table) = page.split_once("| can become |\n").unwrap();
     let mut transitions = Vec::new();
+    // Skip the `|---|` line. Each row names a status and then its successors, all in backticks.
     for row in table.lines().skip(1).take_while(|line| line.starts_with('|')) {
         let statuses: Vec<_> = inline_code(row).collect();
         let (status, successors) = statuses.split_first().unwrap();

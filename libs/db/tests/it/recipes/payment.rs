@@ -58,12 +58,14 @@ impl Program<'_> {
     /// Calls the gateway, unless this payment already has a reply.
     pub(super) async fn send(&mut self, payment: &mut Payment) -> Result<Reply, Abort> {
         let Payment { id, call, reply } = payment;
-        if reply.is_none() {
-            self.step(self.shares_purchase).await?;
-            let key = if matches!(call, Call::Refund { .. }) { format!("refund-{id}") } else { id.clone() };
-            *reply = Some(self.world.gateway.borrow_mut().call(&key, id, call.clone()));
+        if let Some(reply) = reply {
+            return Ok(reply.clone());
         }
-        Ok(reply.clone().unwrap())
+        self.step(self.shares_purchase).await?;
+        let key = if matches!(call, Call::Refund { .. }) { format!("refund-{id}") } else { id.clone() };
+        let new_reply = self.world.gateway.borrow_mut().call(&key, id, call.clone());
+        *reply = Some(new_reply.clone());
+        Ok(new_reply)
     }
 
     /// Sends the call if necessary, and updates the purchase according to the reply.
@@ -75,11 +77,13 @@ impl Program<'_> {
             (Reply::CardDeclined, _) => self.decline().await,
             (_, Call::Charge { .. }) if self.declines_after_any_error => self.decline().await,
             (reply @ (Reply::Rejected | Reply::Invalid | Reply::OtherParameters), Call::Charge { .. }) => {
-                let [close_try] = self.block("rejected");
-                self.run(&close_try).await?;
+                // This attempt certainly charged nothing, so it no longer counts.
+                let [uncount_try] = self.block("rejected");
+                self.run(&uncount_try).await?;
                 if reply == Reply::Rejected {
                     return Ok(());
                 }
+                // A retry would fail too, so decline, unless another attempt may have charged the card.
                 let [decline] = self.block("invalid");
                 self.return_seats(|_| decline).await
             }

@@ -8,7 +8,7 @@ use Action::*;
 use super::interleavings::{Harness, Interleavings, Row, Session};
 use super::pages::Recipes;
 use super::shop::{Abort, Order, Program, Technique, World};
-use super::tables::{check_seats, open_events};
+use super::tables::{Counter, check_seats, open_events};
 
 #[derive(Clone, Copy)]
 enum Action {
@@ -181,7 +181,7 @@ impl Scenario {
                     result?;
                 }
                 run.check_invariants(harness).await?;
-                // The rest depends only on the content of the tables.
+                // Recovery depends only on the table contents, so check it once for each distinct outcome.
                 let tables = harness.solo_session().read(DUMP_TABLES).await.unwrap();
                 let is_new_outcome = outcomes.insert(tables);
                 if is_new_outcome { run.check_recovery(harness, techniques).await } else { Ok(()) }
@@ -273,13 +273,15 @@ impl Run<'_> {
         program.shares_purchase = orders_of(own).any(|a| orders_of(other).any(|b| a.buyer == b.buyer));
         program.meets_careless_writer = self.has_careless_writer();
 
-        let returns_seats =
+        // A version check detects only writers that increment the version. A stored token detects only other
+        // lock holders, and returning seats takes no lock.
+        let other_returns_seats =
             other.iter().any(|action| matches!(action, Cancel(_) | Buy(Order { card: "declined", .. })));
         program.trusts_read = match (techniques[side], techniques[1 - side]) {
             (Technique::Version | Technique::TokenFirst, _) if self.has_careless_writer() => false,
             (Technique::Version, other) => other != Technique::WithoutVersion,
             (Technique::TokenFirst, other) => {
-                matches!(other, Technique::Version | Technique::TokenFirst) && !returns_seats
+                matches!(other, Technique::Version | Technique::TokenFirst) && !other_returns_seats
             }
             _ => true,
         };
@@ -331,7 +333,7 @@ impl Run<'_> {
             return Err(format!("it ends with {statuses}"));
         }
 
-        // 3. All buyers cancel. A late copy of a purchase must not buy, although there are seats now.
+        // 3. All buyers cancel. A delayed duplicate of a purchase must buy nothing, although seats are free.
         let cancellations = orders.iter().map(|order| Cancel(*order));
         let late_copies = orders.iter().map(|order| Buy(*order));
         self.run_alone(harness, techniques[0], &cancellations.chain(late_copies).collect::<Vec<_>>()).await?;
@@ -352,7 +354,8 @@ impl Run<'_> {
     /// Checks the invariants that hold while no request is running. Returns the statuses of the buyers'
     /// purchases, sorted.
     async fn check_invariants(&self, harness: &mut Harness) -> Result<String, String> {
-        let purchases = check_seats(harness, self.scenario.seats, !self.has_careless_writer()).await?;
+        let counter = if self.has_careless_writer() { Counter::MayDrift } else { Counter::MustMatch };
+        let purchases = check_seats(harness, self.scenario.seats, counter).await?;
         for purchase in &purchases {
             self.check_purchase(purchase).map_err(|error| format!("{error}: {purchase:?}"))?;
         }
@@ -365,7 +368,7 @@ impl Run<'_> {
         let charges = self.world.gateway.borrow().unrefunded_charges(&purchase["id"]);
         let expected = match status {
             "paid" => 1..=1,
-            "reserved" | "cancelled" => 0..=1, // the call to the gateway may be done
+            "reserved" | "cancelled" => 0..=1, // the charge or refund may already have happened
             _ => 0..=0,
         };
         if !expected.contains(&charges) {

@@ -1,5 +1,6 @@
-//! The small shop of docs/sql-shop.md, as a reader would write it. All its SQL comes from the manual's named
-//! code blocks, and the code between the statements follows the manual's sentences.
+//! The small shop of docs/sql-shop.md, as a reader would write it. Its transactions come from the manual's
+//! named code *blocks*, and the code between the statements follows the manual's text. The few inline
+//! `select`s are the test's own.
 //!
 //! A purchase has three steps: (1) save it, (2) take the seats, and (3) pay. The steps that move money are in
 //! `payment.rs`.
@@ -33,6 +34,21 @@ pub(super) enum Technique {
     Version,
     /// A distributed lock whose holder stores its fencing token before it reads.
     TokenFirst,
+}
+
+impl Technique {
+    fn uses_distributed_lock(self) -> bool {
+        matches!(self, Self::Version | Self::TokenFirst)
+    }
+}
+
+/// The SQL of step 2, in the order in which it runs.
+struct TakeStatements {
+    begin: String,
+    mark_reserved: String,
+    update_stock: String,
+    select_seats: String,
+    issue_ticket: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -76,10 +92,9 @@ pub(super) struct World {
     carts: RefCell<BTreeMap<String, &'static [CartItem]>>,
     /// Each status that a buyer has received.
     pub(super) responses: RefCell<Vec<(Order, String)>>,
-    /// The newest fencing token.
-    last_token: Cell<u64>,
+    last_fencing_token: Cell<u64>,
     /// How many transactions [`Program::end`] has committed or rolled back.
-    commits: Cell<u64>,
+    ended_transactions: Cell<u64>,
 }
 
 /// One process of the shop, with its own database session.
@@ -162,26 +177,17 @@ impl<'a> Program<'a> {
         Ok(true)
     }
 
-    /// Returns `false` if too few seats are free.
+    /// Step 2: takes the whole cart's seats in one transaction. Returns `false` if too few are free.
     async fn take_seats(&mut self, order: Order) -> Result<bool, Abort> {
-        let [mut begin, reserve, mut update, select, insert, delete, _commit] = self.block("take");
-        let mut cart: Vec<_> =
-            self.ordered_cart("take", order.cart).into_iter().map(|item| (item, Row::new())).collect();
-        let has_lock = matches!(self.technique, Technique::Version | Technique::TokenFirst);
-        match self.technique {
-            Technique::Plain | Technique::RowLock => {}
-            Technique::WithoutVersion => update = update.replace(", version = version + 1", ""),
-            Technique::Serializable => [begin] = self.block("serializable"),
-            Technique::Version => [update] = self.block("version-write"),
-            Technique::TokenFirst => [update] = self.block("token-write"),
-        }
+        let sql = self.take_statements();
+        let cart = self.ordered_cart("take", order.cart);
 
-        // A lock holder reads the stock before its transaction.
-        if has_lock {
+        // A holder of the distributed lock reads the stock before its transaction.
+        let mut stocks = vec![Row::new(); cart.len()];
+        if self.technique.uses_distributed_lock() {
             self.acquire_token().await?;
-            for (item, stock) in &mut cart {
-                *stock = self.read_under_lock(*item).await?;
-                let (_, quantity) = *item;
+            for (&(event, quantity), stock) in cart.iter().zip(&mut stocks) {
+                *stock = self.read_under_lock((event, quantity)).await?;
                 let available: i64 = stock["available"].parse().unwrap();
                 if !(1..=available).contains(&quantity) {
                     return Ok(false);
@@ -190,42 +196,74 @@ impl<'a> Program<'a> {
         }
 
         // If the purchase is no longer new, another request has already handled it.
-        if !self.begin(&begin, &reserve).await? {
+        if !self.begin(&sql.begin, &sql.mark_reserved).await? {
             return Ok(true);
         }
-        for (item, mut stock) in cart {
-            let (_, quantity) = item;
-            self.set_item(item);
-            let [for_update] = self.block("row");
-            if self.technique == Technique::RowLock {
-                stock = self.read(&for_update).await?;
-            } else if self.technique == Technique::Serializable {
-                stock = self.read(&for_update.replace(" for update", "")).await?;
-            }
-            if self.update_event(&update, &stock).await? == 0 {
-                self.end("rollback").await?;
-                return if has_lock { Err(Abort::TryAgain) } else { Ok(false) };
-            }
-            self.check_read(&stock, quantity).await?;
-
-            let seats = self.read_all(&select).await?;
-            if (seats.len() as i64) < quantity {
-                self.end("rollback").await?;
+        for (item, stock) in cart.into_iter().zip(stocks) {
+            if !self.take_item(&sql, item, stock).await? {
                 return Ok(false);
             }
-            let writes =
-                seats.iter().map(|seat| substitute_parameters(&format!("{insert}; {delete};"), seat));
-            self.move_seats(&writes.collect::<String>()).await?;
         }
         self.end("commit").await?;
+        Ok(true)
+    }
+
+    /// Returns the block `take`, adapted to this program's technique.
+    fn take_statements(&self) -> TakeStatements {
+        let [mut begin, mark_reserved, mut update_stock, select_seats, insert, delete, _commit] =
+            self.block("take");
+        match self.technique {
+            Technique::Plain | Technique::RowLock => {}
+            // The manual has no block for this variant.
+            Technique::WithoutVersion => update_stock = update_stock.replace(", version = version + 1", ""),
+            Technique::Serializable => [begin] = self.block("serializable"),
+            Technique::Version => [update_stock] = self.block("version-write"),
+            Technique::TokenFirst => [update_stock] = self.block("token-write"),
+        }
+        let issue_ticket = format!("{insert}; {delete};");
+        TakeStatements { begin, mark_reserved, update_stock, select_seats, issue_ticket }
+    }
+
+    /// Takes one event's seats in the open transaction. Rolls back and returns `false` if too few are free.
+    /// `earlier_read` is the stock as read under the distributed lock, and empty without that lock.
+    async fn take_item(
+        &mut self,
+        sql: &TakeStatements,
+        item: CartItem,
+        earlier_read: Row,
+    ) -> Result<bool, Abort> {
+        let (_, quantity) = item;
+        self.set_item(item);
+        let [locking_read] = self.block("row");
+        let stock = match self.technique {
+            Technique::RowLock => self.read(&locking_read).await?,
+            // The same read, but the isolation level takes the place of the row lock.
+            Technique::Serializable => self.read(&locking_read.replace(" for update", "")).await?,
+            _ => earlier_read,
+        };
+        if self.update_event(&sql.update_stock, &stock).await? == 0 {
+            self.end("rollback").await?;
+            // A lock holder saw enough seats, so its read or its token is stale.
+            return if self.technique.uses_distributed_lock() { Err(Abort::TryAgain) } else { Ok(false) };
+        }
+        self.check_read(&stock, quantity).await?;
+
+        let seats = self.read_all(&sql.select_seats).await?;
+        if (seats.len() as i64) < quantity {
+            self.end("rollback").await?;
+            return Ok(false);
+        }
+        let writes: String =
+            seats.iter().map(|seat| substitute_parameters(&sql.issue_ticket, seat)).collect();
+        self.move_seats(&writes).await?;
         Ok(true)
     }
 
     /// Simulates a grant of the distributed lock: takes the next fencing token, but excludes nobody.
     async fn acquire_token(&mut self) -> Result<(), Abort> {
         self.observable_step().await?;
-        let token = self.world.last_token.get() + 1;
-        self.world.last_token.set(token);
+        let token = self.world.last_fencing_token.get() + 1;
+        self.world.last_fencing_token.set(token);
         self.set("token", token);
         self.session.record(token);
         Ok(())
@@ -269,8 +307,8 @@ impl<'a> Program<'a> {
         self.end("commit").await
     }
 
-    /// These writes happen while the event's row is locked, so only a writer that ignores that row can notice
-    /// them.
+    /// Moves seats between the tables `free_seat` and `ticket`. The event's row is locked meanwhile, so only
+    /// a careless writer, which ignores that row, can observe this step.
     async fn move_seats(&mut self, writes: &str) -> Result<(), Abort> {
         self.step(self.meets_careless_writer).await?;
         let sql = substitute_parameters(writes, &self.values);
@@ -323,12 +361,13 @@ impl<'a> Program<'a> {
     /// Begins a transaction with a status change. Rolls back and returns `false` if no row changed.
     async fn begin(&mut self, begin: &str, change_status: &str) -> Result<bool, Abort> {
         // A serializable transaction reads the data as of this moment, so its next steps depend on the
-        // commits so far.
-        if self.technique == Technique::Serializable && !self.shares_purchase {
+        // transactions that have ended so far.
+        let is_serializable = self.technique == Technique::Serializable;
+        if is_serializable && !self.shares_purchase {
             self.observable_step().await?;
         }
         let rows = self.run(&format!("{begin}; {change_status}")).await?;
-        self.session.record((self.technique == Technique::Serializable).then(|| self.world.commits.get()));
+        self.session.record(is_serializable.then(|| self.world.ended_transactions.get()));
         if rows == 0 {
             self.roll_back().await;
         }
@@ -337,13 +376,14 @@ impl<'a> Program<'a> {
 
     async fn end(&mut self, commit_or_rollback: &str) -> Result<(), Abort> {
         self.run(commit_or_rollback).await?;
-        self.world.commits.update(|commits| commits + 1);
+        self.world.ended_transactions.update(|count| count + 1);
         Ok(())
     }
 
-    /// If a test has made the update absolute, this reads the value that it needs.
+    /// Runs `update` with `stock` as its `$…_read` parameters. Returns the number of changed rows.
     async fn update_event(&mut self, update: &str, stock: &Row) -> Result<u64, Abort> {
         let mut stock = stock.clone();
+        // A mutation test can put `$available_read` into an update that normally needs no read.
         if stock.is_empty() && update.contains("_read") {
             stock = self.read("select available from event where event_id = $event_id").await?;
         }
@@ -351,7 +391,7 @@ impl<'a> Program<'a> {
         self.run(update).await
     }
 
-    /// Fails if another write changed the stock between this program's read and its write.
+    /// Fails if the manual guarantees a current read, but another write has changed the stock since.
     async fn check_read(&mut self, stock: &Row, quantity: i64) -> Result<(), Abort> {
         let Some(read) = stock.get("available").filter(|_| self.trusts_read) else { return Ok(()) };
         let sql = format!("select from event where event_id = $event_id and available + {quantity} = {read}");
@@ -376,8 +416,7 @@ impl<'a> Program<'a> {
 
     /// Reads columns that never change, so this is not a scheduling point.
     pub(super) async fn read_constants(&mut self, statement: &str) -> Result<Row, Abort> {
-        let is_observable = false;
-        self.step(is_observable).await?;
+        self.count_step()?;
         let sql = substitute_parameters(statement, &self.values);
         let mut rows = self.session.read(&sql).await.map_err(|error| classify_error(&sql, &error))?;
         Ok(rows.remove(0))
@@ -395,21 +434,25 @@ impl<'a> Program<'a> {
         Ok(substitute_parameters(statement, &self.values))
     }
 
-    /// Begins a step: crashes if that is due, and waits for the scheduler if the other program can observe
-    /// the step.
+    /// Begins a step that the other program may or may not be able to observe.
     pub(super) async fn step(&mut self, is_observable: bool) -> Result<(), Abort> {
-        self.steps_until_crash = self.steps_until_crash.checked_sub(1).ok_or(Abort::Crash)?;
-        if is_observable {
-            self.session.wait_until_scheduled().await;
-        }
-        Ok(())
+        if is_observable { self.observable_step().await } else { self.count_step() }
     }
 
     async fn observable_step(&mut self) -> Result<(), Abort> {
-        self.step(true).await
+        self.count_step()?;
+        self.session.wait_until_scheduled().await;
+        Ok(())
     }
 
-    /// Returns the cart in the order that the comments of this block demand.
+    /// Counts down to the injected crash, and fails if it is due.
+    fn count_step(&mut self) -> Result<(), Abort> {
+        self.steps_until_crash = self.steps_until_crash.checked_sub(1).ok_or(Abort::Crash)?;
+        Ok(())
+    }
+
+    /// Sorts the cart if a SQL comment in the block tells the reader to. A mutation test removes that phrase
+    /// to provoke a deadlock.
     fn ordered_cart(&self, block: &str, cart: &[CartItem]) -> Vec<CartItem> {
         let mut cart = cart.to_vec();
         if self.recipes[block].contains("by ascending event_id") {

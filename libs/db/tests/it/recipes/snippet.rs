@@ -8,7 +8,7 @@
 use super::interleavings::{Harness, Interleavings, Row, Session, error_code, substitute_parameters};
 use super::pages::statements;
 
-/// The tables that snippets may use. `stock` has the names of the example shops.
+/// The tables that snippets may use. The view `stock` is `event` with the example shops' column names.
 const TABLES: &str = "
     drop table if exists event, ticket, coupon cascade;
     create table event (event_id bigint primary key, capacity bigint, available bigint,
@@ -103,7 +103,7 @@ async fn sell(
     let ana = Buyer { name: "ana", event: 1, capacity, seat: 1, token: 7, steps: &steps[0] };
     let second = Buyer { name, event, seat: capacity, token: ana.token + 1, steps: &steps[1], ..ana };
     let buyers = [ana, second];
-    let has_seat =
+    let race_results =
         harness.run_interleaved(interleavings, async |side, session| buyers[side].buy(session).await).await;
 
     // A rejected buyer retries with a new fencing token.
@@ -113,7 +113,7 @@ async fn sell(
         Buyer { token, ..buyer }.buy(harness.solo_session()).await.map(usize::from)
     };
     let mut sold = 0;
-    for (buyer, has_seat) in buyers.into_iter().zip(has_seat) {
+    for (buyer, has_seat) in buyers.into_iter().zip(race_results) {
         sold += if has_seat? { 1 } else { buy_alone(buyer).await? };
     }
 
@@ -156,6 +156,7 @@ impl Buyer<'_> {
     fn values(self) -> Row {
         let numbers =
             [("capacity", self.capacity), ("seat", self.seat), ("token", self.token), ("quantity", 1)];
+        // The event also serves as the coupon `$code`, and as the positional parameter `$1`.
         let ids = ["event_id", "event", "code", "1"].map(|name| (name, self.event));
         let numbers = numbers.into_iter().chain(ids).map(|(name, number)| (name, number.to_string()));
         let texts = [("buyer", format!("'{}'", self.name)), ("key", "'order-1'".to_owned())];

@@ -48,12 +48,19 @@ pub(super) async fn open_events(harness: &mut Harness, recipes: &Recipes, seats:
     }
 }
 
-/// Checks that the free seats and the tickets agree, and also each event's `available` counter if
-/// `trusts_counter` is set. Returns the buyers' purchases, sorted by status.
+/// Whether an event's `available` counter must agree with its tickets.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Counter {
+    MustMatch,
+    /// SQL that ignores the manual's rules may have corrupted it.
+    MayDrift,
+}
+
+/// Checks that the free seats, tickets and purchases agree. Returns the buyers' purchases, sorted by status.
 pub(super) async fn check_seats(
     harness: &mut Harness,
     seats: i64,
-    trusts_counter: bool,
+    counter: Counter,
 ) -> Result<Vec<Row>, String> {
     const EVENTS: &str =
         "select available, (select count(*) from ticket t where t.event_id = e.event_id) as sold,
@@ -71,7 +78,7 @@ pub(super) async fn check_seats(
         if available < 0 {
             return Err(format!("negative stock: {event:?}"));
         }
-        if available + sold != seats && trusts_counter {
+        if available + sold != seats && counter == Counter::MustMatch {
             return Err(format!("the counter disagrees with the tickets: {event:?}"));
         }
         if free + sold != seats {
