@@ -24,8 +24,7 @@ pub struct LockCluster {
     /// `None` while a node is stopped.
     nodes: Vec<Option<Node>>,
     configs: Vec<NodeConfig>,
-    /// The number of founders. The remaining nodes are guests.
-    founders: usize,
+    founder_count: usize,
     /// Applies to nodes that start from now on.
     timing: Timing,
     /// Contains the data folders of all nodes, and deletes them when dropped.
@@ -78,7 +77,7 @@ impl LockCluster {
         }
 
         let nodes = members.iter().map(|_| None).collect();
-        Self { nodes, configs, founders, timing: Timing::default(), _dir: dir }
+        Self { nodes, configs, founder_count: founders, timing: Timing::default(), _dir: dir }
     }
 
     /// Lengthens the election timeout of nodes that start from now on, so that a short machine stall causes
@@ -89,7 +88,7 @@ impl LockCluster {
 
     /// Starts every founder that is stopped, and waits for a leader.
     pub async fn start_all(&mut self) {
-        let stopped: Vec<usize> = (0..self.founders).filter(|&index| !self.runs(index)).collect();
+        let stopped: Vec<usize> = (0..self.founder_count).filter(|&index| !self.runs(index)).collect();
         let started = join_all(stopped.iter().map(|&index| Node::start_from(self.setup(index)))).await;
         for (index, node) in stopped.into_iter().zip(started) {
             self.nodes[index] = Some(node.expect("a node starts"));
@@ -119,7 +118,7 @@ impl LockCluster {
 
     /// Removes the files of a stopped node.
     pub fn lose_disk(&self, index: usize) {
-        assert!(!self.runs(index), "the node runs");
+        assert!(!self.runs(index), "stop node {index} before removing its files");
         std::fs::remove_dir_all(&self.configs[index].data_dir).expect("the node had a folder");
     }
 

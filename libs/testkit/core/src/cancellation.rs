@@ -7,7 +7,7 @@ use std::task::Poll;
 /// Polls a future at most `polls` times, and then drops it. Returns `None` if it was not finished.
 ///
 /// Between two polls, a future is at one of its await points. So a test that calls this with 0, 1, 2, … polls
-/// cancels the future at each of them.
+/// cancels the future at each point where it actually suspends.
 pub async fn cut_after<F: Future>(polls: usize, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     let mut polls_left = polls;

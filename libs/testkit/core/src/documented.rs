@@ -39,8 +39,7 @@ fn documented_problems(openapi: &Value) -> BTreeSet<(u16, String)> {
     let mut problems = BTreeSet::new();
     for (status, response) in responses {
         let status: u16 = status.parse().expect("a status");
-        let is_error = status >= 400;
-        if is_error {
+        if status >= 400 {
             let description = response["description"].as_str().unwrap_or_default();
             for slug in slugs_in(description) {
                 problems.insert((status, slug.to_owned()));

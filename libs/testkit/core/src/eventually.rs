@@ -9,8 +9,6 @@ pub const DEADLINE: Duration = Duration::from_secs(180);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 /// The interval doubles after each check, up to this limit.
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
-/// The timeout of a single request in [`wait_ready`].
-const READY_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Polls `check` until it returns `Some`, and returns that value.
 ///
@@ -56,7 +54,7 @@ pub async fn wait_ready(timeout: Duration, base_url: &str) {
     let http = service_kit::http_client();
     let url = format!("{base_url}/readyz");
     eventually(timeout, &format!("{url} to return 200"), async || {
-        let response = http.get(&url).timeout(READY_REQUEST_TIMEOUT).send().await.ok()?;
+        let response = http.get(&url).timeout(Duration::from_secs(10)).send().await.ok()?;
         response.status().is_success().then_some(())
     })
     .await

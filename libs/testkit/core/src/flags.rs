@@ -26,8 +26,8 @@ pub fn try_parse_flags<P: Parser>(
     P::from_arg_matches(&matches)
 }
 
-/// Checks that each flag of a program and of its subcommands has an environment variable and a help text. The
-/// variable must not collide with one that Kubernetes sets.
+/// Checks that each long flag of a program and its subcommands has an environment variable and a help text.
+/// The variable must not collide with one that Kubernetes sets.
 #[track_caller]
 pub fn check_flags(command: Command) {
     command.clone().debug_assert();

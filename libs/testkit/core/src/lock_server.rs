@@ -128,8 +128,8 @@ impl LockServer {
         self.program.resume().await;
     }
 
-    /// Starts the server again after a [`LockServer::kill`], with the same ports and folder. Redis has lost
-    /// its data.
+    /// Starts the server again after a [`LockServer::kill`], with the same ports and folder. Redis comes
+    /// back empty, because its persistence is off.
     pub async fn start_again(&mut self) {
         let command = server_command(self.kind, self.ports, &self.flags, self.dir.path());
         self.program = Program::spawn(self.name, command).expect("the lock server is still installed");
@@ -182,6 +182,7 @@ fn server_command(kind: Kind, ports: Ports, flags: &str, dir: &Path) -> Command 
     let peer_url = format!("http://127.0.0.1:{peer}");
 
     let (program, args) = match kind {
+        // `--save` without a value turns snapshots off.
         Kind::Redis => ("redis-server", format!("--bind 127.0.0.1 --port {client} --save --appendonly no")),
         Kind::Etcd => (
             "etcd",

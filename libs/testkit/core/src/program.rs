@@ -73,7 +73,7 @@ impl Program {
         }
     }
 
-    /// Returns the process id, or `None` after the program has ended.
+    /// Returns the process id, or `None` once the program has exited and been waited for.
     pub fn pid(&self) -> Option<u32> {
         self.child.id()
     }

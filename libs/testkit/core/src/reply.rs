@@ -108,11 +108,12 @@ impl Reply {
     }
 }
 
-/// Returns a plain HTTP client. Unlike the services' client, it has no one-second connect timeout, which a
+/// Returns an HTTP client. Unlike the services' client, it has no one-second connect timeout, which a
 /// machine stall could exceed.
 pub fn http_client() -> reqwest::Client {
     reqwest::Client::builder()
         .no_proxy()
+        // No root certificates: this client is only for plain HTTP.
         .tls_certs_only([])
         .redirect(reqwest::redirect::Policy::none())
         .pool_idle_timeout(POOL_IDLE_TIMEOUT)

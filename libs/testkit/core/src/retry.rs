@@ -16,16 +16,14 @@ use crate::{DEADLINE, Reply, StallWatch, send};
 const ATTEMPTS_MAX: u32 = 5;
 /// The usual `Retry-After` in the shop's rejections.
 pub const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The delay between the attempts of [`retry_provoked`].
 const PROVOKED_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// A service's shortest timeout, which is its connect timeout.
-const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// A service's shortest timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Decides whether a failed attempt may be retried.
 pub struct Retries {
     stall_watch: StallWatch,
-    /// How long to wait before a retry.
-    delay: Duration,
+    retry_delay: Duration,
     /// The number of attempts so far, including the current one.
     attempts: u32,
 }
@@ -33,7 +31,7 @@ pub struct Retries {
 impl Retries {
     /// Call this just before the first attempt.
     pub fn start() -> Self {
-        Self { stall_watch: StallWatch::start(), delay: RETRY_AFTER, attempts: 1 }
+        Self { stall_watch: StallWatch::start(), retry_delay: RETRY_AFTER, attempts: 1 }
     }
 
     /// Whether a stall justifies retrying the attempt that just failed. If so, prints the `failure`, and
@@ -47,7 +45,7 @@ impl Retries {
             return false;
         }
 
-        tokio::time::sleep(self.delay).await;
+        tokio::time::sleep(self.retry_delay).await;
         self.attempts += 1;
         self.stall_watch.restart();
         true
@@ -120,7 +118,7 @@ pub async fn retry_provoked(request: RequestBuilder, is_provoked: fn(&Reply) -> 
 /// Whether a reply may mean that the service timed out waiting for a lock, a database or another service.
 fn is_dependency_timeout(reply: &Reply, latency: Duration) -> bool {
     // A quicker rejection has another cause, such as a conflict that the service must retry itself.
-    let was_slow = latency >= TIMEOUT_MIN;
+    let was_slow = latency >= CONNECT_TIMEOUT;
     let is_permanent = reply.body["permanent"] == true;
 
     match reply.outcome() {
@@ -151,7 +149,7 @@ mod tests {
     /// Runs a scenario whose premise is false the first `misses` times. Returns how often it ran.
     async fn count_runs(stall: Option<Duration>, misses: u32) -> u32 {
         let retries =
-            Retries { stall_watch: StallWatch::simulated(stall), delay: Duration::ZERO, attempts: 1 };
+            Retries { stall_watch: StallWatch::simulated(stall), retry_delay: Duration::ZERO, attempts: 1 };
         let mut runs = 0;
         let scenario = async || {
             runs += 1;

@@ -4,13 +4,11 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
-/// The seed is fixed, so that a failure can be reproduced.
-const SEED: u64 = 1;
-
 /// Returns `count` of these cases, or all if there are fewer. Each run gets the same ones.
 pub fn sample<T>(cases: impl IntoIterator<Item = T>, count: usize) -> Vec<T> {
     let mut cases: Vec<T> = cases.into_iter().collect();
-    cases.shuffle(&mut StdRng::seed_from_u64(SEED));
+    // The seed is fixed, so that a failure can be reproduced.
+    cases.shuffle(&mut StdRng::seed_from_u64(1));
     cases.truncate(count);
     cases
 }

@@ -6,7 +6,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, test_kil
 /// Sends a signal to a process. `name` is written as for the shell's `kill -s`, for example `TERM`.
 ///
 /// # Panics
-/// If there is no such process.
+/// If there is no such process, or if this function does not know the signal.
 #[track_caller]
 pub fn signal(pid: u32, name: &str) {
     let signal = match name {

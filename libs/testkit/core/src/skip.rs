@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-/// If this environment variable is 1, a test fails instead of being skipped. We do not use the variable `CI`,
+/// Set this environment variable to 1 to make [`skip()`] fail the test. We do not use the variable `CI`,
 /// because other people's CI systems set it, too.
 const NO_SKIPS: &str = "LAST_TICKET_NO_SKIPS";
 
@@ -10,7 +10,7 @@ const NO_SKIPS: &str = "LAST_TICKET_NO_SKIPS";
 /// says how to get it. The caller must then return from the test.
 ///
 /// # Panics
-/// If the variable `LAST_TICKET_NO_SKIPS` is 1, as in `.ci/run`: there, everything must be installed.
+/// If `LAST_TICKET_NO_SKIPS` has a value other than 0, as in `.ci/run`, where everything must be installed.
 pub fn skip(requirement: &str) {
     let may_skip = std::env::var_os(NO_SKIPS).is_none_or(|value| value.is_empty() || value == "0");
     assert!(may_skip, "{NO_SKIPS} is set, and this test needs {requirement}");

@@ -3,8 +3,8 @@
 //! After a stall, a correct shop may hold an election, or return 503. A shop that hangs looks the same, so a
 //! test needs evidence that does not come from the shop.
 //!
-//! A watchdog thread repeats a *probe*, which needs what a lock cluster member needs to respond to its
-//! leader: a timer, CPU time and a disk write. A late probe indicates a stall.
+//! A watchdog thread repeats a *probe*, which waits for a timer, CPU time and a disk write. A lock cluster
+//! member needs the same three to respond to its leader, so a late probe indicates a stall.
 
 use std::fs::File;
 use std::io::Write as _;

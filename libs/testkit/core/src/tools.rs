@@ -16,10 +16,8 @@ pub struct Tool {
     program: &'static str,
     /// The argument that makes the program print its version.
     version_arg: &'static str,
-    /// The oldest accepted version.
-    oldest: Version,
-    /// The newest accepted version, if there is an upper limit.
-    newest: Option<Version>,
+    oldest_accepted: Version,
+    newest_accepted: Option<Version>,
     install_hint: &'static str,
 }
 
@@ -36,7 +34,7 @@ impl Tool {
     pub const ETCD: Self = Self::new("etcd", "--version", [3, 5], "see https://etcd.io/docs/latest/install/");
     /// Our k6 script runner mimics k6 1.2, so a newer k6 is unsuitable, too.
     pub const K6: Self = Self {
-        newest: Some([1, 2]),
+        newest_accepted: Some([1, 2]),
         ..Self::new("k6", "version", [1, 2], "see https://grafana.com/docs/k6/latest/set-up/install-k6/")
     };
     pub const NODE: Self = Self::new("node", "--version", [18, 0], "see https://nodejs.org");
@@ -56,16 +54,16 @@ impl Tool {
         oldest: Version,
         install_hint: &'static str,
     ) -> Self {
-        Self { program, version_arg, oldest, newest: None, install_hint }
+        Self { program, version_arg, oldest_accepted: oldest, newest_accepted: None, install_hint }
     }
 
     /// Returns the same tool, for a test that needs this version or a newer one.
     #[must_use]
     pub const fn since(self, oldest: Version) -> Self {
-        Self { oldest, ..self }
+        Self { oldest_accepted: oldest, ..self }
     }
 
-    /// Returns the path of the program. If it is missing or has another version, reports the test as
+    /// Returns the path of the program. If it is missing or its version is unsuitable, reports the test as
     /// [skipped](skip()).
     pub fn find(self) -> Option<PathBuf> {
         self.choose(self.candidate_paths()).inspect_err(|requirement| skip(requirement)).ok()
@@ -86,14 +84,14 @@ impl Tool {
             first_rejection.get_or_insert(format!("{} {reason}", path.display()));
         }
 
-        let Self { program, oldest: [major, minor], install_hint, .. } = self;
-        let or_newer = if self.newest.is_none() { " or newer" } else { "" };
+        let Self { program, oldest_accepted: [major, minor], install_hint, .. } = self;
+        let or_newer = if self.newest_accepted.is_none() { " or newer" } else { "" };
         let reason = first_rejection.as_deref().unwrap_or("it is not installed");
         Err(format!("{program} {major}.{minor}{or_newer} ({reason}); {install_hint}"))
     }
 
     fn accepts(self, version: Version) -> bool {
-        version >= self.oldest && self.newest.is_none_or(|newest| version <= newest)
+        version >= self.oldest_accepted && self.newest_accepted.is_none_or(|newest| version <= newest)
     }
 
     /// Returns where the program may be installed, in order of preference.

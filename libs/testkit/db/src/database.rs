@@ -1,4 +1,4 @@
-//! Creates a new, empty database for each test.
+//! Gives each test its own database URL, and deletes the data afterwards.
 //!
 //! SQLite and PostgreSQL behave differently. For example, a missing parameter is NULL on SQLite and an error
 //! on PostgreSQL. So `for_each_engine!` runs a test on both. If PostgreSQL is not installed, the test
@@ -44,7 +44,7 @@ impl TestDb {
         &self.url
     }
 
-    /// Stops the server like a crash, and starts it again. For [`own_postgres`] only.
+    /// Crashes and restarts the server, without waiting for either. For [`own_postgres`] only.
     pub fn restart(&self) {
         self.postgres_database().restart_server();
     }
@@ -91,7 +91,7 @@ impl TestDb {
     }
 }
 
-/// Creates a SQLite database.
+/// Prepares a SQLite database.
 pub fn sqlite() -> TestDb {
     crate::allow_many_files();
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
@@ -102,7 +102,7 @@ fn sqlite_url(dir: &tempfile::TempDir, name: &str) -> String {
     format!("sqlite://{}", dir.path().join(format!("{name}.db")).display())
 }
 
-/// Creates a PostgreSQL database: on the server of `LAST_TICKET_TEST_DATABASE_URL`, or else on a server that
+/// Prepares a PostgreSQL database: on the server of `LAST_TICKET_TEST_DATABASE_URL`, or else on a server that
 /// this process starts. Returns `None` if the test is skipped.
 ///
 /// # Panics
@@ -111,7 +111,7 @@ pub async fn postgres() -> Option<TestDb> {
     postgres_on(Sharing::Shared).await
 }
 
-/// Creates a PostgreSQL database on a separate server, for tests that change or [restart](TestDb::restart)
+/// Prepares a PostgreSQL database on a separate server, for tests that change or [restart](TestDb::restart)
 /// the server.
 pub async fn own_postgres() -> Option<TestDb> {
     postgres_on(Sharing::Exclusive).await
@@ -140,7 +140,7 @@ async fn postgres_on(sharing: Sharing) -> Option<TestDb> {
     }
 }
 
-/// Creates a SQLite database, and a PostgreSQL database if it is installed.
+/// Prepares a SQLite database, and a PostgreSQL database if it is installed.
 pub async fn each_engine() -> Vec<TestDb> {
     let mut databases = vec![sqlite()];
     databases.extend(postgres().await);

@@ -24,7 +24,7 @@ use tokio::sync::OnceCell;
 
 use crate::{DEADLINE, blocking_command, eventually, free_ports};
 
-/// Each instance of a service can open 6 connections, and a test can start many instances.
+/// Each instance of a service can open 7 connections, and a test can start many instances.
 const CONNECTIONS_MAX: u32 = 400;
 const ROOT_UID: u32 = 0;
 
@@ -84,7 +84,7 @@ impl Database {
         pipe.write_all(b"restart\n").expect("the supervisor reads its stdin");
     }
 
-    /// Copies `primary`, or else this server, with `pg_basebackup`. The next restart starts the copy, as a
+    /// Copies `primary` (by default this server) with `pg_basebackup`. The next restart starts the copy as a
     /// standby.
     pub(crate) fn prepare_standby(&self, primary: Option<&Self>) -> anyhow::Result<()> {
         let standby_dir = self.exclusive_server().dir.path().join("standby");
@@ -195,11 +195,10 @@ impl ServerProcess {
         if let Some(user) = user {
             std::os::unix::fs::chown(dir.path(), Some(user.uid), Some(user.gid))?;
         }
-        let data_dir = dir.path().join("data");
         create_data_dir(&bin_dir, dir.path(), user)?;
 
         let port = free_ports(1)[0];
-        let mut supervisor = spawn_supervisor(&bin_dir, &data_dir, dir.path(), port, user)?;
+        let mut supervisor = spawn_supervisor(&bin_dir, dir.path(), port, user)?;
         let supervisor_stdin = Mutex::new(supervisor.stdin.take());
         let url = format!("postgres://postgres@127.0.0.1:{port}");
 
@@ -270,13 +269,7 @@ fn run_as(command: &mut Command, user: Option<User>) -> anyhow::Result<Vec<u8>> 
 
 /// Starts the server under a shell that restarts it for each line on stdin, and stops it when stdin closes.
 /// At a restart, a folder from [`Database::prepare_standby`] replaces the data folder.
-fn spawn_supervisor(
-    bin_dir: &Path,
-    data_dir: &Path,
-    dir: &Path,
-    port: u16,
-    user: Option<User>,
-) -> anyhow::Result<Child> {
+fn spawn_supervisor(bin_dir: &Path, dir: &Path, port: u16, user: Option<User>) -> anyhow::Result<Child> {
     // The script's arguments are `dir` and then the server's command line.
     // SIGQUIT stops PostgreSQL at once, like a crash. It recovers at the next start.
     const SUPERVISOR_SCRIPT: &str = r#"dir="$1"; shift
@@ -290,7 +283,7 @@ fn spawn_supervisor(
 
     let mut supervisor = blocking_command("sh");
     supervisor.args(["-c", SUPERVISOR_SCRIPT, "sh"]).arg(dir).arg(bin_dir.join("postgres"));
-    supervisor.arg("-D").arg(data_dir).arg("-p").arg(port.to_string()).arg("-k").arg(dir);
+    supervisor.arg("-D").arg(dir.join("data")).arg("-p").arg(port.to_string()).arg("-k").arg(dir);
     let settings = [
         "listen_addresses=127.0.0.1".to_owned(),
         format!("max_connections={CONNECTIONS_MAX}"),

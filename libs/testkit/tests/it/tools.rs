@@ -85,8 +85,8 @@ const CASES: [Case; 9] = [
 
 /// Writes an executable shell script, and returns its path.
 fn write_script(folder: &TempDir, name: &str, body: &str) -> PathBuf {
-    // A child process writes the file, because it cannot be executed while this process has it open for
-    // writing.
+    // A child process writes the file, because a file cannot be executed while it is open for writing, and a
+    // concurrent test's fork could inherit this process's descriptor.
     const WRITE_FILE: &str = r#"printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0""#;
 
     let path = folder.path().join(name);
