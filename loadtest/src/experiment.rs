@@ -82,7 +82,8 @@ impl Experiment {
         matches!(self, Self::PausedHolder | Self::LeaderFails)
     }
 
-    /// Returns the setting of the side that is expected to do damage, if the experiment has that side.
+    /// Returns the setting under which damage is expected. A run need not have such a side, and
+    /// `leader-fails` never does.
     pub(crate) fn unprotected(self) -> &'static str {
         match self {
             Self::LastTickets

@@ -113,17 +113,12 @@ impl Target {
         // Use an environment variable, because an older version would reject the unknown flag.
         command.envs(args.lock_pass_on.map(|time| ("LOCK_PASS_ON_MS", time.as_millis().to_string())));
 
-        let ports = service_kit::free_ports(PORT_FLAGS.iter().map(|(_, count)| count).sum())?;
-        let mut unassigned_ports = ports.iter().map(u16::to_string);
-        for (flag, count) in PORT_FLAGS {
-            let ports_of_flag: Vec<_> = unassigned_ports.by_ref().take(count).collect();
-            command.args([flag, &ports_of_flag.join(",")]);
-        }
+        assign_free_ports(&mut command)?;
 
         let servers = server_variables(args)?;
         announce_inherited_servers(&servers);
         let advice = advice_on_flags(&servers);
-        // Otherwise the shop's errors would blame variables that the user never set.
+        // Tell the shop which variables stand for our flags, so that its errors do not blame the environment.
         let variables_from_flags: Vec<_> =
             servers.iter().map(|(name, _)| *name).chain(["LOCK_PASS_ON_MS"]).collect();
         command.env("LAST_TICKET_FROM_FLAGS", variables_from_flags.join(","));
@@ -191,6 +186,16 @@ impl Target {
     }
 }
 
+fn assign_free_ports(command: &mut Command) -> anyhow::Result<()> {
+    let ports = service_kit::free_ports(PORT_FLAGS.iter().map(|(_, count)| count).sum())?;
+    let mut unassigned_ports = ports.iter().map(u16::to_string);
+    for (flag, count) in PORT_FLAGS {
+        let ports_of_flag: Vec<_> = unassigned_ports.by_ref().take(count).collect();
+        command.args([flag, &ports_of_flag.join(",")]);
+    }
+    Ok(())
+}
+
 /// Returns a temporary shop's [`Target::name`].
 fn describe_temporary_shop(args: &ShopArgs) -> String {
     let database = if non_blank(&args.database_url).is_some() { "PostgreSQL" } else { "SQLite" };
@@ -227,6 +232,7 @@ fn server_variables(args: &ShopArgs) -> anyhow::Result<Vec<(&'static str, String
 /// Returns a suffix for a startup error, which lists the flags that may have caused it.
 fn advice_on_flags(servers: &[(&str, String)]) -> String {
     let sentences = servers.iter().map(|(variable, url)| {
+        // Each variable is named after its flag: `REDIS_URL` comes from `--redis-url`.
         let flag = variable.to_lowercase().replace('_', "-");
         // The user probably pasted a suggested command with its redacted password.
         if url.contains("***") {

@@ -70,7 +70,6 @@ impl CommandLine {
         self.flags.iter().any(|(flag, _)| flag == name)
     }
 
-    /// Removes the named flags.
     pub(crate) fn without(mut self, names: &[&str]) -> Self {
         self.flags.retain(|(flag, _)| !names.contains(&flag.as_str()));
         self
@@ -162,7 +161,8 @@ impl fmt::Display for CommandLine {
     }
 }
 
-/// Reduces a shop's address from a browser to its base URL, because a presenter's link contains a secret.
+/// Reduces a shop link that was copied from a browser to its base URL, because its query or fragment may
+/// contain the presenter token. Other values are returned unchanged.
 fn strip_link_secret(flag_id: &str, value: &str) -> String {
     let is_link = matches!(flag_id, "target" | "host") && value.contains(['#', '?']);
     match shop_url(value) {

@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn the_default_compares_six_strategies() {
         let Command::Compare(args) = testkit::parse_flags::<Args>(["loadtest", "compare"]).command else {
-            panic!("compare");
+            panic!("expected `compare`");
         };
         assert_eq!(args.capacity, 100);
         assert_eq!(args.buyers, 1000);
@@ -167,7 +167,9 @@ mod tests {
     #[test]
     fn a_sale_takes_the_options_of_goose() {
         let args = ["loadtest", "sale", "-u", "20", "--run-time", "1m", "--report-file", "sale.html"];
-        let Command::Sale(args) = testkit::parse_flags::<Args>(args).command else { panic!("sale") };
+        let Command::Sale(args) = testkit::parse_flags::<Args>(args).command else {
+            panic!("expected `sale`")
+        };
         assert_eq!(args.goose.users, Some(20));
         assert_eq!(args.goose.report_file, vec!["sale.html".to_owned()]);
     }

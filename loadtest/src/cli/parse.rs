@@ -1,4 +1,4 @@
-//! Lenient parsers for values in flags and scripts. Each error says which forms are accepted.
+//! Lenient parsers for values in flags and scripts. Errors name the accepted forms or limits.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -37,6 +37,7 @@ pub(crate) fn list_help<T: ValueEnum>(intro: &str) -> String {
     for value in T::value_variants().iter().filter_map(T::to_possible_value) {
         help += &format!("  {:15}  {}\n", value.get_name(), value.get_help().unwrap_or_default());
     }
+    // The space puts what clap appends, such as `[default: all]`, on a line of its own.
     help + " "
 }
 

@@ -25,7 +25,7 @@ impl CompareArgs {
     /// Returns a warning for each unused flag. Fails instead if that flag is only for `traffic`, or if only
     /// `traffic` runs.
     ///
-    /// Otherwise a warning is enough: scripts pass the same flags to each of the six experiments, and the
+    /// Otherwise a warning is enough: a shell script may pass the same flags to each experiment, and the
     /// result table shows the sizes that were used.
     pub(crate) fn check_unused_flags(&self) -> anyhow::Result<Vec<String>> {
         let mut line = self.command_line();

@@ -34,6 +34,7 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     let mut reports = runtime.block_on(GooseReports::take_over(&mut goose_config))?;
     let dashboard = WebDashboard::take(&mut args);
     for warning in &dashboard.warnings {
+        // k6's log format: the level, and the seconds since the start.
         errln!("WARN[0000] {warning}");
     }
     reports.files.extend(dashboard.export.map(|path| ReportFile::export(path, Format::Html)));
@@ -77,7 +78,7 @@ fn install_signal_handlers() -> anyhow::Result<Arc<AtomicBool>> {
     Ok(interrupted)
 }
 
-/// Fails if an `--out KIND=PATH` flag names the file of a report. Streams can be shared.
+/// Fails if an `--out KIND=PATH` flag names the file of a report. They may share a stream, such as stdout.
 fn check_output_conflicts(args: &RunArgs, reports: &[ReportFile]) -> anyhow::Result<()> {
     for output in &args.out {
         let Some((_, path)) = output.rsplit_once('=') else { continue };
@@ -95,8 +96,8 @@ fn run_script(
     interrupted: &AtomicBool,
     mut files: Vec<ReportFile>,
 ) -> anyhow::Result<(Outcome, Option<ReservedFiles>)> {
-    // The init code may open the report of the previous run as its baseline, so the files are reserved after
-    // it.
+    // Reserving a file replaces its contents. The script's init code may first need to read the previous
+    // report as its baseline, so the runner calls `reserve_files` after that code.
     let (reserved_tx, reserved_rx) = mpsc::channel();
     let reserve_files = move |opened_paths: &[PathBuf]| {
         for file in &mut files {
@@ -155,7 +156,7 @@ fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     conclusion
 }
 
-/// Writes the reports, and then the export.
+/// Writes the reports, and then the file for `--summary-export`.
 fn write_reports(
     outcome: Outcome,
     script: &str,

@@ -156,9 +156,8 @@ pub(crate) fn is_sale(answer: &Answer) -> bool {
     answer.is_completed() && !answer.replayed
 }
 
-/// Whether a response counts as an error. "Sold out" does not, because it is a final outcome, but 202
-/// (unfinished) does. "In progress" is the correct response to a second click, because the first gets the
-/// outcome.
+/// Whether a response counts as an error, because it has no final outcome such as a ticket or "sold out".
+/// This includes 202 (unfinished). The exception is "in progress", the correct response to a second click.
 pub(crate) fn is_error(answer: &Answer) -> bool {
     !answer.is_final() && answer.problem_kind() != Some(ProblemKind::PurchaseInProgress)
 }
@@ -170,7 +169,8 @@ async fn report_to_goose(
 ) -> Result<Answer, Box<TransactionError>> {
     let UncountedRequest { mut metric, latency, answer } = request;
 
-    // A custom request would be logged without URL, headers or body, so log the real one below instead.
+    // Count it as a "custom request". goose logs those without URL, headers or body, so suspend the log
+    // here, and log the real request below.
     let request_log = user.config.request_log.take();
     let status = Some(metric.status_code);
     let result = user.record_custom_request_duration("POST", &metric.name, latency, true, status, None).await;
@@ -188,6 +188,7 @@ async fn report_to_goose(
     if let Some(logger) = user.logger.as_ref()
         && user.config.request_log.is_some()
     {
+        // `set_failure` marks the metric as an update, but this is the request's only log entry.
         metric.update = false;
         logger.send(Some(GooseLog::Request(metric))).map_err(|error| Box::new(error.into()))?;
     }

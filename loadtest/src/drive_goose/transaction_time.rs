@@ -1,8 +1,8 @@
 //! Reports the duration of the "buy a ticket" transaction to goose.
 //!
-//! goose would time the whole transaction function. But the buyer of a last seat first waits for a rival,
-//! which would look like a slow shop. So goose's own timing is disabled, and this module reports only the
-//! purchase time.
+//! goose would time the whole transaction function. But the buyer of a last seat first waits for a second
+//! buyer to compete with, which would look like a slow shop. So `loadtest sale` disables goose's own timing,
+//! and this module reports only the purchase time.
 
 use std::time::Instant;
 

@@ -50,9 +50,9 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
 async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Result<u8> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
-    let has_details = args.details || !kit_output::stdout().is_terminal();
+    let shows_details = args.details || !kit_output::stdout().is_terminal();
     let mut surroundings = Surroundings::default();
-    let run = async |at_start: &_| run_experiments(args, &target, at_start, has_details).await;
+    let run = async |at_start: &_| run_experiments(args, &target, at_start, shows_details).await;
     let (experiments, timelines) = super::health_probe::watch(&target, &mut surroundings, run).await?;
 
     let last_tickets = experiments.iter().filter(|report| report.name == Experiment::LastTickets);
@@ -75,7 +75,7 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
         out!("{}{}", conclusion.explanation_text(), report::summary(&comparison.experiments));
     }
     write_result?;
-    print_summary(&comparison, &conclusion, &args.out, has_details);
+    print_summary(&comparison, &conclusion, &args.out, shows_details);
     Ok(conclusion.status())
 }
 
@@ -84,7 +84,7 @@ async fn run_experiments(
     args: &CompareArgs,
     target: &Target,
     surroundings: &Surroundings,
-    has_details: bool,
+    shows_details: bool,
 ) -> anyhow::Result<(Vec<ExperimentReport>, Vec<Timeline>)> {
     let mut experiments = Vec::new();
     let mut timelines = Vec::new();
@@ -98,7 +98,7 @@ async fn run_experiments(
     for &experiment in &args.experiments {
         let rounds = Rounds { experiment, args, shop: &target.shop, surroundings, meter: &meter };
         let (report, first_round_timelines) = rounds.run().await?;
-        if has_details {
+        if shows_details {
             meter.print(&(report::experiment(&report) + "\n"));
         }
         if experiment == Experiment::LastTickets {
@@ -109,8 +109,8 @@ async fn run_experiments(
     Ok((experiments, timelines))
 }
 
-fn print_summary(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, has_details: bool) {
-    if has_details {
+fn print_summary(comparison: &Comparison, conclusion: &Conclusion, folder: &Path, shows_details: bool) {
+    if shows_details {
         for file in report::files(folder) {
             errln!("wrote {}", report::host_path(&file.path).display());
         }
@@ -118,7 +118,7 @@ fn print_summary(comparison: &Comparison, conclusion: &Conclusion, folder: &Path
         out!("{}", report::wrap(&format!("Version {version}, {machine}. {profiles}"), 0));
         out!("{}\n", report::wrap(settings, 0));
     }
-    out!("{}", report::terminal_summary(comparison, conclusion, folder, has_details, Colors::of_stdout()));
+    out!("{}", report::terminal_summary(comparison, conclusion, folder, shows_details, Colors::of_stdout()));
 }
 
 /// Describes the number and size of the rounds in a few sentences. `target` is the shop's name.
@@ -126,22 +126,8 @@ fn describe_settings(args: &CompareArgs, target: &str) -> String {
     // `traffic` runs once per arrival rate, and is described separately.
     let except_traffic = args.experiments.iter().filter(|experiment| **experiment != Experiment::Traffic);
     let rounds = except_traffic.map(|&experiment| round_plans::rounds(experiment, args)).max().unwrap_or(1);
-    let mut text = format!("{} of each side", plural(rounds, "round"));
-    let mut single_round_notes = Vec::new();
-    if args.experiments.contains(&Experiment::PausedHolder) {
-        single_round_notes.push("1 of the paused holder");
-    }
-    if args.experiments.contains(&Experiment::LeaderFails) {
-        single_round_notes.push("1 of the failing leader");
-    }
-    if rounds > 1 && !single_round_notes.is_empty() {
-        text += &format!(" ({})", single_round_notes.join(", "));
-    }
-    if args.experiments.contains(&Experiment::Traffic) {
-        text +=
-            if args.experiments.len() == 1 { " at each rate" } else { ", and 1 at each rate of the traffic" };
-    }
 
+    let mut text = describe_rounds(args, rounds);
     text += &format!(", seed {}, {target}", args.seed);
     if args.experiments.contains(&Experiment::LastTickets) {
         let events =
@@ -160,4 +146,24 @@ fn describe_settings(args: &CompareArgs, target: &str) -> String {
     }
 
     text + if rounds > 1 { ". Counts are lowest–highest, times and speeds are medians." } else { "." }
+}
+
+/// Says that each side ran `rounds` rounds, and names the experiments that are exceptions.
+fn describe_rounds(args: &CompareArgs, rounds: u32) -> String {
+    let mut text = format!("{} of each side", plural(rounds, "round"));
+    let mut single_round_notes = Vec::new();
+    if args.experiments.contains(&Experiment::PausedHolder) {
+        single_round_notes.push("1 of the paused holder");
+    }
+    if args.experiments.contains(&Experiment::LeaderFails) {
+        single_round_notes.push("1 of the failing leader");
+    }
+    if rounds > 1 && !single_round_notes.is_empty() {
+        text += &format!(" ({})", single_round_notes.join(", "));
+    }
+    if args.experiments.contains(&Experiment::Traffic) {
+        text +=
+            if args.experiments.len() == 1 { " at each rate" } else { ", and 1 at each rate of the traffic" };
+    }
+    text
 }

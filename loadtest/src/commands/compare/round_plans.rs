@@ -1,11 +1,11 @@
 //! Turns an experiment and the flags of `loadtest compare` into round plans.
 //!
-//! An experiment has a base plan, and *sides* (variants) that differ in one setting. A lock is tested with
-//! three sides, so that each adds one safeguard: `none`, the lock alone (`raft-unfenced`), and the lock with
-//! its write check (`raft`). The charge strategy controls both checkout's and billing's locks, but each
-//! experiment sends its duplicates to only one of the two.
+//! An experiment has a base plan, and *sides* (variants) that differ in one setting. By default, each
+//! service's lock is tested in three steps: `none`, the lock alone (`raft-unfenced`), and the lock with its
+//! write check (`raft`). The *charge strategy* controls both checkout's and billing's locks: `double-click`
+//! sends its duplicates to checkout, and `delivered-twice` to billing.
 //!
-//! The exception is `leader-fails`, whose sides are two separate tests, each with its own election.
+//! `leader-fails` is not a comparison: its sides are two separate tests, each with its own election.
 
 use buyers::{Plan, RunId, StormPlan, failover};
 use ticketing_types::billing::Card;
@@ -127,7 +127,8 @@ fn base_plan(experiment: Experiment, args: &CompareArgs) -> Plan {
     };
     match experiment {
         Experiment::LastTickets => Plan {
-            // Checkout's and billing's locks account for half the run time, and have their own experiments.
+            // `--quick` skips checkout's and billing's locks, which account for half the run time and have
+            // their own experiments.
             charge_strategy: if args.quick {
                 args.charge_strategy.or(Some(ChargeStrategy::Unique))
             } else {

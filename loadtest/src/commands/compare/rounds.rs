@@ -151,7 +151,7 @@ impl Rounds<'_> {
         let plan = Plan { seed: self.args.seed, ..side.plan.clone() };
         let progress = Progress::default();
         let mut goose_requests = None;
-        let mut timeline = None;
+        let mut observed_failover = None;
         let send = async |arrivals| {
             let sent =
                 send_buyers::one_by_one(self.shop, &plan, self.args.retry_for, &progress, arrivals).await?;
@@ -163,12 +163,12 @@ impl Rounds<'_> {
         match self.meter.show_during(&self.experiment.name(), &progress, round).await {
             Ok((report, failover)) => {
                 side.rounds.push(RoundReport { goose_requests, ..report });
-                timeline = Some(failover);
+                observed_failover = Some(failover);
             }
             Err(error) => side.unavailable = Some(unavailable_reason(error.downcast()?)?),
         }
         self.meter.finish_round("round 1/1", side.setting, side.rounds.first());
-        Ok(timeline)
+        Ok(observed_failover)
     }
 
     /// Runs the second test of `leader-fails`: a purchase holds the lock while a new leader is elected.
@@ -210,7 +210,7 @@ impl Rounds<'_> {
     }
 }
 
-/// Returns why the shop cannot run a side. Any other error ends the comparison.
+/// Extracts the reason from a "strategy unavailable" error. Passes on other errors, which end the comparison.
 pub(super) fn unavailable_reason(error: ShopError) -> Result<String, ShopError> {
     match error {
         ShopError::StrategyUnavailable { detail } => Ok(detail),
@@ -220,8 +220,9 @@ pub(super) fn unavailable_reason(error: ShopError) -> Result<String, ShopError> 
 
 /// Whether a round had more buyers than seats, but too few of them were served to test the protection.
 fn served_too_few(round: &RoundReport) -> bool {
-    // The verdict on a held lock already covers its buyers.
-    !round.checks.contains_key(judge::HELD_LOCK)
+    // The test that holds a lock across an election accounts for unserved buyers in its own verdict.
+    let is_held_lock_test = round.checks.contains_key(judge::HELD_LOCK);
+    !is_held_lock_test
         && round.buyers > round.capacity
         && round.unserved > 0
         && round.sold + round.sold_out <= round.capacity

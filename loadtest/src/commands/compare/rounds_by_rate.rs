@@ -20,7 +20,8 @@ const CALIBRATION_TIME: Duration = Duration::from_secs(2);
 const CALIBRATION_SEATS: u32 = 1_000_000;
 
 impl Rounds<'_> {
-    /// Runs the rates on two `sides`: `none`, then `raft`. Returns `None` if the shop cannot run them.
+    /// Runs one round per rate, but stops early if the machine cannot keep up. `sides` must be
+    /// `[none, raft]`. Returns `None` if the shop cannot run them.
     pub(super) async fn send_traffic(&self, sides: &mut [Side]) -> anyhow::Result<Option<Curve>> {
         let [none, raft] = sides else { return Ok(None) };
 
@@ -80,7 +81,7 @@ impl Rounds<'_> {
         let shop = self.shop;
         let seed = self.args.seed;
         let arrivals = load.arrivals(rate, traffic::seconds(rate, self.args.quick), seed);
-        // Both sides have the same number of buyers, with `BUYERS` for each event.
+        // `arrivals` has one list of times per side, and both are equally long.
         let buyers = arrivals[0].len() as u32;
         let events = buyers / BUYERS;
         let plans = sides.each_ref().map(|side| Plan { seed, events, buyers, ..with_fresh_ids(&side.plan) });

@@ -2,7 +2,7 @@
 //!
 //! A k6 script cannot start a program, so this module serves the command's output on loopback, under a random
 //! path. It ignores the request's content, so the shop cannot inject text into the command. The command and
-//! its errors may contain a password, and are never printed.
+//! its stderr may contain a password, and are never printed.
 
 use std::process::Stdio;
 use std::time::Duration;

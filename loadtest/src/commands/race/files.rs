@@ -66,7 +66,7 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
         "--script: {name} was not created by --init; run it with `loadtest run`"
     );
 
-    // The modules support a newer flag if `settings.js` mentions its variable. All modules support a count.
+    // The modules support a flag if `settings.js` mentions its variable. They have always supported a count.
     let settings = fs::read_to_string(folder.join("settings.js")).unwrap_or_default();
     let features = [
         // (feature, whether the flags need it, whether the modules support it)

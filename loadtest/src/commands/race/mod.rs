@@ -1,6 +1,6 @@
 //! `loadtest race`: looks for a race in the user's own shop.
 //!
-//! The script `own-shop.js` sends the buyers and decides the verdict, so k6 and `loadtest run` agree. This
+//! The script `own-shop.js` sends the buyers and decides the verdict, so it also works under k6. This
 //! module runs it with `loadtest run` in a child process, one per round. The child gets a clean environment,
 //! because variables such as `BODY` or `K6_VUS`, or k6's configuration file, would change the test.
 
@@ -22,8 +22,8 @@ use tokio::process::{ChildStderr, Command};
 
 use crate::cli::RaceArgs;
 
-/// Environment variable with the path to which the script writes `pass`, `fail` or `unknown`. More words can
-/// follow: one per observation, and `remembers-buyers` in round 0.
+/// Environment variable with the path to which the script writes `pass`, `fail` or `unknown`. Space-separated
+/// observations such as `throttled` can follow, which set the flags of [`Outcome`].
 const VERDICT_FILE_VAR: &str = "VERDICT_FILE";
 /// Environment variable with the round number. In round 0, the script only checks the reset.
 const ROUND_VAR: &str = "ROUND";
@@ -178,6 +178,7 @@ async fn forward_stderr(stderr: ChildStderr) -> std::io::Result<Vec<String>> {
     let mut lines = BufReader::new(stderr).lines();
     let mut error_lines = Vec::new();
     while let Some(line) = lines.next_line().await? {
+        // The k6 runner logs these warnings for failed requests, and for buyers who miss a barrier.
         let is_summarized = line.contains("] Request Failed: ") || line.contains("] meeting point ");
         if line.starts_with("Result: ") {
             // Drop the result line of `loadtest run`, because the script prints its own verdict.

@@ -1,6 +1,6 @@
 //! `--rounds`: resets the shop and repeats the test, until a round does not pass.
 //!
-//! Each round is a reset followed by a complete run. Before the rounds, a *reset check* buys the seats
+//! Each round is a reset followed by a run of the race script. First, a *reset check* buys the seats
 //! sequentially. If it gets too many, the cause is not a race: either the reset left too many seats, or the
 //! shop oversells anyway, for example because it caches its stock. A client cannot tell these apart, so the
 //! output mentions both, and the shop cannot pass.
@@ -61,8 +61,8 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
     // 1. Check the reset.
     let reset_check = run_round(RESET_CHECK_ROUND).await?;
     if reset_check.remembers_buyers {
-        // Repeat with the same buyers. If their tickets survived the reset, the seats go to additional
-        // buyers.
+        // The shop returns a buyer's existing ticket, so repeat with the same buyers. Tickets that survive
+        // the reset then count on top of the new sales, and fail the check.
         let second_check = run_round(RESET_CHECK_ROUND).await?;
         if second_check.verdict != Verdict::Pass {
             return Ok(failed_reset_check(second_check, MAY_KEEP_TICKETS));
@@ -86,7 +86,7 @@ pub(super) async fn run(args: &RaceArgs, command: &mut Command) -> anyhow::Resul
     }
     last_round.report = format!("Round {round} of {}:\n\n{}", args.rounds, last_round.report);
 
-    // 3. Only the last round prints its report, so add what only earlier rounds have observed.
+    // 3. Only the last round's report is printed, so add any warnings of earlier rounds that it lacks.
     if was_throttled && !last_round.was_throttled && last_round.verdict != Verdict::Fail {
         last_round = with_remark(last_round, THROTTLED_EARLIER);
     }

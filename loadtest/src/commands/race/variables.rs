@@ -14,7 +14,7 @@ use crate::cli::{CURL, RaceArgs};
 /// The body is passed in an environment variable, which Linux limits to 128 KiB.
 const BODY_KIB_MAX: usize = 100;
 
-/// Pasted headers that are dropped, because they describe the browser's own connection and body.
+/// Headers that are dropped, because in a pasted request they describe the browser's connection and body.
 const DROPPED_HEADERS: [&str; 3] = ["connection", "content-length", "te"];
 
 const BYTE_ORDER_MARK: char = '\u{feff}';

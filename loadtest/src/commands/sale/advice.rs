@@ -9,7 +9,7 @@ use crate::evaluation::threshold::Threshold;
 /// The number of users in a suggested load. It is also the number of events, because each last seat is
 /// another chance to hit a narrow race window.
 const SUGGESTED_USERS: u64 = 20;
-/// Seats are suggested for half the buyers, so this leaves each event at least two.
+/// A suggested sale has seats for half its buyers, so each event gets at least two seats.
 const BUYERS_PER_EVENT_MIN: u64 = 4;
 /// The limit of `--capacity`.
 const CAPACITY_MAX: u64 = 1_000_000;
@@ -18,13 +18,13 @@ const CAPACITY_MAX: u64 = 1_000_000;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Load {
     pub(super) users_max: u64,
-    /// Percentage of buyers who click twice.
+    /// Percentage of buyers who send their purchase twice.
     pub(super) double_clicks: u32,
     /// Whether `--throttle-requests` limits the request rate.
     pub(super) is_throttled: bool,
 }
 
-/// Why a sale tested nothing, and which flags would fix that.
+/// Flags for a better-sized sale, and the reason for suggesting them.
 pub(super) struct Advice {
     pub(super) reason: String,
     /// The long name and the value of each suggested flag.

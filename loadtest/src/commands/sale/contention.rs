@@ -44,7 +44,7 @@ struct Moment {
     tickets: i64,
 }
 
-/// Whether in-flight purchases ever outnumbered the remaining seats. `moments` must be sorted by time.
+/// Whether in-flight purchases outnumbered the free seats before the sellout. `moments` must be sorted.
 fn is_contested(moments: &[Moment], capacity: u32) -> bool {
     let mut in_flight = 0;
     let mut seats_left = i64::from(capacity);
@@ -105,6 +105,34 @@ mod tests {
         RivalIsASecondClick,
     }
 
+    /// Generates one event's purchases: a buyer for each seat, and two more.
+    fn records_of_event(plan: &Plan, event: u32, pattern: Pattern, rng: &mut StdRng) -> Vec<Record> {
+        use Pattern::*;
+        let Plan { events, capacity, .. } = *plan;
+        let mut records = Vec::new();
+        // Buyers arrive back to back, except for this one, who overlaps with the previous buyer.
+        let overlapping_buyer = match pattern {
+            OneByOne => u32::MAX,
+            PairWithSeatsForBoth => rng.random_range(1..capacity),
+            PairAtTheLastSeat | RivalGets503 | RivalIsASecondClick => capacity,
+            PairAfterTheLastSeat => capacity + 1,
+        };
+        for buyer in 0..capacity + 2 {
+            let answer = match pattern {
+                _ if buyer < capacity => Answer::parse(201, false, None, b"{}"),
+                RivalGets503 if buyer == overlapping_buyer => Answer::parse(503, false, Some(1), b"{}"),
+                RivalIsASecondClick if buyer == overlapping_buyer => Answer::parse(201, true, None, b"{}"),
+                _ => Answer::parse(409, false, None, br#"{"type": "/problems/sold-out"}"#),
+            };
+            let mut sent_ms = u64::from(buyer) * LATENCY_MS;
+            if buyer == overlapping_buyer {
+                sent_ms -= rng.random_range(1..=LATENCY_MS);
+            }
+            records.push(record(plan, buyer * events + event, sent_ms, answer));
+        }
+        records
+    }
+
     #[test]
     fn a_double_click_counts_only_if_its_clicks_overlap_and_one_gets_a_ticket() {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
@@ -156,30 +184,7 @@ mod tests {
             let mut records = Vec::new();
             // All events sell at the same times, so buyers of different events always overlap.
             for (event, &pattern) in (0..).zip(&patterns) {
-                // Buyers arrive back to back, except for this one, who overlaps with the previous buyer.
-                let overlapping_buyer = match pattern {
-                    OneByOne => u32::MAX,
-                    PairWithSeatsForBoth => rng.random_range(1..capacity),
-                    PairAtTheLastSeat | RivalGets503 | RivalIsASecondClick => capacity,
-                    PairAfterTheLastSeat => capacity + 1,
-                };
-                for buyer in 0..capacity + 2 {
-                    let answer = match pattern {
-                        _ if buyer < capacity => Answer::parse(201, false, None, b"{}"),
-                        RivalGets503 if buyer == overlapping_buyer => {
-                            Answer::parse(503, false, Some(1), b"{}")
-                        }
-                        RivalIsASecondClick if buyer == overlapping_buyer => {
-                            Answer::parse(201, true, None, b"{}")
-                        }
-                        _ => Answer::parse(409, false, None, br#"{"type": "/problems/sold-out"}"#),
-                    };
-                    let mut sent_ms = u64::from(buyer) * LATENCY_MS;
-                    if buyer == overlapping_buyer {
-                        sent_ms -= rng.random_range(1..=LATENCY_MS);
-                    }
-                    records.push(record(&plan, buyer * events + event, sent_ms, answer));
-                }
+                records.extend(records_of_event(&plan, event, pattern, &mut rng));
             }
             records.shuffle(&mut rng);
 

@@ -21,8 +21,7 @@ pub(super) struct Dispatcher {
 pub(super) struct Buyer {
     /// The buyer's index in the plan.
     pub(super) number: u32,
-    /// Whether this buyer has waited for a rival.
-    pub(super) has_waited: bool,
+    pub(super) waited_for_rival: bool,
 }
 
 struct State {
@@ -57,9 +56,9 @@ impl Dispatcher {
     /// Returns the next buyer. For a last seat, first waits up to `wait_max` for a rival.
     pub(super) async fn next(&self) -> Buyer {
         let (number, rival_rx) = self.arrive();
-        let Some(rival_rx) = rival_rx else { return Buyer { number, has_waited: false } };
+        let Some(rival_rx) = rival_rx else { return Buyer { number, waited_for_rival: false } };
         let _ = tokio::time::timeout(self.wait_max, rival_rx).await;
-        Buyer { number, has_waited: true }
+        Buyer { number, waited_for_rival: true }
     }
 
     /// Records how many tickets a buyer got. A double click can yield two.
@@ -137,7 +136,7 @@ mod tests {
         assert_eq!(after_sellout, [(0, false), (1, false)]);
 
         let numbers: std::collections::BTreeSet<_> = arrivals.iter().map(|(buyer, _)| buyer).collect();
-        assert_eq!(numbers.len(), 11, "two buyers with one number would have one key");
+        assert_eq!(numbers.len(), 11, "two buyers with one number would share an idempotency key");
     }
 
     #[test]

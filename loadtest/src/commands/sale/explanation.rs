@@ -18,8 +18,8 @@ use crate::measurements::surroundings::Surroundings;
 /// The `--double-clicks` percentage in a suggested command.
 const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
 
-/// The flags that a suggested sale keeps. The others only affect the display, or name reports and logs that
-/// must not be overwritten.
+/// The flags that a suggested sale keeps, besides those that select the shop. Flags for reports and logs are
+/// dropped, so that this sale's files are not overwritten.
 const SALE_FLAGS: [&str; 18] = [
     "script",
     "strategy",
@@ -68,11 +68,11 @@ impl AuditedSale<'_> {
     /// Collects what limits the result: disruptions, unserved buyers, and races that the sale did not test.
     pub(super) fn caveats(&self, surroundings: Surroundings, is_debug_build: bool) -> Caveats {
         let TicketStats { contested, double_clicks, oversold, double_charged, .. } = *self.tickets;
-        // Damage is always a result. Zero damage counts only after contention, and with a protection that
-        // guarantees it.
-        let is_tested = |damage: Option<i64>, chances: usize, is_promised: bool| match damage {
+        // Damage proves that the race was tested. Its absence means something only if requests overlapped,
+        // and the strategy guarantees to prevent the damage.
+        let is_tested = |damage: Option<i64>, overlaps: usize, is_guaranteed: bool| match damage {
             None => false,
-            Some(0) => chances > 0 && is_promised && self.verdict != State::Unknown,
+            Some(0) => overlaps > 0 && is_guaranteed && self.verdict != State::Unknown,
             Some(_) => true,
         };
 

@@ -54,8 +54,8 @@ impl Forecast {
             let purchases_per_user = ms as f64 / 1000.0 / think_time_s;
             let mean_users = (running + users) as f64 / 2.0;
             expected += mean_users * purchases_per_user;
-            // A user buys as soon as it starts, which adds half a purchase on average and one at most. It may
-            // buy again while it is being stopped.
+            // A user buys as soon as it starts, which adds half a purchase on average. The margin covers the
+            // other half, and one more purchase while the user is being stopped.
             let started = users.saturating_sub(running) as f64;
             expected += 0.5 * started;
             margin += 1.5 * started;
@@ -135,7 +135,7 @@ mod tests {
                 }
             }
 
-            // There is no warning if these buyers can take all seats, but one if there are far more seats.
+            // There is no warning if these buyers can take all seats. Far more seats cause one.
             let load = format!("--users {users} --increase-time {ramp_s} --run-time {run_s} --events 1");
             assert_eq!(warning(&format!("{load} --capacity {buyers}")), None, "{load}");
             assert!(warning(&format!("{load} --capacity {}", 3 * buyers + 10)).is_some(), "{load}");

@@ -44,8 +44,7 @@ pub(super) struct LiveView<'a> {
     /// `None` if the view cannot redraw in place, and logs lines instead.
     terminal: Option<Term>,
     is_quiet: bool,
-    /// Whether the display is currently on the screen.
-    is_drawn: bool,
+    is_on_screen: bool,
     tally: Tally,
 }
 
@@ -73,7 +72,7 @@ impl<'a> LiveView<'a> {
             schedule,
             terminal,
             is_quiet: config.quiet > 0,
-            is_drawn: false,
+            is_on_screen: false,
             tally: Tally::new(&sale.plan),
         }
     }
@@ -88,7 +87,7 @@ impl<'a> LiveView<'a> {
             never = self.refresh_forever() => never,
         };
         if let Some(snapshot) = self.snapshot()
-            && self.is_drawn
+            && self.is_on_screen
         {
             self.draw(&snapshot, "The sale has ended. Counting the tickets in the shop's records.");
         }
@@ -127,7 +126,7 @@ impl<'a> LiveView<'a> {
             self.tally.add(record);
         }
 
-        // Both lists are in response order, so the requests in the window are at their ends.
+        // "Sold out" responses have their own list. Both lists are in response order, so read from the end.
         let window_s = elapsed.as_secs_f64().min(WINDOW_S);
         let since_ms = (elapsed.as_secs_f64() - window_s) * 1000.0;
         let is_recent = |request: &Request| request.answered_ms() >= since_ms;
@@ -192,7 +191,7 @@ impl<'a> LiveView<'a> {
         }
         let cursor_up = format!("\x1b[{}A", lines.len());
         kit_output::stderr().print(format_args!("{WRAP_OFF}{frame}{ERASE_BELOW}{cursor_up}\r{WRAP_ON}"));
-        self.is_drawn = true;
+        self.is_on_screen = true;
     }
 
     /// Formats the display's lines for a terminal that is `columns` wide.
@@ -203,8 +202,9 @@ impl<'a> LiveView<'a> {
             if is_bad { style(text).for_stderr().red().bold().to_string() } else { text }
         };
         let seats_text = plural(seats, "seat");
-        // The bar keeps its length while the number beside it grows.
-        let bar_width = columns.saturating_sub(LABEL_WIDTH + 2 * seats_text.len() + 4).min(BAR_WIDTH_MAX);
+        // Reserve a fixed space for "N for M seats", so that the bar keeps its length while N grows.
+        let count_width = 2 * seats_text.len() + 4;
+        let bar_width = columns.saturating_sub(LABEL_WIDTH + count_width).min(BAR_WIDTH_MAX);
         let count = red_if(format!("{tickets} for {seats_text}"), *oversold > 0);
         let times = |ms: Option<Percentiles>| match ms {
             Some(ms) => format!("median {} ms, p95 {} ms", time(ms.p50), time(ms.p95)),
@@ -245,8 +245,8 @@ impl<'a> LiveView<'a> {
     }
 
     fn erase(&mut self) {
-        if self.is_drawn {
-            self.is_drawn = false;
+        if self.is_on_screen {
+            self.is_on_screen = false;
             kit_output::stderr().print(format_args!("\r{ERASE_BELOW}"));
         }
     }

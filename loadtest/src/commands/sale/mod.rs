@@ -2,7 +2,7 @@
 //!
 //! Each virtual user buys a ticket, pauses, and repeats as a new buyer. A percentage of the buyers can click
 //! twice. Afterwards, all events are audited and the run is evaluated. The reports are written last, so that
-//! they include both results.
+//! they include the audit as well as goose's metrics.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -219,11 +219,8 @@ async fn sell_and_audit(
     let options = description::load_options(&schedule, load);
     announce_dashboard(&mut config)?;
     // With --no-autostart, a controller can still change the load.
-    if !config.no_autostart
-        && let Some(warning) = forecast::warning(&schedule, &plan, load)
-    {
-        let introduction = report::wrap(&format!("Warning: {}", warning.introduction()), 0);
-        errln!("{introduction}  {}", warning.flags());
+    if !config.no_autostart {
+        warn_if_no_sellout(&schedule, &plan, load);
     }
 
     // 1. Sell, and let the shop audit its events.
@@ -294,12 +291,18 @@ async fn sell_and_audit(
     Ok(FinishedSale { metrics, stats, audit, profiles, conclusion })
 }
 
+fn warn_if_no_sellout(schedule: &Schedule, plan: &Plan, load: Load) {
+    let Some(warning) = forecast::warning(schedule, plan, load) else { return };
+    let introduction = report::wrap(&format!("Warning: {}", warning.introduction()), 0);
+    errln!("{introduction}  {}", warning.flags());
+}
+
 /// Returns the verdict on the shop. Damage and missing evidence always count, but a pass requires contention
 /// for a last seat.
 fn judge_audit(report: RoundReport, tickets: &TicketStats, advice: &Advice) -> StrategyReport {
     let mut audit = judge::strategy(report.strategy, vec![report]);
     if audit.verdict != StrategyVerdict::RaceNotReproduced {
-        // A sale has one round.
+        // A sale has only one round, so use that round's more specific reason.
         audit.reason = audit.rounds[0].reason.clone();
     }
 
@@ -311,7 +314,7 @@ fn judge_audit(report: RoundReport, tickets: &TicketStats, advice: &Advice) -> S
     audit
 }
 
-/// Prints the dashboard's address, after checking that no other program is listening there.
+/// With `--dashboard`, checks that the port is free, stores it in `config`, and prints the address.
 fn announce_dashboard(config: &mut GooseConfiguration) -> anyhow::Result<()> {
     if config.dashboard {
         let host = config.dashboard_host.as_deref().unwrap_or("127.0.0.1").trim_matches(['[', ']']);

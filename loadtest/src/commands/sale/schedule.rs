@@ -103,20 +103,26 @@ pub(super) fn apply(
         None => normalize_ramp_flags(&mut config)?,
     };
 
-    let mut running = 0;
-    let mut starts = 0;
     let users_of_steps = steps.iter().flatten().map(|&(users, _)| users);
-    for users in users_of_steps.chain(config.users.map(|users| users as u64)) {
-        ensure!(users <= USERS_MAX.into(), "{users} users are too many: at most {USERS_MAX}");
-        starts += users.saturating_sub(running);
-        running = users;
-    }
-    ensure!(starts <= STARTS_MAX, "all stages together start {starts} users: at most {STARTS_MAX}");
+    check_user_limits(users_of_steps.chain(config.users.map(|users| users as u64)))?;
 
     // The test plan is a private field of goose, so it is set through JSON.
     let mut fields = serde_json::to_value(config)?;
     fields["test_plan"] = steps.map(|steps| json!({ "steps": steps, "current": 0 })).into();
     Ok(serde_json::from_value(fields)?)
+}
+
+/// Checks the number of concurrent users at each step, and the number of user starts over all steps.
+fn check_user_limits(users_of_steps: impl Iterator<Item = u64>) -> anyhow::Result<()> {
+    let mut running = 0;
+    let mut starts = 0;
+    for users in users_of_steps {
+        ensure!(users <= USERS_MAX.into(), "{users} users are too many: at most {USERS_MAX}");
+        starts += users.saturating_sub(running);
+        running = users;
+    }
+    ensure!(starts <= STARTS_MAX, "all stages together start {starts} users: at most {STARTS_MAX}");
+    Ok(())
 }
 
 /// Returns the test plan's steps. The plan is a private field of goose, so it is read through JSON.
@@ -144,7 +150,7 @@ fn normalize_ramp_flags(config: &mut GooseConfiguration) -> anyhow::Result<Optio
         config.increase_time = increase.map(whole_seconds);
         config.run_time = run.map(whole_seconds);
         config.decrease_time = decrease.map(whole_seconds);
-        // Otherwise the thresholds would miss errors during the ramp-up.
+        // By default, goose resets its metrics after the ramp-up, which hides errors from the thresholds.
         config.no_reset_metrics |= config.iterations.is_none();
         return Ok(None);
     }

@@ -1,8 +1,8 @@
 //! Handles Ctrl-C and SIGTERM for `loadtest sale`.
 //!
 //! We replace goose's handler, which loses a Ctrl-C that arrives during its startup. Once a buyer has
-//! started, the first Ctrl-C only stops the load, and the audit still runs. Any other signal ends the
-//! program.
+//! started, the first Ctrl-C only stops the load, and the audit still runs. An earlier or a second Ctrl-C
+//! ends the program, as does SIGTERM.
 
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -27,7 +27,7 @@ pub(super) struct SaleState {
     dispatcher: Dispatcher,
     /// Whether goose's transaction metrics are enabled.
     reports_transactions: bool,
-    /// The number of buyers started so far.
+    /// Shared with the Ctrl-C handler, which skips the audit if this is still 0.
     buyers_started: Arc<AtomicU32>,
     users: Mutex<UserHistory>,
 }
@@ -51,7 +51,7 @@ struct RunStart {
 struct UserSession {
     sale: Arc<SaleState>,
     /// Whether this user's previous buyer waited for a rival, a second buyer for the same last seat.
-    has_waited: AtomicBool,
+    waited_for_rival: AtomicBool,
 }
 
 impl SaleState {
@@ -90,7 +90,7 @@ impl SaleState {
 
         // Suspend --co-mitigation (for coordinated omission), or goose would mistake the previous buyer's
         // wait for a stalled shop.
-        let follows_wait = session.has_waited.swap(buyer.has_waited, Relaxed);
+        let follows_wait = session.waited_for_rival.swap(buyer.waited_for_rival, Relaxed);
         let mitigation = if follows_wait { user.config.co_mitigation.take() } else { None };
         let started_at = Instant::now();
         let answers = if clicks_twice(arrival, self.double_clicks) {
@@ -123,9 +123,10 @@ impl SaleState {
         }
         self.change_user_count(1);
 
-        // `transaction_time` reports the transactions instead.
+        // goose's timing would include the wait for a rival, so `transaction_time` replaces it.
         user.config.no_transaction_metrics = true;
-        let session = Arc::new(UserSession { sale: Arc::clone(self), has_waited: AtomicBool::new(false) });
+        let session =
+            Arc::new(UserSession { sale: Arc::clone(self), waited_for_rival: AtomicBool::new(false) });
         user.set_session_data(Arc::clone(&session));
         session
     }
@@ -205,6 +206,7 @@ pub(super) fn scenario(buy: Transaction) -> Scenario {
 /// Whether buyer number `arrival` clicks twice. Double clicks are evenly spaced, starting with the first
 /// buyer.
 fn clicks_twice(arrival: u32, percent: u32) -> bool {
+    // Each buyer adds `percent` to a counter modulo 100, and clicks twice if the counter has just wrapped.
     (arrival % 100) * percent % 100 < percent
 }
 

@@ -108,7 +108,7 @@ fn value_to_text(value: Value) -> String {
 }
 
 impl Script {
-    /// Reads a script file. An error names the line.
+    /// Reads a script file. A syntax error or an invalid value is reported with its line number.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let name = path.display();
         let size_max = SIZE_MAX_KIB * 1024;

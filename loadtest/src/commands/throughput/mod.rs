@@ -33,8 +33,8 @@ struct Contender<'a> {
     target: Target,
     /// The shop's build profile, such as `release`.
     profile: String,
-    /// The peak over the shops of earlier rounds.
-    peak_memory_mb: Option<f64>,
+    /// The peak over the shop processes that have been replaced.
+    earlier_peak_memory_mb: Option<f64>,
     /// The values of each metric, in round order.
     metrics: BTreeMap<(Strategy, Metric), Vec<f64>>,
 }
@@ -81,19 +81,19 @@ impl<'a> Contender<'a> {
     ) -> anyhow::Result<Self> {
         let target = open(program, args).await?;
         let profile = target.profile().await;
-        Ok(Self { name, program, target, profile, peak_memory_mb: None, metrics: BTreeMap::new() })
+        Ok(Self { name, program, target, profile, earlier_peak_memory_mb: None, metrics: BTreeMap::new() })
     }
 
     /// Starts a new shop process. A `--target` shop keeps running.
     async fn replace_shop(&mut self, args: &ThroughputArgs) -> anyhow::Result<()> {
-        self.peak_memory_mb = self.peak_memory_mb();
+        self.earlier_peak_memory_mb = self.peak_memory_mb();
         self.target = open(self.program, args).await?;
         Ok(())
     }
 
     /// Returns the peak over the current shop process and all earlier ones.
     fn peak_memory_mb(&self) -> Option<f64> {
-        self.target.peak_memory_mb().into_iter().chain(self.peak_memory_mb).reduce(f64::max)
+        self.target.peak_memory_mb().into_iter().chain(self.earlier_peak_memory_mb).reduce(f64::max)
     }
 
     /// Runs the selected measurements once, and logs the main metric of each. `round` counts from 0.

@@ -1,6 +1,6 @@
 //! [`Ratio`]: the mean ratio between two binaries' results over several rounds, with its standard error.
 //!
-//! A round's two values are measured back to back, so their ratio does not depend on how fast the machine was
+//! A round's two values are measured back to back, so their ratio hardly depends on how fast the machine was
 //! in that round. The mean is geometric: twice as fast and half as fast cancel out.
 
 use std::fmt;

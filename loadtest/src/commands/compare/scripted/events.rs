@@ -1,6 +1,6 @@
 //! Tracks the events that a script uses, and audits them before and after the run.
 //!
-//! An event that the script did not create may already have tickets and damage from earlier sales. So its
+//! An event that the script did not create may already have tickets or anomalies from earlier sales. So its
 //! first purchase blocks until a baseline audit is done, and only the difference between the two audits is
 //! attributed to the run.
 
@@ -40,13 +40,15 @@ pub(super) struct AuditedEvent {
     pub(super) after: AuditReport,
 }
 
+/// Concurrent first purchases of an event wait on its `OnceLock`, so the baseline is taken only once.
+type Baselines = BTreeMap<EventId, Arc<OnceLock<Baseline>>>;
+
 /// The events of one run, shared by all VUs.
 pub(super) struct EventTracker {
     shop: Shop,
     /// Runs the baseline audits while a VU's thread is blocked.
     runtime: Handle,
-    /// Concurrent first purchases of an event wait on its `OnceLock`, so the baseline is taken only once.
-    events: Mutex<BTreeMap<EventId, Arc<OnceLock<Baseline>>>>,
+    events: Mutex<Baselines>,
 }
 
 impl EventTracker {
@@ -85,24 +87,7 @@ impl EventTracker {
     pub(super) async fn audit(&self) -> (Vec<AuditedEvent>, Option<String>) {
         let events = std::mem::take(&mut *self.lock_events());
         let is_within_limit = events.len() <= EVENTS_MAX;
-
-        // Leave out the events that the script asked for, but that do not exist.
-        let mut ids = Vec::new();
-        let mut baselines = Vec::new();
-        let mut is_shop_down = false;
-        for (id, before) in events {
-            let before = before.get().cloned().unwrap_or(Baseline::Unknown);
-            // Stop probing once the shop is down, or every remaining request would wait for it.
-            if !is_shop_down && matches!(before, Baseline::Absent | Baseline::Unknown) {
-                let audit = self.shop.audit(&id).await;
-                is_shop_down = matches!(audit, Err(ShopError::Unreachable { .. }));
-                if is_absent(&audit) {
-                    continue;
-                }
-            }
-            ids.push(id);
-            baselines.push(before);
-        }
+        let (ids, baselines) = self.existing_events(events).await;
 
         let (audits, is_at_rest) = self.shop.audit_at_rest(&ids, LAST_AUDIT_TIMEOUT).await;
         let incomplete_reason = if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
@@ -124,7 +109,28 @@ impl EventTracker {
         (audits.map(|(before, after)| AuditedEvent { before, after }).collect(), incomplete_reason)
     }
 
-    /// Registers an event, and calls `find_baseline` if the event has no baseline yet.
+    /// Leaves out the events that the shop does not know. Returns the others' ids and baselines.
+    async fn existing_events(&self, events: Baselines) -> (Vec<EventId>, Vec<Baseline>) {
+        let mut ids = Vec::new();
+        let mut baselines = Vec::new();
+        let mut is_shop_down = false;
+        for (id, before) in events {
+            let before = before.get().cloned().unwrap_or(Baseline::Unknown);
+            // Stop probing once the shop is down, or every remaining request would wait for it.
+            if !is_shop_down && matches!(before, Baseline::Absent | Baseline::Unknown) {
+                let audit = self.shop.audit(&id).await;
+                is_shop_down = matches!(audit, Err(ShopError::Unreachable { .. }));
+                if is_absent(&audit) {
+                    continue;
+                }
+            }
+            ids.push(id);
+            baselines.push(before);
+        }
+        (ids, baselines)
+    }
+
+    /// Registers an event if there is room, and calls `find_baseline` if it has no baseline yet.
     fn track(&self, id: EventId, find_baseline: impl FnOnce() -> Baseline) {
         let mut events = self.lock_events();
         // Allow one extra entry, so that `audit` can tell that the limit was exceeded.
@@ -136,7 +142,7 @@ impl EventTracker {
         }
     }
 
-    fn lock_events(&self) -> MutexGuard<'_, BTreeMap<EventId, Arc<OnceLock<Baseline>>>> {
+    fn lock_events(&self) -> MutexGuard<'_, Baselines> {
         self.events.lock().expect("no VU panics while it holds the lock")
     }
 }

@@ -40,6 +40,11 @@ use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
 use crate::report::{self, Surroundings};
 use crate::target::Target;
 
+const UNSAFE_CHARGES_NOTE: &str = "purchases had fresh payment keys or an unsafe charge strategy, which can \
+    charge twice regardless of inventory's lock";
+const NO_OVERLAP_NOTE: &str =
+    "no two purchases of one event overlapped, so this run did not test the lock: give each event more VUs";
+
 /// One run of the script: a row of the table, and an element of `script.json`.
 #[derive(Serialize)]
 struct Run {
@@ -48,7 +53,7 @@ struct Run {
     audits: Vec<AuditReport>,
     /// The audits of the events that existed before the run.
     audits_before: Vec<AuditReport>,
-    /// `None` if no event was audited, or if an audit was inconclusive.
+    /// What the run added to the audits' counts. `None` if nothing was audited, or an audit was inconclusive.
     added: Option<AuditDelta>,
     /// Whether the script met its own thresholds and did not mark itself as failed.
     script_passed: bool,
@@ -188,19 +193,11 @@ async fn run_and_audit(
 
     notes.extend(notes_on_events);
     if added.double_charged > 0 && observations.allows_double_charge {
-        notes.push(
-            "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice \
-             regardless of inventory's lock"
-                .to_owned(),
-        );
+        notes.push(UNSAFE_CHARGES_NOTE.to_owned());
     }
     let is_untested = added.sold > 0 && !observations.responses.has_overlap;
     if is_untested {
-        notes.push(
-            "no two purchases of one event overlapped, so this run did not test the lock: give each event \
-             more VUs"
-                .to_owned(),
-        );
+        notes.push(NO_OVERLAP_NOTE.to_owned());
     }
 
     let state =

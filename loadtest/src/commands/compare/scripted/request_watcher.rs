@@ -1,8 +1,8 @@
 //! Intercepts a k6 script's requests to the shop, and their responses.
 //!
 //! A script need not know the comparison's settings, because missing headers are added to each purchase. A
-//! conflicting header would invalidate the results, so it is recorded. Nothing here depends on what the
-//! script does with a response.
+//! conflicting header would invalidate the results, so it is recorded. Responses are counted here, so
+//! the verdict does not rely on the script's own checks.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};

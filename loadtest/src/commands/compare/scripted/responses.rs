@@ -10,13 +10,13 @@ use std::hash::{BuildHasher as _, Hash};
 use buyers::Answer;
 use ticketing_types::{EventId, ProblemKind};
 
-/// Maximum purchases tracked while they await a retry. Any more count as failed immediately.
+/// Maximum purchases tracked while they await a retry. Any more count as rejected immediately.
 const AWAITING_RETRY_MAX: usize = 100_000;
 /// Limits for a note: how many kinds of response it lists, and the length of each reason in characters.
 const KINDS_SHOWN_MAX: usize = 3;
 const REASON_LEN_MAX: usize = 200;
 
-/// Response counts by label.
+/// Response counts by label, such as `409 sold-out`.
 type Counts = BTreeMap<String, u64>;
 
 /// The purchase requests and responses of one script run.
@@ -32,10 +32,10 @@ pub(super) struct ResponseTally {
     has_tickets: bool,
     /// Whether two purchases of one event were in progress at the same time.
     pub(super) has_overlap: bool,
-    /// Normal rejections, such as "sold out".
+    /// Purchases with a normal outcome but no ticket, such as "sold out".
+    without_ticket: Counts,
+    /// Purchases that got an error, and so did not compete for a seat.
     rejected: Counts,
-    /// Purchases that did not compete for a seat. These are the ones that a note calls "rejected".
-    failed: Counts,
     /// Labels of the purchases that got 429 or 503 and have not been served since, by request hash.
     awaiting_retry: HashMap<u64, String>,
     /// The shop's first reason for each label.
@@ -86,13 +86,13 @@ impl ResponseTally {
             // A declined card, a conflict such as "sold out", or the per-buyer limit.
             (402 | 409, _) | (422, Some(ProblemKind::LimitReached)) => {
                 self.awaiting_retry.remove(&purchase);
-                *self.rejected.entry(label).or_default() += 1;
+                *self.without_ticket.entry(label).or_default() += 1;
             }
-            // The shop is busy. This counts as a failure only if no retry is served.
+            // The shop is busy. This counts as rejected only if no retry is served.
             (429 | 503, _) if self.awaiting_retry.len() < AWAITING_RETRY_MAX => {
                 self.awaiting_retry.insert(purchase, label);
             }
-            _ => *self.failed.entry(label).or_default() += 1,
+            _ => *self.rejected.entry(label).or_default() += 1,
         }
     }
 
@@ -102,14 +102,14 @@ impl ResponseTally {
         let sent = self.sent;
         let mut evidence_gaps = Vec::new();
 
-        let mut failed = self.failed.clone();
+        let mut rejected = self.rejected.clone();
         for label in self.awaiting_retry.values() {
-            *failed.entry(label.clone()).or_default() += 1;
+            *rejected.entry(label.clone()).or_default() += 1;
         }
-        if !failed.is_empty() {
-            let count: u64 = failed.values().sum();
+        if !rejected.is_empty() {
+            let count: u64 = rejected.values().sum();
             evidence_gaps
-                .push(format!("{count} of {sent} purchases were rejected: {}", self.describe(&failed)));
+                .push(format!("{count} of {sent} purchases were rejected: {}", self.describe(&rejected)));
         }
 
         if sent > self.answered {
@@ -118,23 +118,22 @@ impl ResponseTally {
         if sent == 0 {
             evidence_gaps.push("the script sent no purchase to `${__ENV.BASE_URL}/v1/purchases`".to_owned());
         } else if sent == self.answered {
-            // Only if every purchase got a response: one without may still have bought a ticket.
+            // This needs every response, because an unanswered purchase may still have bought a ticket.
             evidence_gaps.extend(self.why_nothing_was_sold(sold));
         }
         evidence_gaps
     }
 
-    /// Explains a run without new tickets. Returns `None` if purchases were accepted, unless the audit counts
-    /// no ticket for them.
+    /// Explains a run without new tickets. Returns `None` if purchases were accepted and `sold` is not 0.
     fn why_nothing_was_sold(&self, sold: Option<i64>) -> Option<String> {
         let reason = if self.accepted == 0 {
             let may_have_sold = sold.is_none_or(|sold| sold > 0);
             if may_have_sold && !self.awaiting_retry.is_empty() {
                 "no response had a ticket".to_owned()
-            } else if self.rejected.is_empty() {
+            } else if self.without_ticket.is_empty() {
                 "the script bought nothing".to_owned()
             } else {
-                format!("the script bought nothing: {}", self.describe(&self.rejected))
+                format!("the script bought nothing: {}", self.describe(&self.without_ticket))
             }
         } else if sold != Some(0) {
             return None;

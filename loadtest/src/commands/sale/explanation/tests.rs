@@ -29,10 +29,10 @@ fn random_sale(rng: &mut StdRng, strategy: Strategy) -> (RoundReport, TicketStat
         |chance, max: i64| if rng.random_bool(chance) { rng.random_range(0..=max) } else { 0 };
     let contested = maybe_up_to(0.9, report.sold_out.min(20)) as usize;
     let double_clicks = maybe_up_to(0.5, report.sold);
-    let chance = if strategy == Strategy::None { 0.6 } else { 0.05 };
-    let sold_but_offered = maybe_up_to(chance, report.sold - 1);
-    report.double_charged = maybe_up_to(chance, double_clicks);
-    report.oversold = maybe_up_to(chance, report.sold_out);
+    let damage_chance = if strategy == Strategy::None { 0.6 } else { 0.05 };
+    let sold_but_offered = maybe_up_to(damage_chance, report.sold - 1);
+    report.double_charged = maybe_up_to(damage_chance, double_clicks);
+    report.oversold = maybe_up_to(damage_chance, report.sold_out);
     report.sold += report.oversold;
     report.account.with_ticket += report.oversold.unsigned_abs();
     report.account.sold_out -= report.oversold.unsigned_abs();
@@ -118,8 +118,8 @@ fn assert_prose_matches_counts(sale: &AuditedSale, explanation: &Explanation, te
     for (words, count) in [(" too many", report.oversold), (" extra charge", report.double_charged)] {
         assert_eq!(count_before(text, words), count.unsigned_abs(), "{text}");
     }
-    let unclaimed = report.sold.unsigned_abs() - report.account.with_ticket;
-    assert_eq!(count_before(text, " of their purchases later"), unclaimed, "{text}");
+    let completed_later = report.sold.unsigned_abs() - report.account.with_ticket;
+    assert_eq!(count_before(text, " of their purchases later"), completed_later, "{text}");
     let offers = format!("still offers {} seat", tickets.sold_but_offered);
     assert_eq!(explanation.happened.contains(&offers), tickets.sold_but_offered > 0, "{text}");
 

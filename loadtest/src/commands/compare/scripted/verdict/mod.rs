@@ -1,8 +1,8 @@
 //! Derives the verdict for one script run from its events' audits. Performs no I/O.
 //!
 //! A run is responsible only for what it changed. Pre-existing damage (oversold seats or double charges) is
-//! reported, and makes the affected checks *unknown*: even a correct strategy oversells if the stock is
-//! already wrong.
+//! reported, and makes the affected invariants *unknown*: even a correct strategy oversells if the stock is
+//! already wrong. New double charges still count.
 
 use buyers::StrategyVerdict;
 use buyers::judge::{Promises, Subject};
@@ -82,14 +82,17 @@ impl AuditedEvent {
 
     /// Returns the worst verdict over this event's invariants, given what the strategy `promises`.
     fn verdict(&self, promises: Promises) -> StrategyVerdict {
-        let verdicts =
-            self.after.invariants.keys().map(|check| promises.verdict(check, self.invariant_verdict(check)));
+        let verdicts = self
+            .after
+            .invariants
+            .keys()
+            .map(|invariant| promises.verdict(invariant, self.invariant_verdict(invariant)));
         verdicts.max().unwrap_or(StrategyVerdict::Unknown)
     }
 
     /// Returns an invariant's verdict, or `Unknown` if it cannot be attributed to this run.
-    fn invariant_verdict(&self, check: &str) -> Verdict {
-        let current_verdict = self.after.invariants[check].verdict;
+    fn invariant_verdict(&self, invariant: &str) -> Verdict {
+        let current_verdict = self.after.invariants[invariant].verdict;
         let before = match &self.before {
             Baseline::New | Baseline::Absent => return current_verdict,
             Baseline::Unknown => return Verdict::Unknown,
@@ -97,7 +100,7 @@ impl AuditedEvent {
         };
 
         // An earlier violation matters only if it concerns the same subject: seats or money.
-        let subject = Subject::of(check);
+        let subject = Subject::of(invariant);
         let was_clean = before.invariants.iter().all(|(other, result)| {
             let is_unrelated = subject != Subject::Both && Subject::of(other) != subject;
             result.verdict == Verdict::Pass || is_unrelated
@@ -105,7 +108,7 @@ impl AuditedEvent {
 
         // An old double charge cannot cause a new one, so any increase is due to this run.
         let has_charged_twice = subject == Subject::Money
-            && before.invariants.get(check).is_some_and(|result| result.verdict != Verdict::Unknown)
+            && before.invariants.get(invariant).is_some_and(|result| result.verdict != Verdict::Unknown)
             && self.increase(|audit| audit.double_charged) > 0;
         if was_clean || has_charged_twice { current_verdict } else { Verdict::Unknown }
     }
@@ -128,6 +131,7 @@ impl AuditedEvent {
         };
 
         let verdict = self.verdict(promises);
+        // The result table shows these two counts, so expected damage of this kind needs no note.
         let is_in_table = self.increase(|audit| audit.oversold + audit.double_charged) > 0;
         let needs_cause = match verdict {
             StrategyVerdict::Fail => true,
@@ -138,12 +142,12 @@ impl AuditedEvent {
 
         let mut notes = Vec::new();
         if needs_cause {
-            let cause = self.after.invariants.iter().find(|(check, result)| {
+            let cause = self.after.invariants.iter().find(|(invariant, result)| {
                 result.verdict != Verdict::Pass
-                    && promises.verdict(check, self.invariant_verdict(check)) == verdict
+                    && promises.verdict(invariant, self.invariant_verdict(invariant)) == verdict
             });
-            if let Some((check, result)) = cause {
-                notes.push(format!("{id}: {check}: {}", result.detail));
+            if let Some((invariant, result)) = cause {
+                notes.push(format!("{id}: {invariant}: {}", result.detail));
             }
         }
         notes.extend(baseline_note);

@@ -10,8 +10,8 @@ use super::*;
 
 const CASES: u64 = 3000;
 
-/// Builds an audit with these counts. I2 is about seats, I4 about money, and the made-up I99 about both. An
-/// unsettled event without damage has the verdict "unknown".
+/// Builds an audit with these counts. Invariant I2 is about seats, I4 about money, and the made-up I99 about
+/// both. An *unsettled* event has purchases in progress, so without damage its verdict is "unknown".
 fn audit(AuditDelta { sold, oversold, double_charged }: AuditDelta, is_unsettled: bool) -> AuditReport {
     let verdict_for = |damage: i64| if damage > 0 { "fail" } else { "pass" };
     let overall = if is_unsettled && oversold + double_charged == 0 {
