@@ -22,7 +22,7 @@ pub(crate) const DOUBLE_CHARGES: &str = "double charges";
 /// What a reader must know about a run, besides its verdict.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Caveats {
-    /// Buyer outcomes over all sides and rounds.
+    /// Buyer outcomes over the whole run.
     pub(crate) buyers: Account,
     /// A lower bound on the unserved buyers whose purchase completed without their knowledge.
     pub(crate) completed_later: i64,
@@ -78,10 +78,10 @@ impl Caveats {
         let causes = count_by_cause(&self.buyers.unserved);
         let most_frequent = causes.first()?;
         let is_slow = |(cause, _): &(Cause, u64)| matches!(cause, Cause::Busy | Cause::Unfinished);
-        let is_mostly_slow = is_slow(most_frequent);
         // An outage also fills the queues. So on a shared shop, which others can disturb, any other kind of
         // error rules out a diagnosis of overload.
-        let is_overload = is_mostly_slow && (self.surroundings.is_own_shop || causes.iter().all(is_slow));
+        let is_overload =
+            is_slow(most_frequent) && (self.surroundings.is_own_shop || causes.iter().all(is_slow));
         Some(if is_overload { Disruption::Overload } else { Disruption::Outage })
     }
 
@@ -253,7 +253,7 @@ impl Surroundings {
         sentences
     }
 
-    /// Returns a curl command that removes the unscoped faults, unless it would need credentials.
+    /// Returns a curl command that removes the shop-wide faults, unless it would need credentials.
     fn suggest_removing_faults(&self) -> Option<SuggestedCommand> {
         let shop = self.url_if_unauthenticated.as_ref()?;
         let mut urls: Vec<_> = self

@@ -139,7 +139,8 @@ impl Check {
 }
 
 impl Conclusion {
-    /// Concludes a run against the shop. `checks` must already include the verdicts of `sides`.
+    /// Concludes a run against the shop. `sides` has one result per tested variant, such as a strategy.
+    /// `checks` must already include their verdicts.
     pub(crate) fn of_shop(sides: &[StrategyReport], checks: Vec<Check>) -> Self {
         let any_check_is = |state| checks.iter().any(|check| check.verdict == state);
         // `judge` knows nothing of unknown or incomplete checks, so those can override its status.

@@ -1,6 +1,6 @@
 //! [`Explanation`]: a run's result in prose, for a reader who does not know the project.
 //!
-//! The terminal summary and the reports begin with it. `sale` and `compare` each describe their own damage,
+//! The terminal summary and the reports begin with it. `sale` and `compare` each describe their own counts,
 //! and `caveats` provides the sentences that they share.
 
 use buyers::{RoundReport, judge};

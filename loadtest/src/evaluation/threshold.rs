@@ -102,7 +102,7 @@ impl Threshold {
             "errors" if is_zero => "error-rate",
             name => statistic_name(name),
         };
-        // goose has no `==` or `!=`. Measurements are never negative, so for 0, `<=` and `>` are equivalent.
+        // goose has no `==` or `!=`. Measurements are never negative, so `<= 0` and `> 0` can replace them.
         let symbol = match operator.symbol {
             "=" | "==" | "===" if is_zero => "<=",
             "!=" if is_zero => ">",
@@ -212,6 +212,7 @@ impl Threshold {
             // The maximum latency also only grows, and an error rate never returns to zero.
             Self::Goose { rule, .. } => {
                 let rule = rule.replace(' ', "");
+                // Matches a limit of zero in any spelling, such as `0` or `0.0%`.
                 let forbids_errors = rule.trim_end_matches(['0', '.', '%']) == "error-rate<=";
                 check.verdict == State::Fail && (rule.starts_with("max<") || forbids_errors)
             }
@@ -258,8 +259,8 @@ fn why_untested(name: &str, stats: &RunStats) -> Option<&'static str> {
 /// Whether the audit determined this count. `undersold` also depends on invariant I10 (no "sold out" while
 /// seats stay free), which needs more records than the others.
 fn is_counted(name: &str, report: &RoundReport) -> bool {
-    let knows_refusals = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
-    report.is_counted() && (name != "undersold" || knows_refusals)
+    let has_verdict_on_i10 = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
+    report.is_counted() && (name != "undersold" || has_verdict_on_i10)
 }
 
 #[cfg(test)]

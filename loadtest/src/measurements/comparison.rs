@@ -44,7 +44,7 @@ pub struct ExperimentReport {
     pub name: Experiment,
     /// A short label, such as "50 buyers click twice".
     pub scenario: String,
-    /// The one thing that differs between its sides.
+    /// What differs between its sides, such as "checkout's lock".
     pub differs: &'static str,
     /// The settings that its sides share.
     pub same: String,

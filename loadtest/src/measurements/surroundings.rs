@@ -46,7 +46,8 @@ pub(crate) struct Rule {
 }
 
 impl Surroundings {
-    /// Adds the shop's current faults and unreachable instances. Adds nothing if the shop does not respond.
+    /// Adds the shop's current faults and unreachable instances. Adds nothing if the run started the shop
+    /// itself, or if the shop does not respond.
     pub(crate) async fn probe(&mut self, target: &Target) {
         self.is_own_shop = target.is_own();
         if self.is_own_shop {

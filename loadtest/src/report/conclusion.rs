@@ -55,7 +55,7 @@ impl Conclusion {
         explanation.text(explanation.why.len(), NO_TABLE, Colors::Off)
     }
 
-    /// Formats as much of the explanation as fits on one screen with the `rest` of the summary.
+    /// Formats the explanation, shortened if that makes it fit on one screen with the `rest` of the summary.
     pub(crate) fn explanation_text_above(&self, rest: &str) -> String {
         let Some(explanation) = &self.explanation else { return String::new() };
         explanation.text_above(rest, NO_TABLE, Colors::Off)
@@ -122,6 +122,7 @@ impl Conclusion {
 
 impl Explanation {
     /// Like [`Self::text`], with as many reasons as fit on one screen with the `rest` of the summary.
+    /// If it cannot fit at all, every reason is included.
     pub(super) fn text_above(&self, rest: &str, table: &str, colors: Colors) -> String {
         for reason_count in (0..=self.why.len()).rev() {
             let text = self.text(reason_count, table, colors);
@@ -129,7 +130,6 @@ impl Explanation {
                 return text;
             }
         }
-        // If the summary needs two screens anyway, hiding reasons gains nothing.
         self.text(self.why.len(), table, colors)
     }
 

@@ -1,4 +1,4 @@
-//! [`ReservedFiles`]: ensures that a run never leaves a stale report.
+//! [`ReservedFiles`]: keeps a failed run from leaving a stale report.
 //!
 //! If a run fails or is killed, CI would publish the previous run's report as new. So a run first *reserves*
 //! each file by writing a dated notice that there is no result yet. The report or the error later replaces
@@ -127,7 +127,7 @@ impl ReportFile {
         Self { gzip: is_gzipped.then(Compression::default), is_export: true, ..Self::new(path, format) }
     }
 
-    /// Saves this file's content if it is the same file as `baseline`.
+    /// If this is the same file as `baseline`, keeps its content in memory, so that a notice can include it.
     pub(crate) fn preserve_if_baseline(&mut self, baseline: &Path) {
         if is_same_file(&self.path, fs::metadata(baseline)) {
             self.baseline = read_json(baseline).ok().filter(Value::is_object);

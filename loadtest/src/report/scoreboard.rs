@@ -1,8 +1,8 @@
 //! The scoreboard at the top of an HTML report: the damage in large numbers, each with a pictogram.
 //!
 //! A comparison has one [`Row`] for seats and one for card charges, each without and with protection. A sale
-//! shows seats and charges side by side. Each [`Card`] (a UI tile) agrees with the table, so it has a green 0
-//! only if the run tested the protection.
+//! shows seats and charges side by side. Each [`Card`] (a UI tile) shows a green 0 only if the run tested the
+//! protection.
 //!
 //! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment.
 
@@ -101,10 +101,15 @@ impl ExperimentReport {
             let has_failed = side.result.verdict == StrategyVerdict::Fail;
             // The write check would prevent damage even with a broken lock, so the lock alone is stronger
             // evidence.
-            let shows_lock = side.setting == "raft-unfenced" && self.cell(side) == "0";
+            let passed_with_lock_alone = side.setting == "raft-unfenced" && self.cell(side) == "0";
 
             // The lowest rank wins, and `false` sorts first.
-            (!has_failed, !shows_lock, side.setting != "raft", !side.result.name.never_oversells())
+            (
+                !has_failed,
+                !passed_with_lock_alone,
+                side.setting != "raft",
+                !side.result.name.never_oversells(),
+            )
         };
         let shown = unprotected.into_iter().chain(protected.into_iter().min_by_key(rank));
         shown.map(|side| self.card(side)).collect()
@@ -118,6 +123,7 @@ impl ExperimentReport {
             "raft" => "With the lock and check".to_owned(),
             _ => format!("With {}", side.name()),
         };
+        // A failed side's table cell reads like "3 fail". The card reports the failure in its title instead.
         let count = self.cell(side).trim_end_matches(" fail").to_owned();
         let mut card = if self.name.is_about_seats() {
             Card::new(&title, count, "seat", " oversold")

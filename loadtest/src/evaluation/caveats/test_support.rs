@@ -44,7 +44,7 @@ pub(crate) fn surroundings(rng: &mut StdRng) -> Surroundings {
     surroundings
 }
 
-/// Generates a passing round in which some buyers went unserved, with these error labels.
+/// Generates a passing round in which each of the error `labels`, if any, leaves some buyers unserved.
 pub(crate) fn round(rng: &mut StdRng, buyers: u64, seats: u64, labels: &[&str]) -> RoundReport {
     let mut account = Account::default();
     let mut served = buyers;
@@ -136,21 +136,7 @@ pub(crate) fn check_summary(conclusion: &Conclusion, rounds: &[&RoundReport], su
     let is_in_last_line = conclusion.reason.contains(&format!("Not served: {unserved} of {buyers} buyers"));
     assert_eq!(is_in_last_line, unserved > 0 && !conclusion.verdict.is_problem(), "{conclusion:?}");
 
-    // Each cause is mentioned if and only if it occurred.
-    let has_unserved = |label| rounds.iter().any(|round| round.account.unserved.contains_key(label));
-    let has_retried = |label| rounds.iter().any(|round| round.account.retried.contains_key(label));
-    let causes_after = |words| {
-        let warning = explanation.warnings.iter().find_map(|warning| warning.split_once(words));
-        warning.map_or("", |(_, causes)| causes)
-    };
-    for (label, words) in CAUSES {
-        assert_eq!(
-            causes_after(" not served, because ").contains(words),
-            has_unserved(label),
-            "{label}: {text}"
-        );
-        assert_eq!(causes_after(" retry, because ").contains(words), has_retried(label), "{label}: {text}");
-    }
+    check_causes(explanation, rounds, &text);
 
     let retried = rounds.iter().flat_map(|round| round.account.retried.values()).sum::<u64>();
     assert_eq!(count_before(&text, " had to retry"), retried, "{text}");
@@ -167,11 +153,32 @@ pub(crate) fn check_summary(conclusion: &Conclusion, rounds: &[&RoundReport], su
     assert_eq!(text.contains("billing-2"), !surroundings.unreachable.is_empty(), "{text}");
     let has_fault = surroundings.faults.iter().any(|fault| fault.rule.scope.is_none());
     let has_outage = !surroundings.unreachable.is_empty()
-        || CAUSES[OVERLOAD_CAUSES..].iter().any(|(label, _)| has_unserved(label));
+        || CAUSES[OVERLOAD_CAUSES..].iter().any(|(label, _)| has_unserved(rounds, label));
     let was_too_slow = unserved > 0 && !has_fault && !has_outage;
     assert_eq!(text.matches("too slow").count(), usize::from(was_too_slow), "{text}");
 
     check_suggestion(explanation, surroundings, Diagnosis { has_fault, has_outage, was_too_slow });
+}
+
+/// Asserts that the warnings mention each cause if and only if it occurred. A failure shows `text`.
+fn check_causes(explanation: &Explanation, rounds: &[&RoundReport], text: &str) {
+    let has_retried = |label| rounds.iter().any(|round| round.account.retried.contains_key(label));
+    let causes_after = |words| {
+        let warning = explanation.warnings.iter().find_map(|warning| warning.split_once(words));
+        warning.map_or("", |(_, causes)| causes)
+    };
+    for (label, words) in CAUSES {
+        assert_eq!(
+            causes_after(" not served, because ").contains(words),
+            has_unserved(rounds, label),
+            "{label}: {text}"
+        );
+        assert_eq!(causes_after(" retry, because ").contains(words), has_retried(label), "{label}: {text}");
+    }
+}
+
+fn has_unserved(rounds: &[&RoundReport], label: &str) -> bool {
+    rounds.iter().any(|round| round.account.unserved.contains_key(label))
 }
 
 /// What really disturbed a generated run.
@@ -197,6 +204,7 @@ fn check_suggestion(explanation: &Explanation, surroundings: &Surroundings, diag
             explanation.next().is_some_and(|next| next.purpose.contains("fewer buyers")),
             was_too_slow
         );
+        // The leading space yields an empty first word, which stands for the program's name.
         testkit::parse_flags::<Args>(shell_words(&command[start..]));
     }
 }

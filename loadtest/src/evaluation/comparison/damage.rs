@@ -15,12 +15,12 @@ use crate::measurements::comparison::{ExperimentReport, SideReport};
 impl ExperimentReport {
     /// Counts the round's damage of the kind that this experiment tests.
     pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
-        if is_untested_hold(round) {
-            // An oversold seat here does not prove that the lock is broken. The round's reason mentions it.
+        if is_held_lock_untested(round) {
+            // The holder's session may have expired, so an oversold seat does not prove a broken lock.
             0
         } else if self.name.is_about_seats() {
             round.oversold
-        } else if self.has_only_retries(round) {
+        } else if self.is_damage_only_from_retries(round) {
             // These charges say nothing about the lock, so they must not appear in its column.
             0
         } else {
@@ -30,7 +30,7 @@ impl ExperimentReport {
 
     /// Whether this experiment tests a lock against double charges, but retries caused all of the round's
     /// extra charges.
-    fn has_only_retries(&self, round: &RoundReport) -> bool {
+    fn is_damage_only_from_retries(&self, round: &RoundReport) -> bool {
         matches!(self.name, Experiment::DoubleClick | Experiment::DeliveredTwice)
             && round.double_charged > 0
             && round.double_charged == round.charged_by_retries
@@ -45,7 +45,7 @@ impl ExperimentReport {
         !self.has_damage(side) && side.result.rounds.iter().any(is_unexplained)
     }
 
-    /// Returns the verdict that agrees with the cell of a side.
+    /// Returns a side's verdict for display. A pass that proves nothing becomes `Untested` or `Unknown`.
     pub(crate) fn verdict(&self, side: &SideReport) -> State {
         let audit_verdict = State::from(side.result.verdict);
         if audit_verdict != State::Pass {
@@ -81,7 +81,7 @@ impl ExperimentReport {
             StrategyVerdict::Unknown => Some(State::Unknown),
             StrategyVerdict::Fail => None,
             _ if self.has_damage(side) => None,
-            _ if side.result.rounds.iter().any(is_untested_hold) => Some(State::Untested),
+            _ if side.result.rounds.iter().any(is_held_lock_untested) => Some(State::Untested),
             _ if !side.result.rounds.iter().all(is_conclusive) => Some(State::Unknown),
             _ => self.why_untested(side).map(|_| State::Untested),
         }
@@ -97,10 +97,10 @@ impl ExperimentReport {
 
     /// Returns why a side without damage has not shown that its protection works.
     pub(crate) fn why_untested<'a>(&self, side: &'a SideReport) -> Option<&'a str> {
-        if side.result.rounds.iter().any(is_untested_hold) {
+        if side.result.rounds.iter().any(is_held_lock_untested) {
             return Some(&side.result.reason);
         }
-        if side.result.rounds.iter().any(|round| self.has_only_retries(round)) {
+        if side.result.rounds.iter().any(|round| self.is_damage_only_from_retries(round)) {
             return Some("retries caused all its extra charges");
         }
         let has_shortage = |round: &RoundReport| round.sold + round.sold_out > round.capacity;
@@ -131,7 +131,7 @@ pub(crate) fn range(values: impl Iterator<Item = i64> + Clone) -> String {
 }
 
 /// Whether a round held a lock across an election, and proved neither that it survived nor that it failed.
-pub(super) fn is_untested_hold(round: &RoundReport) -> bool {
+pub(super) fn is_held_lock_untested(round: &RoundReport) -> bool {
     round.checks.contains_key(judge::HELD_LOCK) && round.verdict == StrategyVerdict::RaceNotReproduced
 }
 

@@ -29,11 +29,12 @@ impl Comparison {
         for experiment in &self.experiments {
             for round in experiment.rounds() {
                 caveats.add_buyers_of(round);
+                // A fault is recorded as text, in the form `POINT=delay=TIME` for a delay.
                 caveats.has_injected_delay |=
                     round.fault.as_ref().is_some_and(|fault| fault.contains("=delay="));
             }
 
-            // `lost-reply` provokes such charges on purpose, so they are no caveat there.
+            // `lost-reply` provokes such charges on purpose, so they need no warning there.
             let by_retries = experiment.rounds().map(|round| round.charged_by_retries).sum();
             if by_retries > 0 && experiment.name != Experiment::LostReply {
                 caveats.charged_by_retries.push((experiment.scenario.clone(), by_retries));
@@ -116,6 +117,7 @@ fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
 
     let damage = super::opening_sentence::damage_in_numbers(experiments)
         .unwrap_or_else(|| describe_no_damage(experiments));
+    // A cell reads "0" only if its protection was tested and held.
     let is_partly_tested = |report: &&ExperimentReport| {
         report.finding().outcome == State::Untested
             && report.sides.iter().any(|side| report.cell(side) == "0")
@@ -163,7 +165,7 @@ fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> 
     let damage_of = |experiment: &ExperimentReport, setting: &str| {
         experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
     };
-    let after_pauses: Vec<_> = experiments
+    let paused_holder_cells: Vec<_> = experiments
         .iter()
         .filter(|report| has_pauses(report))
         .filter_map(|report| damage_of(report, "raft-unfenced"))
@@ -175,7 +177,7 @@ fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> 
             "Damage is expected with an unsafe strategy: two requests race on the same data.".to_owned(),
         );
     }
-    if let [first, others @ ..] = &after_pauses[..] {
+    if let [first, others @ ..] = &paused_holder_cells[..] {
         let cell = if others.is_empty() { first } else { "damage" };
         lessons.push(format!(
             "The {cell} under \"lock alone\" is expected: only a write check stops a paused holder."

@@ -3,7 +3,8 @@
 //! The answer states the experiment's lesson only if the run demonstrated it: damage without the protection,
 //! and none with it. Otherwise it just lists each side's result.
 //!
-//! A *side* is one variant of the experiment, and *damage* means oversold seats or extra charges.
+//! A *side* is one variant of the experiment, and *damage* means oversold seats or extra charges. A side's
+//! *cell* in the summary table is its damage, a verdict's name, or "0" if its protection was tested and held.
 
 use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};

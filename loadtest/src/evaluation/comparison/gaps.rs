@@ -23,7 +23,7 @@ pub(crate) fn reasons(experiments: &[&ExperimentReport]) -> Vec<String> {
             let mut affected = Vec::new();
             for experiment in experiments {
                 let has_reason = |side: &SideReport| experiment.reason(side, state).as_ref() == Some(&reason);
-                affected.extend(experiment.name_of_sides(has_reason));
+                affected.extend(experiment.label_sides(has_reason));
             }
             sentences.push(format!("{} ({}): {reason}.", state.name(), affected.join("; ")));
         }
@@ -57,7 +57,7 @@ impl ExperimentReport {
         }
 
         let lacks_result = |side: &SideReport| self.without_result(side).is_some();
-        let gap = self.name_of_sides(lacks_result)?;
+        let gap = self.label_sides(lacks_result)?;
 
         // If no protected side has a result, the whole scenario counts as untested.
         let mut protected = self.sides.iter().filter(|side| side.setting != self.name.unprotected());
@@ -65,7 +65,7 @@ impl ExperimentReport {
     }
 
     /// Returns the scenario, followed by the matching sides unless all match. Returns `None` if none does.
-    fn name_of_sides(&self, is_match: impl Fn(&SideReport) -> bool) -> Option<String> {
+    fn label_sides(&self, is_match: impl Fn(&SideReport) -> bool) -> Option<String> {
         let names: Vec<_> = self.sides.iter().filter(|side| is_match(side)).map(SideReport::name).collect();
         match names.len() {
             0 => None,
@@ -84,7 +84,7 @@ impl ExperimentReport {
                 .has_other_damage(side)
                 .then(|| "the shop's records are wrong in a way that the table does not count".to_owned()),
             _ if self.without_result(side) != Some(state) => None,
-            // A warning already gives this reason, with the total over all sides.
+            // Extra charges from retries already have a warning, with the total over all sides.
             State::Unknown if result.rounds.iter().any(|round| round.checks.contains_key(judge::RETRIES)) => {
                 None
             }

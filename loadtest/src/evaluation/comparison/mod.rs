@@ -33,8 +33,8 @@ impl Comparison {
 
     /// Applies `--max-p99-ms`. Returns a single "untested" check if it applies to no side.
     fn check_latencies(&self, max_ms: f64) -> Vec<Check> {
-        // The other experiments cause retries on purpose, so their latency counts only if `last-tickets` did
-        // not run.
+        // The limit is meant for `last-tickets`, whose sides are `self.strategies`. Without it, the limit
+        // applies to the other experiments, except those that pause or partition the shop.
         let has_last_tickets = !self.strategies.is_empty();
         let is_timed = |experiment: &&ExperimentReport| {
             experiment.name == Experiment::LastTickets || (!has_last_tickets && !experiment.name.is_staged())

@@ -12,11 +12,11 @@ use crate::measurements::comparison::{ExperimentReport, SideReport};
 /// Describes the most basic experiment that has damage, for example: "Without a lock, the shop sold 1000
 /// tickets for 100 seats; with the lock, 100."
 pub(super) fn damage_in_numbers(experiments: &[&ExperimentReport]) -> Option<String> {
-    let damaged =
+    let candidates =
         experiments.iter().flat_map(|report| report.damaged_sides().map(move |side| (report, side)));
 
     // `Experiment` lists the most basic one first. Within an experiment, prefer the unprotected side.
-    let (experiment, damaged) = damaged
+    let (experiment, damaged) = candidates
         .min_by_key(|(report, side)| (report.name as u8, side.setting != report.name.unprotected()))?;
 
     let mut text = match experiment.name {
@@ -54,8 +54,8 @@ impl ExperimentReport {
         text
     }
 
-    /// Returns a side that was tested and had no damage. The lock alone comes first, because the check would
-    /// prevent the damage even with a broken lock.
+    /// Returns a side that was tested and had no damage. The lock alone (`raft-unfenced`) comes first,
+    /// because `raft`'s write check would prevent the damage even with a broken lock.
     fn protected_side(&self) -> Option<&SideReport> {
         self.sides.iter().filter(|side| self.cell(side) == "0").min_by_key(|side| {
             // `false` sorts first, so this prefers the lock alone, then `raft`, then any safe strategy.

@@ -1,13 +1,13 @@
 //! Chooses the follow-up command that a comparison's summary suggests.
 //!
-//! A command is suggested only if it works when pasted and can achieve its stated purpose. It writes to a new
-//! folder, to preserve the report that the summary has just pointed to.
+//! Nothing is suggested if another run would not help. A suggested comparison writes to a new folder, to
+//! preserve the report that the summary has just pointed to.
 
 use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 
-use super::damage::is_untested_hold;
+use super::damage::is_held_lock_untested;
 use crate::cli::CommandLine;
 use crate::evaluation::caveats::Caveats;
 use crate::evaluation::conclusion::State;
@@ -32,7 +32,7 @@ impl Comparison {
 
     /// Suggests about half as many buyers as the worst overloaded round served.
     fn with_fewer_buyers(&self, line: &CommandLine) -> Option<SuggestedCommand> {
-        // The other experiments have a fixed number of buyers.
+        // `--buyers` applies only to the experiments that send all buyers at once.
         let bursts =
             self.experiments.iter().filter(|report| !report.name.is_staged() && report.traffic.is_none());
         let overloaded = bursts.flat_map(|report| report.rounds()).filter(|round| round.unserved > 0);
@@ -56,7 +56,7 @@ impl Comparison {
         let outcomes: Vec<_> = self.experiments.iter().map(|report| report.finding().outcome).collect();
         let rounds = || self.experiments.iter().flat_map(|report| report.rounds());
 
-        if rounds().any(is_untested_hold) || outcomes.iter().any(|outcome| outcome.is_problem()) {
+        if rounds().any(is_held_lock_untested) || outcomes.iter().any(|outcome| outcome.is_problem()) {
             // The report already has all the reasons, so another run would add nothing.
             return None;
         }
@@ -65,7 +65,7 @@ impl Comparison {
         }
         if let Some(curve) = self.experiments.iter().find_map(|report| report.traffic.as_ref()) {
             let delay_matters = curve.known().any(|point| !point.is_saturated());
-            return delay_matters.then(|| with_other_delay(line));
+            return delay_matters.then(|| with_delay_toggled(line));
         }
         if outcomes.contains(&State::Untested) {
             let has_custom_size = SIZE_FLAGS.iter().any(|flag| line.has(flag));
@@ -96,7 +96,7 @@ impl Comparison {
 
 /// Suggests `traffic` again with `--widen-ms` toggled. That flag delays each sale between its read and its
 /// write.
-fn with_other_delay(line: &CommandLine) -> SuggestedCommand {
+fn with_delay_toggled(line: &CommandLine) -> SuggestedCommand {
     let traffic =
         line.clone().for_same_shop_with(&["quick", "rates", "capacity"]).with("experiments", "traffic");
     if line.has("widen-ms") {
@@ -120,7 +120,7 @@ mod tests {
         // Follow the suggestion twice: the first adds the delay, and the second removes it.
         for (delay_ms, folder) in [(20, "here/slow"), (0, "here/slow/fast")] {
             let args = testkit::parse_flags::<CompareArgs>(command.split(' '));
-            let next = with_other_delay(&args.command_line().with_reports_in(&args.out));
+            let next = with_delay_toggled(&args.command_line().with_reports_in(&args.out));
             command = next.command[next.command.rfind("compare ").unwrap()..].to_owned();
 
             let next = testkit::parse_flags::<CompareArgs>(command.split(' '));

@@ -57,7 +57,7 @@ impl Curve {
         }
     }
 
-    /// Explains [`Self::describe_outcome`].
+    /// Returns the reasons that follow [`Self::describe_outcome`] in the summary.
     pub(super) fn explain_outcome(&self, report: &ExperimentReport, caveats: &Caveats) -> Vec<String> {
         match (self.finding(report).outcome, self.first_damage()) {
             (State::Pass, Some((point, _))) => self.explain_formula(point, caveats.is_debug_build),
@@ -76,7 +76,7 @@ impl Curve {
         }
     }
 
-    /// Names the rates that were not measured.
+    /// Names the rates that were skipped or have no result, for the list of untested cases.
     pub(super) fn gap(&self) -> Option<String> {
         let unknown = self.points.iter().filter(|point| !point.is_known()).map(|point| point.rate);
         let rates: Vec<_> =
@@ -161,7 +161,7 @@ impl Point {
     }
 }
 
-/// Formats an expected number of tickets. Only exactly 0 is written as 0, because that would mean "safe".
+/// Formats an expected number of tickets. A small one is never rounded to 0, which would read as "safe".
 pub(crate) fn amount(tickets: f64) -> String {
     match tickets {
         0.0 => "0".to_owned(),
@@ -272,6 +272,7 @@ mod tests {
                     sides[rng.random_range(0..2)] = Measured::unknown("it could not keep up".to_owned());
                 }
                 let [none, raft] = sides;
+                // High rates and long latencies make the table as wide as possible.
                 Point { rate: 1000 - 6 + index, events: 100, none, raft }
             });
             let curve = Curve {

@@ -42,7 +42,8 @@ impl RunStats {
         lines
     }
 
-    /// Whether the mix of responses is close enough to the baseline's to compare overall latencies.
+    /// Whether the mix of responses is close enough to the baseline's to compare overall latencies. Always
+    /// true for a k6 script, which has no ticket statistics.
     pub(crate) fn has_same_mix_as(&self, baseline: &Self) -> bool {
         let shares = self.share_of_tickets().zip(baseline.share_of_tickets());
         self.tickets.is_none()

@@ -42,8 +42,8 @@ pub(crate) struct RunStats {
     /// The latency of each response with a new ticket, for the thresholds of a sale.
     #[serde(skip)]
     pub(crate) ticket_latencies_ms: Vec<f64>,
-    /// Synthetic requests that `--co-mitigation` added to goose's counts, for those that a stall kept from
-    /// being sent.
+    /// Requests that a stall prevented from being sent (coordinated omission). With `--co-mitigation`, goose
+    /// estimates them and adds them to its own counts.
     pub(crate) prevented: u64,
     /// All requests together.
     pub(crate) total: RequestStats,
@@ -137,7 +137,7 @@ impl RunStats {
 
     /// Aggregates the requests that a k6 script recorded.
     pub(crate) fn from_script(recording: &Recording) -> Self {
-        let method = PercentileMethod::Interpolated;
+        let percentiles = PercentileMethod::Interpolated;
 
         // The recording groups requests by method, name, status and error. Collect each group's latencies.
         let groups: Vec<_> = recording.groups().collect();
@@ -160,10 +160,10 @@ impl RunStats {
             });
             kind_latencies_ms.extend(latencies_ms);
         }
-        let kinds = kinds.into_iter().map(|((http_method, name), (kind, latencies_ms))| RequestStats {
-            method: http_method.clone(),
+        let kinds = kinds.into_iter().map(|((method, name), (kind, latencies_ms))| RequestStats {
+            method: method.clone(),
             name: name.clone(),
-            ms: Latencies::of(latencies_ms, method),
+            ms: Latencies::of(latencies_ms, percentiles),
             ..kind
         });
 
@@ -175,8 +175,8 @@ impl RunStats {
         });
         let seconds = recording.took.as_secs_f64();
         let total_latencies =
-            Latencies::of(recording.requests.iter().map(|request| request.ms).collect(), method);
-        let series = TimeSeries::of(seconds, samples, &recording.vus, method);
+            Latencies::of(recording.requests.iter().map(|request| request.ms).collect(), percentiles);
+        let series = TimeSeries::of(seconds, samples, &recording.vus, percentiles);
         Self {
             series,
             hosts: recording.hosts(),

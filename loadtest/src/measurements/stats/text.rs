@@ -25,7 +25,7 @@ pub(crate) fn rate(per_s: f64) -> String {
     if per_s < 1000.0 { format!("{per_s:.2}") } else { format!("{per_s:.0}") }
 }
 
-/// Formats milliseconds or seconds, with three digits or more.
+/// Formats milliseconds or seconds, with fewer decimals as the value grows: 1.23, 12.3, 123.
 pub(crate) fn time(value: f64) -> String {
     match value.abs() {
         ..10.0 => format!("{value:.2}"),

@@ -5,7 +5,7 @@
 //! A load of 100 buyers per second means 100 concurrent events at a rate of 1, or 10 at a rate of 10.
 //!
 //! The events are small, so that they sell out within a round even at a low rate. `estimate` extrapolates
-//! their damage to a large venue, and `race_window` measures the window that explains it.
+//! their oversold tickets to a large venue, and `race_window` measures how close two buyers must be to race.
 //!
 //! Each rate is measured on two *sides*: one without a lock, and one with the lock and its write check.
 
@@ -245,6 +245,24 @@ mod tests {
         Load::of(vec![10.0; sales_per_s], Duration::from_secs(1))
     }
 
+    /// Returns the gaps between consecutive buyers of the same event, in units of `1 / rate` seconds.
+    fn gaps_within_events(arrivals: &[f64], rate: u32, run_s: usize) -> Vec<f64> {
+        let events = arrivals.len() / BUYERS as usize;
+        let mut gaps = Vec::new();
+        for event in 0..events {
+            let opens = (event * run_s) as f64 / events as f64;
+            let since_opening = arrivals
+                .iter()
+                .skip(event)
+                .step_by(events)
+                .map(|at| (at - opens + 1e-6).rem_euclid(run_s as f64));
+            let mut since_opening: Vec<_> = since_opening.collect();
+            since_opening.sort_by(f64::total_cmp);
+            gaps.extend(since_opening.windows(2).map(|pair| (pair[1] - pair[0]) * f64::from(rate)));
+        }
+        gaps
+    }
+
     /// What goes wrong for some buyers of a generated round.
     #[derive(Clone, Copy, PartialEq)]
     enum Fault {
@@ -284,23 +302,11 @@ mod tests {
             }
 
             // 25 uniform samples in a window of 24/rate seconds are on average 24/26/rate apart.
-            let events = arrivals.len() / BUYERS as usize;
-            let mut gaps = Vec::new();
-            for event in 0..events {
-                let opens = (event * run_s) as f64 / events as f64;
-                let since_opening = arrivals
-                    .iter()
-                    .skip(event)
-                    .step_by(events)
-                    .map(|at| (at - opens + 1e-6).rem_euclid(run_s as f64));
-                let mut since_opening: Vec<_> = since_opening.collect();
-                since_opening.sort_by(f64::total_cmp);
-                gaps.extend(since_opening.windows(2).map(|pair| (pair[1] - pair[0]) * f64::from(rate)));
-            }
+            let gaps = gaps_within_events(&arrivals, rate, run_s);
             let mean = gaps.iter().sum::<f64>() / gaps.len() as f64;
             assert!((0.85..0.97).contains(&mean), "rate {rate}: {mean}");
-            assert!(gaps.iter().any(|gap| *gap < 0.02), "the gaps between arrivals are random");
-            assert!(gaps.iter().any(|gap| *gap > 3.0), "the gaps between arrivals are random");
+            assert!(gaps.iter().any(|gap| *gap < 0.02), "random arrivals have some very short gaps");
+            assert!(gaps.iter().any(|gap| *gap > 3.0), "random arrivals have some very long gaps");
         }
     }
 

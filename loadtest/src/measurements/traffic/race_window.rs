@@ -23,8 +23,8 @@ pub(super) struct Sale {
     pub(super) written: f64,
 }
 
-/// Bisects for the smallest window within which as many pairs of buyers arrived as had overlapping critical
-/// sections.
+/// Counts the pairs of sales whose critical sections overlapped. Then bisects for the smallest gap such that
+/// equally many pairs arrived at most that far apart. Returns `None` if there are too few overlaps.
 pub(super) fn race_ms(sales: &[Sale]) -> Option<f64> {
     let entries = sorted(sales.iter().map(|sale| sale.entered));
     let overlaps: usize = sales.iter().map(|sale| count_between(&entries, sale.entered, sale.written)).sum();
@@ -79,8 +79,8 @@ mod tests {
         arrivals.into_iter().map(sale).collect()
     }
 
-    /// Simulates unprotected read-modify-write sales. Returns the oversold tickets per seat.
-    fn damage(sales: &[Sale]) -> f64 {
+    /// Simulates unprotected read-modify-write sales.
+    fn oversold_per_seat(sales: &[Sale]) -> f64 {
         // Each sale writes the number of taken seats: one more than the last finished write that it could
         // read.
         let mut taken: Vec<f64> = Vec::new();
@@ -98,7 +98,8 @@ mod tests {
             let ms = race_ms(&sales).unwrap();
             assert!((ms / expected_ms - 1.0).abs() < 0.1, "{ms} ms, not {expected_ms}");
             let predicted = 50.0 * ms / 1000.0;
-            assert!((predicted / damage(&sales) - 1.0).abs() < 0.1, "{predicted}, not {}", damage(&sales));
+            let simulated = oversold_per_seat(&sales);
+            assert!((predicted / simulated - 1.0).abs() < 0.1, "{predicted}, not {simulated}");
         }
 
         // Such short sections overlap too rarely for an estimate.

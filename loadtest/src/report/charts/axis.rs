@@ -37,7 +37,7 @@ impl Axis {
         Self::rounded(label, values.into_iter().fold(FRACTION_MIN, f64::max), FRACTION_MIN_POWER)
     }
 
-    /// Returns an axis that ends at this value, and not at a tick.
+    /// Returns an axis that ends exactly at `end`, instead of at the next round number.
     pub(crate) fn until(label: &'static str, end: f64) -> Self {
         let mut axis = Self::with_fractions(label, [end]);
         let end = end.max(FRACTION_MIN);

@@ -98,6 +98,7 @@ impl Plot {
             let bound = |index: usize| {
                 point.none.too_many_per_1000.map(|estimate| locate(point, estimate.between[index]))
             };
+            // `None` ends the line, so that it is not joined to the next rate's.
             [bound(0), bound(1), None]
         });
         let mut paths = vec![("bad range", line(error_bars))];
@@ -105,14 +106,14 @@ impl Plot {
         // Each side gets a line through its estimates, and a dot on each of them.
         let (none, raft): (Vec<_>, Vec<_>) =
             curve.points.iter().map(|point| (&point.none, &point.raft)).unzip();
-        for (class, class_of_dots, side) in [("good", "good dots", raft), ("bad", "bad dots", none)] {
+        for (class, dots_class, side) in [("good", "good dots", raft), ("bad", "bad dots", none)] {
             let positions = curve
                 .points
                 .iter()
                 .zip(side)
                 .map(|(point, side)| side.too_many_per_1000.map(|estimate| locate(point, estimate.mean)));
             let dots = positions.clone().flat_map(|position| [position, None]);
-            paths.extend([(class, line(positions)), (class_of_dots, line(dots))]);
+            paths.extend([(class, line(positions)), (dots_class, line(dots))]);
         }
         Self { paths, marks: Vec::new(), x, y }
     }

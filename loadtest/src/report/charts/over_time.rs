@@ -51,7 +51,7 @@ pub(crate) fn tickets(series: &TimeSeries, tickets: &TicketStats) -> Chart {
     let mut legend = vec![("good", "tickets with a seat"), ("seats", "seats")];
     let mut paths = Vec::new();
     if series.intervals.iter().any(|interval| interval.oversold > 0) {
-        // The green line hides the red one until the first oversold ticket.
+        // Drawn first, so that the "good" line covers it until the first oversold ticket.
         paths.push(("bad", cumulative_line(|interval| interval.tickets)));
         legend.push(("bad", "all tickets, with the oversold ones"));
     }
@@ -89,9 +89,9 @@ pub(crate) fn load(stats: &RunStats) -> Vec<Chart> {
 /// Returns separate medians for a sale's tickets and "sold out" responses, or else the overall p95 and
 /// median.
 fn response_times(series: &TimeSeries) -> [Line; 2] {
-    let has_times_of_sale =
+    let has_sale_latencies =
         |interval: &Interval| interval.ticket_p50_ms.is_some() || interval.sold_out_p50_ms.is_some();
-    if series.intervals.iter().any(has_times_of_sale) {
+    if series.intervals.iter().any(has_sale_latencies) {
         [
             Line {
                 css_class: PRIMARY,

@@ -74,8 +74,8 @@ pub(crate) fn audit_of_sale(audit: &StrategyReport) -> String {
     )
 }
 
-/// Formats each named side's verdict and counts. Below the table follow the reasons of the sides that did not
-/// pass or left buyers unserved.
+/// Formats each named side's verdict and counts. A side that did not pass, or left buyers unserved, also
+/// gets its reason below the table.
 fn counts_table(setting_header: &str, sides: &[(&str, &StrategyReport)]) -> String {
     let text_headers = ["verdict", setting_header];
     let count_headers = COUNT_COLUMNS.map(|column| column.header);
@@ -123,7 +123,7 @@ fn speed_table(strategies: &[StrategyReport]) -> String {
     ];
     let mut table = table_of_numbers(headers, 1);
     for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
-        let price = |part: fn(&LockPrice) -> f64| match &report.medians.lock_price {
+        let lock_time = |part: fn(&LockPrice) -> f64| match &report.medians.lock_price {
             None if report.name.takes_lock() => "?".to_owned(),
             price => milliseconds(price.as_ref().map(part)),
         };
@@ -136,9 +136,9 @@ fn speed_table(strategies: &[StrategyReport]) -> String {
             &refused_writes(report, "inventory"),
             &grants,
             &milliseconds(report.medians.admission_wait_ms),
-            &price(|price| price.waiting),
-            &price(|price| price.holding),
-            &price(|price| price.releasing),
+            &lock_time(|price| price.waiting),
+            &lock_time(|price| price.holding),
+            &lock_time(|price| price.releasing),
         ]);
     }
     table.trim_fmt() + "\n"

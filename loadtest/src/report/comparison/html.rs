@@ -58,7 +58,7 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     page.to_string()
 }
 
-/// Returns the command that measures the lock against a conditional update.
+/// Returns the command that the template suggests for benchmarking the lock against a conditional update.
 fn cost_command() -> CommandLine {
     CommandLine::new("throughput").with("strategies", "raft,atomic").with("charge-strategy", "unique")
 }

@@ -44,7 +44,7 @@ pub(crate) fn terminal_summary(
     comparison: &Comparison,
     conclusion: &Conclusion,
     folder: &Path,
-    has_details: bool,
+    shows_details: bool,
     colors: Colors,
 ) -> String {
     let [_, html_file] = files(folder);
@@ -53,7 +53,7 @@ pub(crate) fn terminal_summary(
         format!("Charts: {}\n{}", host_path(&html_file.path).display(), conclusion.colored_text(colors));
 
     let explanation = match &conclusion.explanation {
-        Some(explanation) if has_details => explanation.text(explanation.why.len(), &table, colors),
+        Some(explanation) if shows_details => explanation.text(explanation.why.len(), &table, colors),
         Some(explanation) => explanation.text_above(&footer, &table, colors),
         None => table,
     };

@@ -16,9 +16,9 @@ use crate::report::{ExperimentReport, SideReport, scoreboard};
 
 /// What goes wrong in a generated run.
 struct Problems {
-    /// Response labels for unserved buyers.
-    labels: Vec<&'static str>,
-    /// Response labels that made served buyers retry.
+    /// Responses that left buyers unserved, such as `503 overloaded`.
+    unserved_labels: Vec<&'static str>,
+    /// Responses that made served buyers retry.
     retry_labels: Vec<&'static str>,
     /// The probability of each abnormal verdict, per side.
     chance: f64,
@@ -32,7 +32,7 @@ fn random_rounds(
     plan: &Plan,
     problems: &Problems,
 ) -> Vec<RoundReport> {
-    let labels = if rng.random_bool(0.25) { problems.labels.as_slice() } else { &[] };
+    let labels = if rng.random_bool(0.25) { problems.unserved_labels.as_slice() } else { &[] };
     let mut round = test_support::round(rng, plan.buyers.into(), plan.capacity.into(), labels);
     if rng.random_bool(0.25) {
         test_support::add_retries(rng, &mut round, &problems.retry_labels);
@@ -63,7 +63,7 @@ fn random_rounds(
     vec![round]
 }
 
-/// Generates the round that holds a lock across an election. Of 25 seeds, one fails and one is inconclusive.
+/// Generates the round that holds a lock across an election. One seed in 25 fails, and one is inconclusive.
 fn held_lock_round(seed: u64) -> RoundReport {
     let (check, verdict, oversold) = match seed % 25 {
         0 => (Verdict::Fail, StrategyVerdict::Fail, 1),
@@ -79,7 +79,7 @@ fn held_lock_round(seed: u64) -> RoundReport {
 fn random_comparison(seed: u64, args: &CompareArgs) -> Comparison {
     let rng = &mut StdRng::seed_from_u64(seed);
     let problems = Problems {
-        labels: test_support::labels(rng),
+        unserved_labels: test_support::labels(rng),
         retry_labels: test_support::labels(rng),
         chance: [0.0, 0.04][rng.random_range(0..2)],
     };
@@ -128,9 +128,9 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         check_summary(&conclusion, &rounds, &comparison.surroundings);
 
         // Colors change nothing but the escape codes.
-        let has_details = false;
-        let text = terminal_summary(&comparison, &conclusion, &args.out, has_details, Colors::Off);
-        let colored = terminal_summary(&comparison, &conclusion, &args.out, has_details, Colors::On);
+        let shows_details = false;
+        let text = terminal_summary(&comparison, &conclusion, &args.out, shows_details, Colors::Off);
+        let colored = terminal_summary(&comparison, &conclusion, &args.out, shows_details, Colors::On);
         assert_eq!(console::strip_ansi_codes(&colored), text);
 
         // The table has the unserved buyers of each side.
@@ -172,6 +172,7 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         if is_smooth {
             smooth += 1;
         }
+        // A shortened summary says that a report has "N more notes".
         if text.contains("more note") {
             shortened += 1;
         }

@@ -212,6 +212,8 @@ async fn check_options(
 ) -> anyhow::Result<()> {
     ensure!(!config.no_metrics, "a report needs metrics: leave out --no-metrics");
     let path = |name| empty_folder.join(name).to_string_lossy().into_owned();
+
+    // Turn a copy of the options into a `--render-report` run that touches none of the user's reports.
     let mut config = config.clone();
     config.report_file = vec![path("unused.md")];
     config.pdf_print_html = None;

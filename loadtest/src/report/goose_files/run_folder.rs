@@ -13,7 +13,8 @@ use anyhow::Context as _;
 use goose::config::{GooseConfiguration, RUN_FOLDER};
 use goose::logger::GooseLogFormat;
 
-/// Whether the reports go into a run folder. With the dashboard, they do whenever the run has one.
+/// Whether the reports go into a run folder: either `--report-file` has no path, or the dashboard saves a
+/// report and `--output-dir` or a log needs the folder anyway.
 pub(super) fn is_wanted(config: &GooseConfiguration) -> bool {
     let GooseConfiguration {
         goose_log,

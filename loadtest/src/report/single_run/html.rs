@@ -60,7 +60,7 @@ impl Page<'_> {
         kinds.iter().chain(total)
     }
 
-    /// Whether a script used so many request names that the rest were merged into one row.
+    /// Whether a script used so many request names that the k6 runner merged the rest under "(other)".
     fn has_merged_names(&self) -> bool {
         self.stats.kinds.iter().any(|kind| kind.name == "(other)")
     }

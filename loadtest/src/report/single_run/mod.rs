@@ -6,7 +6,7 @@ mod markdown;
 use crate::evaluation::conclusion::Conclusion;
 use crate::measurements::stats::{Column, RequestStats, RunStats};
 
-/// Headers of the rate columns, in HTML and Markdown.
+/// [`RunReport::cell`] recognizes a rate column by these headers, which must match `html` and `markdown`.
 const RATE_HEADERS: [&str; 3] = ["per second", "RPS", "Failures/s"];
 /// Headers of the count columns. All remaining columns are latencies.
 const COUNT_HEADERS: [&str; 4] = ["requests", "errors", "# Requests", "# Fails"];

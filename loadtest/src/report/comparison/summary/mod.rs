@@ -15,7 +15,7 @@ use crate::measurements::traffic::Curve;
 use crate::report::colors::Colors;
 use crate::report::wrap::{WIDTH, wrap};
 
-/// The strategies that have a column.
+/// The strategies that have a column: no lock, the lock alone, and the lock with its write check.
 const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
 
 /// The main result of a comparison.
@@ -88,7 +88,7 @@ pub(super) fn colored_summary(experiments: &[ExperimentReport], colors: Colors) 
     format!("{curves}\n{table}{notes}")
 }
 
-/// Colors a line's damage cells after the layout, which would count escape codes as text.
+/// Colors the damage cells in a finished table line. Coloring them earlier would distort the column widths.
 fn color_damage(line: &str, colors: Colors) -> String {
     // At least two spaces separate the cells, and the experiments' rows are indented.
     let mut pieces: Vec<_> = line.split("  ").map(str::to_owned).collect();
@@ -126,8 +126,8 @@ fn format_table(groups: &[(&str, Vec<Row>)], service_column: ServiceColumn) -> S
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
     }
 
-    for (damage, rows) in groups {
-        table.add_row([format!("{damage}:")]);
+    for (heading, rows) in groups {
+        table.add_row([format!("{heading}:")]);
         for Row { label, service, damage, refused, unserved } in rows {
             let numbers = [damage.as_slice(), std::slice::from_ref(refused)].concat();
             table.add_row(row_cells(&format!("  {label}"), service, &numbers));

@@ -164,7 +164,7 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
         assert!(table.lines().count() < 24, "{text}");
     }
-    assert!(zeros > 100, "only {zeros} cases are right");
+    assert!(zeros > 100, "the seeds produced only {zeros} cells with a 0");
 }
 
 /// Asserts that an experiment's finding and explanation claim no more than its sides showed.
@@ -280,7 +280,7 @@ fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
         let damaged = |&(sold, oversold): &(i64, i64)| {
             let mut round = RoundReport { sold, ..round(name, Damage, oversold, None) };
 
-            // A round's tickets count as audited only if it has both I2 and I4.
+            // A round's tickets count as audited only if it has both I2 and I4 (no duplicate purchase).
             round.checks.insert("I4".to_owned(), round.checks["I2"].clone());
             round
         };
