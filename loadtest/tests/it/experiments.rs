@@ -1,11 +1,12 @@
 //! Each experiment of `loadtest compare` shows its intended effect, and reports correct counts.
 //!
 //! An experiment has *sides* that differ in one setting. Only the unprotected side should show *damage*:
-//! oversold seats or double charges.
+//! oversold seats or double charges. The summary table's columns are: experiment, service, the damage with no
+//! lock, with the lock alone and with lock and check, and the refused writes.
 
 use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
-use crate::{command, exit, for_each_concurrent, has_row, loadtest, read_report};
+use crate::{command, exit, for_each_concurrent, has_row, loadtest, read_report, run};
 
 /// These two experiments force their order of events, so two buyers are enough.
 #[tokio::test]
@@ -34,7 +35,7 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
     assert!(has_row(&output, "a lock holder is paused inventory – 1 0"), "{output}");
 
     let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
-    // The sections have the order of the table.
+    // As in the summary table, the paused holder comes before the lost reply.
     let (paused_holder, lost_reply) =
         page.split_once("What prevents a second charge after a lost reply?").unwrap();
     assert!(lost_reply.contains(&format!("{charged_twice} extra charges were made")));
@@ -75,7 +76,7 @@ async fn each_experiment_does_damage_on_one_side_and_none_on_the_other() {
     assert_summary_table(&report, &output);
 }
 
-/// Checks the first four experiments of the run above.
+/// Checks `last-tickets`, `double-click`, `delivered-twice` and `lost-reply`, in this order.
 fn assert_only_unprotected_sides_have_damage(report: &serde_json::Value, page: &str, output: &str) {
     // (the setting in which the sides differ, the report field that counts the damage)
     let expected = [
@@ -117,14 +118,14 @@ fn assert_only_unprotected_sides_have_damage(report: &serde_json::Value, page: &
     }
 }
 
-/// Checks the last screen of the run above, which has one table row for each experiment.
+/// Checks the last screen of the run above, which summarizes the experiments in a table.
 fn assert_summary_table(report: &serde_json::Value, output: &str) {
     const SCREEN_LINES: usize = 23;
     let last_screen =
         output.lines().skip(output.lines().count() - SCREEN_LINES).collect::<Vec<_>>().join("\n");
     assert!(
         last_screen.lines().last().unwrap().starts_with("Result: PASS, exit status 0. "),
-        "also in a pipe: {last_screen}"
+        "the result must come last, even in a pipe: {last_screen}"
     );
 
     // Each of the 30 lost replies causes a second charge, and a gateway timeout can add more.
@@ -212,7 +213,7 @@ async fn goose_opens_a_controller_only_if_it_is_asked_to() {
     for_each_concurrent([("", false), (&*telnet_flag, true)], async |(flag, is_open)| {
         let args = format!("sale --users 1 --iterations 1 --host {}{flag}", toy.base());
         let (status, output) =
-            crate::run(crate::command(&args, dir.path()).env("RUST_LOG", "goose::controller=info")).await;
+            run(command(&args, dir.path()).env("RUST_LOG", "goose::controller=info")).await;
         assert_eq!(status, Some(exit::OK));
         assert_eq!(output.to_lowercase().contains("telnet"), is_open);
     })
@@ -223,17 +224,17 @@ async fn goose_opens_a_controller_only_if_it_is_asked_to() {
 async fn the_buyers_of_a_comparison_connect_before_the_burst() {
     let dir = tempfile::tempdir().unwrap();
     let args = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm";
-    let lined_up = testkit::repeat_until("the buyers connect before their timeout", async || {
+    let early_connections = testkit::repeat_until("the buyers connect before their timeout", async || {
         let toy = ToyShop::start(None).await;
         let started_at = std::time::Instant::now();
         let (status, _) = loadtest(&format!("{args} --target {}", toy.base()), dir.path()).await;
         assert_eq!(status, Some(exit::OK));
 
-        let may_have_given_up = toy.lined_up() < 20 && started_at.elapsed() >= LINE_UP_TIMEOUT;
-        (!may_have_given_up).then_some(toy.lined_up())
+        let may_have_given_up = toy.early_connections() < 20 && started_at.elapsed() >= LINE_UP_TIMEOUT;
+        (!may_have_given_up).then_some(toy.early_connections())
     })
     .await;
-    assert_eq!(lined_up, 20);
+    assert_eq!(early_connections, 20);
 }
 
 #[tokio::test]

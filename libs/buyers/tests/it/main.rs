@@ -66,7 +66,7 @@ async fn count_early_connections(buyers: u32) -> usize {
     let shop = Shop::new(&toy.base()).expect("a client");
     let plan = Plan { buyers, ..plan(Strategy::Raft) };
     round::run(&shop, &plan, &Progress::default()).await.expect("a round");
-    toy.lined_up()
+    toy.early_connections()
 }
 
 #[tokio::test]

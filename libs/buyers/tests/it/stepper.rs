@@ -1,5 +1,5 @@
-//! Checks the breakpoint requests that a stepper sends to a recording mock. The labs and `loadtest` test it
-//! with a real shop.
+//! A [`Stepper`] pauses one request at a breakpoint in the shop. These tests check what it sends to a mock.
+//! The labs and `loadtest` test it with a real shop.
 
 use std::future::pending;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use crate::DEADLINE;
 
-/// A mock shop that records the breakpoint settings ([`Orders`]) it receives. No request ever reaches its
-/// breakpoint there.
+/// A mock shop that records the breakpoint settings ([`Orders`]) it receives. It always responds that no
+/// request has reached the breakpoint.
 struct Recorder {
     shop: Shop,
     orders: watch::Receiver<Vec<Orders>>,
@@ -45,7 +45,7 @@ impl Recorder {
         let received =
             self.orders.wait_for(|history| history.iter().filter(|entry| *entry == orders).count() >= times);
         let is_received = matches!(timeout(DEADLINE, received).await, Ok(Ok(_)));
-        assert!(is_received, "{times} times {orders:?} in {:?}", *self.orders.borrow());
+        assert!(is_received, "expected {orders:?} {times} times, got {:?}", *self.orders.borrow());
     }
 }
 

@@ -1,5 +1,4 @@
-//! An in-memory mock shop with one mutex, five routes and an optional defect. The tests of `buyers` and
-//! `loadtest` share it.
+//! An in-memory mock shop with an optional defect. The tests of `buyers` and `loadtest` share it.
 //!
 //! A round counts only if its requests overlapped, and this shop is fast enough to serve them sequentially.
 //! So in a burst (buyers who all send at once), it holds the first purchase until the second one arrives.
@@ -15,7 +14,7 @@ use axum::routing::{get, post};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-/// How long a buyer tries to connect before a burst. After a longer stall, [`ToyShop::lined_up`] can miss it.
+/// How long a buyer tries to connect before a burst. Copied from the private constant in `src/burst.rs`.
 pub(crate) const LINE_UP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// A way in which the shop misbehaves.
@@ -45,8 +44,7 @@ struct Store {
     /// The idempotency keys that [`Defect::IsBusyAtFirst`] has already rejected once.
     rejected_keys: BTreeSet<String>,
     replays: usize,
-    /// See [`ToyShop::lined_up`].
-    lined_up: usize,
+    early_connections: usize,
 }
 
 struct Sale {
@@ -55,7 +53,6 @@ struct Sale {
     body: Value,
 }
 
-/// What the request handlers share.
 #[derive(Clone)]
 struct AppState {
     store: Arc<Mutex<Store>>,
@@ -76,8 +73,8 @@ impl AppState {
 /// Request counts since the last event was created.
 #[derive(Default)]
 struct Traffic {
-    /// Health checks, which only the buyers of a burst send in order to connect in advance.
-    connected: usize,
+    /// The buyers of a burst send these to open their connections in advance.
+    health_checks: usize,
     purchases: usize,
 }
 
@@ -107,7 +104,6 @@ impl ToyShop {
         Self { addr, store: state.store, server }
     }
 
-    /// Returns the base URL.
     pub(crate) fn base(&self) -> String {
         format!("http://{}", self.addr)
     }
@@ -124,9 +120,10 @@ impl ToyShop {
         self.store.lock().expect("not poisoned").sales.len()
     }
 
-    /// Requests for `/healthz` between the creation of the burst's event and its first sale.
-    pub(crate) fn lined_up(&self) -> usize {
-        self.store.lock().expect("not poisoned").lined_up
+    /// Returns how many buyers connected before the burst. It counts `GET /healthz` from the creation of the
+    /// burst's event until its first sale.
+    pub(crate) fn early_connections(&self) -> usize {
+        self.store.lock().expect("not poisoned").early_connections
     }
 }
 
@@ -149,13 +146,13 @@ async fn create_event(State(state): State<AppState>, Json(event): Json<Value>) -
 }
 
 async fn health(State(state): State<AppState>) {
-    state.traffic.send_modify(|traffic| traffic.connected += 1);
+    state.traffic.send_modify(|traffic| traffic.health_checks += 1);
 
     let mut store = state.store();
     let has_burst_event = store.capacity_by_event.keys().any(|event| is_burst_event(event));
     let has_burst_sale = store.sales.iter().any(|sale| is_burst_event(&sale.event));
     if has_burst_event && !has_burst_sale {
-        store.lined_up += 1;
+        store.early_connections += 1;
     }
 }
 
@@ -166,7 +163,7 @@ fn problem(status: u16, slug: &str) -> Response {
     (status, Json(body)).into_response()
 }
 
-/// Whether an event belongs to a burst, not to a probe or a retry storm.
+/// Whether an event belongs to a burst, not to a probe or a retry storm. `Plan::event_id` sets the prefix.
 fn is_burst_event(event: &str) -> bool {
     event.starts_with("round")
 }
@@ -191,10 +188,15 @@ async fn buy(State(state): State<AppState>, headers: HeaderMap, Json(order): Jso
 
         // If several buyers have connected, wait for the second purchase, so that two requests overlap.
         state.traffic.send_modify(|traffic| traffic.purchases += 1);
-        let may_continue = |traffic: &Traffic| traffic.connected < 2 || traffic.purchases >= 2;
+        let may_continue = |traffic: &Traffic| traffic.health_checks < 2 || traffic.purchases >= 2;
         _ = state.traffic.subscribe().wait_for(may_continue).await;
     }
 
+    sell(&state, key, event, &order)
+}
+
+/// Atomically replays an earlier sale, responds "sold out", or sells one ticket.
+fn sell(state: &AppState, key: String, event: String, order: &Value) -> Response {
     let mut store = state.store();
     if !state.has_defect(Defect::ForgetsKeys)
         && let Some(body) = store.responses_by_key.get(&key).cloned()
@@ -236,7 +238,8 @@ async fn audit(State(state): State<AppState>, Path(event): Path<String>) -> Resp
     let buyers: BTreeSet<_> = sales.iter().map(|sale| sale.body["buyer"].to_string()).collect();
     let double_charged = if state.has_defect(Defect::ForgetsKeys) { sold - buyers.len() as i64 } else { 0 };
 
-    // Overselling fails every invariant. A double charge fails only I4, so I4 always has the worst verdict.
+    // Overselling fails every invariant. A double charge fails only I4 (one purchase per key), so I4's
+    // verdict is also the overall one.
     let verdict = if sold > capacity { "fail" } else { "pass" };
     let verdict_on = |name| if name == "I4" && double_charged > 0 { "fail" } else { verdict };
     let invariants: BTreeMap<_, _> = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"]
