@@ -11,13 +11,13 @@ use crate::{command, exit, for_each_concurrent, run, spawn_server};
 
 /// A pseudo status, for which the mock closes the connection instead of responding.
 const HANG_UP: u16 = 0;
-/// A purchase number that no test reaches, so its row in [`scripted_response`] covers all the rest.
+/// Ends the last row of a [`scripted_response`]. No test sends this many purchases.
 const REST: usize = 99;
 
 /// Maps a purchase's number (from 1) and request body to a response status and body.
 type Responder = fn(usize, &str) -> (u16, String);
 
-/// Tests a shop that should have four seats. With `--count`, its records have at most four tickets.
+/// Runs `loadtest race --seats 4` against a mock, whose `/count` is the number of purchases, capped at 4.
 /// In `flags`, `SHOP` stands for its URL. Returns the exit status, and the output as one line.
 async fn race(responder: Responder, flags: &[&str]) -> (i32, String) {
     let purchases = Arc::new(AtomicUsize::new(0));
@@ -66,6 +66,7 @@ async fn a_response_that_matches_the_sold_text_counts_as_a_sale() {
         |n, _| scripted_response(n, &[(4, 200, "booked"), (REST, 200, "fully booked")]);
     let sold_out: Responder = |n, _| scripted_response(n, &[(4, 200, "sold"), (REST, 409, "sold out")]);
 
+    // (shop, flags, exit status, reported sales)
     let cases: [(Responder, &[&str], _, _); 5] = [
         (oversells, &both_texts, exit::VIOLATION, "6 tickets"),
         (correct, &both_texts, exit::OK, "4 tickets"),

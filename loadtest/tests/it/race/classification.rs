@@ -97,19 +97,19 @@ async fn a_third_kind_of_response_is_unknown_until_sold_text_classifies_it() {
         refusal: "No seats left.",
     };
 
-    // One unclear response cannot be an oversell.
-    let (status, output) = race(responses, 3, "").await;
+    // Two sales and one unclear response cannot exceed the three seats.
+    let (status, output) = race(responses, SEATS, "").await;
     assert_eq!(status, Some(exit::OK), "{output}");
     assert!(output.contains("at most 3 tickets"), "{output}");
 
-    // Two can, so the verdict is unknown.
-    let (status, output) = race(responses, 4, "").await;
+    // With two unclear responses they can, so the verdict is unknown.
+    let (status, output) = race(responses, SEATS + 1, "").await;
     assert_eq!(status, Some(exit::UNKNOWN), "{output}");
     assert!(output.contains("2  unknown"), "{output}");
     assert!(output.contains("--sold-text 'Nothing'"), "{output}");
 
     // The suggested flag classifies them as sales.
-    let (status, output) = race(responses, 4, "--sold-text Nothing").await;
+    let (status, output) = race(responses, SEATS + 1, "--sold-text Nothing").await;
     assert_eq!(status, Some(exit::VIOLATION), "{output}");
     assert!(output.contains("sold 4 tickets"), "{output}");
 }

@@ -13,7 +13,7 @@ async fn race(shop: &Shop, flags: &[&str]) -> (Option<i32>, String) {
     run(command.env("LOADTEST_RACE_COUNT_WAIT", "0").args(flags)).await
 }
 
-/// Returns a shell command that prints 7 at its first call, and `after` from then on.
+/// Returns a shell command that prints 7 at its first call, and `after` from then on, using `printf`.
 fn count_command(format: &str, after: &str) -> String {
     format!("if [ -e called ]; then printf '{format}' {after}; else touch called; printf '{format}' 7; fi")
 }
@@ -27,6 +27,7 @@ async fn the_output_of_the_count_command_decides_the_verdict() {
         (r"%d.0\r\n", "8", exit::OK, "7 before the run, and 8 after it"),
         (r"| count(1) |\n+---+\n| %d |\n", "7", exit::UNKNOWN, "rose by only 0"),
         (r#"[{"count":%d}]"#, "6", exit::UNKNOWN, "went down"),
+        // This command prints the right count, but then fails.
         ("%d", "8; exit 1", exit::UNKNOWN, "the command failed"),
     ];
 
@@ -74,6 +75,7 @@ async fn only_the_origin_of_the_purchase_gets_the_cookie() {
         let url = format!("{}/stock#sold", counter.origin);
         let (status, _) = race(&shop, &["--count", &url, "-b", "a=1", "-H", "Authorization: b"]).await;
 
+        // The other shop sells nothing, so its count contradicts the responses.
         assert_eq!(status, Some(if is_same_origin { exit::OK } else { exit::UNKNOWN }));
 
         let headers = counter.stock_request_headers.lock().unwrap();

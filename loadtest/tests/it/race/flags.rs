@@ -20,6 +20,7 @@ async fn the_flags_of_curl_describe_the_purchase_and_other_variables_do_not() {
     for_each_concurrent(cases, async |(flags, body, content_type)| {
         let shop = Shop::start(ONE_SEAT).await;
         let folder = tempfile::tempdir().unwrap();
+        // The byte order mark and the line break must not be sent.
         std::fs::write(folder.path().join("body.txt"), "\u{feff}user={buyer}\r\n").unwrap();
         let url = shop.url.trim_start_matches("http://");
         let args = format!("race {url} --seats 1 --buyers 4 -XPUT -b a=1 --cookie b={{buyer}} {flags}");
@@ -190,6 +191,7 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     let shop = Shop::start(ONE_SEAT).await;
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("other.js"), "export default () => {};").unwrap();
+    // This imitates a script from a release that had no counts, resets or seat fields.
     std::fs::write(folder.path().join("old.js"), "__ENV.VERDICT_FILE").unwrap();
     // The error must name the first flag of each case.
     let cases = [
@@ -241,6 +243,7 @@ async fn buyers_who_each_want_another_seat_prove_nothing() {
 async fn init_writes_a_script_for_more_steps_and_overwrites_none() {
     let login = "prepare(buyer) { buyer.post(`/login/${buyer.number}`); },";
     let count = "countTickets: () => http.get(__ENV.URL.replace(/buy.*/, 'count')).body,";
+    // The cart step reserves the seat, so it needs the tag `together` to make the buyers overlap.
     let cart = "prepare(buyer, purchase) {
         const cart = buyer.post(purchase.url, 'one', { headers: purchase.headers, tags: { together: 'cart' } });
         if (cart.status !== 201) return cart;

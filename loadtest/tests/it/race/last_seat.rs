@@ -57,7 +57,7 @@ async fn all_shops_with_few_workers_pass_only_if_they_are_safe() {
 #[thorough::only]
 #[tokio::test]
 async fn a_race_is_found_even_if_the_free_seats_divide_evenly_among_the_workers() {
-    // After the first buyer, three workers would sell the other three seats in one turn.
+    // After the first buyer, three workers would sell the other three seats at once, without overselling.
     let queue = Plan { has_queue: true, ..RACY };
     tokio::join!(
         check_racy_and_safe(RACY, Write::Optimistic, &["--twice=0"]),

@@ -47,10 +47,10 @@ async fn a_generated_shop_keeps_its_verdict_when_more_seats_are_contested() {
             spec.ids = Ids::Plain;
         }
         let evidence = if seed % 2 == 0 { Evidence::Count } else { Evidence::Responses };
-        let (expected_status, _) = race(spec, evidence).await;
+        let (status_with_few_buyers, _) = race(spec, evidence).await;
         let (status, output) = race(ShopSpec { extra_buyers: 20, ..spec }, evidence).await;
 
-        assert_eq!(status, expected_status, "seed {seed}: {spec:?}\n{output}");
+        assert_eq!(status, status_with_few_buyers, "seed {seed}: {spec:?}\n{output}");
     })
     .await;
 }

@@ -26,7 +26,7 @@ async fn a_shop_that_says_sold_out_while_seats_are_free_passes_with_that_observa
     let (status, output) =
         race(ShopSpec { trouble: Trouble::Optimistic, ..CORRECT }, Evidence::Responses).await;
     assert_eq!(status, exit::OK);
-    // All buyers of both concurrent groups count. The one who double-clicked got a ticket.
+    // The shop rejected all `--buyers`. It also rejected a second click, but that buyer got a ticket.
     assert!(has_phrase(&output, &format!(" {} buyers {REFUSED_TOO_EARLY}", CORRECT.buyers())), "{output}");
     assert!(has_phrase(&output, "or when a hold is released"), "{output}");
     assert!(!has_phrase(&output, RATE_LIMIT), "{output}");

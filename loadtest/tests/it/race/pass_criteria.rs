@@ -119,8 +119,8 @@ async fn a_shop_that_queues_its_orders_passes_with_a_202_or_with_the_flag() {
     .await;
 }
 
-/// Tests a shop that gives this response to each purchase. Returns the number of purchases, and the output.
-async fn race_with(respond: fn() -> Response) -> (usize, String) {
+/// Checks that the verdict is unknown. Returns the number of purchases, and the output as one line.
+async fn race_with_fixed_response(respond: fn() -> Response) -> (usize, String) {
     let purchases = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&purchases);
     let buy = async move |_body: String| {
@@ -144,7 +144,8 @@ async fn race_with(respond: fn() -> Response) -> (usize, String) {
 #[tokio::test]
 async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
     let (purchases, output) =
-        race_with(|| (StatusCode::INTERNAL_SERVER_ERROR, "no such table").into_response()).await;
+        race_with_fixed_response(|| (StatusCode::INTERNAL_SERVER_ERROR, "no such table").into_response())
+            .await;
     assert_eq!(purchases, 2);
     assert!(output.contains("received: 500 no such table"), "{output}");
     assert!(!output.contains("--seats"), "{output}");
@@ -153,7 +154,7 @@ async fn a_run_stops_after_one_retry_if_the_first_purchase_gets_an_error() {
 #[thorough::only]
 #[tokio::test]
 async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count() {
-    let (purchases, output) = race_with(|| {
+    let (purchases, output) = race_with_fixed_response(|| {
         let body = json!({
             "at": "a line of a stack trace; ".repeat(200),
             "detail": [{ "loc": ["body", "email"] }]
@@ -169,10 +170,11 @@ async fn a_refused_first_purchase_shows_the_missing_field_and_no_advice_to_count
 #[thorough::only]
 #[tokio::test]
 async fn a_redirect_to_a_login_page_is_reported_as_a_login() {
+    // One login page is recognizable by its path, and the German one only by its password field.
     let redirects: [fn() -> Response; 2] =
         [|| Redirect::to("/login?next=/buy").into_response(), || Redirect::to("/anmelden").into_response()];
     for_each_concurrent(redirects, async |respond| {
-        let (purchases, output) = race_with(respond).await;
+        let (purchases, output) = race_with_fixed_response(respond).await;
         assert!(output.contains("requires a login"), "{output}");
         assert!(!output.contains("sell out"), "{output}");
         assert_eq!(purchases, 1);

@@ -1,5 +1,5 @@
-//! For `loadtest race`, rejections with the same RFC 9457 type, title and detail mean the same, whatever
-//! their other fields say. That tells it whether a rejected buyer got "sold out", and so competed for a seat.
+//! For `loadtest race`, a rejected buyer has competed for a seat only if the rejection means "sold out". It
+//! recognizes that by the RFC 9457 status, type, title and detail, unless the type or title is generic.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -42,7 +42,7 @@ struct Rejections {
 }
 
 impl Rejections {
-    /// Returns two responses for the same problem, which differ in another field.
+    /// Returns two responses for the same problem, which differ in an order id or an extension field.
     fn generate(seed: u64) -> Self {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let later = json!({
@@ -90,7 +90,7 @@ impl Rejections {
         loadtest(&args, "/".as_ref()).await
     }
 
-    /// Asserts that a correct shop gets no verdict, because its two rejections do not count as the same.
+    /// Asserts that a correct shop gets the verdict "unknown", because its two rejections do not match.
     async fn assert_unknown(self) {
         let (status, output) = self.clone().race(1).await;
         assert_eq!(status, Some(exit::UNKNOWN), "{self:?}\n{output}");

@@ -13,6 +13,7 @@ const ROUNDS: [&str; 3] = ["--rounds=3", RESET, "--twice=0"];
 #[thorough::only]
 #[tokio::test]
 async fn a_pass_says_how_often_the_last_seat_was_contested() {
+    // Round 2 of the three contests all free seats at once, so it counts only if the shop has one seat.
     let cases = [
         (SAFE, "2 times"),
         (Plan { seats: 1, ..SAFE }, "3 times"),
@@ -24,7 +25,7 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
         let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
         assert_eq!(status, exit::OK, "{plan:?}\n{output}");
         assert!(output.contains(&format!("contested {times}")), "{plan:?}\n{output}");
-        assert_eq!(shop.records.lock().unwrap().resets, 4, "one for the check, and one for each round");
+        assert_eq!(shop.records.lock().unwrap().resets, 4, "one to test the reset, and one per round");
     })
     .await;
 }
@@ -32,7 +33,7 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
 #[thorough::only]
 #[tokio::test]
 async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
-    // Only round 2's final burst has more buyers than seats while several are free.
+    // Round 1 contests the last seat. Only round 2 contests several at once, which defeats `GuardsLastSeat`.
     for_each_concurrent([(Write::Unchecked, 1), (Write::GuardsLastSeat, 2)], async |(write, round)| {
         let shop = Shop::start(Plan { write, workers: 8, ..RACY }).await;
         let (status, output) = shop.race(&ROUNDS, "/".as_ref()).await;
@@ -53,7 +54,8 @@ async fn a_shop_that_caches_its_stock_is_oversold_in_one_run_and_also_in_rounds(
         let verdict = format!("Oversold: your shop sold {} tickets for 4", shop.sold());
         assert_eq!(status, exit::VIOLATION, "{output}");
         assert!(output.contains(&verdict), "{output}");
-        assert_eq!(output.contains("make sure that the reset leaves no more"), flags != count, "{output}");
+        let has_rounds = flags != count;
+        assert_eq!(output.contains("make sure that the reset leaves no more"), has_rounds, "{output}");
     }
 }
 

@@ -1,5 +1,5 @@
 //! `loadtest race` detects a seat that was given to two buyers. These shops sell the right number of tickets,
-//! and name a seat in each response.
+//! and most name a seat in each sale.
 
 use std::sync::{Arc, Mutex};
 
@@ -13,8 +13,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::{exit, for_each_concurrent, has_phrase, loadtest};
 
 /// Seat numbers from a shop that decrements its stock safely, but first computes the seat as `count(*) + 1`.
-const HALF_REPAIRED: [u8; 10] = [1, 2, 2, 2, 2, 3, 4, 6, 5, 10];
-const SAFE: [u8; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
+const DUPLICATE_SEATS: [u8; 10] = [1, 2, 2, 2, 2, 3, 4, 6, 5, 10];
+const DISTINCT_SEATS: [u8; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 /// The usual template for a sale's response body.
 const SALE: &str = r#"{"id": ID, "row": "A", "seat": SEAT, "quantity": 1, "price": 49}"#;
 const COUNT: &str = "--count SHOP/count --count-wait 0";
@@ -59,11 +59,18 @@ async fn assert_race(sale: &'static str, seats: &[u8], flags: &str, expected_sta
 async fn one_seat_for_several_buyers_is_unknown_until_its_field_is_named_and_the_safe_twin_passes() {
     for_each_concurrent(["", COUNT, ROUNDS], async |flags| {
         let field_flag = format!("--seat-field seat {flags}");
-        assert_race(SALE, &HALF_REPAIRED, flags, exit::UNKNOWN, r#"4 buyers got the same seat: "seat" is 2"#)
-            .await;
+        assert_race(
+            SALE,
+            &DUPLICATE_SEATS,
+            flags,
+            exit::UNKNOWN,
+            r#"4 buyers got the same seat: "seat" is 2"#,
+        )
+        .await;
         if flags.is_empty() || thorough::enabled!() {
-            assert_race(SALE, &HALF_REPAIRED, &field_flag, exit::VIOLATION, "Seat 2 was sold 4 times").await;
-            assert_race(SALE, &SAFE, flags, exit::OK, "No oversell").await;
+            assert_race(SALE, &DUPLICATE_SEATS, &field_flag, exit::VIOLATION, "Seat 2 was sold 4 times")
+                .await;
+            assert_race(SALE, &DISTINCT_SEATS, flags, exit::OK, "No oversell").await;
         }
     })
     .await;
@@ -104,6 +111,7 @@ async fn a_generated_hall_passes_only_if_its_seats_differ() {
         // Give seat 11 to two buyers.
         seats[1] = seats[0];
         seats.shuffle(rng);
+        // "If" begins the next sentence, which shows that the suggested flag ends there.
         assert_race(sale, &seats, "", exit::UNKNOWN, &format!("add {field_flag} If")).await;
         assert_race(sale, &seats, &field_flag, exit::VIOLATION, "11 was sold 2 times").await;
     })
@@ -135,7 +143,7 @@ async fn only_the_fields_of_a_seat_are_compared() {
     ];
 
     for_each_concurrent(cases, async |(sale, flags, status, message)| {
-        assert_race(sale, &HALF_REPAIRED, flags, status, message).await;
+        assert_race(sale, &DUPLICATE_SEATS, flags, status, message).await;
     })
     .await;
 }

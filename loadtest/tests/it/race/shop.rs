@@ -1,7 +1,8 @@
 //! A configurable mock shop. It forces its races with barriers, and its records are the ground truth.
 //!
 //! `loadtest race` sends two concurrent groups of buyers: the *crowd* buys all but the last seat, and the
-//! *rush* is the final burst, which competes for the rest.
+//! *rush* is the final burst, which competes for the rest. Before both groups, some buyers
+//! *double-click*: they send two copies of a purchase with the same idempotency key.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,6 +16,11 @@ use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use tokio::sync::Barrier;
+
+/// With `--reset`, this round comes first. It checks the reset, and its buyers come one at a time.
+const RESET_CHECK_ROUND: usize = 0;
+/// In this round, the crowd's buyers join the rush.
+const ROUND_WITHOUT_CROWD: usize = 2;
 
 /// How the shop keeps track of its free seats.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -106,7 +112,7 @@ pub(crate) enum Refusal {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Trouble {
     None,
-    /// It rejects each purchase that overlaps another one.
+    /// It rejects concurrent purchases: first attempts in the crowd and the rush, and a second click.
     Optimistic,
     /// It rejects each purchase's first attempt with 429.
     LimitsRate,
@@ -186,8 +192,8 @@ impl ShopSpec {
         [1, 2, 3].map(|index| random_word(self.word_seed * 4 + index)).join(" ")
     }
 
-    /// Whether this buyer sends a duplicate. With fewer than five seats, there is no lone purchase, and the
-    /// first buyer is numbered after the rush.
+    /// Whether this buyer double-clicks. This mirrors how `scripts/race` numbers its buyers: with 2 to 4
+    /// seats, the run begins with the double click, whose buyer has a number above those of the rush.
     fn clicks_twice(self, buyer: usize) -> bool {
         match self.seats {
             2..=4 => buyer == self.buyers() + 2,
@@ -214,7 +220,6 @@ pub(crate) struct Request {
     pub(crate) body: String,
 }
 
-/// A running mock shop.
 pub(crate) struct Shop {
     pub(crate) origin: String,
     /// The purchase URL, with the placeholders that `loadtest race` fills in.
@@ -243,7 +248,6 @@ struct Groups {
     rush_barrier: Barrier,
 }
 
-/// The result of a purchase.
 enum Outcome {
     /// The buyer got a new ticket with this id.
     Sold(usize),
@@ -277,6 +281,7 @@ impl Shop {
         let routes = axum::Router::new()
             .route("/buy/{buyer}/{seat}", any(handle_purchase))
             .route("/login/{user}", any(login))
+            // The count starts at 100, as if the table had older rows.
             .route("/count", get(async |State(shop): State<Arc<Self>>| (100 + shop.rows()).to_string()))
             .route("/reset", any(async |State(shop): State<Arc<Self>>| shop.reset()))
             .route("/stock", get(handle_stock))
@@ -317,7 +322,7 @@ impl Shop {
         self.resets.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// In round 0, all buyers come one by one. Round 2 has no crowd. A run without a reset is like round 1.
+    /// Each reset begins a round, numbered from 0. A run without a reset behaves like round 1.
     fn round(&self) -> usize {
         self.resets.load(Ordering::Relaxed).checked_sub(1).unwrap_or(1)
     }
@@ -381,7 +386,7 @@ impl Shop {
     /// neither group.
     fn rush_position(&self, buyer: usize) -> Option<usize> {
         let number = buyer.saturating_sub(self.spec.default_twice());
-        let is_in_group = self.round() > 0 && (1..=self.spec.buyers()).contains(&number);
+        let is_in_group = self.round() != RESET_CHECK_ROUND && (1..=self.spec.buyers()).contains(&number);
         is_in_group.then(|| number.saturating_sub(self.groups().crowd_size))
     }
 
@@ -395,7 +400,8 @@ impl Shop {
         };
         let groups = groups.get_or_insert_with(|| {
             let buyers: HashSet<_> = requests.iter().map(|request| request.buyer).collect();
-            with_crowd(if self.round() == 2 { 0 } else { self.spec.seats.saturating_sub(buyers.len()) })
+            let has_crowd = self.round() != ROUND_WITHOUT_CROWD;
+            with_crowd(if has_crowd { self.spec.seats.saturating_sub(buyers.len()) } else { 0 })
         });
 
         // With named seats, the crowd can have extra buyers. Only the rush requests seat 1.
@@ -408,8 +414,8 @@ impl Shop {
         Arc::clone(groups)
     }
 
-    fn is_in_rush(&self, buyer: usize, attempt: usize) -> bool {
-        attempt == 1 && self.rush_position(buyer) > Some(0)
+    fn is_rush_buyer(&self, buyer: usize) -> bool {
+        self.rush_position(buyer) > Some(0)
     }
 
     /// Decides a purchase. `attempt` counts the requests with its key, from 1.
@@ -422,8 +428,9 @@ impl Shop {
         let find_ticket = || self.tickets.lock().unwrap().iter().position(|ticket| ticket.key == request.key);
         let found_before = find_ticket();
         let had_seat = self.has_seat(request.seat);
-        let is_in_rush = self.is_in_rush(request.buyer, attempt);
-        let is_double_click = self.round() > 0 && attempt <= 2 && self.spec.clicks_twice(request.buyer);
+        let is_in_rush = attempt == 1 && self.is_rush_buyer(request.buyer);
+        let is_double_click =
+            self.round() != RESET_CHECK_ROUND && attempt <= 2 && self.spec.clicks_twice(request.buyer);
         if is_in_rush && !matches!(trouble, Trouble::StopsBots(_)) {
             self.groups().rush_barrier.wait().await;
         } else if is_double_click && trouble != Trouble::LimitsRate {
@@ -431,12 +438,12 @@ impl Shop {
         }
 
         let is_in_crowd = attempt == 1 && rush_position == Some(0) && self.groups().crowd_size > 1;
-        if trouble == Trouble::Optimistic && (is_in_rush || is_in_crowd || (is_double_click && attempt == 2))
-        {
+        let has_conflict = is_in_rush || is_in_crowd || (is_double_click && attempt == 2);
+        if trouble == Trouble::Optimistic && has_conflict {
             return Outcome::Refused;
         }
 
-        // The test has one thread, so the rest is atomic.
+        // The test has one thread, and nothing below awaits, so the rest is atomic.
         let is_stale =
             stock == Stock::Race || (stock == Stock::SmallRace && is_in_rush && rush_position <= Some(2));
         let has_seat = if is_stale { had_seat } else { self.has_seat(request.seat) };
@@ -531,7 +538,7 @@ async fn handle_purchase(
         return status_code(429).into_response();
     }
     if let Trouble::StopsBots(status) = trouble
-        && shop.is_in_rush(buyer, 1)
+        && shop.is_rush_buyer(buyer)
     {
         if attempt == 1 {
             shop.groups().rush_barrier.wait().await;
@@ -544,12 +551,12 @@ async fn handle_purchase(
     }
 
     let fails_after_sale = trouble == Trouble::FailsAfterSale
-        || (trouble == Trouble::FailsAfterSaleInRush && shop.is_in_rush(buyer, 1));
+        || (trouble == Trouble::FailsAfterSaleInRush && shop.is_rush_buyer(buyer));
     match shop.buy(&request, attempt).await {
         Outcome::Sold(_) | Outcome::Repeated(_) if fails_after_sale => status_code(500).into_response(),
         _ if trouble == Trouble::LosesAnswers && attempt == 1 => status_code(503).into_response(),
         // Kills the connection's task without printing a panic message.
-        Outcome::Sold(_) if trouble == Trouble::Crashes && shop.is_in_rush(buyer, attempt) => {
+        Outcome::Sold(_) if trouble == Trouble::Crashes && attempt == 1 && shop.is_rush_buyer(buyer) => {
             std::panic::resume_unwind(Box::new(()))
         }
         Outcome::Sold(_) if trouble == Trouble::HidesOversell && shop.is_oversold() => {
@@ -560,7 +567,8 @@ async fn handle_purchase(
         }
         Outcome::Repeated(id) if keys == Keys::ReplaysWith200 => shop.sale_response(200, id, &request),
         Outcome::Sold(id) | Outcome::Repeated(id) => shop.sale_response(sale_status, id, &request),
-        Outcome::Refused if trouble == Trouble::Queues && shop.is_in_rush(buyer, attempt) => {
+        Outcome::Refused if trouble == Trouble::Queues && attempt == 1 && shop.is_rush_buyer(buyer) => {
+            // This id belongs to no ticket.
             shop.sale_response(sale_status, 1000 + buyer, &request)
         }
         Outcome::Refused => shop.refusal_response(),

@@ -1,4 +1,4 @@
-//! Runs `loadtest race` against generated mock shops, and checks every claim in its verdict against the
+//! Runs `loadtest race` against generated mock shops, and checks the claims in its verdict against the
 //! shop's records.
 
 use rand::rngs::SmallRng;
@@ -91,7 +91,7 @@ fn command_for(shop: &Shop, spec: ShopSpec, evidence: Evidence) -> Command {
         }
     }
     if matches!(spec.refusal, Refusal::Status(429 | 500)) {
-        // Without the text, these are retried for seconds, and a 500 may hide a ticket.
+        // Without this flag, `race` retries these statuses for seconds, and treats 500 as an unknown outcome.
         command.args(["--refused-text", &spec.refusal_text()]);
     }
     command
@@ -102,48 +102,69 @@ pub(super) async fn race(spec: ShopSpec, evidence: Evidence) -> (i32, String) {
     let shop = Shop::start(spec).await;
     let (status, output) = run(&mut command_for(&shop, spec, evidence)).await;
 
-    // The output has the right advice, and fits on a screen of 80 × 24 characters.
-    let has_count = evidence == Evidence::Count;
-    let suggests_count = output.contains("counted responses") && output.contains("--count-command");
-    assert_eq!(suggests_count, !has_count && !output.contains("No purchase succeeded"), "{spec:?}\n{output}");
+    assert_advice_and_layout(spec, evidence, &output);
+    if spec.trouble == Trouble::Queues && evidence == Evidence::Responses {
+        // From its responses alone, this shop seems to oversell, so only a false pass counts as an error.
+        assert!(!shop.is_oversold() || !output.contains("No oversell"), "{spec:?}\n{output}");
+    } else {
+        assert_claims_are_true(&shop, spec, status, &output);
+    }
+    (status.unwrap(), output)
+}
 
-    let has_advice = output.ends_with("docs/strategies.md#you-may-need-no-lock\n");
-    assert_eq!(output.contains("\nOversold: "), has_advice, "{output}");
+/// Checks that the output has the right advice, and fits on a screen of 80 × 24 characters.
+fn assert_advice_and_layout(spec: ShopSpec, evidence: Evidence, output: &str) {
+    let suggests_count = output.contains("counted responses") && output.contains("--count-command");
+    let needs_count = evidence == Evidence::Responses && !output.contains("No purchase succeeded");
+    assert_eq!(suggests_count, needs_count, "{spec:?}\n{output}");
+
+    let links_to_fixes = output.ends_with("docs/strategies.md#you-may-need-no-lock\n");
+    assert_eq!(output.contains("\nOversold: "), links_to_fixes, "{output}");
     assert!(output.lines().count() < 24, "{output}");
     assert!(output.lines().all(|line| line.chars().count() <= 80), "{output}");
+}
 
+/// Checks what the output and the exit status claim. They may omit a fact, but must not state a false one.
+fn assert_claims_are_true(shop: &Shop, spec: ShopSpec, status: Option<i32>, output: &str) {
     let is_oversold = shop.is_oversold();
     let has_second_ticket = shop.second_tickets() > 0;
-    if spec.trouble == Trouble::Queues && !has_count {
-        // From its responses alone, this shop looks like one that oversells.
-        assert!(!is_oversold || !output.contains("No oversell"), "{spec:?}\n{output}");
-        return (status.unwrap(), output);
+    let context = format!("{spec:?} sold {}\n{output}", shop.sold());
+
+    let assert_says_only_if = |claim: &str, is_true: bool| {
+        assert!(is_true || !output.contains(claim), "false claim {claim:?}: {context}");
+    };
+    assert_says_only_if("\nOversold: ", is_oversold);
+    assert_says_only_if("\nNo oversell: ", !is_oversold);
+    assert_says_only_if("purchase gets a second ticket", has_second_ticket);
+    assert_says_only_if("purchase counts once", !has_second_ticket);
+    assert_says_only_if("No purchase succeeded", !shop.has_confirmed());
+
+    if output.contains("shop sold") && !has_inexact_count(output) {
+        assert!(output.contains(&format!("shop sold {} ", shop.sold())), "wrong count: {context}");
+    }
+    if has_phrase(output, REFUSED_TOO_EARLY) {
+        assert_eq!(spec.trouble, Trouble::Optimistic, "{context}");
+    }
+    if has_phrase(output, RATE_LIMIT) {
+        let may_look_throttled = matches!(spec.trouble, Trouble::LimitsRate | Trouble::LosesAnswers)
+            || spec.refusal == Refusal::Status(429);
+        assert!(may_look_throttled, "false rate limit warning: {context}");
     }
 
-    let may_look_throttled = matches!(spec.trouble, Trouble::LimitsRate | Trouble::LosesAnswers)
-        || spec.refusal == Refusal::Status(429);
-    // (whether the output makes a claim, whether that claim is true)
-    let claims = [
-        (output.contains("\nOversold: "), is_oversold),
-        (output.contains("\nNo oversell: "), !is_oversold),
-        (output.contains("purchase gets a second ticket"), has_second_ticket),
-        (output.contains("purchase counts once"), !has_second_ticket),
-        (
-            output.contains("shop sold") && !output.contains("sold at "),
-            output.contains(&format!("shop sold {} ", shop.sold())),
-        ),
-        (output.contains("No purchase succeeded"), !shop.has_confirmed()),
-        (status == Some(exit::OK), !is_oversold && !has_second_ticket && shop.has_confirmed()),
-        (status == Some(exit::VIOLATION), is_oversold || has_second_ticket),
-        (has_phrase(&output, REFUSED_TOO_EARLY), spec.trouble == Trouble::Optimistic),
-        (has_phrase(&output, RATE_LIMIT), may_look_throttled),
-    ];
-    let all_claims_hold = claims.iter().all(|&(is_claimed, is_true)| is_true || !is_claimed);
-    let has_verdict = matches!(status, Some(exit::OK | exit::VIOLATION | exit::UNKNOWN));
+    let has_violation = is_oversold || has_second_ticket;
+    match status {
+        Some(exit::OK) => {
+            assert!(!has_violation, "false pass: {context}");
+            assert!(shop.has_confirmed(), "pass without a sale: {context}");
+        }
+        Some(exit::VIOLATION) => assert!(has_violation, "false violation: {context}"),
+        _ => assert_eq!(status, Some(exit::UNKNOWN), "no verdict: {context}"),
+    }
+}
 
-    assert!(all_claims_hold, "{spec:?} sold {}: {claims:?}\n{output}", shop.sold());
-    assert!(has_verdict, "{spec:?} sold {}: {claims:?}\n{output}", shop.sold());
-    (status.unwrap(), output)
+/// Whether the output says "sold at least" or "sold at most".
+fn has_inexact_count(output: &str) -> bool {
+    output.contains("sold at ")
 }
 
 fn seeds() -> std::ops::Range<u64> {
@@ -163,9 +184,8 @@ async fn a_generated_shop_gets_a_true_verdict() {
     for_each_concurrent(seeds(), async |seed| {
         let mut spec = generate_spec(seed);
         let (_, output) = race(spec, Evidence::Count).await;
-        let is_clear = !output.contains("Unknown") && !output.contains("sold at ");
-        // A count must be confirmed by responses. The only response that distinguishes a sale from a
-        // rejection may be lost.
+        let is_clear = !output.contains("Unknown") && !has_inexact_count(&output);
+        // With a count, the verdict must be clear, unless no response was recognizable as a sale.
         let lacks_a_sale = output.contains("No purchase succeeded")
             || (matches!(spec.trouble, Trouble::Crashes | Trouble::LosesAnswers)
                 && has_phrase(&output, "but 0 sales"));
@@ -174,8 +194,8 @@ async fn a_generated_shop_gets_a_true_verdict() {
 
         // Avoid an undetectable oversell, where the extra ticket belongs to a duplicate whose response was
         // lost.
-        let loses_copies = spec.trouble == Trouble::LosesAnswers && spec.keys == Keys::Race;
-        if loses_copies && spec.stock != Stock::Correct {
+        let loses_duplicates = spec.trouble == Trouble::LosesAnswers && spec.keys == Keys::Race;
+        if loses_duplicates && spec.stock != Stock::Correct {
             spec.stock = Stock::Race;
         }
         // A limitation documented in docs/your-service.md: a request id looks like a ticket id if only sales
@@ -214,7 +234,7 @@ async fn a_generated_shop_passes_only_if_buyers_competed_and_its_count_agrees() 
             spec.sale_status = 202;
             spec.ids = Ids::Plain;
         }
-        // `race` verifies every claim in the output, so a faulty shop cannot pass.
+        // `race` checks the verdict against the shop's records, so a faulty shop cannot pass.
         let (status, output) = race(spec, Evidence::Count).await;
         let is_correct = spec.stock == Stock::Correct && !matches!(spec.keys, Keys::Race | Keys::Ignores);
         let is_expected = match (rows, trouble) {
@@ -291,6 +311,7 @@ async fn typical_shops_get_the_expected_status_and_message() {
     let racy = ShopSpec { stock: Stock::Race, seats: 1, ..without_keys };
     let second_ticket =
         "No oversell: your shop sold 5 tickets for 5 seats.\nA repeated purchase gets a second ticket";
+    // (shop, exit status, message)
     let cases = [
         (racy, exit::VIOLATION, "Oversold: your shop sold 4 tickets for 1 seat.\n"),
         (ShopSpec { ids: Ids::Nothing, ..without_keys }, exit::VIOLATION, second_ticket),
@@ -354,6 +375,7 @@ async fn typical_shops_get_the_expected_status_and_message() {
         (
             ShopSpec { stock: Stock::Empty, refusal: Refusal::Page, ..CORRECT },
             exit::UNKNOWN,
+            // The page's title is "No \x1b[2Jentry". The ESC must be removed, or it would clear the screen.
             "  refusal         403 No [2Jentry\n",
         ),
     ];

@@ -23,9 +23,9 @@ pub(super) enum Write {
     Optimistic,
     /// It checks again, but writes back its stale stock minus one. The last seat is safe.
     LosesUpdates,
-    /// It checks again only if it has read the last seat.
+    /// It checks again only if its read showed one free seat.
     GuardsLastSeat,
-    /// It reads the stock from a cache, which only a reset renews.
+    /// It always reads the full stock, as if from a stale cache, and sells without another check.
     Cached,
 }
 
@@ -40,7 +40,7 @@ pub(super) enum Reset {
     KeepsTickets,
     /// From the second call on, it takes effect only after the final burst has been rejected.
     Late,
-    /// The first two calls work. The others do nothing, and get this status.
+    /// The first two calls work. The others do nothing, and return this status.
     Stops(u16),
 }
 
@@ -80,7 +80,6 @@ pub(super) struct Shop {
     workers: Semaphore,
 }
 
-/// The shop's mutable state.
 #[derive(Default)]
 pub(super) struct Records {
     pub(super) tickets: Vec<Ticket>,
@@ -91,7 +90,7 @@ pub(super) struct Records {
 }
 
 pub(super) struct Ticket {
-    /// The key of the purchase, or the buyer.
+    /// The idempotency key, or the buyer with [`Plan::remembers_buyers`].
     owner: String,
     seat: usize,
 }
@@ -132,7 +131,7 @@ impl Shop {
     }
 
     /// Returns the stock, or 0 if `seat` is a named seat that is taken.
-    fn free(&self, seat: usize) -> usize {
+    fn stock_for(&self, seat: usize) -> usize {
         let records = self.records.lock().unwrap();
         let is_taken = self.plan.has_named_seats && records.tickets.iter().any(|ticket| ticket.seat == seat);
         if is_taken { 0 } else { records.free }
@@ -147,7 +146,8 @@ impl Shop {
     /// Processes a purchase once a worker is free. Returns the id of the owner's ticket, if there is one.
     async fn buy(&self, owner: String, seat: usize) -> Option<usize> {
         let _worker = self.workers.acquire().await.unwrap();
-        let stock_read = if self.plan.write == Write::Cached { self.plan.seats } else { self.free(seat) };
+        let stock_read =
+            if self.plan.write == Write::Cached { self.plan.seats } else { self.stock_for(seat) };
         if stock_read > 0 {
             // Sleep in parts, so that a machine stall uses up only one, and other workers still get to read.
             const PARTS: u32 = 4;
@@ -156,13 +156,13 @@ impl Shop {
             }
         }
 
-        // The test has one thread, so the rest is atomic.
-        let free = self.free(seat);
+        // The test has one thread, and nothing below awaits, so the rest is atomic.
+        let stock_now = self.stock_for(seat);
         let sells = match self.plan.write {
             Write::Unchecked | Write::Cached => true,
-            Write::Atomic | Write::LosesUpdates => free > 0,
-            Write::Optimistic => free == stock_read,
-            Write::GuardsLastSeat => stock_read > 1 || free > 0,
+            Write::Atomic | Write::LosesUpdates => stock_now > 0,
+            Write::Optimistic => stock_now == stock_read,
+            Write::GuardsLastSeat => stock_read > 1 || stock_now > 0,
         };
         if stock_read > 0 && sells && self.ticket_id(&owner).is_none() {
             let mut records = self.records.lock().unwrap();
