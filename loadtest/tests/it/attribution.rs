@@ -3,6 +3,7 @@
 //!
 //! The strategy `raft-unfenced` is the "lock alone". `raft` adds a write check, which can hide a broken lock.
 
+use std::collections::HashMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -10,11 +11,11 @@ use tempfile::TempDir;
 use testkit::{DEADLINE, Program};
 
 use crate::toy::ToyShop;
-use crate::{exit, for_each_concurrent, has_row, loadtest, read_report};
+use crate::{exit, for_each_concurrent, has_phrase, has_row, loadtest, read_report};
 
 const SMALL_COMPARE: &str = "compare --capacity 5 --buyers 20 --rounds 1 --no-storm";
 
-/// A shop that runs as separate processes, with two instances of each service.
+/// A shop that runs as separate processes, with two instances each of inventory, billing and checkout.
 struct MultiProcessShop {
     /// The URL of the edge service, where requests enter.
     front_door_url: String,
@@ -43,13 +44,13 @@ impl MultiProcessShop {
         let database = |service: &str| format!("--database-url sqlite://{folder}/{service}.db");
         let gateway = shop.serve(&format!("gateway {}", database("gateway"))).await;
 
-        // Each service's comma-separated instance URLs, in the order of this loop.
-        let mut urls = Vec::<String>::new();
+        // Each service's comma-separated instance URLs, by its name.
+        let mut urls = HashMap::<&str, String>::new();
         for service in ["inventory", "billing", "checkout"] {
             let upstream_flags = match service {
                 "inventory" => String::new(),
                 "billing" => format!("--gateway-urls {gateway}"),
-                _ => format!("--inventory-urls {} --billing-urls {}", urls[0], urls[1]),
+                _ => format!("--inventory-urls {} --billing-urls {}", urls["inventory"], urls["billing"]),
             };
             let args = |index| {
                 format!(
@@ -59,14 +60,17 @@ impl MultiProcessShop {
                 )
             };
             let first = shop.serve(&args(0)).await;
-            if args(0).contains(&clusters[0]) && args(1).contains(&clusters[1]) {
+            let use_different_clusters = args(0).contains(&clusters[0]) && args(1).contains(&clusters[1]);
+            if use_different_clusters {
                 shop.forget_lock_cluster(service).await;
             }
-            urls.push([first, shop.serve(&args(1)).await].join(","));
+            urls.insert(service, [first, shop.serve(&args(1)).await].join(","));
         }
 
-        let services =
-            format!("--inventory-urls {} --billing-urls {} --checkout-urls {}", urls[0], urls[1], urls[2]);
+        let services = format!(
+            "--inventory-urls {} --billing-urls {} --checkout-urls {}",
+            urls["inventory"], urls["billing"], urls["checkout"]
+        );
         shop.front_door_url = shop
             .serve(&format!("boxoffice {services} --gateway-url {gateway} --lock-urls {}", clusters[0]))
             .await;
@@ -116,12 +120,14 @@ async fn assert_lock_alone_fails(service: &str, experiment: &str, damage: &str) 
         format!("--enable-faults --lock-urls {}", clusters[index])
     })
     .await;
-    // Billing has no breakpoint, and a comparison's buyers set none. With this delay, each of the 20 buyers
-    // almost certainly overlaps another request between its read and its write, and one overlap is enough.
+
+    // A comparison's buyers set no breakpoints, so widen the race with a delay between the read and the
+    // write. One overlap among the 20 buyers is enough.
     let point = format!("{}/v1/faults/{service}.critical-section", shop.front_door_url);
     let response = testkit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
     response.unwrap().error_for_status().unwrap();
-    // After a stall, one instance may be unready for a moment. The other one then gets all buyers.
+
+    // After a machine stall, one instance may be unready for a moment. The other one then gets all buyers.
     let (status, output) = testkit::repeat_until("requests in both instances meet", async || {
         let result =
             shop.compare(&format!("--experiments {experiment} --strategies raft-unfenced,raft")).await;
@@ -129,8 +135,8 @@ async fn assert_lock_alone_fails(service: &str, experiment: &str, damage: &str) 
         let mut have_overlapped =
             lock_alone[damage] != 0 || lock_alone["refused_writes"][service].as_u64() > Some(0);
         if service == "inventory" {
-            // Fencing in checkout and billing needs tokens from one cluster. Inventory's version check does
-            // not.
+            // Only inventory's write check works across clusters, because it also compares row versions.
+            // Checkout and billing rely on fencing tokens, which must come from one cluster.
             let lock_and_check = &read_side(shop.folder.path(), 0, "raft")["rounds"][0];
             assert_eq!(lock_and_check["oversold"], 0);
             have_overlapped &= lock_and_check["refused_writes"][service].as_u64() > Some(0);
@@ -208,8 +214,8 @@ async fn an_instance_that_has_stopped_is_named() {
     // The last program is the front door, and the one before it an instance of checkout.
     drop(shop.processes.remove(shop.processes.len() - 2));
     let (_, output) = shop.compare("--strategies atomic").await;
-    assert!(crate::has_phrase(&output, "of the shop did not respond: "));
-    assert!(crate::has_phrase(&output, "checkout at http"));
+    assert!(has_phrase(&output, "of the shop did not respond: "));
+    assert!(has_phrase(&output, "checkout at http"));
 }
 
 #[tokio::test]
@@ -226,6 +232,7 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
     assert!(output.contains("too old to partition its leader"));
     assert_eq!(read_side(dir.path(), 1, "raft")["verdict"], "skipped");
     assert!(output.contains("too old to pause a lock holder"));
+    // Columns: experiment, service, no lock, lock alone, lock and check, refused writes.
     assert!(has_row(&output, "20 buyers want 5 seats inventory – – 0 unknown"), "{output}");
 }
 

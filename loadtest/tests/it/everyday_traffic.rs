@@ -10,6 +10,7 @@ const QUICK_TRAFFIC: &str = "compare --experiments traffic --quick --rates 100";
 #[thorough::only]
 #[tokio::test]
 async fn traffic_fails_if_the_lock_is_broken_and_is_unknown_if_the_shop_does_not_keep_up() {
+    // (defect, exit status, verdict)
     let cases =
         [(Defect::SellsForever, exit::VIOLATION, "fail"), (Defect::IsBusyAtFirst, exit::UNKNOWN, "unknown")];
     for_each_concurrent(cases, async |(defect, expected_status, verdict)| {
@@ -22,6 +23,7 @@ async fn traffic_fails_if_the_lock_is_broken_and_is_unknown_if_the_shop_does_not
         assert_eq!(status, Some(expected_status));
         assert_eq!(report["result"]["verdict"], verdict);
         if defect == Defect::IsBusyAtFirst {
+            // At 100 buyers per second, the result is unknown both without and with the lock.
             assert!(has_row(&output, "100 unknown – unknown – – –"), "{output}");
             assert!(output.contains("the shop could not keep up"), "{output}");
         }
@@ -65,14 +67,14 @@ async fn a_real_shop_oversells_events_only_without_the_lock() {
 
         // A side has estimates only if its result is known.
         let estimates = &point[side];
-        let expected = estimates["unknown"].is_null().then_some(oversells);
+        let oversells_if_known = estimates["unknown"].is_null().then_some(oversells);
         let per_1000 = estimates["too_many_per_1000"]["mean"].as_f64();
         let per_500 = estimates["too_many_in_hall"]["mean"].as_f64();
         let oversold_events = estimates["oversold_events"].as_u64();
 
-        assert_eq!(per_1000.map(|count| count > 0.0), expected);
+        assert_eq!(per_1000.map(|count| count > 0.0), oversells_if_known);
         assert_eq!(per_500, per_1000.map(|count| count / 2.0), "the estimate must use --capacity");
-        assert_eq!(oversold_events.map(|count| count > 0), expected);
+        assert_eq!(oversold_events.map(|count| count > 0), oversells_if_known);
     }
 
     let is_known = ["none", "raft"].iter().all(|side| point[side]["unknown"].is_null());

@@ -30,6 +30,7 @@ async fn wait_for_network(shop: &Shop, expected: Network) {
     eventually(DEADLINE, &format!("the network is {expected:?}"), async || {
         let response = shop.http().get(format!("{}/v1/faults", shop.base())).send().await.ok()?;
         let faults: Value = response.json().await.ok()?;
+        // The list is incomplete while an instance is unreachable.
         if faults["unreachable"] != json!([]) {
             return None;
         }
@@ -48,13 +49,14 @@ async fn wait_for_network(shop: &Shop, expected: Network) {
 async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconnected() {
     let (target, args) = start_shop().await;
     let dir = tempfile::tempdir().unwrap();
-    // The buyers of this experiment wait on purpose, so the threshold does not apply to them.
+    // These buyers must wait for an election, so even `--max-p99-ms 1` must not fail the run.
     let output = testkit::repeat_until("the holder's session outlasts the election", async || {
         let (status, output) = loadtest(&format!("{args} --max-p99-ms 1"), dir.path()).await;
         assert_eq!(status, Some(exit::OK));
         has_row(&output, "pass raft-unfenced").then_some(output)
     })
     .await;
+    // Columns: experiment, service, and the damage with no lock, the lock alone, and lock and check.
     assert!(has_row(&output, "the lock's leader fails inventory – 0 0"), "{output}");
     assert!(has_row(&output, "longest pause:"), "{output}");
     assert!(has_phrase(&output, "a held lock kept its holder and token"), "{output}");

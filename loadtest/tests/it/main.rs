@@ -68,7 +68,12 @@ fn closed_port() -> (tokio::net::TcpSocket, String) {
     (socket, url)
 }
 
-/// Parses the `report.json` in `dir`.
+/// Whether a request buys from a burst's event, whose id begins with `round`. This excludes the probe
+/// purchase that precedes a run, and the retry storm.
+fn is_burst_purchase(path: &str, body: &str) -> bool {
+    path == "/v1/purchases" && body.contains("\"round")
+}
+
 fn read_report(dir: &Path) -> serde_json::Value {
     serde_json::from_slice(&std::fs::read(dir.join("report.json")).unwrap()).unwrap()
 }
@@ -82,10 +87,9 @@ async fn run(command: &mut Command) -> (Option<i32>, String) {
     (status.code(), output)
 }
 
-/// Checks several cases at a time. Each run of goose spends half a second waiting for its timers.
+/// Checks several cases at a time, because each run of goose spends half a second waiting for its timers.
 async fn for_each_concurrent<T>(cases: impl IntoIterator<Item = T>, check: impl AsyncFn(T)) {
-    const CASES_MAX: usize = 8;
-    futures::stream::iter(cases).for_each_concurrent(CASES_MAX, |case| check(case)).await;
+    futures::stream::iter(cases).for_each_concurrent(8, |case| check(case)).await;
 }
 
 /// Runs one round with 20 buyers for 5 seats against a mock shop.
@@ -99,7 +103,8 @@ async fn compare_toy(defect: Option<Defect>) -> (Option<i32>, String) {
     loadtest(&args, dir.path()).await
 }
 
-/// Whether a row of a table begins with these words.
+/// Whether a line begins with these words, however they are spaced. For example, `fail raft 20 15` matches
+/// a table row with this verdict and strategy, 20 tickets sold and 15 seats oversold.
 fn has_row(text: &str, words: &str) -> bool {
     let words: Vec<_> = words.split(' ').collect();
     text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().starts_with(&words))
@@ -115,7 +120,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     let dir = tempfile::tempdir().unwrap();
     // The delay makes buyers overlap even on a busy machine, where they arrive far apart.
     let args = "compare --strategies none,raft,atomic --capacity 10 --buyers 60 --rounds 1 --widen-ms 100";
-    // The shop could not start if it used this variable.
+    // The shop must not inherit this variable. If it did, it would fail to start.
     let (status, output) =
         repeat_until_contested(command(args, dir.path()).env("DATABASE_URL", "unknown://")).await;
     assert_eq!(status, Some(exit::OK));
@@ -133,7 +138,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     // The JSON report.
     let report = read_report(dir.path());
     assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "scripts rely on this value");
-    assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies asks for the last tickets");
+    assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies selects one experiment");
     for (index, collides) in [true, false, false].into_iter().enumerate() {
         let sales = report["timelines"][index]["sales"].as_array().unwrap();
         assert_eq!(sales.iter().any(|sale| sale["collides"] == true), collides, "strategy {index}");
@@ -142,9 +147,19 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert!(report["strategies"][1]["medians"]["purchases_per_s"].as_f64().unwrap() > 0.0);
     assert_eq!(report["timelines"][0]["sales"][0]["read_ms"], 0.0);
 
-    // The HTML report: the result comes before the details, and nothing is loaded from elsewhere.
     let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
-    let position = |part| page.find(part).unwrap();
+    assert_comparison_page(&page, summary);
+
+    // The terminal and both reports name the build profiles.
+    let shop_profile = format!("shop {}", profiles::current());
+    assert_eq!(report["profiles"]["shop"], profiles::current());
+    assert!(profiles::are_listed(&output, &shop_profile));
+    assert!(profiles::are_listed(&page, &shop_profile));
+}
+
+/// Checks that the HTML report puts the result before the details, and loads nothing from elsewhere.
+fn assert_comparison_page(page: &str, summary: &str) {
+    let position = |part: &str| page.find(part).unwrap();
     assert!(position("with goose</h1>") < position("Without the lock"));
     assert!(position("With the lock") < position(summary));
     assert!(position("Result: PASS") < position("<table"));
@@ -159,16 +174,10 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     // The latency and cost charts leave out the strategy that oversells.
     let latencies = &page[position("Time until a ticket")..];
     let has_bar = ["none", "raft", "atomic"].map(|name| latencies.contains(&format!("<strong>{name}<")));
-    assert_eq!(has_bar, [false, true, true], "beside none, which sells more, the lock would look fast");
+    assert_eq!(has_bar, [false, true, true], "`none` sells more, so the lock would look fast");
 
     let costs = &page[position("What does a protection cost?")..];
     assert!(!costs.contains("<strong>none<"), "overselling would make `none` look slow");
-
-    // All three name the build profiles.
-    let shop_profile = format!("shop {}", profiles::current());
-    assert_eq!(report["profiles"]["shop"], profiles::current());
-    assert!(profiles::are_listed(&output, &shop_profile));
-    assert!(profiles::are_listed(&page, &shop_profile));
 }
 
 #[tokio::test]
@@ -201,6 +210,7 @@ async fn a_sale_prints_the_metrics_of_goose_once_unless_an_option_says_otherwise
             .spawn()
             .unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
+        // With `--running-metrics`, the table appears repeatedly.
         for _ in 0..2 {
             while !lines.next_line().await.unwrap().expect("metrics during the sale").contains(METRICS) {}
         }

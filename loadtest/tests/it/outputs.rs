@@ -23,7 +23,7 @@ async fn wait_for_file(file: &Path) {
     eventually(DEADLINE, &file.display().to_string(), async || file.exists().then_some(())).await;
 }
 
-/// Writes a script that logs this many lines of 1,000 bytes, and then creates the file `done`.
+/// Writes a script that logs this many lines of about 1,000 bytes, and then creates the file `done`.
 fn write_script(dir: &Path, lines: usize) {
     let script = format!(
         "export default () => {{ for (let n = 0; n < {lines}; n++) console.log('line ' + 'x'.repeat(984)); }};
@@ -137,10 +137,12 @@ async fn each_line_is_written_or_counted_as_dropped() {
     wait_for_file(&dir.path().join("done")).await;
     let mut log = String::new();
     reader.read_to_string(&mut log).await.unwrap();
-    let reports = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    let dropped: u64 = reports.filter_map(|report| report["dropped"].as_u64()).sum();
 
-    assert!(dropped > 0, "the queue has a limit");
+    // JSON log entries report how many lines were dropped.
+    let entries = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let dropped: u64 = entries.filter_map(|entry| entry["dropped"].as_u64()).sum();
+
+    assert!(dropped > 0, "the log queue must be bounded");
     assert_eq!(log.matches("] line x").count() as u64 + dropped, 10_000);
     assert!(end_of(process, None).await.status.success());
 }

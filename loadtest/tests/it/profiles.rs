@@ -7,15 +7,14 @@ use testkit::repeat_until;
 use crate::toy::ToyShop;
 use crate::{command, exit, has_phrase, loadtest, read_report, run};
 
-/// Returns the profile of this build. For the usual profiles, cargo names the folder of the programs after
-/// it.
+/// Returns the profile of this build. For the usual profiles, that is the name of the output folder.
 pub(crate) fn current() -> &'static str {
     let folder = Path::new(env!("CARGO_BIN_EXE_loadtest")).parent().unwrap().file_name().unwrap();
     let usual = ["debug", "demo", "release"].into_iter().find(|name| folder == *name);
     usual.unwrap_or(service_kit::profile::NAME)
 }
 
-/// Whether `text` lists the profiles in `shops`, and then that of the load test. Lines may break anywhere.
+/// Whether `text` lists `shops` (such as `shop debug`), and then the load test's profile.
 pub(crate) fn are_listed(text: &str, shops: &str) -> bool {
     has_phrase(text, &format!("Build profiles: {shops}, load test {}.", current()))
 }

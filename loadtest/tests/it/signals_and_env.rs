@@ -22,6 +22,7 @@ async fn run_until_signal(signal: &str, args: &str) -> (Option<i32>, String) {
     let mut process = command.env("RUST_LOG", "goose=info").spawn().unwrap();
 
     let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
+    // These come from a sale or a script, a comparison, and goose with `--no-autostart`.
     let has_started = |line: String| {
         ["has begun", "round 1/100", "currently idle"].iter().any(|marker| line.contains(marker))
     };
@@ -65,7 +66,7 @@ async fn a_run_that_is_cut_short_gives_status_3() {
         format!("{sale} --no-autostart --telnet-host 127.0.0.1 --telnet-port {}", testkit::free_ports(1)[0]);
 
     tokio::join!(
-        // This error comes after the audit.
+        // After Ctrl-C, a running sale still does its audit, and so has its own error message.
         check(sale, "INT", "the sale was stopped early"),
         check(sale, "TERM", "interrupted"),
         check(&sale_before_its_first_buyer, "INT", "interrupted"),
@@ -103,7 +104,7 @@ async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_pass
         assert!(!output.contains("hunter2"), "{args}");
     }
 
-    assert!(proxy.accept().is_err(), "the proxy has got a connection");
+    assert!(proxy.accept().is_err(), "nothing may connect to the proxy");
     for file in ["sale.html", "report.html", "report.json"] {
         assert!(!std::fs::read_to_string(dir.path().join(file)).unwrap().contains("hunter2"), "{file}");
     }
@@ -127,6 +128,7 @@ async fn a_variable_of_another_project_is_named_or_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let port = testkit::free_ports(1)[0];
     std::fs::write(dir.path().join("s.js"), "export default () => {};").unwrap();
+    // Fail early if the shop, which `sale` starts, has not been built.
     testkit::binary("last-ticket");
     // (arguments, variable, scheme of its URL, whether the output names the variable)
     let cases = [

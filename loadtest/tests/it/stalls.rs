@@ -1,8 +1,8 @@
 //! Retry helpers for runs that a machine stall can disturb.
 //!
-//! After a stall, a buyer may stop waiting for a rival, and a real shop may return 503 during an election.
-//! `loadtest` then correctly reports that it tested nothing. These helpers repeat such a run if a stall was
-//! detected, but never one that found a violated invariant.
+//! A stall can keep two buyers' purchases from overlapping, or trigger an election during which a real shop
+//! returns 503. `loadtest` then correctly reports that it tested nothing. These helpers retry only if a stall
+//! was detected, and never repeat a run that found a violated invariant.
 
 use std::time::Instant;
 

@@ -8,21 +8,18 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 
 use super::{
-    COMPARE, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with_script, read_json,
-    read_text,
+    COMPARE, REPORT_FILES, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with_script,
+    read_json, read_text,
 };
 use crate::toy::{Defect, ToyShop};
-use crate::{command, exit, for_each_concurrent, loadtest, run, spawn_server};
-
-/// The files that the flags in [`REPORTS`] write.
-const REPORT_FILES: [&str; 3] = ["r.html", "r.md", "r.json"];
+use crate::{command, exit, for_each_concurrent, is_burst_purchase, loadtest, run, spawn_server};
 
 /// Starts a proxy in front of a shop. It returns 503 if `is_refused` matches the path and body, and passes
-/// each audit through `change`.
+/// each audit through `edit_audit`.
 pub(super) async fn start_proxy(
     toy: &ToyShop,
     is_refused: impl Fn(&str, &str) -> bool + Clone + Send + Sync + 'static,
-    change: fn(&mut serde_json::Value),
+    edit_audit: fn(&mut serde_json::Value),
 ) -> String {
     let base = toy.base();
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
@@ -42,7 +39,7 @@ pub(super) async fn start_proxy(
         let status = response.status();
         let mut body = response.json().await.unwrap_or_default();
         if uri.path().starts_with("/v1/audit") {
-            change(&mut body);
+            edit_audit(&mut body);
         }
         (status, axum::Json(body)).into_response()
     };
@@ -59,7 +56,7 @@ async fn a_sale_report_shows_a_missed_threshold_on_an_audit_count() {
     assert_eq!(status, Some(exit::THRESHOLD_MISSED));
     assert!(read_text(dir.path(), "r.md").contains("| sold \\>= 999 | 1 | **FAIL** |"));
 
-    let reported = consistent_result(dir.path(), &REPORT_FILES);
+    let reported = consistent_result(dir.path(), REPORT_FILES);
     assert_eq!(reported.result(), ("fail", Some(exit::THRESHOLD_MISSED)));
     assert_eq!(reported.verdict_of("p95<60000"), "pass");
     assert!(read_text(dir.path(), "r.html").contains("Tickets against seats"), "the page has its charts");
@@ -100,7 +97,7 @@ async fn the_report_of_a_script_shows_its_missed_threshold() {
     let (status, _) = loadtest(&format!("run s.js {REPORTS}"), dir.path()).await;
     assert_eq!(status, Some(exit::K6_THRESHOLDS));
     assert!(read_text(dir.path(), "r.md").contains("| iterations: count\\>1 | 1 | **FAIL** |"));
-    assert_eq!(consistent_result(dir.path(), &REPORT_FILES).result(), ("fail", Some(exit::K6_THRESHOLDS)));
+    assert_eq!(consistent_result(dir.path(), REPORT_FILES).result(), ("fail", Some(exit::K6_THRESHOLDS)));
 }
 
 #[tokio::test]
@@ -166,19 +163,19 @@ async fn a_threshold_on_an_unknown_audit_count_does_not_pass() {
     let toy = ToyShop::start(Some(Defect::SellsForever)).await;
     let dir = tempfile::tempdir().unwrap();
     // I2 is the invariant that no more seats are sold than exist.
-    let know_only_the_seats = |audit: &mut serde_json::Value| {
+    let make_all_but_i2_unknown = |audit: &mut serde_json::Value| {
         for (name, invariant) in audit["invariants"].as_object_mut().unwrap() {
             invariant["verdict"] = if name == "I2" { "fail" } else { "unknown" }.into();
         }
     };
-    let url = start_proxy(&toy, |_, _| false, know_only_the_seats).await;
-    // The damage is expected with this strategy, so only the threshold can prevent the status 0.
+    let url = start_proxy(&toy, |_, _| false, make_all_but_i2_unknown).await;
+    // The damage is expected with this strategy, so a nonzero exit status must come from the threshold.
     let args = format!("{SALE} --strategy none --threshold double_charged==0 {REPORTS} --host {url}");
 
     let (status, _) = loadtest(&args, dir.path()).await;
     assert_eq!(status, Some(exit::UNKNOWN));
 
-    let reported = consistent_result(dir.path(), &REPORT_FILES);
+    let reported = consistent_result(dir.path(), REPORT_FILES);
     assert_eq!(reported.result(), ("unknown", Some(exit::UNKNOWN)));
     assert_eq!(reported.verdict_of("double_charged"), "unknown");
     assert_eq!(reported.verdict_of("audit"), "damage");
@@ -188,15 +185,14 @@ async fn a_threshold_on_an_unknown_audit_count_does_not_pass() {
 async fn a_comparison_with_too_few_buyers_to_oversell_does_not_pass() {
     // With enough seats for everyone, the user chose a run that tests nothing. With unserved buyers, the
     // evidence is missing.
+    // (seats, how many of the 20 buyers are served, verdict, exit status)
     let cases = [(20, 20, "untested", exit::OK), (5, 3, "unknown", exit::UNKNOWN)];
     for_each_concurrent(cases, async |(seats, served, verdict, expected_status)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
         let buyers = Arc::new(AtomicUsize::new(0));
         let is_refused = move |path: &str, body: &str| {
-            path == "/v1/purchases"
-                && body.contains("\"round")
-                && buyers.fetch_add(1, Ordering::Relaxed) >= served
+            is_burst_purchase(path, body) && buyers.fetch_add(1, Ordering::Relaxed) >= served
         };
         let args = COMPARE.replace("--capacity 5", &format!("--capacity {seats}"));
         let args = format!("{args} --target {}", start_proxy(&toy, is_refused, |_| {}).await);

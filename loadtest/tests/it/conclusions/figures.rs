@@ -13,7 +13,7 @@ use super::false_passes::start_proxy;
 use super::{REPORTS, SALE, consistent_result, folder_with_script, read_json, read_text};
 use crate::k6::echo_server;
 use crate::toy::{Defect, ToyShop};
-use crate::{exit, for_each_concurrent, loadtest};
+use crate::{exit, for_each_concurrent, is_burst_purchase, loadtest};
 
 const SEEDS: u64 = if thorough::enabled!() { 16 } else { 3 };
 
@@ -35,14 +35,13 @@ impl Totals {
     }
 }
 
-/// Returns the numbers of a text in their order, without those in brackets.
+/// Extracts the numbers from table cells or prose. It accepts `5,`, `5s` and `5/s`, but skips `(5)` and `5%`.
 fn numbers(text: &str) -> Vec<f64> {
     let words =
         text.split([' ', '|', '>', '<', '=', '\n']).map(|word| word.trim_end_matches([',', 's', '/']));
     words.filter_map(|word| word.parse().ok()).collect()
 }
 
-/// Returns what follows the first `start` in `text`.
 fn after<'a>(text: &'a str, start: &str) -> &'a str {
     text.split_once(start).unwrap_or_else(|| panic!("no `{start}` in {text}")).1
 }
@@ -81,8 +80,8 @@ fn totals_in_reports(dir: &Path) -> Vec<Totals> {
     // The Markdown and HTML reports.
     let markdown = read_text(dir, "r.md");
     let page = read_text(dir, "r.html");
-    let row = numbers(after(&markdown, "| Aggregated |"));
-    let cells = numbers(page.rsplit_once("data-head=\"requests\"").unwrap().1);
+    let markdown_row = numbers(after(&markdown, "| Aggregated |"));
+    let html_row = numbers(page.rsplit_once("data-head=\"requests\"").unwrap().1);
 
     vec![
         Totals::new("figures", count, errors, per_s),
@@ -96,9 +95,9 @@ fn totals_in_reports(dir: &Path) -> Vec<Totals> {
         },
         Totals::new("goose's counters", sum(counters, "success_count") + failed, failed, per_s),
         Totals::new("goose's errors", count, sum(&report["errors"], "occurrences"), per_s),
-        Totals::new("Markdown's table", row[0], row[1], row[5]),
+        Totals::new("Markdown's table", markdown_row[0], markdown_row[1], markdown_row[5]),
         totals_in_summary("Markdown's summary", &markdown, "- requests:", "- errors:"),
-        Totals::new("the page's table", cells[0], cells[1], cells[2]),
+        Totals::new("the page's table", html_row[0], html_row[1], html_row[2]),
         totals_in_summary("the page's summary", &page, "<dt>requests<dd", "<dt>errors<dd"),
     ]
 }
@@ -138,7 +137,7 @@ async fn check_sale(seed: u64) {
     let dir = folder_with_script("");
     let purchases = Arc::new(AtomicU64::new(0));
     let is_refused = move |path: &str, body: &str| {
-        path == "/v1/purchases" && body.contains("\"round") && purchases.fetch_add(1, Relaxed) < errors
+        is_burst_purchase(path, body) && purchases.fetch_add(1, Relaxed) < errors
     };
     let url = start_proxy(&toy, is_refused, |_| {}).await;
     let flags =
@@ -146,27 +145,8 @@ async fn check_sale(seed: u64) {
     let logs = "--request-log requests.json --error-log errors.json";
     let (_, output) = loadtest(&format!("sale {flags} {REPORTS} {logs} --host {url}"), dir.path()).await;
 
-    // Requests, errors and the rate.
-    let mut places = totals_in_reports(dir.path());
-    let per_s = places[0].per_s;
-    let table = numbers(after(&output, " POST /v1/purchases"));
-    let transactions = numbers(after(&output, "buy a ticket"));
-    let listed_errors = output.split_once("=== ERRORS").map_or(0.0, |(_, table)| numbers(table)[0]);
-    let request_log = read_text(dir.path(), "requests.json");
-    let logged_requests = request_log.lines().count() as f64;
-    let logged_errors = request_log.matches("\"success\":false").count() as f64;
-    // Each entry of the error log contains the URL twice.
-    let error_log_entries = read_text(dir.path(), "errors.json").matches(&url).count() as f64 / 2.0;
-    places.extend([
-        totals_in_summary("the terminal", &output, "\nrequests ", "\nerrors "),
-        Totals::new("goose's table", table[0], table[1], table[2]),
-        Totals::new("goose's transactions and errors", transactions[0], listed_errors, transactions[2]),
-        Totals::new("the request log", logged_requests, logged_errors, per_s),
-        Totals::new("the error log", table[0], error_log_entries, per_s),
-    ]);
     let count = users * iterations;
-
-    assert_totals(seed, count, errors, &places);
+    assert_totals(seed, count, errors, &totals_of_sale(dir.path(), &output, &url));
 
     // Sold and oversold tickets.
     let sold = if defect.is_some() { count - errors } else { seats.min(count - errors) };
@@ -178,6 +158,28 @@ async fn check_sale(seed: u64) {
     let shown = [output, read_text(dir.path(), "r.md"), read_text(dir.path(), "r.html")];
     let phrase = format!("sold {} for {seats} seat", ticketing_types::plural(sold, "ticket"));
     assert!(shown.iter().all(|text| text.contains(&phrase)), "seed {seed}");
+}
+
+/// Returns the totals from a sale's reports, terminal output and logs. `url` is the shop's.
+fn totals_of_sale(dir: &Path, output: &str, url: &str) -> Vec<Totals> {
+    let mut places = totals_in_reports(dir);
+    let per_s = places[0].per_s;
+    let table = numbers(after(output, " POST /v1/purchases"));
+    let transactions = numbers(after(output, "buy a ticket"));
+    let listed_errors = output.split_once("=== ERRORS").map_or(0.0, |(_, table)| numbers(table)[0]);
+    let request_log = read_text(dir, "requests.json");
+    let logged_requests = request_log.lines().count() as f64;
+    let logged_errors = request_log.matches("\"success\":false").count() as f64;
+    // Each entry of the error log contains the URL twice.
+    let error_log_entries = read_text(dir, "errors.json").matches(url).count() as f64 / 2.0;
+    places.extend([
+        totals_in_summary("the terminal", output, "\nrequests ", "\nerrors "),
+        Totals::new("goose's table", table[0], table[1], table[2]),
+        Totals::new("goose's transactions and errors", transactions[0], listed_errors, transactions[2]),
+        Totals::new("the request log", logged_requests, logged_errors, per_s),
+        Totals::new("the error log", table[0], error_log_entries, per_s),
+    ]);
+    places
 }
 
 /// A piece of a generated script, and what it adds to the totals each time it runs.
@@ -236,6 +238,7 @@ async fn check_script(seed: u64) {
         Totals {
             place: "the export",
             requests: exported("http_reqs", "count"),
+            // In a k6 rate, `passes` counts the true samples: here, the failed requests.
             errors: exported("http_req_failed", "passes"),
             per_s: exported("http_reqs", "rate"),
         },
@@ -254,16 +257,19 @@ async fn check_script(seed: u64) {
         assert!(difference.abs() < 1e-6, "{stat}");
     }
 
-    // The request name is escaped, and the page is complete.
-    let page = read_text(dir.path(), "r.html");
-    let markdown = read_text(dir.path(), "r.md");
+    assert_reports_are_escaped_and_complete(dir.path());
+}
+
+fn assert_reports_are_escaped_and_complete(dir: &Path) {
+    let page = read_text(dir, "r.html");
+    let markdown = read_text(dir, "r.md");
     assert!(page.contains("&#60;script&#62;alert(1)"));
     assert!(!page.contains("<script"));
     assert!(!page.contains("src="));
     assert!(markdown.contains(r"| GET | \<script\>alert(1)\</script\> \| \`x\` | 1 | 0 |"), "{markdown}");
     assert!(!page.contains(".invalid"), "the page names the server");
     assert!(page.contains("went to http://127.0.0.1:"), "the page names the server");
-    assert_eq!(page.matches("<svg").count(), 4, "no chart is empty");
+    assert_eq!(page.matches("<svg").count(), 4, "no chart is missing");
     assert_eq!(page.matches("d=\"\"").count(), 0, "no chart is empty");
 }
 
@@ -350,7 +356,7 @@ async fn a_report_of_an_earlier_release_is_still_a_baseline_and_can_be_rendered(
 
     let page = read_text(dir.path(), "r.html");
     let rate = after(&page, "data-head=\"per second\">").split_once("<td").unwrap().0;
-    assert!(!rate.contains("<small>"), "the old rate may be from whole seconds: {rate}");
+    assert!(!rate.contains("<small>"), "an old rate is too inexact to compare: {rate}");
     assert!(
         !after(&read_text(dir.path(), "r.md"), "| Aggregated |").lines().next().unwrap().ends_with(") |")
     );

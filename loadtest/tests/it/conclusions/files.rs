@@ -7,7 +7,8 @@ use chrono::{SubsecRound as _, Utc};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::{
-    COMPARE, REPORTS, ReportedResult, SALE, consistent_result, folder_with_script, read_json, read_text,
+    COMPARE, REPORT_FILES, REPORTS, ReportedResult, SALE, consistent_result, folder_with_script, read_json,
+    read_text,
 };
 use crate::stalls::repeat_until_contested;
 use crate::toy::ToyShop;
@@ -18,8 +19,6 @@ const OLD_REPORT: &str = "an earlier run has passed";
 /// A k6 script that logs its start, and then sleeps for ten minutes.
 const SLEEP_SCRIPT: &str =
     "import { sleep } from 'k6'; export default () => { console.log('has begun'); sleep(600); };";
-/// The files that the flags in [`REPORTS`] write.
-const REPORT_FILES: &[&str] = &["r.html", "r.md", "r.json"];
 
 fn write_old_reports(folder: &Path, names: &[&str]) {
     for name in names {
@@ -27,8 +26,8 @@ fn write_old_reports(folder: &Path, names: &[&str]) {
     }
 }
 
-/// Returns the address of a server that is not a shop. A run fails there at once, while it waits 20 seconds
-/// for a stopped shop.
+/// Returns the address of a server that is not a shop. A run against it fails immediately, whereas it would
+/// wait 20 seconds for a stopped shop.
 async fn start_non_shop() -> String {
     spawn_server(axum::Router::new()).await
 }
@@ -74,6 +73,7 @@ async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
 
     for_each_concurrent(cases, async |(args, names, expected_status)| {
         let dir = folder_with_script("throw new Error('broken'); export default () => {};");
+        // The text of an old report also serves as invalid TOML.
         write_old_reports(dir.path(), &[names, &["wrong.toml"]].concat());
         let (status, output) = loadtest(&args, dir.path()).await;
         assert_eq!(status, Some(expected_status));
@@ -188,7 +188,8 @@ async fn a_script_can_open_the_export_of_its_previous_run() {
     );
     std::fs::write(dir.path().join("e.json"), r#"{ "metrics": { "iterations": { "count": 1 } } }"#).unwrap();
 
-    // Each run has one more iteration than the previous one. The failed run leaves the count unchanged.
+    // A successful run adds one to the exported count, and a failed run keeps it.
+    // (variable, verdict, exit status, count). `A=1` is a placeholder without an effect.
     let runs = [
         ("A=1", "untested", exit::OK, 2),
         ("BREAK=1", "incomplete", exit::K6_SCRIPT, 2),
@@ -247,6 +248,6 @@ async fn reports_without_a_path_get_a_new_folder_with_the_logs_of_their_run() {
         consistent_result(dir.path(), &["runs-2/report.json.gz", "runs-2/report.html.gz"]).result(),
         ("fail", Some(exit::THRESHOLD_MISSED))
     );
-    assert_eq!(read_text(dir.path(), "runs-2/requests.csv.gz").lines().count(), 3);
+    assert_eq!(read_text(dir.path(), "runs-2/requests.csv.gz").lines().count(), 3, "header and 2 rows");
     assert_eq!(read_text(dir.path(), "runs/report.json"), OLD_REPORT);
 }

@@ -40,6 +40,31 @@ impl Threshold {
     }
 }
 
+fn candidate_thresholds(kind: Kind, oversells: bool) -> Vec<Threshold> {
+    let candidates = match kind {
+        Kind::Sale => vec![
+            ("p95<600000", "pass"),
+            ("max<0.001", "fail"),
+            ("error-rate==0", "pass"),
+            ("error-rate!=0", "fail"),
+            ("sold >= 1", "pass"),
+            ("sold >= 999", "fail"),
+            ("oversold == 0", if oversells { "fail" } else { "pass" }),
+        ],
+        Kind::Compare => vec![("p99 <= 600000 ms", "pass"), ("p99 <= 0.001 ms", "fail")],
+        Kind::Run | Kind::CompareScript => vec![
+            ("iterations: count==2", "pass"),
+            ("http_reqs: count>999", "fail"),
+            ("http_req_duration: p(95)<600000", "pass"),
+            ("http_req_waiting: max<0", "fail"),
+            // A correct shop gives the second buyer 409, which k6 counts as a failure.
+            ("http_req_failed: rate<0.1", if oversells { "pass" } else { "fail" }),
+            ("unused: p(99)<500", "untested"),
+        ],
+    };
+    candidates.into_iter().map(|(rule, verdict)| Threshold { rule, verdict }).collect()
+}
+
 /// One generated run.
 #[derive(Debug)]
 struct Case {
@@ -52,28 +77,7 @@ impl Case {
     fn new(kind: Kind, seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed * 4 + kind as u64);
         let oversells = rng.random_ratio(1, 4);
-        let candidates = match kind {
-            Kind::Sale => vec![
-                ("p95<600000", "pass"),
-                ("max<0.001", "fail"),
-                ("error-rate==0", "pass"),
-                ("error-rate!=0", "fail"),
-                ("sold >= 1", "pass"),
-                ("sold >= 999", "fail"),
-                ("oversold == 0", if oversells { "fail" } else { "pass" }),
-            ],
-            Kind::Compare => vec![("p99 <= 600000 ms", "pass"), ("p99 <= 0.001 ms", "fail")],
-            Kind::Run | Kind::CompareScript => vec![
-                ("iterations: count==2", "pass"),
-                ("http_reqs: count>999", "fail"),
-                ("http_req_duration: p(95)<600000", "pass"),
-                ("http_req_waiting: max<0", "fail"),
-                ("http_req_failed: rate<0.1", if oversells { "pass" } else { "fail" }),
-                ("unused: p(99)<500", "untested"),
-            ],
-        };
-        let mut thresholds: Vec<_> =
-            candidates.into_iter().map(|(rule, verdict)| Threshold { rule, verdict }).collect();
+        let mut thresholds = candidate_thresholds(kind, oversells);
 
         // An even seed misses at least one threshold, and an odd seed none.
         thresholds.shuffle(&mut rng);
@@ -164,7 +168,8 @@ impl Case {
 
         assert_eq!(status, Some(self.expected_status()), "{self:?}");
 
-        // The page of a comparison shows a passed experiment in its own section.
+        // A comparison's HTML report shows a passed experiment outside its list of checks, so that list can
+        // differ from the JSON report's.
         let reported =
             consistent_result(dir.path(), if self.kind == Kind::Compare { &names[..1] } else { names });
         for report in names.iter().map(|name| ReportedResult::read(dir.path(), name)) {
@@ -192,17 +197,21 @@ impl Case {
         assert_eq!(reported.verdict == "fail", status != Some(exit::OK), "{self:?}: {reported:?}");
         self.check_terminal(&output, &reported);
 
-        // These commands also write goose's list of thresholds, which omits the untested ones.
         if matches!(self.kind, Kind::Sale | Kind::Run) {
             let report = super::read_json(dir.path(), "r.json");
-            let goose_thresholds = report["raw_metrics"]["thresholds"].as_array().unwrap();
-            let goose_passes = goose_thresholds.iter().map(|threshold| threshold["passed"] == true);
-            let tested = reported.checks.iter().filter(|check| check.verdict != "untested");
-            let our_passes = tested.map(|check| check.verdict == "pass");
-
-            assert!(goose_passes.eq(our_passes), "{report}");
+            assert_goose_thresholds_agree(&report, &reported);
         }
     }
+}
+
+/// Checks goose's list of thresholds in a JSON report. It omits the untested ones.
+fn assert_goose_thresholds_agree(report: &Value, reported: &ReportedResult) {
+    let goose_thresholds = report["raw_metrics"]["thresholds"].as_array().unwrap();
+    let goose_passes = goose_thresholds.iter().map(|threshold| threshold["passed"] == true);
+    let tested = reported.checks.iter().filter(|check| check.verdict != "untested");
+    let our_passes = tested.map(|check| check.verdict == "pass");
+
+    assert!(goose_passes.eq(our_passes), "{report}");
 }
 
 #[tokio::test]

@@ -18,8 +18,10 @@ const SALE: &str = "sale --users 2 --iterations 1 --events 1 --capacity 1";
 const COMPARE: &str = "compare --strategies raft --capacity 5 --buyers 20 --rounds 1 --no-storm --retry-ms 0";
 /// The flags that write a report in each format.
 const REPORTS: &str = "--report-file r.html --report-file r.md --report-file r.json";
+/// The files that the flags in [`REPORTS`] write.
+const REPORT_FILES: &[&str] = &["r.html", "r.md", "r.json"];
 
-/// Two buyers for one seat, with thresholds from the `RULES` variable.
+/// A k6 script with two buyers for one seat, and thresholds from the `RULES` variable.
 const SCRIPT: &str = "import http from 'k6/http'; import { Trend } from 'k6/metrics';
     new Trend('unused');
     export const options = { scenarios: { all: { executor: 'per-vu-iterations', vus: 2 } }, thresholds: JSON.parse(__ENV.RULES) };
@@ -49,7 +51,7 @@ struct Check {
 }
 
 impl ReportedResult {
-    /// Reads a report in the format that its name gives.
+    /// Reads a report as JSON, Markdown or HTML, depending on its file name.
     fn read(folder: &Path, name: &str) -> Self {
         let text = read_text(folder, name);
         if name.contains(".json") {
@@ -135,6 +137,7 @@ fn parse_markdown_checks(text: &str) -> Vec<Check> {
     rows.map(check).collect()
 }
 
+/// Each check is a `<div class="is-…">`, with its rule in a `<span>` and its verdict in a `<b>`.
 fn parse_html_checks(text: &str) -> Vec<Check> {
     let check = |row: &str| {
         let between = |start, end| row.split_once(start).unwrap().1.split_once(end).unwrap().0;

@@ -41,7 +41,7 @@ async fn assert_passes(script: &str, base_url: &str) {
     assert_eq!(status, Some(exit::OK), "{script} with {base_url}");
 }
 
-/// Returns the base URL of a mock shop. It has a path, as behind a reverse proxy, which a script must keep.
+/// Returns the base URL of a mock shop. As behind a reverse proxy, a script must keep its path prefix.
 async fn mock_behind_prefix(purchase_time: Duration) -> String {
     let buy = move |_body: String| async move {
         tokio::time::sleep(purchase_time).await;

@@ -15,7 +15,7 @@ use crate::toy::{Defect, ToyShop};
 use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest};
 
 /// Writes a script in which 30 buyers run at once. `body` has its exported functions, which can call `create`
-/// and `buy`. The script reads a response only if `create` must return an id.
+/// and `buy`. Response bodies are discarded, unless `create` gets `'text'` as its third argument.
 fn buyers_script(body: &str) -> tempfile::TempDir {
     write_script(&format!(
         "export const options = {{ scenarios: {{ all: {{ executor: 'per-vu-iterations', vus: 30, iterations: 1 }} }},
@@ -127,7 +127,8 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
 #[tokio::test]
 async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
     let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
-    // In the first case, only one buyer retries. In the second, all do.
+    // The mock is busy only for events whose id begins with `round`. In the first case, only one buyer
+    // retries. In the second, all do.
     let cases = [("round-a", "__VU == 1 ? 2 : 1", exit::UNKNOWN), ("round-b", "2", exit::OK)];
     for (event, attempts, expected_status) in cases {
         let body = format!(
@@ -193,6 +194,6 @@ async fn a_shop_that_dies_is_named_as_the_cause_in_a_few_lines() {
     drop(target);
     log.read_to_string(&mut output).await.unwrap();
     assert!(output.contains("loadtest: the shop stopped responding"), "{output}");
-    assert_eq!(output.matches("Request Failed").count(), 10, "{output}");
+    assert_eq!(output.matches("Request Failed").count(), 10, "only 10 failures are logged: {output}");
     assert_eq!(process.wait().await.unwrap().code(), Some(exit::ERROR));
 }

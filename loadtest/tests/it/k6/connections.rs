@@ -39,6 +39,7 @@ async fn raw_server() -> String {
 /// Serves one connection until either side closes it. The path selects the behaviour:
 ///
 /// - `/close` and `/reset` respond only to a connection's first request, and `/always-close` to none.
+/// - `/close-in-body` truncates its response, and `/never` sends none.
 /// - `/after-failure` responds once the client has read the response to `/failure`.
 /// - `/bytes/STATUS/HEX` returns these bytes, labelled with the encoding in the `Encoding` request header.
 /// - An unknown path, such as `/nth`, returns the request's number on its connection.
@@ -87,10 +88,7 @@ async fn serve(mut stream: BufReader<TcpStream>, shared: Arc<Shared>) -> Option<
                 let encoding = header("Encoding").unwrap();
                 status = requested_status;
                 headers = format!("Content-Encoding: {encoding}\r\nLocation: /landed\r\nSet-Cookie: a=b\r\n");
-                (0..hex.len())
-                    .step_by(2)
-                    .map(|index| u8::from_str_radix(&hex[index..index + 2], 16).unwrap())
-                    .collect()
+                decode_hex(hex)
             }
             ["landed"] => b"landed".to_vec(),
             _ => format!("{nth} {}", header("Connection").unwrap_or_default()).into_bytes(),
@@ -101,6 +99,10 @@ async fn serve(mut stream: BufReader<TcpStream>, shared: Arc<Shared>) -> Option<
         stream.write_all(&[response.as_bytes(), body].concat()).await.ok()?;
     }
     None
+}
+
+fn decode_hex(hex: &str) -> Vec<u8> {
+    (0..hex.len()).step_by(2).map(|index| u8::from_str_radix(&hex[index..index + 2], 16).unwrap()).collect()
 }
 
 /// Compares a checked-in script's results with those of k6.
@@ -131,8 +133,7 @@ async fn decompression_succeeds_and_fails_as_in_k6() {
 async fn each_vu_has_its_own_connections() {
     let cases = ["", "noVUConnectionReuse: true", "noConnectionReuse: true"];
     for_each_concurrent(cases, async |option| {
-        // The VUs take turns, so a shared connection would be free. The right result does not depend on their
-        // order.
+        // The VUs are staggered, so with a shared pool they would reuse each other's idle connections.
         let code = format!(
             "export const options = {{ scenarios: {{ a: {{ executor: 'per-vu-iterations', vus: 3, iterations: 2 }} }}, {option} }};
              const nth = (tags) => http.get(`${{__ENV.BASE_URL}}/nth`, {{ tags }}).body;
@@ -150,8 +151,8 @@ async fn each_vu_has_its_own_connections() {
 
 #[tokio::test]
 async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
-    // A second VU waits until the response has arrived. Then it ends its own iteration, which the first VU
-    // can see without returning to its event loop, or it interrupts the first VU.
+    // The first VU sends its requests, and never returns to its event loop. The second VU waits until the 500
+    // has arrived. Then it either finishes, which makes the first VU throw, or aborts the test.
     // (the end of the first VU's code, the end of the second VU's code, exit status)
     let cases = [
         ("while (!exec.instance.iterationsCompleted) sleep(0.01); throw 1", "", exit::OK),
@@ -160,7 +161,7 @@ async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
         ("for (;;)", "exec.test.abort()", exit::K6_ABORTED),
     ];
 
-    for_each_concurrent(cases, async |(ending, second_vu, status)| {
+    for_each_concurrent(cases, async |(first_vu, second_vu, status)| {
         let server = raw_server().await;
         let folder = write_script(&format!(
             "export const options = {{ scenarios: {{ a: {{ executor: 'per-vu-iterations', vus: 2 }} }} }};
@@ -168,12 +169,12 @@ async fn an_answered_asynchronous_request_counts_however_its_iteration_ends() {
                if (__VU === 2) {{ http.get('{server}/after-failure'); sleep(0.25); {second_vu}; return; }}
                http.asyncRequest('GET', '{server}/failure');
                http.asyncRequest('GET', '{server}/never');
-               {ending};
+               {first_vu};
              }};
              export const handleSummary = ({{ metrics }}) =>
                ({{ stdout: `>> ${{metrics.http_req_failed.values.passes}} of ${{metrics.http_reqs.values.count}} failed\\n` }});"
         ));
-        assert_eq!(run_both(folder.path(), "s.js", status).await, "1 of 2 failed", "{ending}");
+        assert_eq!(run_both(folder.path(), "s.js", status).await, "1 of 2 failed", "{first_vu}");
     })
     .await;
 }

@@ -142,6 +142,7 @@ async fn a_signal_ends_open_requests_runs_teardown_and_prints_the_summary() {
         let summary = String::from_utf8(output.stdout).unwrap();
 
         assert_eq!(output.status.code(), Some(exit::K6_INTERRUPTED), "{summary}");
+        // `http_req_failed` counts the request from `teardown`, but not the interrupted one.
         assert!(summary.contains(" 0 out of 1\n"), "{summary}");
     })
     .await;
@@ -163,6 +164,7 @@ async fn goose_counts_each_request_without_a_proxy_and_no_password_is_shown() {
     let mut command = command("run s.js -u 2 -i 4 --report-file report.json", folder.path());
     command.env("URL", echo_server().await.replace("//", "//me:hunter2@"));
     command.env("HTTP_PROXY", format!("http://{}", proxy.local_addr().unwrap()));
+    // Plain HTTP must work without any trusted certificates.
     let (status, output) =
         run(command.env("SSL_CERT_FILE", "/dev/null").env("SSL_CERT_DIR", folder.path())).await;
 
@@ -174,7 +176,7 @@ async fn goose_counts_each_request_without_a_proxy_and_no_password_is_shown() {
     let counts = &report["raw_metrics"]["requests"]["GET /"];
     assert_eq!(counts["success_count"], 12);
     assert_eq!(counts["fail_count"], 8);
-    assert!(proxy.accept().is_err());
+    assert!(proxy.accept().is_err(), "nothing may connect to the proxy");
     assert!(!format!("{output}{report}").contains("hunter2"));
 }
 

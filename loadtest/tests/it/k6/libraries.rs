@@ -28,13 +28,14 @@ async fn the_script_itself_may_be_commonjs() {
         ("count.js", "exports.count = 7;"),
         ("function.js", "module.exports = function () {};"),
     ]);
+    // The script logs its 7 seats, and the 3 iterations from `-i`, which override its own option.
     assert_eq!(run_both(files.path(), "s.js -i 3", exit::K6_THRESHOLDS).await, "7 3");
     run_both(files.path(), "function.js", exit::K6_OTHER).await;
 }
 
 #[tokio::test]
 async fn a_name_that_a_module_lacks_is_an_error_only_for_an_es_module() {
-    // The engine shortens a long path in its error.
+    // A long path must work too, although the JavaScript engine truncates it in its error message.
     let long_path = format!("{}/library.js", "long".repeat(20));
     let long_import = format!("import {{ a, nope }} from './{long_path}'; console.log('>>', a, nope);");
     // (code, exit status, what the script logs after `>>`)
@@ -59,8 +60,7 @@ async fn a_name_that_a_module_lacks_is_an_error_only_for_an_es_module() {
             (&long_path, "exports.a = 1;"),
             ("module.js", "export const a = 1;"),
         ]);
-        // With automatic extension resolution, k6 would detect the last two errors earlier, and exit with
-        // 255.
+        // With automatic extension resolution, k6 would exit with 255 in the last two cases.
         assert_eq!(
             run_both(files.path(), "K6_AUTO_EXTENSION_RESOLUTION=false s.js", status).await,
             lines,
@@ -76,53 +76,37 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
     let parser = "https://jslib.k6.io/papaparse/5.1.1/index.js";
     let advice = |file, url| format!("`curl -fLo {file} {url}`, and import './{file}'");
     // (code, exit status, message)
-    let cases = [
+    let cases: [(&str, i32, &str); 11] = [
         (
-            format!("import {{ parseDuration, nope }} from '{utils}';"),
+            &format!("import {{ parseDuration, nope }} from '{utils}';"),
             exit::OK,
-            "s.js:1: `nope` is not exported by".to_owned(),
+            "s.js:1: `nope` is not exported by",
         ),
         (
-            format!(
+            &format!(
                 "import utils from '{utils}'; console.log(utils.randomItem(['a']), \
                  require('{utils}').randomItem(['b']));"
             ),
             exit::OK,
-            "a b".to_owned(),
+            "a b",
         ),
         (
-            format!("import * as all from '{utils}'; try {{ all.parseDuration('1s'); }} catch {{}}"),
+            &format!("import * as all from '{utils}'; try {{ all.parseDuration('1s'); }} catch {{}}"),
             exit::K6_SCRIPT,
-            advice("k6-utils.js", utils),
+            &advice("k6-utils.js", utils),
         ),
         (
-            format!("import {{ parseDuration }} from '{utils}'; parseDuration();"),
+            &format!("import {{ parseDuration }} from '{utils}'; parseDuration();"),
             exit::K6_SCRIPT,
-            advice("k6-utils.js", utils),
+            &advice("k6-utils.js", utils),
         ),
-        (format!("require('{utils}').parseDuration();"), exit::K6_SCRIPT, advice("k6-utils.js", utils)),
-        (format!("import Papa from '{parser}';"), exit::K6_SCRIPT, advice("papaparse.js", parser)),
-        (
-            "try { require('k6/ws'); } catch {}".to_owned(),
-            exit::K6_SCRIPT,
-            "the module k6/ws is not supported".to_owned(),
-        ),
-        (
-            "try { require('fs'); } catch (error) { console.log(error); }".to_owned(),
-            exit::OK,
-            "name a file by its path".to_owned(),
-        ),
-        (
-            "import './throws.js';".to_owned(),
-            exit::K6_SCRIPT,
-            "Error: broken\n    at throws.js:2:".to_owned(),
-        ),
-        (
-            "import './cycle.js';".to_owned(),
-            exit::K6_SCRIPT,
-            "`require('./s.js')` in a cycle of imports with cycle.js".to_owned(),
-        ),
-        ("require('./s.js');".to_owned(), exit::K6_SCRIPT, "in a cycle of imports with s.js".to_owned()),
+        (&format!("require('{utils}').parseDuration();"), exit::K6_SCRIPT, &advice("k6-utils.js", utils)),
+        (&format!("import Papa from '{parser}';"), exit::K6_SCRIPT, &advice("papaparse.js", parser)),
+        ("try { require('k6/ws'); } catch {}", exit::K6_SCRIPT, "the module k6/ws is not supported"),
+        ("try { require('fs'); } catch (error) { console.log(error); }", exit::OK, "name a file by its path"),
+        ("import './throws.js';", exit::K6_SCRIPT, "Error: broken\n    at throws.js:2:"),
+        ("import './cycle.js';", exit::K6_SCRIPT, "`require('./s.js')` in a cycle of imports with cycle.js"),
+        ("require('./s.js');", exit::K6_SCRIPT, "in a cycle of imports with s.js"),
     ];
 
     for_each_concurrent(cases, async |(code, expected_status, message)| {
@@ -133,7 +117,7 @@ async fn what_cannot_be_loaded_is_named_with_the_next_step() {
         ]);
         let (status, output) = run_loadtest(files.path(), "s.js").await;
         assert_eq!(status, Some(expected_status), "{code}: {output}");
-        assert!(output.contains(&message), "{code}: {output}");
+        assert!(output.contains(message), "{code}: {output}");
     })
     .await;
 }

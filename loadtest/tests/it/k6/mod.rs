@@ -28,7 +28,7 @@ use tempfile::TempDir;
 
 use crate::spawn_server;
 
-/// The first line of each script that a test writes.
+/// The first line of each script from [`write_script`].
 const IMPORTS: &str =
     "import http from 'k6/http'; import { sleep } from 'k6'; import exec from 'k6/execution';";
 
@@ -59,7 +59,7 @@ const OVERTAKE: &str = "
       }
     }";
 
-/// Returns a folder with `s.js`, which has this code from line 2 on, and a default function.
+/// Returns a folder with `s.js`, in which `code` begins at line 2. Adds a default function if it has none.
 fn write_script(code: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let default = if code.contains("export default") { "" } else { "export default function () {}" };
@@ -67,8 +67,9 @@ fn write_script(code: &str) -> TempDir {
     folder
 }
 
-/// Starts a server that describes each request; `/mirror` returns its body. The query sets the `status`, a
-/// delay in `ms`, and headers.
+/// Starts a server that echoes a request as JSON, and returns its URL. `/mirror` echoes only the body, and
+/// `/again` redirects to itself. In the query, `status` sets the status and `ms` a delay. Other parameters
+/// become response headers.
 pub(crate) async fn echo_server() -> String {
     let redirect_loop = axum::routing::get(async || Redirect::to("/again"));
     spawn_server(axum::Router::new().route("/again", redirect_loop).fallback(echo)).await
@@ -91,7 +92,7 @@ async fn echo(
         }
     }
 
-    // Our HTTP client always sends this header, and that of k6 does not.
+    // Our HTTP client always sends this header, but k6 does not.
     request_headers.remove("accept");
     let request_headers: Value =
         request_headers.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();

@@ -1,5 +1,5 @@
-//! Features that k6 added after version 1.2, whose results [`super::recorded`] stores. Also tests k6's
-//! summary and dashboard settings.
+//! Features that are newer than k6 1.2, the version that [`super::recorded`] compares with. Also tests string
+//! sorting, and k6's summary and dashboard settings.
 
 use serde_json::{Value, json};
 
@@ -91,6 +91,8 @@ async fn text_is_encoded_and_decoded_as_the_standard_says() {
 
 #[tokio::test]
 async fn texts_are_sorted_as_in_k6() {
+    // The script sorts words from a seeded generator. It then compares two encodings of `é`, which are equal
+    // (0), and `a` with `B` (-1).
     let code = "
         let seed = 1;
         const below = (limit) => (seed = (seed * 48271) % 2147483647) % limit;
@@ -152,8 +154,8 @@ async fn each_mode_of_the_summary_is_accepted() {
 #[tokio::test]
 async fn the_summary_does_not_show_an_infinite_value_as_0() {
     let folder = write_script(
-        "import { Trend } from 'k6/metrics'; const own = new Trend('own'); export default () => own.add(1 / \
-         0);",
+        "import { Trend } from 'k6/metrics'; const own = new Trend('own'); \
+         export default () => own.add(1 / 0);",
     );
     assert!(run_loadtest(folder.path(), "s.js").await.1.contains("max=infinite"));
 }
@@ -215,6 +217,7 @@ async fn the_web_dashboard_of_k6_exports_our_page_and_opens_or_says_why_it_canno
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = listener.local_addr().unwrap().port();
     let free = testkit::free_ports(1)[0];
+    // The `+` in the file name must be percent-encoded in `K6_OUT`, and nowhere else.
     let with_port = |port: &str| {
         format!("K6_WEB_DASHBOARD=true K6_WEB_DASHBOARD_EXPORT=r+1 K6_WEB_DASHBOARD_PORT={port} s.js")
     };
@@ -239,7 +242,7 @@ async fn the_web_dashboard_of_k6_exports_our_page_and_opens_or_says_why_it_canno
         let (status, output) = run_loadtest(folder.path(), &line).await;
         let lines: Vec<_> = output.lines().filter(|line| line.to_lowercase().contains("dashboard")).collect();
         assert_eq!(status, Some(exit::OK), "{line}");
-        assert_eq!(lines.len(), message.iter().count(), "{line}");
+        assert_eq!(lines.len(), usize::from(message.is_some()), "{line}");
         assert!(message.is_none_or(|message| lines[0].contains(&message)), "{line}");
 
         let page = std::fs::read_to_string(folder.path().join("r+1")).unwrap();

@@ -148,13 +148,14 @@ fn normalize_csv(row: &mut [String]) {
         row[VALUE_COLUMN] = format!("{} decimals", decimals.len());
     }
 
-    // k6 has no fixed order for the extra tags.
+    // k6 has no fixed order for the extra tags, which are in the second-to-last column.
     let tags_column = row.len() - 2;
     let sorted_tags: BTreeSet<_> = row[tags_column].split('&').collect();
     row[tags_column] = Vec::from_iter(sorted_tags).join("&");
 }
 
-/// Masks the event ids in audit URLs, because our scripts give each event a new id.
+/// Masks the event ids in audit URLs, because our scripts give each event a new id. A URL ends at the next
+/// single quote, with which [`facts`] has replaced the double quotes.
 fn without_ids(line: &str) -> String {
     let mut parts = line.split("/v1/audit/");
     let first = parts.next().unwrap().to_owned();
@@ -176,16 +177,16 @@ async fn the_files_have_the_metrics_fields_tags_and_counts_of_k6() {
     ];
 
     for_each_concurrent(cases, async |(script, flags)| {
-        let facts = async |program: &mut Command| {
+        let facts_of = async |program: &mut Command| {
             let toy = ToyShop::start(None).await;
             let url = if script.starts_with(tags_script.path()) { echo.clone() } else { toy.base() };
             facts(program, &script, &format!("{flags} -e BASE_URL={url}")).await
         };
-        let ours = facts(testkit::command(env!("CARGO_BIN_EXE_loadtest")).arg("run")).await;
+        let ours = facts_of(testkit::command(env!("CARGO_BIN_EXE_loadtest")).arg("run")).await;
         assert!(ours.len() > 10);
         assert!(!format!("{ours:?}").contains("hunter2"));
         assert_like_k6(&case_key(&script, &format!("--out {flags}"), exit::OK), &ours, async |mut k6| {
-            facts(&mut k6).await
+            facts_of(&mut k6).await
         })
         .await;
     })
@@ -298,12 +299,12 @@ async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
     let process =
         command("run s.js -o json --no-summary", folder.path()).stdout(stdout).stderr(log).spawn().unwrap();
     let log = || read_text(&folder.path().join("log"));
+    // At the start, the log names the scenario, `default`.
     eventually(DEADLINE, "the start", async || log().contains("default").then_some(())).await;
-    // Ten megabytes do not fit into the queue, so the test cannot end in this time, however fast the machine
-    // is.
+    // Ten megabytes do not fit into the sample queue, so the script must block until they are read.
     tokio::time::sleep(Duration::from_secs(1)).await;
 
-    assert!(!log().contains("has ended"), "the queue has no limit");
+    assert!(!log().contains("has ended"), "the sample queue must be bounded");
 
     let mut samples = String::new();
     tokio::io::AsyncReadExt::read_to_string(&mut reader, &mut samples).await.unwrap();
@@ -315,7 +316,7 @@ async fn a_slow_reader_gets_each_sample_from_the_standard_output() {
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 async fn a_full_disk_fails_the_run_and_says_so() {
-    // A short test notices it at its end, and a long one is stopped. A missed threshold must not hide it.
+    // A short run fails at its end, and a long one stops early. A missed threshold must not hide the error.
     let cases = [
         ("", "json=/dev/full"),
         ("duration: '10m'", "csv=/dev/full"),
@@ -375,7 +376,7 @@ async fn each_way_to_name_an_output_works_and_a_wrong_one_is_refused_before_the_
             Err(error) => {
                 assert!(output.contains(error), "{line}");
                 assert!(!output.contains("hunter2"), "{line}");
-                assert!(!output.contains("'-- "), "{line}");
+                assert!(!output.contains("'-- "), "clap's tip to use `--` would mislead: {line}");
             }
         }
     })

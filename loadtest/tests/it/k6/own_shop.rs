@@ -68,13 +68,14 @@ async fn variables_set_the_body_and_the_headers_of_each_buyer() {
         let url = &shop.url;
         let mut command =
             command(&format!("run {SCRIPT} -e BUYERS=4 -e BODY={{buyer}}/{{key}}"), "/".as_ref());
+        // A list of two URLs. The comma inside the query must not split the first one.
         command.env("URL", format!("{url}?a=1,2, {url}")).env("HEADERS", headers);
         let (status, _) = run(&mut command).await;
 
         assert_eq!(status, Some(exit::OK));
 
         let requests = shop.requests.lock().unwrap();
-        assert_eq!(requests.len(), 5);
+        assert_eq!(requests.len(), 5, "4 concurrent buyers, and one after them");
         for Request { headers, body, .. } in requests.iter() {
             let (buyer, key) = body.split_once('/').unwrap();
             let sent = ["x-user", "idempotency-key", "content-type", "cookie"]

@@ -11,7 +11,7 @@ use super::recorded::{Facts, assert_like_k6, case_key};
 use super::{echo_server, write_script};
 use crate::{closed_port, exit, for_each_concurrent};
 
-/// Name prefixes of the metrics that depend on the speed or on the HTTP client.
+/// Name prefixes of the metrics that depend on timing or on the HTTP client.
 const NOT_COMPARED: [&str; 2] = ["vus", "data_"];
 
 /// Checks the exit status, and compares the facts that `is_compared` selects with those of k6.
@@ -34,7 +34,7 @@ async fn facts(program: &mut Command, script: &Path, flags: &str, expected_statu
     let mut facts: Facts =
         output.lines().filter_map(|line| Some(line.split_once(">> ")?.1.to_owned())).collect();
 
-    // Without a summary, k6 writes nothing, and `loadtest` only its result.
+    // If a run ends without a summary, k6's export is empty, and ours has a result but no metrics.
     let export = std::fs::read_to_string(export.path()).unwrap().parse::<Value>();
     let Some(summary) = export.ok().filter(|export| export.get("metrics").is_some()) else { return facts };
     facts.extend(["root_group", "setup_data"].map(|part| format!("{part} {}", summary[part])));
@@ -110,10 +110,11 @@ async fn executors_start_drop_and_interrupt_the_same_iterations_against_a_slow_s
     assert_same_file("executors.js", exit::OK).await;
 }
 
-/// Each case has options, flags and an exit status. Each iteration takes this many seconds.
-async fn assert_same_options(seconds: f64, cases: &[(&str, &str, i32)]) {
-    let code =
-        |options| format!("export const options = {{ {options} }}; export default () => sleep({seconds});");
+/// Each case has options, flags and an exit status.
+async fn assert_same_options(iteration_s: f64, cases: &[(&str, &str, i32)]) {
+    let code = |options| {
+        format!("export const options = {{ {options} }}; export default () => sleep({iteration_s});")
+    };
     assert_same_code(cases.iter().map(|&(options, flags, status)| (code(options), flags, status))).await;
 }
 
@@ -186,7 +187,8 @@ async fn a_test_ends_early_with_the_same_status() {
             exit::K6_THRESHOLDS,
         ),
     ];
-    let teardown = "export function teardown(data) { console.log('>> teardown'); if (data === 'throw') throw \
-        1; sleep(data); }";
+    // Each case gets this `teardown`. The result of `setup` makes it throw, or sleep that many seconds.
+    let teardown = "export function teardown(data) { console.log('>> teardown'); \
+        if (data === 'throw') throw 1; sleep(data); }";
     assert_same_code(cases.map(|(code, status)| (format!("{code}\n{teardown}"), "", status))).await;
 }

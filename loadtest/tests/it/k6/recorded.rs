@@ -1,8 +1,8 @@
-//! The results of the real k6, recorded in `recorded.json`, so that a machine without k6 can compare with
-//! them.
+//! Compares our results with those of the real k6. They are recorded in `recorded.json`, so that the tests
+//! also work without k6.
 //!
-//! The thorough run also starts k6, and checks that it still gives these results. After you have added or
-//! changed a case, install k6 1.2, delete the file, and record all cases again:
+//! If k6 is installed, the thorough run checks that it still gives these results. After adding or changing
+//! a case, install k6 1.2, delete the file, and record all cases again:
 //!
 //! ```sh
 //! UPDATE_K6_RESULTS=1 THOROUGH=1 cargo test --workspace --test it k6::

@@ -3,7 +3,7 @@
 use super::differential::{run_both, run_loadtest, write_files};
 use crate::{exit, for_each_concurrent};
 
-/// Exports the options of the variable `OWN`, and logs the ones in effect.
+/// A script that takes its own options from the JSON in the variable `OWN`, and logs the effective ones.
 const SCRIPT: &str = "import exec from 'k6/execution';
 export const options = JSON.parse(__ENV.OWN || '{}');
 export default function () {
@@ -135,7 +135,8 @@ async fn no_variable_is_ignored_silently_and_no_warning_shows_its_value() {
     // Variables without an effect get a warning.
     let without_effect =
         ["K6_CLOUD_TOKEN", "K6_FEATURES", "K6_NEW_MACHINE_READABLE_SUMMARY", "K6_TLS_VERSION", "K6_VSU"];
-    let line = format!("{}=hunter2 s.js -e K6_NO_THRESHOLDS=hunter2", without_effect.join("=hunter2 "));
+    let variables = without_effect.map(|name| format!("{name}=hunter2")).join(" ");
+    let line = format!("{variables} s.js -e K6_NO_THRESHOLDS=hunter2");
     let (status, output) = run_loadtest(files.path(), &line).await;
     assert_eq!(status, Some(exit::OK));
     assert!(output.contains("-e K6_NO_THRESHOLDS only"));
@@ -173,8 +174,8 @@ async fn each_supported_option_has_the_flag_of_k6_and_a_switch_may_have_a_value(
         (
             "--no-setup --no-teardown=true --discard-response-bodies --no-connection-reuse \
              --no-vu-connection-reuse",
-            "discardResponseBodies true,noConnectionReuse true,noSetup true,noTeardown \
-             true,noVUConnectionReuse true",
+            "discardResponseBodies true,noConnectionReuse true,noSetup true,\
+             noTeardown true,noVUConnectionReuse true",
             exit::K6_THRESHOLDS,
         ),
         (

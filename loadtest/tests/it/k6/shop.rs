@@ -11,7 +11,8 @@ use crate::{command, exit, for_each_concurrent, has_row, loadtest, run};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
 
-/// A script with fixed ids that knows nothing of strategies: four buyers want one seat.
+/// A script with fixed ids in which four buyers want one seat. It ignores `STRATEGY`. `RULE` replaces its
+/// threshold, `FIXED` makes it send its own strategy, and `THROW` makes each iteration fail.
 const PLAIN_SCRIPT: &str = "
     export const options = { vus: 4, iterations: 4, thresholds: { iterations: [__ENV.RULE || 'count==4'] } };
     const headers = { 'Content-Type': 'application/json' };
@@ -36,7 +37,7 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
     let overselling = &toy.base();
 
     // These filters select the results that are compared with those of k6.
-    let all: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
+    let all_but_setup: fn(&str) -> bool = |fact| !fact.starts_with("setup_data");
     // How many buyers overlap in a race, and how many iterations fit into a ramp, depends on the machine.
     let thresholds: fn(&str) -> bool = |fact| fact.contains("thresholds");
     let verdicts: fn(&str) -> bool =
@@ -44,16 +45,16 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
 
     // (script, shop, flags, exit status, filter)
     let mut cases = vec![
-        ("last-ticket.js", real, "-e BUYERS=20", exit::OK, all),
-        ("last-ticket.js", overselling, "-e BUYERS=12", exit::K6_THRESHOLDS, all),
-        ("double-click.js", real, "-e BUYERS=5", exit::OK, all),
+        ("last-ticket.js", real, "-e BUYERS=20", exit::OK, all_but_setup),
+        ("last-ticket.js", overselling, "-e BUYERS=12", exit::K6_THRESHOLDS, all_but_setup),
+        ("double-click.js", real, "-e BUYERS=5", exit::OK, all_but_setup),
     ];
     // These cases take seconds, however fast the machine is.
     if thorough::enabled!() {
         let race = "-e BUYERS=12 -e SEATS=1 -e STRATEGY=none -e FAULT=inventory.critical-section=delay=2s";
         cases.extend([
             ("last-ticket.js", real, race, exit::K6_THRESHOLDS, thresholds),
-            ("arrival-rate.js", real, "-e RATE=1 -e DURATION=1.9s -e SEATS=1", exit::OK, all),
+            ("arrival-rate.js", real, "-e RATE=1 -e DURATION=1.9s -e SEATS=1", exit::OK, all_but_setup),
             ("ramp.js", real, "--stage 200ms:4 --stage 1s:4 -e SEATS=2 -e P95_MS=60000", exit::OK, verdicts),
         ]);
     }
@@ -107,6 +108,7 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
     let (status, output) = run(command.env("PRESENTER_TOKEN", "hunter2-hunter2-hunter2")).await;
 
     assert_eq!(status, Some(exit::OK));
+    // Columns: verdict, strategy, seats, tickets sold, seats oversold, extra charges, thresholds.
     assert!(has_row(&output, "damage none 1"));
     assert!(has_row(&output, "pass raft 1 1 0 0 met"));
     assert!(
@@ -155,7 +157,7 @@ async fn many_buyers_lose_no_purchase_when_new_connections_are_closed() {
     let args = format!("run -e BUYERS=101 -e BASE_URL=http://{}", proxy.local_addr().unwrap());
     let shop = toy.base().replace("http://", "");
 
-    // The proxy closes ten connections at once, and forwards all others.
+    // The proxy closes ten connections as soon as it accepts them, and forwards all others.
     tokio::spawn(async move {
         for number in 0.. {
             let mut client = proxy.accept().await.unwrap().0;

@@ -14,10 +14,10 @@ use crate::{closed_port, exit, for_each_concurrent, loadtest, spawn_server};
 /// The requests that a server has received.
 type Log = Arc<Mutex<Vec<String>>>;
 
-/// Starts a server whose `/meet` responds only once `group` requests to it are in flight.
-async fn start_server(group: usize) -> (String, Log) {
+/// Starts a server whose `/meet` responds only once `barrier_size` requests to it are in flight.
+async fn start_server(barrier_size: usize) -> (String, Log) {
     let log = Log::default();
-    let barrier = Arc::new(Barrier::new(group));
+    let barrier = Arc::new(Barrier::new(barrier_size));
     let handler = async move |State(log): State<Log>,
                               method: Method,
                               uri: Uri,
@@ -34,7 +34,6 @@ async fn start_server(group: usize) -> (String, Log) {
     (url, log)
 }
 
-/// The results of running a script.
 struct Run {
     output: String,
     /// The file that `--summary-export` wrote.
@@ -53,13 +52,14 @@ struct OverlapStats {
 }
 
 /// Runs a script that can call `send(path, together)`. Meeting points get a timeout too long to be reached.
-async fn run(scenario: &str, code: &str, group: usize) -> Run {
-    run_expecting(scenario, code, group, exit::OK).await
+/// `scenario` adds to or overrides the scenario's options, and `barrier_size` goes to [`start_server`].
+async fn run(scenario: &str, code: &str, barrier_size: usize) -> Run {
+    run_expecting(scenario, code, barrier_size, exit::OK).await
 }
 
 /// Like [`run`], but expects this exit status.
-async fn run_expecting(scenario: &str, code: &str, group: usize, expected_status: i32) -> Run {
-    let (url, log) = start_server(group).await;
+async fn run_expecting(scenario: &str, code: &str, barrier_size: usize, expected_status: i32) -> Run {
+    let (url, log) = start_server(barrier_size).await;
     let folder = write_script(&format!(
         "export const options = {{ scenarios: {{ rush: {{ executor: 'per-vu-iterations', maxDuration: '60s', {scenario} }} }} }};
          const request = (path, together) => ['POST', (path.includes(':') ? '' : '{url}/') + path, __VU === 2 ? null : 'one', {{ tags: {{ together }} }}];
@@ -169,7 +169,7 @@ async fn a_vu_that_fails_in_each_iteration_blocks_no_other() {
       };";
     let scenario = "executor: 'constant-vus', maxDuration: undefined, vus: 3, duration: '60s'";
     let run = run_expecting(scenario, code, 1, exit::K6_ABORTED).await;
-    assert!(run.overlap_stats("buy").groups > 1, "a group has left before the VU has ended");
+    assert!(run.overlap_stats("buy").groups > 1, "groups must not wait for the failing VU");
 }
 
 #[tokio::test]
@@ -199,7 +199,7 @@ async fn a_stopped_test_sends_no_request_that_waits() {
     ));
     let (status, _) = loadtest("run s.js --together-limit 1h", folder.path()).await;
     assert_eq!(status, Some(exit::K6_ABORTED));
-    assert_eq!(*log.lock().unwrap(), [""; 0]);
+    assert_eq!(*log.lock().unwrap(), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -236,7 +236,7 @@ async fn an_overlap_in_an_earlier_step_is_enough_but_one_in_setup_is_not() {
 #[tokio::test]
 async fn requests_still_waiting_when_their_scenario_ends_are_counted() {
     let code = "export default () => (__VU === 1 ? sleep(600) : send('buy', 'buy'));";
-    // The VUs must reach their requests in this time, also if the machine stalls for 2 seconds.
+    // The VUs must reach their requests in this time, even if the machine stalls for 2 seconds.
     let run = run("vus: 4, maxDuration: '4s', gracefulStop: '0s'", code, 1).await;
     assert_eq!(run.summary["meeting_points"][0]["requests"], 3);
 }
@@ -247,5 +247,6 @@ async fn an_arrival_rate_does_not_wait_for_its_idle_vus() {
     let scenario = "executor: 'constant-arrival-rate', maxDuration: undefined, rate: 2, duration: '1s', \
         preAllocatedVUs: 9";
     let run = run(scenario, "export default () => send('buy', 'buy');", 1).await;
+    // Iterations start at 0, 0.5 and 1 seconds.
     assert_eq!(run.overlap_stats("buy").sent, 3);
 }

@@ -103,6 +103,6 @@ async fn forms_shared_arrays_and_the_console_convert_values_in_the_same_way() {
 #[tokio::test]
 async fn hashes_and_hmacs_are_the_same() {
     let lines = run_both_on_file("hashes.js").await;
-    // The example of RFC 1320.
+    // A test vector from RFC 1320.
     assert!(lines.contains(r#"md4: ["a448017aaf21d8525fc10ae87aa6729d""#), "{lines}");
 }

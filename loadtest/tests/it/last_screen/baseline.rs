@@ -34,8 +34,9 @@ async fn the_terminal_and_the_page_compare_the_time_to_a_ticket_and_name_the_oth
         assert!(has_phrase(&output, message), "{message}");
         assert!(page.contains(message), "{message}");
     }
-    let median = page.split_once("data-head=\"median\">").unwrap().1.split_once("<td").unwrap().0;
 
+    // The median of all requests must not show its difference from the baseline, which would be in `<small>`.
+    let median = page.split_once("data-head=\"median\">").unwrap().1.split_once("<td").unwrap().0;
     assert!(!median.contains("<small>"), "\"sold out\" would make the lock look fast: {median}");
 
     // Without a report file, and with a baseline from a release that did not record the user count.

@@ -11,7 +11,7 @@ use crate::{
 
 #[tokio::test]
 async fn a_sale_counts_its_unserved_buyers_and_names_the_cause() {
-    // (problem slug of the 503 that every second purchase gets, the cause in the summary)
+    // (problem slug of the 503 that every second buyer gets, the cause in the summary)
     let cases = [
         ("overloaded", "the shop was too busy. The machine was too slow"),
         ("lock-unavailable", "the lock cluster did not reach a quorum in time. The shop's log"),
@@ -48,6 +48,7 @@ async fn a_comparison_counts_the_unserved_buyers_of_each_side() {
     assert_eq!(status, Some(exit::OK));
     // Each of the three sides serves 10 of its 20 buyers. They sell 10, 4 and 4 tickets.
     assert!(has_phrase(&output, "Of 60 buyers, 18 got a ticket, 12 got \"sold out\" and 30 were not served"));
+    // The last three columns are the sides: no lock, lock alone, lock and check.
     assert!(has_row(&output, "20 buyers want 4 seats inventory 6 0 0"));
     assert!(has_row(&output, "(buyers not served) (10) (10) (10)"));
     assert!(!output.contains("(median"));
@@ -86,9 +87,9 @@ async fn a_late_reply_is_not_blamed_on_the_lock_and_a_forgotten_fault_is_named()
     assert!(!has_phrase(&output, "violated an invariant"));
     assert!(has_phrase(&output, "the payment gateway's responses were late or lost"));
 
-    let round = &read_report(dir.path())["experiments"][0]["sides"][2]["rounds"][0];
-    assert!(round["double_charged"].as_u64() >= Some(3));
-    assert_eq!(round["charged_by_retries"], round["double_charged"]);
+    let lock_and_check = &read_report(dir.path())["experiments"][0]["sides"][2]["rounds"][0];
+    assert!(lock_and_check["double_charged"].as_u64() >= Some(3));
+    assert_eq!(lock_and_check["charged_by_retries"], lock_and_check["double_charged"]);
 
     // Both a comparison and a sale name the fault that was left on.
     let fault_notice = "1 fault switched on, not by this run: gateway.after-charge=delay=";
@@ -246,7 +247,8 @@ async fn none_of_our_scripts_passes_on_an_incomplete_audit() {
         ("arrival-rate.js", "-e RATE=1 -e DURATION=1s"),
         ("ramp.js", "--stage 500ms:2 -e P95_MS=60000"),
     ];
-    // Without the payment gateway, the audit counts 0 charges, and can still fail for its seats.
+    // If the payment gateway is unreachable, an audit counts no extra charges, but its verdict is "unknown"
+    // or "fail". So a script must check the verdict, not just the counts.
     let audits = [("pass", exit::OK), ("unknown", exit::K6_THRESHOLDS), ("fail", exit::K6_THRESHOLDS)];
     let cases = audits.map(|audit| scripts.map(|script| (script, audit)));
     for_each_concurrent(cases.concat(), async |((script, flags), (verdict, expected_status))| {

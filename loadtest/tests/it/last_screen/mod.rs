@@ -14,6 +14,7 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use serde_json::{Value, json};
 
+use crate::is_burst_purchase;
 use crate::toy::{Defect, ToyShop};
 
 const COMPARE: &str = "compare --quick --experiments last-tickets --retry-ms 0";
@@ -21,15 +22,15 @@ const SALE: &str = "sale --iterations 1 --increase-rate 1000 --events 1 --report
 
 /// A proxy for two mock shops: one that oversells, for the strategy `none`, and a correct one for the rest.
 struct ShopProxy {
-    /// While this is set, every second purchase gets 503 with this problem slug.
+    /// While this is set, every second burst purchase gets 503 with this problem slug.
     refuses_with: Mutex<Option<&'static str>>,
-    /// Called with each request's path and response body, which it may change.
+    /// Called with each forwarded request's path and response body, which it may change.
     edit: Box<Edit>,
     correct_shop: ToyShop,
     overselling_shop: ToyShop,
     /// Whether requests go to `overselling_shop`, because it has the most recently created event.
     oversells: AtomicBool,
-    /// Counts the purchases while `refuses_with` is set.
+    /// Counts the burst purchases while `refuses_with` is set.
     purchases: AtomicU64,
     url: String,
 }
@@ -44,7 +45,7 @@ impl ShopProxy {
         proxy
     }
 
-    /// Starts a proxy that passes each response body through `edit`.
+    /// Starts a proxy that passes the shops' response bodies through `edit`.
     async fn start_editing(edit: impl Fn(&str, &mut Value) + Send + Sync + 'static) -> Arc<Self> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = Arc::new(Self {
@@ -86,8 +87,7 @@ impl ShopProxy {
 
         let refusal = *self.refuses_with.lock().unwrap();
         if let Some(slug) = refusal
-            && uri == "/v1/purchases"
-            && body.contains("\"round")
+            && is_burst_purchase(uri.path(), &body)
             && self.purchases.fetch_add(1, Relaxed) % 2 == 1
         {
             let problem = Json(json!({ "type": format!("/problems/{slug}") }));
@@ -98,7 +98,7 @@ impl ShopProxy {
         let url = format!("{}{uri}", shop.base());
         let response = client.request(method, url).headers(headers).body(body).send().await.unwrap();
 
-        // A toy shop has no faults, but a test may want to list some.
+        // The mock has no `/v1/faults`. Turn its 404 into 200, so that `edit` can supply a list.
         let status = if uri == "/v1/faults" { StatusCode::OK } else { response.status() };
         let mut headers = response.headers().clone();
         headers.remove("content-length");

@@ -36,6 +36,7 @@ impl SheddingShop {
             let (head, body) = request.into_parts();
             let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
             let key = head.headers.get("idempotency-key").map_or("", |key| key.to_str().unwrap());
+            // Buyers' keys begin with `burst`. The probe purchase before the run must get through.
             if key.starts_with("burst") && shop.should_reject(key, buyers) {
                 let headers = [("retry-after", retry_after_s.to_string())];
                 let problem = r#"{"type": "/problems/overloaded"}"#;
@@ -113,7 +114,7 @@ async fn a_ticket_threshold_ignores_rejections_and_agrees_with_the_summary() {
     let report = read_report(dir.path());
     let times = &report["figures"]["tickets"]["ticket_ms"];
     assert_eq!(report["result"]["checks"][0]["value"], times["p50"]);
-    // With four tickets, the nearest rank of p80 is the last one. Interpolation would give less.
+    // Percentiles use the nearest rank, so p80 of four tickets is the maximum. Interpolation would give less.
     assert_eq!(times["p80"], times["max"]);
 
     let median = output.split_once(" median ").unwrap().1.split_once(',').unwrap().0;

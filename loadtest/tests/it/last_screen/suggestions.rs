@@ -28,7 +28,8 @@ async fn run_suggestion_from(
 
     let mut shell = testkit::command("sh");
     shell.args(["-c", next["command"].as_str().unwrap()]).current_dir(folder).env("no_proxy", "*");
-    // Without its own `--out`, the command would write into this folder. The rate makes `traffic` short.
+    // With `LOADTEST_OUT`, a suggestion that lacks `--out` overwrites the report, which the tests detect.
+    // A single high rate keeps the `traffic` experiment short.
     repeat_until_contested(shell.env("LOADTEST_OUT", folder).env("LOADTEST_RATES", "1000")).await
 }
 
@@ -58,7 +59,7 @@ async fn each_sale_that_is_suggested_shows_what_it_promises() {
     for_each_concurrent(cases, async |(flags, refusal, purpose, message)| {
         let proxy = ShopProxy::start(refusal).await;
         let dir = tempfile::tempdir().unwrap();
-        // The first buyer clicks twice, and must come early enough to get a seat.
+        // Start the buyers slowly. With `--double-clicks`, the first one clicks twice, and must get a seat.
         let sale = SALE.replace("--increase-rate 1000", "--increase-rate 10");
         let args = format!("{sale} --users 8 {flags} --request-log log.json --target {}", proxy.url);
         testkit::repeat_until("the sale makes the expected suggestion", async || {
@@ -125,6 +126,7 @@ async fn a_new_shop_is_suggested_only_for_strategies_that_it_can_run() {
     let dir = tempfile::tempdir().unwrap();
     let args =
         |name| format!("{COMPARE} --buyers 9 --capacity 3 --strategies {name} --target {}", toy.base());
+    // `row` needs PostgreSQL, but a new shop would use SQLite.
     loadtest(&args("row"), dir.path()).await;
 
     assert_eq!(read_report(dir.path())["result"]["story"]["next"]["command"], "");

@@ -4,7 +4,8 @@
 use crate::toy::{Defect, ToyShop};
 use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest, read_report, run};
 
-/// Runs a sale against a mock shop. Returns the exit status, the output and the JSON report.
+/// Runs a sale against a mock shop. Returns the exit status, the output and the JSON report. The
+/// report's first check is the threshold `oversold==0`, and its second is the audit.
 async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, serde_json::Value) {
     let toy = ToyShop::start(defect).await;
     let dir = tempfile::tempdir().unwrap();
@@ -30,6 +31,7 @@ async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that(
         let (status, output, report) = sale(defect, &flags).await;
         assert_eq!(status, Some(exit::OK), "{flags}");
         assert_eq!(report["result"]["verdict"], "untested", "{flags}");
+        // Columns: verdict, strategy, tickets sold, seats oversold.
         assert!(has_row(&output, &format!("untested {strategy} 6 0")), "{output}");
         assert!(output.contains("threshold untested: oversold == 0"), "{output}");
         assert!(!output.contains("PASS"), "{output}");
@@ -42,7 +44,7 @@ async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that(
         let (_, advice) = audit_message.rsplit_once(": ").unwrap();
         assert!(report["result"]["story"]["next"]["command"].as_str().unwrap().ends_with(advice));
 
-        // During a stall, the buyer of the last seat stops waiting for a rival.
+        // The last seat's buyer waits for a rival, but a machine stall can make that wait time out.
         let (status, report) = testkit::repeat_until("the advice lets buyers compete", async || {
             let (status, _, report) = sale(defect, &format!("{flags} {advice}")).await;
             let had_contest = report["figures"]["tickets"]["contested"] != 0;

@@ -7,8 +7,8 @@ use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
 use crate::{command, exit, for_each_concurrent, has_phrase, loadtest, read_report, real_shop, run};
 
-const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_charged==0 --threshold \
-    error-rate==0 --report-file report.json --report-file r.html";
+const SALE: &str = "sale --users 4 --iterations 1 --events 1 --threshold double_charged==0 \
+    --threshold error-rate==0 --report-file report.json --report-file r.html";
 
 #[tokio::test]
 async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_double_click() {
@@ -51,6 +51,7 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
 
         let page = std::fs::read_to_string(dir.path().join("r.html")).unwrap();
         assert!(has_phrase(&output, message), "{message}");
+        // In the HTML report, look only for the message's first sentence.
         assert!(page.contains(message.split('.').next().unwrap()), "{message}");
     })
     .await;

@@ -19,6 +19,8 @@ use crate::{command, exit, for_each_concurrent, loadtest, read_report};
 const ERASE_BELOW: &str = "\r\x1b[J";
 /// The escape sequence with which each frame of the live progress begins.
 const DISABLE_LINE_WRAP: &str = "\x1b[?7l";
+/// Appears once the bar of sold tickets extends past the capacity mark.
+const OVERSOLD_BAR: &str = "│█";
 const SCREEN_COLUMNS: usize = 80;
 const SCREEN_LINES: usize = 23;
 
@@ -68,7 +70,7 @@ async fn run_in_terminal(flags: &str, until: Option<&str>) -> String {
 async fn a_terminal_shows_the_oversell_live_and_ends_with_a_one_screen_summary() {
     let output = run_in_terminal(
         "--run-time 10m --double-clicks 50 --threshold oversold==0 --report-file r.html",
-        Some("│█"),
+        Some(OVERSOLD_BAR),
     )
     .await;
     let (live, summary) = output.rsplit_once(ERASE_BELOW).expect("the lines are erased");
@@ -146,11 +148,10 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
         let port = testkit::free_ports(1)[0];
         std::fs::write(dir.path().join("s.js"), "import { sleep } from 'k6'; export default () => sleep(2);")
             .unwrap();
-        let args = format!("{args} {}", toy.base());
         let url = format!("http://127.0.0.1:{port}");
-        let args = format!("{args} --report-file report.json --dashboard-port {port}");
+        let args = format!("{args} {} --report-file report.json --dashboard-port {port}", toy.base());
 
-        // The port is taken, which only matters with the flag.
+        // The port is taken, which matters only with `--dashboard`.
         let taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
         let dashboard_args = format!("{args} --dashboard");
         let (status, output) = loadtest(&dashboard_args, dir.path()).await;
@@ -162,9 +163,9 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
         assert!(!output.contains("the dashboard"), "{output}");
         drop(taken);
 
-        // goose would wait for Ctrl-C while a browser reads its stream.
+        // By default, goose waits for Ctrl-C while a browser has its event stream open. The run must not.
         let client = testkit::http_client();
-        let has_read = Cell::new(false);
+        let has_opened_stream = Cell::new(false);
         let browse = async || {
             let get = async |path| client.get(format!("{url}{path}")).send().await.ok();
             let page =
@@ -173,7 +174,7 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
             assert!(!page.contains("src=\"http"), "{page}");
 
             let stream = get("/api/v1/events").await;
-            has_read.set(stream.as_ref().is_some_and(|stream| stream.status().is_success()));
+            has_opened_stream.set(stream.as_ref().is_some_and(|stream| stream.status().is_success()));
             std::future::pending().await
         };
         let (status, output) = loop {
@@ -182,7 +183,7 @@ async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_u
                 never = browse() => never,
             };
             // On a busy machine, the run can end before the browser connects.
-            if has_read.get() || status != Some(exit::OK) {
+            if has_opened_stream.get() || status != Some(exit::OK) {
                 break (status, output);
             }
         };

@@ -52,7 +52,7 @@ async fn a_strict_sale_that_sells_out_passes_unless_a_threshold_is_untested() {
 
     for_each_concurrent(cases, async |(defect, rule, verdict, expected_status)| {
         let flags = format!("--capacity 2 --strict --threshold {rule}");
-        // During a stall, the buyer of the last seat stops waiting for a rival.
+        // The last seat's buyer waits for a rival, but a machine stall can make that wait time out.
         let (status, output, report) = testkit::repeat_until("buyers compete", async || {
             let (status, output, report) = sale(defect, &flags).await;
             let was_contested = report["figures"]["tickets"]["contested"] != 0;

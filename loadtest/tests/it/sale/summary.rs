@@ -24,7 +24,7 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     assert_eq!(status, Some(exit::OK));
     assert!(summary.contains("\nResult: DAMAGE, exit status 0. Damage was expected"));
 
-    // The suggested command begins with the path of the program, which can contain any word.
+    // The explanation must avoid our jargon. Ignore the suggested command, whose path can contain any word.
     let suggestion =
         summary.split_once("To see the lock and check prevent this:\n").unwrap().1.lines().next().unwrap();
     let prose = summary.replace(suggestion, "").replace("lock and check", "");
@@ -53,8 +53,8 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
 async fn tickets_and_rejections_are_timed_separately_without_the_wait_for_a_rival() {
     let toy = ToyShop::start(None).await;
     let dir = tempfile::tempdir().unwrap();
-    // The second buyer comes after 4 seconds, so the first one waits for a rival as long as it may: 1.5
-    // seconds.
+    // The last seat's buyer waits up to 1.5 seconds for a rival. Here that wait times out, because the second
+    // buyer comes after 4 seconds.
     let flags =
         "--users 2 --increase-rate 0.25 --iterations 1 --events 1 --capacity 1 --transaction-log t.json";
     let (_, output) =
@@ -86,7 +86,7 @@ async fn tickets_and_rejections_are_timed_separately_without_the_wait_for_a_riva
 #[thorough::only]
 #[tokio::test]
 async fn a_threshold_on_the_rate_is_judged_by_the_rate_that_is_shown() {
-    // The second plan has no steady stage.
+    // goose's plans are lists of `users,duration` stages. The second plan has no steady stage.
     for_each_concurrent(["4,0s;4,2s;0,0s", "4,1s;0,1s"], async |plan| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
