@@ -18,7 +18,7 @@ async fn assert_no_bootstrap(cluster: &Cluster) {
     let log_index = found_within(OBSERVATION_TIME, async || {
         cluster.running().find_map(|(_, node)| node.service().status().last_log_index)
     });
-    assert_eq!(log_index.await, None, "a log was begun");
+    assert_eq!(log_index.await, None, "a member has bootstrapped a cluster");
 }
 
 /// Waits until all running members report the same cluster id, and returns it.
@@ -56,7 +56,7 @@ async fn bootstrap_waits_for_all_members_and_each_stores_the_cluster_id() {
     let leader = cluster.leader().await;
     cluster.wait_for_catch_up().await;
     let members = cluster.service(leader).status().members;
-    assert!(members.iter().all(|member| member.disk_recorded), "the first entry has all disks");
+    assert!(members.iter().all(|member| member.disk_recorded), "all disk ids are recorded");
     let cluster_id = agreed_cluster_id(&cluster).await;
     for index in 0..3 {
         wait_for_identity(&cluster, index, cluster_id).await;

@@ -67,7 +67,7 @@ async fn a_node_full_of_waiting_acquires_refuses_the_next_and_still_keeps_sessio
     drop(waiters);
 
     // Second limit: no further connection may wait. This also applies to the binary protocol (the pipe).
-    let permits = api.fill_connections();
+    let permits = api.exhaust_waiter_limit();
     let problem = api.call_over_pipe(piped_acquire).await.unwrap_err();
     assert_eq!(problem.reason, Reason::Overloaded);
     assert!(api.call_over_pipe(keep_alive).await.is_ok(), "a keep-alive is still served");

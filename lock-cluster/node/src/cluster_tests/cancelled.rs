@@ -24,7 +24,7 @@ async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
         }
         wait_for_cleanup(&service).await;
     }
-    panic!("it does not complete in {POLLS_MAX} polls");
+    panic!("the acquire did not complete in {POLLS_MAX} polls");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,7 +59,7 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
         }
         wait_for_cleanup(&service).await;
     }
-    panic!("it does not complete in {POLLS_MAX} polls");
+    panic!("the acquire did not complete in {POLLS_MAX} polls");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -80,7 +80,7 @@ async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
 
     cluster.stop(old_leader).await;
     cluster.allow_elections();
-    assert!(waiter.await.unwrap().is_err(), "another node has to be asked");
+    assert!(waiter.await.unwrap().is_err(), "the wait fails when its leader stops");
 
     // The client does not retry, so the new leader abandons its acquire. A release then cannot grant the lock
     // to a client that is gone.
@@ -137,7 +137,7 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
     tokio::select! {
         biased;
         () = wait_for_waiters(service, 1) => {}
-        answer = &mut waiter => panic!("it does not wait: {answer:?}"),
+        answer = &mut waiter => panic!("the acquire did not wait: {answer:?}"),
     }
 
     // The waiter disconnects while the leader has no quorum, so its `Abandon` cannot be committed yet.
@@ -152,7 +152,7 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
     assert_eq!(
         token(&cluster.acquire_now(holder, 2, "gate").await),
         first_token + 1,
-        "no grant was in between"
+        "the disconnected waiter got no grant"
     );
 }
 

@@ -61,8 +61,8 @@ impl Deployment {
         Ok(())
     }
 
-    /// Returns the members that should run, but do not.
-    pub(super) fn missing(&self) -> Vec<usize> {
+    /// Returns the indexes of the stopped members, except the one that stays down.
+    pub(super) fn members_to_start(&self) -> Vec<usize> {
         let Cluster { members, nodes, .. } = &self.cluster;
         (0..members.len())
             .filter(|index| nodes[*index].is_none() && self.down_id != Some(members[*index].id))
@@ -70,11 +70,11 @@ impl Deployment {
     }
 
     pub(super) async fn start(&mut self) {
-        self.start_in_order(self.missing(), None).await;
+        self.start_in_order(self.members_to_start(), None).await;
     }
 
-    /// Starts the members in `order`, and acquires a lock as soon as a majority runs, so that later members
-    /// cannot correct earlier ones. Only the member `older_copy` may fail to start.
+    /// Starts the members in `order`, and acquires a lock as soon as a majority runs, before the remaining
+    /// members can supply data that this majority has lost. Only the member `older_copy` may fail to start.
     pub(super) async fn start_in_order(&mut self, order: Vec<usize>, older_copy: Option<usize>) {
         let is_bootstrapped = self.last_token > 0;
         for index in order {
@@ -88,7 +88,8 @@ impl Deployment {
         }
     }
 
-    /// Starts a follower on `older`, and waits until it has stopped. Returns its newest data.
+    /// Restarts a follower on an older copy of its data, and waits until it fails for that reason. Returns
+    /// the directory that it had before.
     pub(super) async fn restore_one(&mut self, index: usize, older: TempDir) -> TempDir {
         self.cluster.stop(index).await;
         let newest = std::mem::replace(&mut self.cluster.dirs[index], older);
@@ -98,13 +99,13 @@ impl Deployment {
         newest
     }
 
-    /// Starts all members in this order, although one is an older copy.
-    pub(super) async fn restart_with(&mut self, older_copy: usize, order: Vec<usize>) {
+    /// Restarts all members in `order`, and asserts that only the one at index `older_copy` refuses to start.
+    pub(super) async fn restart_with_older_copy(&mut self, older_copy: usize, order: Vec<usize>) {
         self.stop().await;
         self.down_id = None;
         self.start_in_order(order, Some(older_copy)).await;
         self.check_grant().await;
-        assert!(self.cluster.nodes[older_copy].is_none(), "the older copy runs");
+        assert!(self.cluster.nodes[older_copy].is_none(), "the older copy must refuse to start");
     }
 
     /// Starts a new member, and makes it a voter.
@@ -155,7 +156,7 @@ impl Deployment {
                 })
             })
         };
-        eventually(DEADLINE, "the present addresses in each log", async || {
+        eventually(DEADLINE, "the current addresses in each log", async || {
             self.cluster.running().all(|(_, node)| has_current_addresses(node)).then_some(())
         })
         .await;

@@ -133,7 +133,8 @@ async fn replace_disk(cluster: &mut Cluster, index: usize) {
     .await;
 }
 
-/// The learner's disk ids are stale, and only the member that it would reject can send it the new ones.
+/// The learner's log has the leader's old disk id. If the learner rejected the leader for that, it would
+/// never receive the new one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_with_an_outdated_record_of_disks_follows_the_member_with_the_new_disk() {
     let mut cluster = Cluster::start(3).await;

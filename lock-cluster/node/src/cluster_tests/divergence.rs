@@ -28,7 +28,7 @@ async fn replicate_entries(cluster: &Cluster, entries: u64) {
     cluster.wait_for_catch_up().await;
 }
 
-/// Restores copies of running members, and starts the two older ones.
+/// Rolls two of three members back to older copies of their data, and starts them. [`NEWEST`] stays stopped.
 async fn restore_mismatched_copies() -> Cluster {
     let mut cluster = Cluster::start(3).await;
     cluster.pin_leader().await;
@@ -43,6 +43,7 @@ async fn restore_mismatched_copies() -> Cluster {
         cluster.dirs[index] = copy;
         cluster.launch(index).await;
     }
+    // Raise the fencing tokens, as an operator does after a restore.
     cluster.retry_at_leader(async |leader| leader.restore_tokens(0, None).await).await.unwrap();
     cluster
 }
@@ -105,7 +106,7 @@ async fn a_copy_of_the_leader_with_another_history_is_refused_and_stops_no_origi
     let follower = cluster.node((leader + 1) % 3);
     let before = follower.service().status();
 
-    // Play a copy of the leader: a network client with its identity and the cluster's secret.
+    // Simulate a copy of the leader: a network client with its identity and the cluster's secret.
     let id = cluster.members[leader].id;
     let members = nodes(&cluster.members);
     let identity = Arc::new(Identity::load_or_create(cluster.dirs[leader].path(), id).unwrap());

@@ -13,7 +13,6 @@ use crate::raft::{Cfg, StateMachine};
 use crate::replica::{ClusterClock, Replica};
 use crate::runtime::Tokio;
 
-/// Each session holds 16,000 names.
 const SESSIONS: u64 = if thorough::enabled!() { 20 } else { 2 };
 const ACQUIRES_PER_SESSION: u64 = 1_000;
 const NAMES_PER_ACQUIRE: u64 = 16;

@@ -84,7 +84,8 @@ impl Cluster {
         self.change_members(async |leader| leader.remove_member(self.members[index].id).await).await
     }
 
-    /// Returns the leader. No running member begins an election until [`Cluster::allow_elections`].
+    /// Returns the leader's index, and disables the running members' election timers until
+    /// [`Cluster::allow_elections`].
     pub(super) async fn pin_leader(&self) -> usize {
         eventually(DEADLINE, "a leader that no member tries to replace", async || {
             self.allow_elections();

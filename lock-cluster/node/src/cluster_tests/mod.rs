@@ -1,4 +1,4 @@
-//! In-process cluster tests with real sockets and files, in which one or all members fail.
+//! In-process cluster tests with real sockets and files, and the [`Cluster`] fixture that they share.
 //!
 //! These tests are inside the crate because they need what clients cannot reach: a snapshot every few
 //! entries, a node's disk, its fault points. The tests over HTTP are in `tests/it`. `testkit::LockCluster`
@@ -44,7 +44,7 @@ use crate::{LockService, Member, Node, NodeConfig, NodeSetup, Secret};
 const LONG_TTL_MS: u64 = 300_000;
 /// A lock wait that is not meant to time out.
 const LONG_WAIT_MS: u64 = 60_000;
-/// A deadline below [`LONG_WAIT_MS`], after which a waiter would time out anyway.
+/// A deadline below [`LONG_WAIT_MS`], so that a test cannot pass merely because its waiter timed out.
 const BEFORE_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Log entries between two snapshots: few, so that a short test reaches log compaction.
 const SNAPSHOT_EVERY: u64 = 40;
@@ -166,7 +166,7 @@ impl Cluster {
         self.nodes.iter().enumerate().filter_map(|(index, node)| Some((index, node.as_ref()?)))
     }
 
-    /// Waits for a node that leads and can commit.
+    /// Waits for a leader that can commit, and returns its index.
     async fn leader(&self) -> usize {
         eventually(DEADLINE, "a leader", async || {
             for (index, node) in self.running() {

@@ -66,7 +66,7 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
         .await
         .expect("the acquire returns long before its wait timeout")
         .unwrap();
-    assert_eq!(wait_result, Err(Reason::OutcomeUnknown.into()), "this node does not know how it ended");
+    assert_eq!(wait_result, Err(Reason::OutcomeUnknown.into()), "the wait has an unknown outcome");
 
     // Elect only now, because a new leader keeps the waiter's queue position for only five seconds.
     cluster.allow_elections();
@@ -107,6 +107,7 @@ async fn strangers_on_the_peer_port_are_disconnected() {
     let peer_addr: SocketAddr = cluster.members[0].peer_addr.parse().unwrap();
     assert_eq!(peer_addr.ip(), Ipv4Addr::LOCALHOST);
 
+    // An HTTP request, garbage, a few bytes, and nothing at all.
     let payloads = [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0xff; 64], &[4, 0, 0, 0, 1], b""];
     futures::future::join_all(payloads.map(async |payload| {
         let mut stranger = tokio::net::TcpStream::connect(peer_addr).await.unwrap();

@@ -1,8 +1,8 @@
 //! Random sequences of operator actions: restarts, backups, trial runs of a backup, restores, membership
 //! changes, address changes and cleanups. One member may be down meanwhile, and members start in any order.
 //!
-//! After each step the cluster must grant a lock, and no member may have stopped. The token must be
-//! higher than all earlier ones, except for those that were granted after a backup that was restored.
+//! After each step the cluster must grant a lock, and no member may have stopped. The token must be higher
+//! than all earlier ones, except those that were lost by restoring a backup.
 
 use std::fs;
 
@@ -18,7 +18,7 @@ use super::*;
 const STEPS_PER_SEED: usize = 8;
 const SEEDS: std::ops::Range<u64> = 0..200;
 const CONCURRENT_SEEDS: usize = 6;
-/// The bounds within which `Add` and `Remove` keep the cluster's size.
+/// The bounds within which `AddMember` and `RemoveMember` keep the cluster's size.
 const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;
 
@@ -30,18 +30,18 @@ enum Step {
     /// The member stays down until the next step of this kind.
     TakeDown,
     /// Stops all members, and takes a backup.
-    Copy,
+    BackUp,
     /// Runs the backup at other ports, and starts the originals while it runs.
-    TryCopyFirst,
+    TryBackupFirst,
     /// Runs the backup at other ports, while the originals run.
-    TryCopy,
+    TryBackup,
     RestoreAll,
     /// Restores a single member, a mistake that must be detected. The operator restarts all members before
     /// undoing it.
     RestoreOne,
-    Add,
+    AddMember,
     /// The process of the removed member keeps running.
-    Remove,
+    RemoveMember,
     MoveOne,
     MoveAll,
     RemoveEmptyFolders,
@@ -73,15 +73,15 @@ impl Operator {
                 live.down_id = Some(live.cluster.members[index].id);
             }
             Step::RestartAll => live.stop().await,
-            Step::Copy => {
+            Step::BackUp => {
                 live.stop().await;
                 *backup = live.copy();
             }
-            Step::TryCopyFirst => {
+            Step::TryBackupFirst => {
                 live.stop().await;
                 try_backup(live, backup).await;
             }
-            Step::TryCopy => try_backup(live, backup).await,
+            Step::TryBackup => try_backup(live, backup).await,
             Step::RestoreAll => {
                 live.stop().await;
                 for (node, _) in removed.drain(..) {
@@ -98,16 +98,16 @@ impl Operator {
                     return;
                 };
                 let newest = live.restore_one(index, copy_dir(&backup.cluster.dirs[index])).await;
-                live.restart_with(index, shuffled(0..size, rng)).await;
+                live.restart_with_older_copy(index, shuffled(0..size, rng)).await;
                 live.cluster.dirs[index] = newest;
             }
-            Step::Add if size < MEMBERS_MAX => {
+            Step::AddMember if size < MEMBERS_MAX => {
                 *last_id += 1;
                 live.add(*last_id).await;
             }
-            Step::Remove if size > MEMBERS_MIN => removed.extend(live.remove(index).await),
+            Step::RemoveMember if size > MEMBERS_MIN => removed.extend(live.remove(index).await),
             // The step's precondition does not hold.
-            Step::RestartOne | Step::RestoreOne | Step::Add | Step::Remove => {}
+            Step::RestartOne | Step::RestoreOne | Step::AddMember | Step::RemoveMember => {}
             Step::MoveOne => {
                 live.stop().await;
                 live.move_member(index);
@@ -124,7 +124,7 @@ impl Operator {
             }
         }
 
-        live.start_in_order(shuffled(live.missing(), rng), None).await;
+        live.start_in_order(shuffled(live.members_to_start(), rng), None).await;
         live.check_grant().await;
     }
 }
@@ -176,6 +176,7 @@ async fn run_steps(seed: u64, steps: Vec<Step>) {
 /// Most of the time is spent waiting for elections, so several seeds run together.
 async fn run_seeds(seeds: impl IntoIterator<Item = u64>) {
     let run = async |seed: u64| {
+        // Invert the seed, so that these draws differ from those in `run_steps`.
         let mut rng = StdRng::seed_from_u64(!seed);
         let steps =
             Vec::from_iter((0..STEPS_PER_SEED).map(|_| *Step::value_variants().choose(&mut rng).unwrap()));
@@ -204,7 +205,7 @@ async fn a_refused_copy_elects_no_leader_with_a_member_that_was_down() {
     let leader = live.cluster.leader().await;
     let restored = 1 - leader;
     live.restore_one(restored, copy_dir(&backup.cluster.dirs[restored])).await;
-    live.restart_with(restored, vec![restored, 2, leader]).await;
+    live.restart_with_older_copy(restored, vec![restored, 2, leader]).await;
 }
 
 #[thorough::only]
@@ -264,7 +265,7 @@ async fn a_copied_cluster_never_dials_an_unlisted_original_member() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_trial_with_copies_at_other_ports_leaves_the_originals_alone() {
-    run_steps(0, vec![Step::TryCopyFirst, Step::RestartAll]).await;
+    run_steps(0, vec![Step::TryBackupFirst, Step::RestartAll]).await;
 }
 
 #[thorough::only]

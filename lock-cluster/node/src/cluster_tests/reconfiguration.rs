@@ -62,7 +62,7 @@ async fn a_voter_that_has_just_died_is_not_counted_on_when_another_is_removed() 
     let detail = eventually(DEADLINE, "a refusal by a leader that has its majority", async || {
         let result = cluster.remove(alive).await;
         let Err(Problem { reason: Reason::MembershipRefused, detail, .. }) = result else {
-            panic!("it was counted on: {result:?}");
+            panic!("the dead voter was counted towards the quorum: {result:?}");
         };
         // Right after a stall, no member has responded, and the leader reports that instead.
         (!detail.starts_with("a membership change needs a quorum")).then_some(detail)

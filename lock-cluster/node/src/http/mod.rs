@@ -46,8 +46,7 @@ use self::waiter_limit::WaiterLimit;
 use crate::latency_monitor::DiskMonitor;
 use crate::service::LockService;
 
-/// The limit on concurrent requests.
-const IN_FLIGHT_MAX: usize = 16_384;
+const REQUESTS_IN_FLIGHT_MAX: usize = 16_384;
 
 /// The handlers' shared state.
 #[derive(Clone)]
@@ -97,7 +96,7 @@ impl Api {
 
     /// Takes all permits for waiting connections, so that no further connection may wait.
     #[cfg(test)]
-    pub(crate) fn fill_connections(&self) -> Vec<tokio::sync::OwnedSemaphorePermit> {
+    pub(crate) fn exhaust_waiter_limit(&self) -> Vec<tokio::sync::OwnedSemaphorePermit> {
         std::iter::from_fn(|| self.waiter_limit.try_acquire().ok()).collect()
     }
 }
@@ -111,7 +110,7 @@ pub(crate) fn router(api: Api, faults: Faults, disk: DiskMonitor) -> Router {
     let timing = api.service.timing();
     let mut http = HttpService::new("lock-node", &instance_name(&api.service))
         .faults(faults)
-        .in_flight_max(IN_FLIGHT_MAX)
+        .in_flight_max(REQUESTS_IN_FLIGHT_MAX)
         .ready_if("leader", api.service.clone(), |service| async move { check_leader(&service.status()) })
         .ready_if("disk", disk, move |disk| async move { disk.check(timing) });
     http.metrics = api.metrics.clone();
