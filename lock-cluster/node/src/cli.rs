@@ -13,7 +13,7 @@ use service_kit::Hosts;
 
 use crate::config::{Member, NodeConfig, NodeSetup, Secret};
 use crate::reachability::{self, Port};
-use crate::timing::{SETTING, Timing};
+use crate::timing::{ROUND_TRIP_FLAG, Timing};
 
 // Environment variables for secrets that are not in a file.
 const PEER_SECRET_ENV: &str = "LOCK_NODE_PEER_SECRET";
@@ -223,7 +223,8 @@ impl MemberArgs {
 fn into_plain_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
     anyhow::ensure!(
         setup.timing == Timing::default(),
-        "this program does not support {SETTING}: its code must call `into_setup` in place of `into_config`"
+        "this program does not support {ROUND_TRIP_FLAG}: its code must call `into_setup` in place of \
+         `into_config`"
     );
     Ok(setup.config)
 }

@@ -180,7 +180,7 @@ impl NodeConfig {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeSetup {
-    /// The id, the addresses, the folder and the secrets.
+    /// The id, the addresses, the data directory and the secrets.
     pub config: NodeConfig,
     /// The network and disk latency to tolerate.
     pub timing: Timing,
@@ -209,7 +209,7 @@ pub(crate) enum Addresses {
     Configured,
 }
 
-/// Whether `host:port` or a URL is on this machine. A name other than `localhost` may resolve to any address.
+/// Whether the host in `host:port` or a URL is `localhost` or a loopback IP address. Resolves no names.
 pub(crate) fn is_loopback(addr: &str) -> bool {
     host(addr) == "localhost" || host(addr).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
@@ -219,7 +219,6 @@ pub(crate) fn is_unspecified(addr: &str) -> bool {
     host(addr).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-/// Whether `addr` has the form `host:port`.
 fn is_host_and_port(addr: &str) -> bool {
     let Some((host, port)) = addr.rsplit_once(':') else { return false };
     !host.is_empty() && port.parse::<u16>().is_ok()

@@ -1,6 +1,7 @@
 //! Monitors disk and peer latency, and logs each slow period once instead of at every sample.
 //!
-//! The operator needs the latency to choose `--max-round-trip`, so it is reported again whenever it doubles.
+//! The operator needs the latency to choose `--max-round-trip`, so it is reported again if it more than
+//! doubles.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster_log::log_cluster;
-use crate::timing::{SETTING, Timing, advice};
+use crate::timing::{ROUND_TRIP_FLAG, Timing, advice};
 
 /// Consecutive samples within the limit needed to end a slow period and re-arm the warning.
 const RECOVERY_SAMPLES: u32 = 30;
@@ -111,7 +112,7 @@ impl DiskMonitor {
                     WARN,
                     id,
                     "the disk of member {id} has stalled, {or_paused}: {stall}. The member is not ready \
-                     until that write ends. Check the disk; a higher {SETTING} does not help"
+                     until that write ends. Check the disk; a higher {ROUND_TRIP_FLAG} does not help"
                 );
             }
             was_stalled = stall.is_some();

@@ -13,6 +13,7 @@
 //! One process may run several members, each with its own directory. After a crash, start the member again on
 //! its directory, which has its vote and all entries that it acknowledged.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -26,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::{Addresses, NodeConfig, NodeSetup};
 use crate::faults::NodeFaults;
 use crate::http;
+use crate::latency_monitor::DiskMonitor;
 use crate::raft::integrity::recovery::{RecoveryAdvice, UnusableData};
 use crate::raft::integrity::{FileWatchdog, StaleMarker, startup};
 use crate::raft::leadership::LeaderMonitor;
@@ -40,8 +42,8 @@ use crate::service::LockService;
 
 /// A running member of the cluster.
 pub struct Node {
-    /// Whether this process hosts all members, which then start and stop together.
-    is_among_all: bool,
+    /// If this process hosts all members, they stop together, so a leadership transfer is pointless.
+    hosts_all_members: bool,
     client_url: String,
     service: LockService,
     pub(crate) consensus: Consensus<Tokio>,
@@ -84,7 +86,7 @@ impl Node {
     /// The directory's identity file is unreadable, belongs to another member, or has an unknown format.
     pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
         let result = Identity::needs_upgrade(&config.data_dir, config.id).map(drop);
-        result.with_context(|| format!("opening the data directory {}", config.data_dir.display()))
+        result.with_context(|| dir_context(&config.data_dir))
     }
 
     /// Starts the components from the disk up, so that clients are served last.
@@ -103,33 +105,20 @@ impl Node {
         let client_url = me.client_url();
         let hosts = config.hosts.clone().and(&me.client_addr);
 
-        // 2. Open the data directory: the identity, the log and the snapshots.
+        // 2. Open and check the data directory.
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
-        let dir_context = || format!("opening the data directory {}", dir.display());
         let stale_marker = StaleMarker::in_directory(dir);
         let advice = RecoveryAdvice {
             member: me.clone(),
             stale_marker: stale_marker.clone(),
             hosts_all_members: is_among_all,
         };
-        let explain = |error| startup::explain_corruption(error, &advice);
-        let data = DataDir::open(dir, me.id, faults.clone(), explain).with_context(dir_context)?;
-
-        // 3. Refuse to start if this data is known to be a stale copy, in whole or in part.
-        if let Some(reason) = startup::check(&data, &stale_marker).with_context(dir_context)? {
-            anyhow::bail!("member {} must not start: {}", me.id, advice.explain(&reason));
-        }
-
-        let DataDir { identity, log, snapshots } = data;
-        let watchdog = FileWatchdog::sync_and_watch(dir, identity.clone(), log.files(), snapshots.clone())
-            .with_context(dir_context)?;
-        // Only now is the first record of a new log durable.
-        identity.mark_log_begun().with_context(dir_context)?;
+        let (DataDir { identity, log, snapshots }, watchdog) = open_data_dir(dir, &faults, &advice)?;
         let disk_monitor = log.monitor.clone();
         let log = LogStore::new(Box::new(log));
 
-        // 4. Create the state machine, and the network to the other members.
+        // 3. Create the state machine, and the network to the other members.
         let replica = Arc::new(Replica::default());
         let clock = Arc::new(ClusterClock::default());
         let state_machine = StateMachine::new(replica.clone(), clock.clone(), snapshots);
@@ -149,7 +138,7 @@ impl Node {
             .with_addresses(address_book.clone())
             .with_timing(timing);
 
-        // 5. Start openraft, which restores the state from the snapshot and the log.
+        // 4. Start openraft, which restores the state from the snapshot and the log.
         let consensus = Consensus::start_with_timing(
             config.id,
             &config.members,
@@ -171,28 +160,19 @@ impl Node {
         if let Some(cluster) = consensus.cluster() {
             // Persist the cluster id, in case this member crashed during bootstrap. Fails if the log belongs
             // to another cluster.
-            identity.join(cluster).with_context(dir_context)?;
+            identity.join(cluster).with_context(|| dir_context(dir))?;
         }
 
-        // 6. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
+        // 5. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
         let closing = CancellationToken::new();
         let peer_port = PeerPort { network: network.clone(), consensus: consensus.clone() };
-        // A process that hosts all members announces its own start, so the first election is not logged.
-        let logs_first_leader = !is_among_all;
-        let leader_monitor = LeaderMonitor::new(consensus.clone(), logs_first_leader);
-        let monitored_peers = peers.clone();
-        let monitors = join4(
-            leader_monitor.run(move |member| monitored_peers.outages.is_reachable(member)),
-            probe_peers(network.clone(), consensus.clone()),
-            disk_monitor.clone().report(config.id, timing),
-            stop_on_data_loss(watchdog, peers.clone(), consensus.clone()),
-        );
+        let monitors = run_monitors(&consensus, &network, &peers, &disk_monitor, watchdog, is_among_all);
         let bootstrap = Bootstrap {
             network,
             consensus: consensus.clone(),
             identity,
             peers: peers.clone(),
-            bootstrap: config.bootstrap,
+            has_bootstrap_flag: config.bootstrap,
             is_on_loopback: config.peer_addr.ip().is_loopback(),
         };
         let tasks = [
@@ -201,7 +181,7 @@ impl Node {
             tokio::spawn(closing.clone().run_until_cancelled_owned(monitors).map(drop)),
         ];
 
-        // 7. Start the lock service, and serve clients.
+        // 6. Start the lock service, and serve clients.
         let service = LockService::start(consensus.clone(), replica, clock, faults.clone());
         let tokens = http::Tokens { client: config.client_token, admin: config.admin_token };
         let api = http::Api::new(service.clone(), tokens, host.map(Arc::from), closing.clone());
@@ -209,7 +189,7 @@ impl Node {
         let client_server = service_kit::serve(client_listener, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "member of the lock cluster started");
         Ok(Self {
-            is_among_all,
+            hosts_all_members: is_among_all,
             client_url,
             service,
             consensus,
@@ -252,7 +232,7 @@ impl Node {
     /// Like [`Node::shutdown`], but a leader first transfers leadership, so that clients need not wait for an
     /// election timeout. By default, the transfer takes at most a second plus two round trips.
     pub async fn hand_over_and_shut_down(self) {
-        if !self.is_among_all {
+        if !self.hosts_all_members {
             self.consensus.hand_over(&self.service.status()).await;
         }
         self.shutdown().await;
@@ -277,8 +257,56 @@ impl Node {
     }
 }
 
-/// Stops Raft as soon as this member's data is known to be unusable. A program that embeds the member may not
-/// wait for [`Node::failed`].
+/// Opens and syncs the data directory. Fails with recovery advice if it is corrupt or known to be stale.
+fn open_data_dir(
+    dir: &Path,
+    faults: &NodeFaults,
+    advice: &RecoveryAdvice,
+) -> anyhow::Result<(DataDir, FileWatchdog)> {
+    let id = advice.member.id;
+    let context = || dir_context(dir);
+    let explain = |error| startup::explain_corruption(error, advice);
+    let data = DataDir::open(dir, id, faults.clone(), explain).with_context(context)?;
+    if let Some(reason) = startup::check(&data, &advice.stale_marker).with_context(context)? {
+        anyhow::bail!("member {id} must not start: {}", advice.explain(&reason));
+    }
+
+    let DataDir { identity, log, snapshots } = &data;
+    let watchdog = FileWatchdog::sync_and_watch(dir, identity.clone(), log.files(), snapshots.clone())
+        .with_context(context)?;
+    // Only after that sync is the first record of a new log durable.
+    identity.mark_log_begun().with_context(context)?;
+    Ok((data, watchdog))
+}
+
+fn dir_context(dir: &Path) -> String {
+    format!("opening the data directory {}", dir.display())
+}
+
+/// Watches the leader, the peers, the disk's latency and the data files, until the future is dropped.
+fn run_monitors(
+    consensus: &Consensus<Tokio>,
+    network: &PeerNetwork,
+    peers: &Arc<Peers>,
+    disk_monitor: &DiskMonitor,
+    watchdog: FileWatchdog,
+    hosts_all_members: bool,
+) -> impl Future<Output = ()> + use<> {
+    // A process that hosts all members announces its own start, so the first election is not logged.
+    let logs_first_leader = !hosts_all_members;
+    let leader_monitor = LeaderMonitor::new(consensus.clone(), logs_first_leader);
+    let monitored_peers = peers.clone();
+    join4(
+        leader_monitor.run(move |member| monitored_peers.outages.is_reachable(member)),
+        probe_peers(network.clone(), consensus.clone()),
+        disk_monitor.clone().report(consensus.id, consensus.timing),
+        stop_on_data_loss(watchdog, peers.clone(), consensus.clone()),
+    )
+    .map(drop)
+}
+
+/// Stops Raft as soon as this member's data is known to be unusable. A program that embeds the member might
+/// never await [`Node::failed`].
 async fn stop_on_data_loss(watchdog: FileWatchdog, peers: Arc<Peers>, consensus: Consensus<Tokio>) {
     tokio::select! {
         reason = watchdog.wait_for_loss() => peers.halt(UnusableData::Lost(reason)),

@@ -2,9 +2,9 @@
 //!
 //! A member listens at the addresses of its entry in `--member`, unless flags say otherwise. Debian and
 //! Ubuntu resolve a machine's own name to 127.0.1.1, so a correct list can lead to a port that no other
-//! machine reaches. For the peer port, that can never work, and is an error. Other suspicious cases get a
-//! warning: a proxy can make a loopback address work, clients may all be local, and a name that does not
-//! resolve yet may belong to this machine.
+//! machine reaches. That is an error if it affects the peer port and another member is known to be remote.
+//! Other suspicious cases get a warning: a proxy can make a loopback address work, clients may all be local,
+//! and a name that does not resolve yet may belong to this machine.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
@@ -76,9 +76,7 @@ pub(crate) fn check(
             continue;
         }
 
-        if port == Port::Peer && is_host_name && locations.contains(&Location::Remote) {
-            is_fatal = true;
-        }
+        is_fatal |= port == Port::Peer && is_host_name && locations.contains(&Location::Remote);
         let description =
             if is_host_name { format!("{addr} (which is {resolved} here)") } else { addr.to_owned() };
         suspect_addrs.push(description);

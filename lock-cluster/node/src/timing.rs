@@ -1,8 +1,8 @@
 //! The one setting from which a member derives its deadlines: the longest round trip to expect.
 //!
-//! Each deadline is a constant that suits the default, and grows in proportion to the setting. These
-//! deadlines decide only how soon a failure is noticed. No safety guarantee depends on them, so members with
-//! different settings are safe together.
+//! A deadline that depends on latency is a constant chosen for the default, which [`Timing::scale`] raises in
+//! proportion to the setting. These deadlines decide only how soon a failure is noticed. No safety guarantee
+//! depends on them, so members with different settings are safe together.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -16,8 +16,8 @@ const ROUND_TRIP_SLOW: Duration = Duration::from_millis(350);
 /// Enough for a round trip and two disk writes: one already in progress, and the request's own.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The setting's name, for use in messages.
-pub(crate) const SETTING: &str = "--max-round-trip (LOCK_NODE_MAX_ROUND_TRIP)";
+/// How messages refer to the setting.
+pub(crate) const ROUND_TRIP_FLAG: &str = "--max-round-trip (LOCK_NODE_MAX_ROUND_TRIP)";
 
 /// The network and disk latency that a member tolerates.
 ///
@@ -82,9 +82,9 @@ impl Timing {
 /// Returns advice for an operator whose round trips or writes take this long.
 pub(crate) fn advice(latency: Duration) -> String {
     if latency > ROUND_TRIP_MAX {
-        format!("Reduce the latency: {SETTING} allows at most {ROUND_TRIP_MAX:?}")
+        format!("Reduce the latency: {ROUND_TRIP_FLAG} allows at most {ROUND_TRIP_MAX:?}")
     } else {
-        format!("If this is usual, raise {SETTING} on all members")
+        format!("If this is usual, raise {ROUND_TRIP_FLAG} on all members")
     }
 }
 

@@ -20,7 +20,6 @@ use super::access::Admin;
 use super::{Api, ApiError};
 use crate::service::error_for_reply;
 
-/// How many locks are listed if the request has no `limit`.
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
 /// The most waiters listed per lock. A thousand locks may have four thousand waiters each, and the read

@@ -1,6 +1,6 @@
 //! The metrics of a member, in addition to the HTTP metrics that every service has.
 //!
-//! They are computed at each scrape, from the status that `/v1/cluster` shows.
+//! The gauges are computed at each scrape, from the status that `/v1/cluster` shows.
 
 use lock_api::{ClusterStatus, Role};
 use prometheus_client::collector::Collector;

@@ -1,8 +1,8 @@
 //! Limits how many connections wait for locks.
 //!
 //! A port has a limited number of connection slots, and a connection with a request in progress keeps its
-//! slot. If all of them waited for locks, the next connection would be refused, and it may carry the
-//! keep-alive of a holder. So an eighth of the slots is reserved for short requests. A pipe (a connection
+//! slot. If all of them waited for locks, the next connection would be refused, although it might carry a
+//! lock holder's keep-alive. So an eighth of the slots is reserved for short requests. A pipe (a connection
 //! with the multiplexed binary protocol) counts once, however many acquires it carries.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};

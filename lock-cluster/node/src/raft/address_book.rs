@@ -53,7 +53,6 @@ impl AddressBook {
         Self { own_id, source, configured, announced: Mutex::default() }
     }
 
-    /// Records the addresses that a member has announced for itself.
     pub(super) fn announce(&self, id: u64, addresses: Announced) {
         self.announced().insert(id, addresses);
     }
@@ -75,7 +74,7 @@ impl AddressBook {
         match listed {
             // In a copied cluster, the logged address belongs to the original.
             None if self.shares_no_address_with(log) => Vec::new(),
-            Some(listed) if self.overrides(log) || is_unspecified(&logged) => vec![listed],
+            Some(listed) if self.list_overrides(log) || is_unspecified(&logged) => vec![listed],
             // Either can be stale. The disk id in the handshake shows whether the right process responded.
             Some(listed) if listed != logged && record.disk.is_some() => vec![logged, listed],
             Some(_) | None => vec![logged],
@@ -92,8 +91,8 @@ impl AddressBook {
 
     /// Returns the records that the leader must write, so that the log has the current addresses.
     pub(super) fn to_record(&self, log: &Members) -> Members {
-        // After this change the log is trusted again, so it must not keep any address of the original
-        // cluster.
+        // A copied cluster must replace all addresses at once or none. After a partial update, it would trust
+        // the log again, and dial the original's remaining addresses.
         if self.shares_no_address_with(log) && log.keys().any(|id| self.listed(*id).is_none()) {
             return Members::new();
         }
@@ -112,10 +111,10 @@ impl AddressBook {
     fn updated_record(&self, id: u64, record: &PeerNode, log: &Members) -> PeerNode {
         let mut updated = record.clone();
         if let Some(listed) = self.listed(id) {
-            if self.overrides(log) {
+            if self.list_overrides(log) {
                 updated.peer_addr.clone_from(&listed.peer_addr);
             }
-            if self.overrides(log) || is_unspecified(&record.client_url) {
+            if self.list_overrides(log) || is_unspecified(&record.client_url) {
                 updated.client_url.clone_from(&listed.client_url);
             }
         }
@@ -134,17 +133,17 @@ impl AddressBook {
         updated
     }
 
-    /// Whether clients can use the `new` URL of a member. It may know itself only as 0.0.0.0 or 127.0.0.1,
-    /// although it was added with an address that other machines can reach.
+    /// Whether a member's announced URL `new` may replace `old`. The member may know itself only as 0.0.0.0
+    /// or 127.0.0.1, although it was added with an address that other machines can reach.
     fn can_replace_client_url(&self, id: u64, old: &str, new: &str) -> bool {
         let was_local = is_loopback(old) || is_unspecified(old);
-        let is_in_both_lists =
+        let is_also_listed_here =
             id != self.own_id && self.listed(id).is_some_and(|node| node.client_url == new);
-        !is_unspecified(new) && (!is_loopback(new) || was_local || is_in_both_lists)
+        !is_unspecified(new) && (!is_loopback(new) || was_local || is_also_listed_here)
     }
 
     /// Whether `--member` overrides the addresses in the log.
-    fn overrides(&self, log: &Members) -> bool {
+    fn list_overrides(&self, log: &Members) -> bool {
         self.source == Addresses::Configured || self.shares_no_address_with(log)
     }
 

@@ -29,7 +29,6 @@ use crate::timing::Timing;
 
 /// How long a read waits for a quorum to confirm this member's leadership.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// The polling interval of [`Consensus::stopped`].
 const STOPPED_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A leader without a response from a quorum for this long assumes that it is partitioned. So does a follower
 /// without a message from a leader.
@@ -139,8 +138,7 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Whether this member leads, but has long been without a quorum's acknowledgement of its heartbeats or
-    /// entries.
+    /// Whether this member leads, but no quorum has acknowledged its heartbeats or entries in time.
     pub(crate) fn cannot_commit(&self) -> bool {
         let quorum_acked_at = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
         // The timers do not count a pause of the process, so `is_stalled` misses a leader that has just
@@ -229,7 +227,7 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// How often the log has called fdatasync; 0 after a shutdown.
+    /// How many times the log has called fdatasync; 0 after a shutdown.
     pub(crate) fn log_syncs(&self) -> u64 {
         self.log.syncs()
     }

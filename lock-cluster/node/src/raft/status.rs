@@ -1,4 +1,4 @@
-//! This member's view of the cluster, from openraft's metrics, which are at most one heartbeat old.
+//! This member's view of the cluster, built from openraft's latest metrics. It is local, and may be stale.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;

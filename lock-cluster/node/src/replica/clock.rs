@@ -8,8 +8,8 @@
 //!
 //! and applying the batch keeps the later of that and the time in the state. Therefore time never goes back.
 //! During an election it stands still, which makes sessions live longer and never shorter. A leader that was
-//! paused and resumes cannot expire sessions: the other members have a higher term by then and reject its
-//! entries.
+//! replaced during a pause cannot expire sessions when it resumes: the other members have a higher term, and
+//! reject its entries.
 //!
 //! Before its first entry is applied, a new leader does not know the time. Its batches carry zero, "no time
 //! has passed".

@@ -128,7 +128,7 @@ impl Replica {
         self.lock().recent.add(index, term, Summary::from_kind(kind));
     }
 
-    /// Returns the lock holders that the last `Expire` command ended.
+    /// Takes the lock holders whose sessions the last `Expire` command ended.
     pub(crate) fn take_expired(&self) -> Vec<ExpiredHolder> {
         mem::take(&mut self.lock().expired)
     }

@@ -1,7 +1,7 @@
 //! What the last applied entries did, for `GET /v1/cluster/log`.
 //!
 //! The log alone is not enough: a fencing token is the result of applying a command. And most entries of an
-//! idle cluster are keep-alives, so the last grant may be thousands of entries ago. A summary allocates
+//! idle cluster are keep-alives, so the last grant may be thousands of entries back. A summary allocates
 //! nothing, because one is built for every commit.
 
 use std::collections::VecDeque;

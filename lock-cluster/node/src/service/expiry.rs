@@ -27,8 +27,8 @@ use crate::runtime::ServiceRt;
 /// How often deadlines are checked. This counts towards the guarantee that a session expires within a second
 /// after its TTL.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The longest that cluster time stands still while sessions are open. An election can lose this much, so it
-/// also counts towards that guarantee.
+/// How long cluster time may stand still before the leader advances it, while sessions are open. An election
+/// can lose this much, so it also counts towards that guarantee.
 const TICK_MS: u64 = 500;
 /// How many `Abandon` commands are queued at once: a quarter of the queue's reserve.
 const ABANDON_BATCH_SIZE: usize = 1_024;
@@ -67,7 +67,7 @@ impl<R: ServiceRt> Expiry<R> {
     /// Proposes `Expire` if this member leads and one is needed. Starts the orphan cleanup once per term.
     async fn check(&mut self) {
         let Ok(term) = self.consensus.leader_term() else {
-            // No need to retry these: the next leader abandons orphaned acquires itself.
+            // Discard the failed `Abandon` commands: the next leader abandons orphaned acquires itself.
             self.queue.retries.commands().clear();
             return;
         };

@@ -298,7 +298,7 @@ impl AbandonOnDrop {
         Self { replica: replica.clone(), queue: queue.clone(), session_id, acquire_id, delivery, armed: true }
     }
 
-    /// Disarms the guard, because the caller gets a definite result or the acquire was never proposed.
+    /// Prevents the `Abandon`. Dropping the guard still unregisters the request.
     fn disarm(&mut self) {
         self.armed = false;
     }

@@ -6,10 +6,10 @@
 //!
 //! * Before it takes the commands, the collector yields to the member's other tasks a few times
 //!   ([`YIELDS_MIN`]). So calls that have arrived on a socket become part of this entry.
-//! * A keep-alive may be delayed until another command comes, because no client waits for it. So may an
+//! * A keep-alive may be delayed until another command comes, because it is not urgent. So may an
 //!   acquire that has to wait for the lock anyway: it shares an entry with the release that it waits for.
 //! * A client can allow a batching delay. Its release may then be delayed while no request waits for that
-//!   lock, and its acquire while the cluster is busy (decision 0028).
+//!   lock, and its acquire while any lock has waiters (decision 0028).
 //!
 //! A fire-and-forget command has no caller to retry it. So if its entry fails, it is retried at the start of
 //! a later entry.
@@ -37,12 +37,12 @@ pub(super) const BATCH_COMMANDS_MAX: usize = 1_024;
 const BATCH_BYTES_MAX: usize = 256 << 10;
 /// How long a keep-alive may be delayed: a fraction of the minimum TTL (500 ms).
 const KEEP_ALIVE_DELAY: Duration = Duration::from_millis(50);
-/// How long an acquire that has to wait may be delayed: longer than the next release takes.
+/// How long an acquire of a held lock may be delayed, in the hope of sharing an entry with the release.
 const WAITING_DELAY: Duration = Duration::from_millis(2);
 /// How long an acquire may be delayed if its client allows that.
 const ACQUIRE_DELAY: Duration = Duration::from_millis(5);
-/// How long a release may be delayed if its client allows that: longer than a busy cluster needs for its next
-/// command.
+/// How long a release may be delayed if its client allows that: on a busy cluster, the next command arrives
+/// sooner.
 const RELEASE_DELAY: Duration = Duration::from_millis(20);
 /// How many times the collector yields before it takes the commands. The first yield lets requests be read,
 /// and the second lets them be queued. Each command in the previous entry adds a yield, because its client

@@ -44,7 +44,7 @@ pub(super) async fn serve(api: &Api, slot: &Slot, batching: Batching, stream: Tc
     let reader = FrameReader::new(reader).after(buffered).reading(READ_BUFFER_BYTES);
     let pipe_permit = PipePermit::default();
     let handle = |call| handle_call(api, &pipe_permit, batching, call);
-    // At the port's connection limit, a new connection may take the slot of an idle pipe.
+    // At the port's connection limit, a new connection may evict a pipe that is idle (`rest`).
     let set_busy = |is_busy: bool| if is_busy { slot.work() } else { slot.rest() };
     let drain_timeout = async {
         api.closing.cancelled().await;
@@ -94,7 +94,7 @@ async fn run_calls<A: Future<Output = Answer>>(
 ) -> io::Result<()> {
     let mut was_busy = false;
     let mut write_buf = BytesMut::new();
-    let mut deadline = WriteDeadline::default();
+    let mut write_deadline = WriteDeadline::default();
     let mut calls = FuturesUnordered::new();
     let mut closing = pin!(closing);
     let mut is_accepting = true;
@@ -108,7 +108,7 @@ async fn run_calls<A: Future<Output = Answer>>(
             was_busy = is_busy;
             set_busy(is_busy);
         }
-        let write_due_at = deadline.until(write_buf.len());
+        let write_due_at = write_deadline.until(write_buf.len());
 
         tokio::select! {
             biased;
@@ -117,7 +117,7 @@ async fn run_calls<A: Future<Output = Answer>>(
             }
             written = writer.write_buf(&mut write_buf), if !write_buf.is_empty() => match written? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
-                bytes => deadline.wrote(bytes),
+                bytes => write_deadline.wrote(bytes),
             },
             frame = reader.next(REQUEST_BYTES_MAX), if has_room && is_accepting => {
                 received_since_tick = true;

@@ -35,7 +35,8 @@ impl LogClaim {
     fn contradicts(self, term: u64, committed: Position) -> bool {
         // A leader that was replaced may have entries that were never committed.
         let is_current_leader = self.leader.leader_id.term >= term;
-        // Positions are ordered by their terms first. Within one log, that is the order of their indexes.
+        // Positions compare by term, then by index. Terms never decrease within a log, so for two entries of
+        // one log, that gives the same order as comparing only the indexes.
         let fit_into_one_log = self.entry.cmp(&committed) == self.entry.index.cmp(&committed.index);
         is_current_leader && !fit_into_one_log
     }

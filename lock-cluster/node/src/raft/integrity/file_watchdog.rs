@@ -2,7 +2,7 @@
 //!
 //! Writes to an open file still succeed after that, but a restart would not find them. So the watchdog checks
 //! the identity file, the log's files and the snapshot twice a second. It ignores all other files, and lets
-//! an equal copy replace a file that is no longer written.
+//! an identical copy replace a file that is no longer written.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
@@ -97,11 +97,11 @@ impl FileWatchdog {
 
         // Forget the files that the log has purged.
         self.last_metadata.retain(|path, _| log.iter().any(|file| file.path == *path));
-        log.iter().find(|file| is_lost(self.has_records(file))).map(|file| file.path.clone())
+        log.iter().find(|file| is_lost(self.check_log_file(file))).map(|file| file.path.clone())
     }
 
-    /// Whether the file at this path still contains everything that the log wrote to it.
-    fn has_records(&mut self, file: &LogFile) -> io::Result<bool> {
+    /// Whether a log file looks intact, judging by its inode and size. Records both for the next check.
+    fn check_log_file(&mut self, file: &LogFile) -> io::Result<bool> {
         let metadata = fs::metadata(self.dir.join(&file.path))?;
         // The log keeps its files open, so no other file can get their inode. It only appends.
         let is_same_file = self.last_metadata.get(&file.path).is_none_or(|previous| {

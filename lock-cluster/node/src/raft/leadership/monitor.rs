@@ -11,7 +11,8 @@ use crate::cluster_log::log_cluster;
 use crate::raft::consensus::Consensus;
 use crate::runtime::Tokio;
 
-/// An election starts one heartbeat after the timeout. This is shorter, so that the cause is logged first.
+/// Shorter than a heartbeat interval, so that a lost leader is logged before the election, which starts at
+/// least one interval after the timeout.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Remembers the last logged state, so that only changes are logged.
@@ -45,7 +46,7 @@ impl LeaderMonitor {
         }
     }
 
-    /// Runs until it is dropped.
+    /// Logs changes until the future is dropped. `is_reachable` takes a member id.
     pub(crate) async fn run(mut self, is_reachable: impl Fn(u64) -> bool) {
         loop {
             self.check_quorum(&is_reachable);

@@ -36,7 +36,7 @@ pub(in crate::raft) struct Timers<R: ServiceRt> {
     last_vote: Option<VoteState<R::Instant>>,
     /// When to campaign, unless `last_vote` changes.
     election_at: R::Instant,
-    /// Whether this member, while it leads, can grant locks.
+    /// Detects a stall while this member leads.
     health: Health,
 }
 
@@ -182,8 +182,8 @@ impl<R: ServiceRt> Drop for Timers<R> {
 
 /// Keeps a follower's report of a newer leader from counting as a heartbeat of that leader.
 ///
-/// The old leader steps down anyway. But if the newer one has failed meanwhile, it can vote at once, instead
-/// of waiting for another election timeout.
+/// The old leader steps down anyway. But if the newer one has failed meanwhile, the old one can vote at once,
+/// instead of waiting for another election timeout.
 #[doc(hidden)] // Public only for the simulation.
 pub fn without_lease<R: ServiceRt>(mut response: AppendResult<Cfg<R>>) -> AppendResult<Cfg<R>> {
     if let Err(AppendError::HigherVote(vote)) = &mut response {

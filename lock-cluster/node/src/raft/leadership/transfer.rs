@@ -16,13 +16,13 @@ use crate::raft::consensus::Consensus;
 use crate::raft::types::Cfg;
 use crate::runtime::ServiceRt;
 
-/// Lengthens the timeouts in unit tests, which run on a real clock and must not time out on a busy machine.
-/// The simulation tests the real limits.
-const TIME_FACTOR: u64 = if cfg!(test) { 60 } else { 1 };
+/// Lengthens the next two timeouts in unit tests, which run on a real clock and must not time out on a busy
+/// machine. The simulation tests the real limits.
+const TEST_SLOWDOWN: u64 = if cfg!(test) { 60 } else { 1 };
 /// The longest that a transfer delays the shutdown. A normal election would not take much longer.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(TIME_FACTOR);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(TEST_SLOWDOWN);
 /// A follower that has not responded for this long has probably stopped, too.
-const LIVENESS_TIMEOUT_MS: u64 = 500 * TIME_FACTOR;
+const LIVENESS_TIMEOUT_MS: u64 = 500 * TEST_SLOWDOWN;
 /// How long the leader waits before it asks the next follower. If it asked all at once, they would split the
 /// votes. The first one must have time to write its vote to a slow disk.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(400);

@@ -46,8 +46,7 @@ pub(crate) struct Bootstrap {
     pub(crate) consensus: Consensus<Tokio>,
     pub(crate) identity: Arc<Identity>,
     pub(crate) peers: Arc<Peers>,
-    /// Whether this member was started with `--bootstrap`.
-    pub(crate) bootstrap: bool,
+    pub(crate) has_bootstrap_flag: bool,
     /// Whether only this machine can reach the peer port.
     pub(crate) is_on_loopback: bool,
 }
@@ -65,11 +64,15 @@ impl Bootstrap {
     }
 
     async fn bootstrap_and_maintain(self) {
-        let wants_bootstrap = self.bootstrap && self.identity.cluster().is_none();
+        let wants_bootstrap = self.has_bootstrap_flag && self.identity.cluster().is_none();
         if wants_bootstrap && matches!(self.consensus.may_found().await, Ok(true)) {
-            self.bootstrap_or_wait().await;
+            self.bootstrap_unless_cluster_exists().await;
         }
+        self.maintain().await;
+    }
 
+    /// Loops forever. A leader updates the members' records, and a member without a leader queries its peers.
+    async fn maintain(&self) {
         let contact_timeout = self.consensus.timing.scale(LEADER_CONTACT_TIMEOUT);
         let log_interval = self.consensus.timing.scale(NO_LEADER_LOG_INTERVAL);
         // Query at once the first time: a member that has lost its disk must halt before it does anything
@@ -118,18 +121,18 @@ impl Bootstrap {
 
     /// Whether this configuration would bootstrap a second cluster if the disk were lost.
     fn could_bootstrap_second_cluster(&self) -> bool {
-        self.bootstrap && self.consensus.configured.len() == 1 && !self.consensus.peers().is_empty()
+        self.has_bootstrap_flag && self.consensus.configured.len() == 1 && !self.consensus.peers().is_empty()
     }
 
-    /// Whether this member was to bootstrap a cluster, but one already exists.
+    /// Whether this member has `--bootstrap` and an empty log, but must get the log from an existing cluster.
     async fn waits_for_leader(&self) -> bool {
-        self.bootstrap
+        self.has_bootstrap_flag
             && self.consensus.membership_position().is_none()
             && (self.identity.cluster().is_some() || matches!(self.consensus.may_found().await, Ok(true)))
     }
 
-    /// Bootstraps the cluster once all peers have responded. Returns early if a cluster exists.
-    async fn bootstrap_or_wait(&self) {
+    /// Bootstraps the cluster once all peers have responded.
+    async fn bootstrap_unless_cluster_exists(&self) {
         let started_at = Instant::now();
         let mut logged_at = started_at;
         let others = self.consensus.peers();
@@ -138,7 +141,7 @@ impl Bootstrap {
 
         loop {
             let reports = self.query_peers().await;
-            if reports.values().any(|report| report.has_cluster) || self.peers.had_leader() {
+            if reports.values().any(|report| report.has_cluster) || self.peers.has_leader_connected() {
                 return;
             }
 

@@ -13,7 +13,7 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::ServiceRt;
 use crate::timing::advice;
 
-/// How long a new voter may take to receive the log.
+/// How long a learner may take to receive the log.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// One attempt by the learner to store a new entry in time. `I` is the runtime's instant type.
@@ -113,7 +113,7 @@ impl<R: ServiceRt> MembershipView<R> {
         self.metrics.last_log_index.map_or(0, |index| index + 1)
     }
 
-    /// Returns how many of them a member has stored.
+    /// Returns how many of the leader's entries a member has stored.
     fn replicated_len(&self, id: u64) -> u64 {
         let Some(replication) = &self.metrics.replication else { return 0 };
         match replication.get(&id) {

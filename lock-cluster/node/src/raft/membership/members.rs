@@ -105,12 +105,12 @@ impl<R: ServiceRt> Consensus<R> {
         self.update_records(|log| log.iter().filter_map(with_disk).collect()).await;
     }
 
-    /// On a leader: records the addresses that have changed.
+    /// On the leader: records the addresses that have changed.
     pub(crate) async fn record_addresses(&self) {
         self.update_records(|log| self.addresses.to_record(log)).await;
     }
 
-    /// On a leader: writes the records that `changed_records` returns, given those in the log.
+    /// On the leader: writes the records that `changed_records` returns, given those in the log.
     async fn update_records(&self, changed_records: impl Fn(&Members) -> Members + Sync) {
         let pending_records = |metrics: &RaftMetrics<Cfg<R>>| {
             let records = changed_records(&members_of(metrics));

@@ -26,7 +26,6 @@ use crate::raft::consensus::Consensus;
 use crate::raft::types::{Cfg, PeerNode, Position};
 use crate::runtime::ServiceRt;
 
-/// The timeout for a membership change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a removal or a promotion checks the other members' progress.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -107,7 +106,7 @@ impl<R: ServiceRt> Consensus<R> {
         }
 
         tracing::info!("completing a membership change that an earlier leader began");
-        // Adding no voter writes only the second entry.
+        // Given an empty change, openraft writes only the missing second entry.
         let second_entry =
             self.raft.change_membership(Change::AddVoterIds(BTreeSet::new()), RETAIN_AS_LEARNERS);
         match R::timeout(CHANGE_TIMEOUT, second_entry).await {
@@ -117,7 +116,7 @@ impl<R: ServiceRt> Consensus<R> {
         }
     }
 
-    /// Makes the change that `decide` returns, if any. One change at a time.
+    /// Calls `decide` under the membership lock, and commits the change that it returns, if any.
     pub(super) async fn change(
         &self,
         decide: impl FnOnce(&MembershipView<R>) -> Result<Option<Change>, Problem> + Send,
@@ -196,7 +195,7 @@ impl<R: ServiceRt> Consensus<R> {
                 Err(_) if R::since(started_at) <= self.timing.scale(REMAINING_VOTERS_TIMEOUT) => {
                     R::sleep(POLL_INTERVAL).await
                 }
-                // Such a leader pauses its heartbeats, so it does not know which members run.
+                // A stalled leader pauses its heartbeats, so it cannot tell which members are running.
                 Err(_) if self.cannot_commit() => {
                     let detail = "a membership change needs a quorum, but too few voters responded in time";
                     return Err(membership_refused(format!("{detail}. Start the voters that are down")));
@@ -229,7 +228,7 @@ impl<R: ServiceRt> MembershipView<R> {
         self.metrics.membership_config.membership().get_node(&id).is_some()
     }
 
-    /// The voters; during a change, those after it.
+    /// Returns the voters. During joint consensus, this is the new set.
     pub(super) fn voters(&self) -> BTreeSet<u64> {
         let membership = self.metrics.membership_config.membership();
         membership.get_joint_config().last().cloned().unwrap_or_default()

@@ -3,8 +3,8 @@
 //! A write first goes to the page cache, whose pages reach the disk in any order. `sync_all` (fsync) waits
 //! for the disk. A file's name is stored in its directory, so a new name also needs a sync of that directory.
 //!
-//! A missing sync shows only after a power failure. So each function has a private form that takes
-//! the sync as an argument, and the tests watch when it is called.
+//! A missing sync shows only after a power failure. So [`replace`] and [`create_dir`] each have a variant
+//! that takes the sync as an argument, which lets the tests check when it is called.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};

@@ -82,11 +82,11 @@ const FORMAT: &str = "lock-node 4";
 /// The format of version 0.1, which `upgrade.rs` converts.
 const FORMAT_2: &str = "lock-node 2";
 const LOG_BEGUN: &str = "log begun";
-/// Ignored, because version 0.6 added this line based on a peer's report, even to intact directories.
+/// The line with which version 0.6 marked a stale copy. It is ignored, because intact directories got it too.
 const OLDER_COPY_MARK: &str = "older copy";
 
 impl Identity {
-    /// Reads the identity in `dir`, or writes a new one if the directory is empty.
+    /// Reads the identity in `dir`, or writes a new one if the directory has no Raft data yet.
     ///
     /// # Errors
     /// The directory belongs to another member, was written by another version, or lacks its log or its
@@ -99,9 +99,8 @@ impl Identity {
             disk,
             cluster: Mutex::new(cluster.map(|cluster| Joined { cluster, is_written: true })),
         };
-        match fs::read_to_string(dir.join(FILE)) {
-            Ok(text) => {
-                let IdentityFile { disk, log_begun, cluster } = parse(&text, member)?;
+        match Self::peek(dir, member)? {
+            Some(IdentityFile { disk, log_begun, cluster }) => {
                 if log_begun && !Self::has_log(dir) {
                     return Err(invalid_data(&format!(
                         "its log is gone, and with it what this member voted and acknowledged. If the log \
@@ -112,7 +111,7 @@ impl Identity {
                 }
                 Ok(build(disk, cluster))
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            None => {
                 if dir.join(LOG).exists() || dir.join("snapshots").exists() {
                     return Err(invalid_data(&format!(
                         "it has a log and no identity: an earlier version wrote it, or a part of it is lost. \
@@ -125,7 +124,6 @@ impl Identity {
                 identity.write(&identity.initial_text())?;
                 Ok(identity)
             }
-            Err(error) => Err(error),
         }
     }
 
@@ -184,7 +182,6 @@ impl Identity {
         PeerId { member: self.member, disk: self.disk, cluster: self.cluster() }
     }
 
-    /// The cluster that this member belongs to.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         self.joined().map(|joined| joined.cluster)
     }
@@ -210,7 +207,7 @@ impl Identity {
     /// Durably joins the cluster `new`. Blocks on the disk the first time.
     ///
     /// # Errors
-    /// It belongs to another cluster, or the disk fails.
+    /// This member belongs to another cluster, or the disk fails.
     pub(crate) fn join(&self, new: ClusterId) -> io::Result<()> {
         let mut joined = self.joined();
         match *joined {
@@ -241,7 +238,6 @@ impl Identity {
         format!("{}{LOG_BEGUN}\n{cluster_line}", self.initial_text())
     }
 
-    /// Replaces the file durably.
     fn write(&self, text: &str) -> io::Result<()> {
         durable::replace(&self.dir, FILE, &[text.as_bytes()])
     }

@@ -1,4 +1,4 @@
-//! Snapshots on disk: the whole state as of one log index, after which the log before it can be removed.
+//! Snapshots on disk: the whole state as of one log index, which allows the log up to there to be purged.
 //!
 //! The file `snapshot` has the newest one. A new one is written to another file, flushed, and renamed, so
 //! that there is a whole snapshot after a crash at any moment:
@@ -7,9 +7,9 @@
 //! magic (8 bytes) · length of the header · checksum of the header · header · state
 //! ```
 //!
-//! **It is only replaced by a newer one.** A snapshot can be finished after a newer one was received from the
-//! leader. If the older one replaced it, the log between the two would be missing, and the member could not
-//! start again.
+//! **A snapshot is replaced only by a newer one.** A member can finish building its own snapshot after it has
+//! received a newer one from the leader. If the older one replaced it, the log between the two would be
+//! missing, and the member could not start again.
 //!
 //! A corrupt snapshot stops the member at startup. Continuing without it would forget acknowledged locks.
 
@@ -35,7 +35,7 @@ const MAGIC: &[u8; 8] = b"LTSNAP01";
 /// The size of what precedes the header: the magic, and the header's length and checksum.
 const PREFIX_BYTES: usize = MAGIC.len() + 2 * size_of::<u32>();
 
-/// Where a state machine keeps its snapshot. The simulation has one on its model of a disk.
+/// Where a state machine keeps its snapshot. The simulation implements this on a simulated disk.
 pub trait SnapshotStore: Send + Sync + 'static {
     /// Stores `snapshot` durably, unless the stored one is at least as new.
     fn save(&self, snapshot: Snapshot) -> BoxFuture<'static, io::Result<()>>;
@@ -152,9 +152,9 @@ fn write(dir: &Path, Snapshot { meta, snapshot: state }: &Snapshot) -> io::Resul
         durable::create_dir(dir)?;
     }
 
-    let header_bytes = u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes();
+    let header_len = u32::try_from(header.len()).map_err(io::Error::other)?.to_le_bytes();
     let header_crc = crc32fast::hash(&header).to_le_bytes();
-    durable::replace(dir, FILE, &[MAGIC, &header_bytes, &header_crc, &header, state])
+    durable::replace(dir, FILE, &[MAGIC, &header_len, &header_crc, &header, state])
 }
 
 fn fingerprint(dir: &Path) -> io::Result<Fingerprint> {
@@ -183,12 +183,12 @@ fn parse(mut file: Bytes) -> Result<Snapshot, &'static str> {
         return Err("it does not begin like a snapshot");
     }
 
-    let header_bytes = file.get_u32_le() as usize;
+    let header_len = file.get_u32_le() as usize;
     let header_crc = file.get_u32_le();
-    if file.len() < header_bytes {
+    if file.len() < header_len {
         return Err("it ends inside its header");
     }
-    let header = file.split_to(header_bytes);
+    let header = file.split_to(header_len);
     if crc32fast::hash(&header) != header_crc {
         return Err("the checksum of its header is wrong");
     }

@@ -8,8 +8,8 @@
 //! it, so the secret must be long and random.
 //!
 //! After that, the connection carries records: a length in two bytes, little-endian, and an encrypted
-//! message. Their contents, joined, are the frames of [`lock_api::frame`]. Whatever is waiting to be written
-//! becomes one record, so a busy connection encrypts few large ones.
+//! message. Their contents, joined, are the frames of [`lock_api::frame`]. Buffered frames share records of
+//! up to 64 KiB, so a busy connection encrypts a few large ones.
 //!
 //! Without a configured secret the key is the hash of an empty string. `NodeConfig::validate` allows that on
 //! loopback addresses only.
@@ -129,7 +129,6 @@ impl Channel {
     }
 }
 
-/// Prepares one side of the Noise handshake.
 fn noise_state(Key(key): &Key, side: Side) -> Result<HandshakeState, snow::Error> {
     // The key's position is the 0 in the pattern's `psk0`.
     let builder = Builder::new(PATTERN.parse()?).psk(0, key)?.prologue(PROTOCOL)?;
@@ -191,7 +190,6 @@ impl Sender {
         self.put_raw(&[])
     }
 
-    /// How many bytes wait to be written.
     pub(super) fn buffered_bytes(&self) -> usize {
         self.plaintext.len() + self.ciphertext.len()
     }
@@ -207,7 +205,6 @@ impl Sender {
         }
     }
 
-    /// Writes all buffered bytes.
     pub(super) async fn write_all(&mut self) -> io::Result<()> {
         while self.buffered_bytes() > 0 {
             self.write_some().await?;
@@ -266,7 +263,7 @@ impl PartialReads {
 }
 
 impl Receiver {
-    /// The next frame; `None` at the end of the connection. Safe to cancel.
+    /// The next frame; `None` at the end of the connection. Cancel-safe.
     pub(super) async fn next(&mut self) -> io::Result<Option<Bytes>> {
         let mut has_read = false;
         loop {
@@ -310,7 +307,7 @@ impl Receiver {
         self.next().await?.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
-    /// The next frame as a value.
+    /// Receives and decodes the next frame.
     pub(super) async fn receive<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         decode(&self.expect_frame().await?)
     }

@@ -88,7 +88,7 @@ impl Peer {
         }
     }
 
-    /// Asks the peer whether it made this claim about its log, which could also come from a copy of it.
+    /// Asks the peer to confirm a claim about its log, because a copy of the peer could have sent it.
     pub(super) async fn confirm(&self, claim: LogClaim) -> io::Result<RpcReply<bool>> {
         let RpcReply { response, disk, round_trip } = self.call(PeerRequest::Confirm(claim)).await?;
         match response {
@@ -113,7 +113,7 @@ impl Peer {
         }
     }
 
-    /// Performs an RPC. Repeats it once on another connection if the first one is broken or slow.
+    /// Performs an RPC, and retries it once on another connection if the first one is broken or slow.
     async fn call(&self, request: PeerRequest) -> io::Result<RpcReply<PeerResponse>> {
         self.wait_out_partition().await?;
         let connection = self.connection(Purpose::Rpc).await?;

@@ -1,9 +1,9 @@
 //! Piggybacks the commit index on the next entries, by briefly holding back commit-only requests.
 //!
 //! openraft announces each commit to each follower in a separate `AppendEntries`. On a busy cluster, the next
-//! entries follow within milliseconds and carry the same commit index. The extra requests double the messages
-//! per entry, and cost a fifth of the CPU time on a contended lock. So such a request is held back: it is
-//! dropped if entries supersede it, and sent otherwise.
+//! entries follow within milliseconds and carry the same commit index. The extra requests would double the
+//! messages per entry, and cost a fifth of the CPU time on a contended lock. So such a request is held back:
+//! it is dropped if entries supersede it, and sent otherwise.
 //!
 //! Clients do not wait for it, because the leader responds to them. Reads are not delayed either: each
 //! heartbeat is its own stream, whose end releases the request. Only a follower's state can lag, by
@@ -38,7 +38,8 @@ impl<R: ServiceRt, I> Default for CommitHold<R, I> {
 }
 
 impl<R: ServiceRt, I: Copy + Add<Duration, Output = I>> CommitHold<R, I> {
-    /// Takes the next request of the stream, and returns the requests to send now, in order.
+    /// Accepts the stream's next request, holds it back if it has no entries, and returns the requests to
+    /// send now, in order.
     pub fn pass(
         &mut self,
         now: I,

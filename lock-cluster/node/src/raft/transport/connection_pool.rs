@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::channel::{Channel, Key};
 use super::errors::no_response;
-use super::handshake::{HandshakeRequest, Purpose, has_lost_its_disk, initiate};
+use super::handshake::{HandshakeRequest, Purpose, initiate, is_lost_disk_rejection};
 use super::limits::{CONNECT_DEADLINE, IDLE_PING_INTERVAL, RECONNECT_PAUSE};
 use super::peers::Peers;
 use crate::cluster_log::log_cluster;
@@ -72,12 +72,10 @@ impl PeerNetwork {
         }
     }
 
-    /// Sets the address book that decides where peers are dialed.
     pub(crate) fn with_addresses(self, addresses: Arc<AddressBook>) -> Self {
         Self { addresses, ..self }
     }
 
-    /// Sets the timing that scales all timeouts.
     pub(crate) fn with_timing(self, timing: Timing) -> Self {
         Self { timing, ..self }
     }
@@ -86,7 +84,6 @@ impl PeerNetwork {
         Peer { network: self.clone(), id, node: node.clone() }
     }
 
-    /// Closes the spares whose handshake meets the condition.
     pub(super) fn close_spares(&self, condition: impl Fn(&HandshakeRequest) -> bool) {
         self.spares().retain(|spare| !condition(&spare.handshake));
     }
@@ -96,7 +93,7 @@ impl PeerNetwork {
     }
 }
 
-/// An idle connection that has completed its handshake.
+/// A connection that has completed its handshake.
 pub(super) struct Connection {
     pub(super) channel: Channel,
     /// The peer's disk id.
@@ -136,7 +133,7 @@ impl Peer {
         }
     }
 
-    /// Keeps a connection as a spare.
+    /// Keeps a connection as a spare, or closes it if there are [`SPARES_MAX`] already.
     pub(super) fn keep(&self, connection: Connection) {
         if self.count_spares(connection.handshake.purpose) < SPARES_MAX {
             self.network.spares().push(Connection { used_at: Instant::now(), ..connection });
@@ -145,7 +142,7 @@ impl Peer {
     }
 
     pub(super) fn count_spares(&self, purpose: Purpose) -> usize {
-        self.checked_spares().iter().filter(|spare| self.is_for(spare, purpose)).count()
+        self.prune_spares().iter().filter(|spare| self.is_for(spare, purpose)).count()
     }
 
     pub(super) fn close_spares(&self) {
@@ -166,7 +163,7 @@ impl Peer {
     }
 
     fn take_spare(&self, purpose: Purpose) -> Option<Connection> {
-        let mut spares = self.checked_spares();
+        let mut spares = self.prune_spares();
         let newest = spares.iter().rposition(|spare| self.is_for(spare, purpose))?;
         Some(spares.remove(newest))
     }
@@ -175,9 +172,9 @@ impl Peer {
         spare.handshake.to == self.id && spare.handshake.purpose == purpose
     }
 
-    /// Returns all spares, after closing this peer's broken or stale ones. Since their handshake, this member
-    /// may have joined a cluster, or the peer may have been replaced.
-    fn checked_spares(&self) -> MutexGuard<'_, Vec<Connection>> {
+    /// Closes this peer's broken or stale spares, and returns the locked pool. A spare is stale if this
+    /// member has joined a cluster since its handshake, or the peer has been replaced.
+    fn prune_spares(&self) -> MutexGuard<'_, Vec<Connection>> {
         let me = self.network.identity.peer_id();
         let disk = self.recorded_disk();
         let mut spares = self.network.spares();
@@ -216,7 +213,7 @@ impl Peer {
         let result = self.with_deadline(self.open_at_any_address(purpose)).await.flatten();
         match &result {
             Ok(_) => {}
-            Err(error) if has_lost_its_disk(error) => {
+            Err(error) if is_lost_disk_rejection(error) => {
                 self.network.peers.halt(UnusableData::Lost(error.to_string()))
             }
             Err(_) => self.network.addresses.forget(self.id),
@@ -233,7 +230,7 @@ impl Peer {
 
     /// Logs that the peer is unreachable, unless this outage and its cause are known.
     pub(super) fn log_unreachable(&self, error: &io::Error) {
-        if !has_lost_its_disk(error) && self.network.peers.outages.note_failure(self.id, error) {
+        if !is_lost_disk_rejection(error) && self.network.peers.outages.note_failure(self.id, error) {
             let me = self.network.identity.peer_id().member;
             let id = self.id;
             let addr = self.addresses().join(" or ");

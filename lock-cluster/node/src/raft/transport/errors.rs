@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::errors::{NetworkError, RPCError, Unreachable};
 
 use crate::raft::types::C;
-use crate::timing::SETTING;
+use crate::timing::ROUND_TRIP_FLAG;
 
 pub(super) fn timed_out(operation: &str) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, format!("{operation} took too long"))
@@ -15,7 +15,7 @@ pub(super) fn timed_out(operation: &str) -> io::Error {
 /// Returns the error for a peer that has not responded in time, with advice for the operator.
 pub(super) fn no_response(waited: Duration) -> io::Error {
     let message =
-        format!("no response for {} ms; if it is only far away, raise {SETTING}", waited.as_millis());
+        format!("no response for {} ms; if it is only far away, raise {ROUND_TRIP_FLAG}", waited.as_millis());
     io::Error::new(io::ErrorKind::TimedOut, message)
 }
 

@@ -13,7 +13,8 @@
 //! older membership has stale disk ids, and does not use them to reject anyone.
 //!
 //! Both messages carry a [`HandshakeExtension`]. A member closes the connection if the extension shows that
-//! its data is a stale copy. Only the acceptor's extension can change any state (`peers.rs`).
+//! its data is a stale copy. Only the initiator also halts in that case, because it knows which address it
+//! dialed (`peers.rs`).
 
 use std::io;
 
@@ -91,7 +92,7 @@ pub(super) enum Rejection {
 struct Rejected(Rejection);
 
 /// Whether the peer rejected this member for having lost its disk.
-pub(super) fn has_lost_its_disk(error: &io::Error) -> bool {
+pub(super) fn is_lost_disk_rejection(error: &io::Error) -> bool {
     let rejected = error.get_ref().and_then(|inner| inner.downcast_ref::<Rejected>());
     rejected.is_some_and(|Rejected(reason)| *reason == Rejection::LostDisk)
 }
@@ -129,7 +130,7 @@ pub(super) async fn initiate(
 }
 
 /// Performs the acceptor's side. `recorded_disk` returns the disk id that a member must have, given the
-/// newest membership that it knows.
+/// newest membership that it knows. The inner error is a rejection that was sent to the initiator.
 pub(super) async fn receive(
     channel: &mut Channel,
     me: PeerId,
@@ -262,14 +263,14 @@ mod tests {
         let setup = Setup { initiator_record: wrong_disk(), ..NEW_MEMBERS };
         let (opened, accepted) = run_handshake(setup).await;
         let error = opened.unwrap_err();
-        assert!(has_lost_its_disk(&error), "{error}");
+        assert!(is_lost_disk_rejection(&error), "{error}");
         assert_eq!(accepted, Err(Rejection::LostDisk));
 
         let setup = Setup { acceptor_record: wrong_disk(), ..NEW_MEMBERS };
         let (opened, _) = run_handshake(setup).await;
         let error = opened.unwrap_err();
         assert!(error.to_string().contains("add it again"), "{error}");
-        assert!(!has_lost_its_disk(&error), "the accepting end has lost its disk");
+        assert!(!is_lost_disk_rejection(&error), "the accepting end has lost its disk");
     }
 
     #[tokio::test]
@@ -277,7 +278,7 @@ mod tests {
         let setup = Setup { initiator_record: wrong_disk(), acceptor_record: wrong_disk(), ..NEW_MEMBERS };
         let (opened, accepted) = run_handshake(setup).await;
         let error = opened.unwrap_err();
-        assert!(!has_lost_its_disk(&error), "{error}");
+        assert!(!is_lost_disk_rejection(&error), "{error}");
         assert_eq!(accepted, Err(Rejection::LostDisk));
     }
 
@@ -298,7 +299,7 @@ mod tests {
         let error = opened.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied);
         assert!(error.to_string().contains(&accepting.to_string()), "{error}");
-        assert!(!has_lost_its_disk(&error), "{error}");
+        assert!(!is_lost_disk_rejection(&error), "{error}");
 
         let compatible = [(Some(opening), Some(opening)), (Some(opening), None), (None, Some(accepting))];
         for (initiator_cluster, acceptor_cluster) in compatible {

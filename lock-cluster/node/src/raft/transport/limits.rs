@@ -1,6 +1,7 @@
 //! The transport's limits and timeouts, which the simulation uses too.
 //!
-//! The timeouts apply to the default [`Timing`](crate::Timing), and scale with it.
+//! The values are for the default [`Timing`](crate::Timing). The connect and stall deadlines and
+//! [`CALL_OVERDUE`] scale with it; the intervals and the idle deadline are fixed.
 
 use std::time::Duration;
 

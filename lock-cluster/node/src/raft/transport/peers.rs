@@ -65,16 +65,14 @@ impl LocalMember {
 pub(crate) struct Peers {
     /// If `None`, this member neither sends nor reads handshake extensions, like a release before 0.6.
     local: Option<LocalMember>,
-    /// When a leader last sent something.
-    last_contact: Mutex<Option<Instant>>,
+    last_leader_contact: Mutex<Option<Instant>>,
     /// Whether a leader has ever opened a connection for entries.
-    had_leader: AtomicBool,
+    has_leader_connected: AtomicBool,
     /// Set once openraft has started, which needs the network first.
     metrics: OnceLock<Metrics>,
     /// The disk ids from the peers' handshakes.
     disks: Mutex<BTreeMap<u64, DiskId>>,
-    /// Why this member must halt.
-    halted: watch::Sender<Option<UnusableData>>,
+    halt_reason: watch::Sender<Option<UnusableData>>,
     pub(super) progress: ProgressTracker,
     pub(super) log_throttle: LogThrottle,
     pub(crate) outages: Outages,
@@ -87,11 +85,11 @@ impl Peers {
         }
         Self {
             local,
-            last_contact: Mutex::default(),
-            had_leader: AtomicBool::new(false),
+            last_leader_contact: Mutex::default(),
+            has_leader_connected: AtomicBool::new(false),
             metrics: OnceLock::new(),
             disks: Mutex::default(),
-            halted: watch::Sender::new(None),
+            halt_reason: watch::Sender::new(None),
             progress: ProgressTracker::default(),
             log_throttle: LogThrottle::default(),
             outages: Outages::default(),
@@ -108,7 +106,7 @@ impl Peers {
 
     /// Fails if this member has halted, or if the extension shows that its data is stale. Changes nothing.
     pub(super) fn check(&self, member: u64, extension: Option<&HandshakeExtension>) -> io::Result<()> {
-        if self.halted.borrow().is_some() {
+        if self.halt_reason.borrow().is_some() {
             return Err(io::Error::other("this member must stop"));
         }
         if self.is_behind(extension)? {
@@ -120,7 +118,8 @@ impl Peers {
         Ok(())
     }
 
-    /// Applies the extension of an accepted process that this member has dialed at a peer's address.
+    /// Applies the extension from an outgoing connection: records the peer's addresses, or halts this member
+    /// if the peer shows that its data is stale.
     ///
     /// An incoming connection's extension is only [checked](Peers::check). Its sender could be a removed
     /// member, or a copy that runs elsewhere.
@@ -151,7 +150,7 @@ impl Peers {
         Ok(())
     }
 
-    /// Records that a peer reached this member at `addr`.
+    /// Announces this member's configured peer address, once a peer has reached it at that address.
     pub(super) fn note_reached_at(&self, addr: &str) {
         if let Some(local) = &self.local
             && local.member.peer_addr == addr
@@ -168,24 +167,22 @@ impl Peers {
         Ok(self.progress.is_behind(seen, local.identity.peer_id().disk, local.log.state()?))
     }
 
-    /// Records that a message from a leader has arrived.
-    pub(super) fn note_contact(&self) {
-        *lock(&self.last_contact) = Some(Instant::now());
+    pub(super) fn note_leader_contact(&self) {
+        *lock(&self.last_leader_contact) = Some(Instant::now());
     }
 
     /// Returns the time since the last message from a leader, or `Duration::MAX` if there was none since
     /// startup: the leader in the stored vote may be long gone.
     pub(crate) fn since_leader_contact(&self) -> Duration {
-        lock(&self.last_contact).map_or(Duration::MAX, |at| at.elapsed())
+        lock(&self.last_leader_contact).map_or(Duration::MAX, |at| at.elapsed())
     }
 
-    /// Records that a leader has opened a connection for entries.
-    pub(super) fn note_leader(&self) {
-        self.had_leader.store(true, Ordering::Relaxed);
+    pub(super) fn note_leader_connected(&self) {
+        self.has_leader_connected.store(true, Ordering::Relaxed);
     }
 
-    pub(in crate::raft) fn had_leader(&self) -> bool {
-        self.had_leader.load(Ordering::Relaxed)
+    pub(in crate::raft) fn has_leader_connected(&self) -> bool {
+        self.has_leader_connected.load(Ordering::Relaxed)
     }
 
     /// Provides openraft's metrics, and with them the disk ids and addresses in the log.
@@ -231,7 +228,7 @@ impl Peers {
     /// Halts this member after `last_step`, which returns the reason. No handshake is accepted during that
     /// step.
     fn halt_after(&self, last_step: impl FnOnce() -> UnusableData) {
-        self.halted.send_if_modified(|halted| {
+        self.halt_reason.send_if_modified(|halted| {
             let is_first = halted.is_none();
             if is_first {
                 let reason = last_step();
@@ -244,7 +241,7 @@ impl Peers {
 
     /// Waits until this member has halted, and returns the reason.
     pub(crate) async fn halted(&self) -> UnusableData {
-        let mut halted = self.halted.subscribe();
+        let mut halted = self.halt_reason.subscribe();
         let reason = halted.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
         match reason {
             Some(reason) => reason,

@@ -24,7 +24,6 @@ use crate::raft::types::PeerNode;
 use crate::runtime::Tokio;
 use crate::timing::advice;
 
-/// How often the list of members is read.
 const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A peer that has not responded for this long is logged as unreachable.
 const PROBE_OVERDUE: Duration = Duration::from_secs(2);

@@ -100,7 +100,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
             let step = self.step(&mut channel).await;
             let is_progress = match step {
                 Ok(Step::Response(_)) => true,
-                // A socket accepts a small write even during a partition.
+                // Count only partial writes, because a socket accepts a small one even during a partition.
                 Ok(Step::Wrote) => channel.sender.buffered_bytes() > 0,
                 // The stall deadline starts with the first request. Further ones must not extend it.
                 Ok(Step::Request(_)) => !was_busy,
@@ -148,6 +148,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
             Ok(Err(_)) if !self.is_busy(&channel) => *self.idle = Some(channel),
             _ => {}
         }
+        // `without_lease` keeps a report of a newer leader from counting as that leader's heartbeat.
         response.map(without_lease).map_err(broken)
     }
 
@@ -162,15 +163,15 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<C>> + Unpin> ReplicationStream<'s
         }
 
         let Channel { sender, receiver } = channel;
-        let can_receive_from = self.faults.can_receive_from(self.target);
-        let can_send_to = self.faults.can_send_to(self.target);
+        let can_receive = self.faults.can_receive_from(self.target);
+        let can_send = self.faults.can_send_to(self.target);
         let buffered_bytes = sender.buffered_bytes();
-        let can_write = buffered_bytes > 0 && can_send_to;
+        let can_write = buffered_bytes > 0 && can_send;
         let has_room = self.in_flight < WINDOW && buffered_bytes < WRITE_AHEAD_BYTES;
         let input = &mut self.input;
         tokio::select! {
             biased;
-            frame = receiver.next(), if can_receive_from => Ok(Step::Response(frame?)),
+            frame = receiver.next(), if can_receive => Ok(Step::Response(frame?)),
             result = sender.write_some(), if can_write => result.map(|()| Step::Wrote),
             request = async { input.as_mut()?.next().await }, if has_room && input.is_some() => {
                 Ok(Step::Request(request.map(Box::new)))

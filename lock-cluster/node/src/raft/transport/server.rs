@@ -112,7 +112,7 @@ impl PeerPort {
             Purpose::Append => {
                 // Record this before any entry arrives: if this member has lost its disk, the leader closes
                 // the connection now.
-                self.network.peers.note_leader();
+                self.network.peers.note_leader_connected();
                 self.serve_replication(handshake, channel, accepts_pings).await
             }
             Purpose::Rpc => self.serve_rpcs(handshake, channel).await,
@@ -166,7 +166,7 @@ impl PeerPort {
     ) -> io::Result<()> {
         let Channel { mut sender, receiver } = channel;
         let partial_reads = receiver.partial_reads.clone();
-        let mut reported_reads = receiver.partial_reads.count();
+        let mut reads_at_last_write = receiver.partial_reads.count();
         let mut ping_timer = interval(PROGRESS_PING_INTERVAL);
         ping_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let receiver = Arc::new(Mutex::new(receiver));
@@ -183,7 +183,7 @@ impl PeerPort {
                     biased;
                     batch = responses.next() => batch,
                     _ = ping_timer.tick(), if accepts_pings => {
-                        if partial_reads.count() == reported_reads {
+                        if partial_reads.count() == reads_at_last_write {
                             continue;
                         }
                         sender.put_ping()?;
@@ -191,7 +191,7 @@ impl PeerPort {
                         Some(Vec::new())
                     }
                 };
-                reported_reads = partial_reads.count();
+                reads_at_last_write = partial_reads.count();
                 let Some(batch) = batch else { return Ok(()) };
 
                 for response in batch {
@@ -200,7 +200,8 @@ impl PeerPort {
                     sender.put(&AppendResponse::new(response))?;
                 }
                 if is_rejected {
-                    // Wait for that task to end, or it could consume the next stream's first request.
+                    // Wait for openraft's reading task to end, or it could consume the next stream's first
+                    // request.
                     drop(receiver.lock().await);
                 }
                 if !self.network.faults.can_send_to(handshake.from.member) {
@@ -231,12 +232,13 @@ impl PeerPort {
                 }
                 return None;
             }
-            port.network.peers.note_contact();
+            port.network.peers.note_leader_contact();
             Some((request, (receiver, port)))
         })
     }
 
-    /// Fails if the request is unsafe to pass to openraft.
+    /// Joins the sender's cluster if necessary. Fails if the request comes from another cluster, has
+    /// inconsistent terms, or contradicts what this member has committed.
     async fn accept_entries(
         &self,
         handshake: HandshakeRequest,
@@ -312,24 +314,27 @@ impl PeerPort {
                 Err(error) => failed(&error),
             },
             PeerRequest::Confirm(claim) => PeerResponse::Confirmed(claim.is_true_of(&self.consensus)?),
-            PeerRequest::Status(membership) => {
-                // A member that knows its cluster bypasses openraft, which may be waiting for the disk. The
-                // prober thus measures only the network.
-                let has_cluster = match self.network.identity.cluster() {
-                    Some(_) => Ok(true),
-                    None => raft.is_initialized().await,
-                };
-                let removed = self.removal_position(handshake.from.member, membership);
-                match has_cluster {
-                    Ok(has_cluster) => PeerResponse::Status(PeerStatus { has_cluster, removed }),
-                    Err(error) => failed(&error),
-                }
-            }
+            PeerRequest::Status(membership) => self.status_response(handshake.from.member, membership).await,
         })
     }
 
-    /// The position of the committed membership, if the peer is not part of it and knows an older one. A peer
-    /// that knows none was never a member: it is being added, or waits for that.
+    /// Tells `peer` whether this member belongs to a cluster, and whether `peer` was removed from it.
+    async fn status_response(&self, peer: u64, peer_membership: Option<Position>) -> PeerResponse {
+        // Bypass openraft if possible: it may be waiting for the disk, and peers time this RPC to measure the
+        // network.
+        let has_cluster = match self.network.identity.cluster() {
+            Some(_) => Ok(true),
+            None => self.consensus.raft().is_initialized().await,
+        };
+        let removed = self.removal_position(peer, peer_membership);
+        match has_cluster {
+            Ok(has_cluster) => PeerResponse::Status(PeerStatus { has_cluster, removed }),
+            Err(error) => PeerResponse::Failed(error.to_string()),
+        }
+    }
+
+    /// Returns the committed membership's position, if it excludes `peer` and is newer than the one `known`
+    /// to that peer. A peer that knows no membership was not removed: it has yet to be added.
     fn removal_position(&self, peer: u64, known: Option<Position>) -> Option<Position> {
         let metrics = self.consensus.raft().metrics();
         let metrics = metrics.borrow_watched();
@@ -387,8 +392,8 @@ async fn reject_diverged(network: &PeerNetwork, sender: u64, proof: LogClaim) ->
     ))
 }
 
-/// Asks the process at the sender's recorded address. The request itself could come from a copy of that
-/// member, which has the same member id and disk id.
+/// Whether the process at the sender's recorded address confirms `proof`. The request itself could come from
+/// a copy of that member, which has the same member id and disk id.
 async fn is_confirmed(network: &PeerNetwork, sender: u64, proof: LogClaim) -> bool {
     let Some(record) = network.peers.logged_members().remove(&sender) else { return false };
     let reply = network.peer(sender, &record).confirm(proof).await;

@@ -115,7 +115,8 @@ async fn a_waiter_for_another_lock_does_not_end_the_delay() {
     assert_eq!(next_entry(&mut collector).await.delay, RELEASE_DELAY);
 }
 
-/// A waiting request can block others. A release of an unknown request is how a client checks the cluster.
+/// Both cases are urgent: cancelling a waiting acquire can unblock others, and releasing an unknown one is a
+/// client's health check.
 #[tokio::test(start_paused = true)]
 async fn the_release_of_a_request_that_holds_nothing_is_not_delayed() {
     // Acquire 2 is waiting, and acquire 3 is unknown.

@@ -48,7 +48,7 @@ pub trait LogDevice: Send + 'static {
     /// Queues the last committed position.
     fn save_committed(&mut self, committed: Position) -> io::Result<()>;
 
-    /// How often fdatasync was called. One call may serve several flushes.
+    /// How many times fdatasync was called. One call may serve several flushes.
     fn syncs(&self) -> u64;
 
     /// Makes everything that was queued durable. `done` is called in the order of the flushes.

@@ -15,8 +15,8 @@
 //! A corrupt *length* could look like a torn write, and all later records would be truncated. So each value's
 //! length is stored twice, the second time inverted.
 //!
-//! The directory is locked, so that a second process cannot use it. The crate's own lock is an empty file,
-//! which a cleanup tool may delete.
+//! The directory is locked, so that a second process cannot use it. `raft-log`'s own lock is not enough: it
+//! is an empty file, which a cleanup tool may delete.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -235,8 +235,8 @@ impl LogDevice for DiskLog {
     }
 
     fn save_committed(&mut self, committed: Position) -> io::Result<()> {
-        // Not flushed: the next append does that. If it is lost, a restarted member learns it from the
-        // leader. A flush of its own would double the number of fsyncs.
+        // Not flushed: the next append does that. If the position is lost, a restarted member learns it from
+        // the leader. A flush of its own would double the number of fsyncs.
         self.log().commit(Record(committed)).map(drop)
     }
 

@@ -2,8 +2,8 @@
 //!
 //! The `raft-log` crate either waits before each fsync, which slows down a fast disk, or issues one per
 //! flush, so that a slow disk falls ever further behind. So it is given one flush at a time. On an idle disk,
-//! that flush starts at once. Otherwise our thread starts it after the previous one; the crate's own thread
-//! could deadlock doing so.
+//! that flush starts at once. Otherwise a helper thread starts it once the previous fsync has finished,
+//! because starting it from `raft-log`'s writer thread could deadlock.
 
 use std::io;
 use std::mem::take;
@@ -23,14 +23,14 @@ pub(super) struct GroupCommit {
     thread: Option<JoinHandle<()>>,
 }
 
-/// The state that the log, our thread and the running fsync share.
+/// The state that the log, the helper thread and the running fsync share.
 struct Shared {
     /// The flushes for the next fsync; `None` while the disk is idle.
     waiting: Mutex<Option<Vec<Flushed>>>,
     thread_tx: mpsc::Sender<Message>,
 }
 
-/// An instruction for our thread.
+/// An instruction for the helper thread.
 enum Message {
     BeginNext,
     Stop,

@@ -58,7 +58,7 @@ impl<R: ServiceRt> LogStore<R> {
         Self { device: Arc::new(Mutex::new(Some(device))), runtime: PhantomData }
     }
 
-    /// Closes the device, also for all clones, so that the directory can be opened again.
+    /// Closes the device for all clones, so that the directory can be opened again.
     pub fn close(&self) {
         drop(self.device.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
@@ -68,7 +68,7 @@ impl<R: ServiceRt> LogStore<R> {
         self.with_device(|device| Ok(device.state()))
     }
 
-    /// How often this log has called fdatasync; 0 once it is closed.
+    /// How many times this log has called fdatasync; 0 once it is closed.
     pub(crate) fn syncs(&self) -> u64 {
         self.with_device(|device| Ok(device.syncs())).unwrap_or_default()
     }

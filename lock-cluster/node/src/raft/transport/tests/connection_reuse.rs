@@ -46,7 +46,7 @@ fn data_dirs() -> [TempDir; 2] {
     [1, 2].map(|_| tempfile::tempdir().unwrap())
 }
 
-fn grant(vote: Vote) -> PeerResponse {
+fn granted_vote(vote: Vote) -> PeerResponse {
     let is_granted = true;
     PeerResponse::Vote(VoteResponse::new(vote, None, is_granted))
 }
@@ -70,9 +70,9 @@ async fn request_three_votes(FakeMember { connections, calls_each }: FakeMember)
             let mut channel = accept(&listener, &second, Duration::ZERO).await.unwrap();
             for _ in 0..calls_each {
                 let Ok(PeerRequest::Vote(request)) = channel.receiver.receive().await else {
-                    panic!("no vote came")
+                    panic!("expected a vote request")
                 };
-                channel.sender.send(&grant(request.vote)).await.unwrap();
+                channel.sender.send(&granted_vote(request.vote)).await.unwrap();
             }
             // Close only when the next call arrives, so the caller cannot notice in advance.
             let _ = channel.receiver.next().await;
@@ -113,7 +113,7 @@ async fn a_call_whose_connection_is_silent_is_repeated_over_a_new_one() {
         let _silent = accept(&listener, &second, Duration::ZERO).await.unwrap();
         let mut replacement = accept(&listener, &second, Duration::ZERO).await.unwrap();
         assert!(matches!(replacement.receiver.receive().await, Ok(PeerRequest::Vote(_))));
-        replacement.sender.send(&grant(vote)).await.unwrap();
+        replacement.sender.send(&granted_vote(vote)).await.unwrap();
         std::future::pending().await
     };
     let mut link = network.new_client(2, &node).await;
@@ -144,7 +144,7 @@ async fn a_caller_that_has_seen_newer_data_ends_its_own_connection_and_nothing_e
     let extension = HandshakeExtension { peer_addr: "p:1".into(), client_url: "c:1".into(), seen };
     channel.sender.send(&(handshake, Some(extension))).await.unwrap();
 
-    assert!(channel.receiver.expect_frame().await.is_err(), "there is no welcome");
+    assert!(channel.receiver.expect_frame().await.is_err(), "the handshake gets no response");
     peer.open(Purpose::Rpc).await.expect("the member has not stopped");
     node.shutdown().await;
 }

@@ -35,6 +35,7 @@ const CLUSTER: ClusterId = ClusterId(Uuid::from_bytes([0xcc; 16]));
 /// fields, and `MEMBERS`, `DISK` and `CLUSTER` stand for the encodings of those fixtures.
 #[track_caller]
 fn assert_bytes<T: Serialize + DeserializeOwned>(message: T, hex: &str) {
+    // A UUID is encoded as its length (hex 10) and its 16 bytes.
     let expected = hex
         .replace("MEMBERS", "01 0102 01 02 0170 0163 01DISK 01CLUSTER")
         .replace("DISK", &format!("10{}", "dd".repeat(16)))
@@ -54,7 +55,7 @@ fn at(index: u64) -> Position {
 }
 
 /// The vote of member 2 as the leader of term 5. It encodes to `05010201`.
-fn leader() -> Vote {
+fn leader_vote() -> Vote {
     Vote::new_committed(5, 2)
 }
 
@@ -115,12 +116,12 @@ fn the_rpc_encoding_is_stable() {
     assert_bytes(PeerRequest::Vote(request(true)), "00 05010200 010407 01");
     assert_bytes(PeerRequest::PreVote(request(false)), "01 05010200 010407 00");
     assert_bytes(
-        PeerRequest::TransferLeader(TransferLeaderRequest::new(leader(), 3, Some(at(7)))),
+        PeerRequest::TransferLeader(TransferLeaderRequest::new(leader_vote(), 3, Some(at(7)))),
         "02 05010201 03 010407",
     );
     assert_bytes(PeerRequest::Status(Some(at(7))), "03 010407");
     assert_bytes(
-        PeerResponse::Vote(VoteResponse::new(leader(), Some(at(7)), false)),
+        PeerResponse::Vote(VoteResponse::new(leader_vote(), Some(at(7)), false)),
         "00 05010201 00 010407",
     );
     assert_bytes(PeerResponse::LeaderTransferred, "01");
@@ -129,7 +130,7 @@ fn the_rpc_encoding_is_stable() {
         "02 01 010407",
     );
     assert_bytes(PeerResponse::Failed("x".into()), "03 0178");
-    assert_bytes(PeerRequest::Confirm(LogClaim { leader: leader(), entry: at(7) }), "04 05010201 0407");
+    assert_bytes(PeerRequest::Confirm(LogClaim { leader: leader_vote(), entry: at(7) }), "04 05010201 0407");
     assert_bytes(PeerResponse::Confirmed(true), "04 01");
 }
 
@@ -140,7 +141,7 @@ fn the_append_entries_encoding_is_stable() {
     let entries = (7..).zip(payloads).map(|(index, payload)| Entry { log_id: at(index), payload }).collect();
     assert_bytes(
         AppendEntriesRequest::<C> {
-            vote: leader(),
+            vote: leader_vote(),
             prev_log_id: Some(at(6)),
             entries,
             leader_commit: Some(at(3)),
@@ -150,15 +151,18 @@ fn the_append_entries_encoding_is_stable() {
 
     assert_bytes::<StreamAppendResult<C>>(Ok(Some(at(7))), "00 010407");
     assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::Conflict(at(7))), "01 00 0407");
-    assert_bytes::<StreamAppendResult<C>>(Err(StreamAppendError::HigherVote(leader())), "01 01 05010201");
+    assert_bytes::<StreamAppendResult<C>>(
+        Err(StreamAppendError::HigherVote(leader_vote())),
+        "01 01 05010201",
+    );
 }
 
 #[test]
 fn the_snapshot_encoding_is_stable() {
     let membership = Membership::new(Some(at(6)), members());
-    let header = SnapshotHeader { vote: leader(), last: Some(at(7)), membership, state_bytes: 300 };
+    let header = SnapshotHeader { vote: leader_vote(), last: Some(at(7)), membership, state_bytes: 300 };
     assert_bytes(header, "05010201 010407 010406 MEMBERS ac02");
-    assert_bytes(SnapshotResult::Done(leader()), "00 05010201");
+    assert_bytes(SnapshotResult::Done(leader_vote()), "00 05010201");
     assert_bytes(SnapshotResult::Failed("x".into()), "01 0178");
 }
 

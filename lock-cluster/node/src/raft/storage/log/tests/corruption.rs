@@ -38,7 +38,7 @@ struct SampleLog {
 impl SampleLog {
     /// Opens the log with these bytes in its file.
     fn open_with(&self, bytes: &[u8]) -> std::io::Result<DiskLog> {
-        // An earlier log may have continued in a new file.
+        // Opening a truncated log can create a second file, so remove what the previous case has left.
         for file in log_files(self.dir.path()) {
             fs::remove_file(file).unwrap();
         }
@@ -157,7 +157,7 @@ fn a_damaged_log_is_refused() {
 }
 
 /// Asserts that the log fails to open, or has the same contents. Only the committed position may differ,
-/// because it is not needed.
+/// because a member can relearn it from the leader.
 fn assert_refused_or_same(sample: &SampleLog, damaged: &[u8], case: &str) {
     match sample.open_with(damaged) {
         Err(error) => {

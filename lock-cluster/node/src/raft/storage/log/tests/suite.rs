@@ -180,13 +180,13 @@ async fn a_vote_and_a_truncation_wait_for_their_flush() {
     let started_at = Instant::now();
     let syncs = log.syncs();
     log.save_vote(&Vote::new(2, 1)).await.unwrap();
-    assert!(started_at.elapsed() >= DELAY, "the vote is not on the disk");
-    assert_eq!(log.syncs(), syncs + 1, "the vote is not on the disk");
+    assert!(started_at.elapsed() >= DELAY, "the vote must wait for its flush");
+    assert_eq!(log.syncs(), syncs + 1, "the vote needs one fsync");
 
     let started_at = Instant::now();
     log.truncate_after(Some(at(1, 1))).await.unwrap();
-    assert!(started_at.elapsed() >= DELAY, "the truncation is not on the disk");
-    assert_eq!(log.syncs(), syncs + 2, "the truncation is not on the disk");
+    assert!(started_at.elapsed() >= DELAY, "the truncation must wait for its flush");
+    assert_eq!(log.syncs(), syncs + 2, "the truncation needs one fsync");
 }
 
 #[tokio::test]
