@@ -15,7 +15,7 @@ pub(crate) struct Exercise {
     pub(crate) faults: Faults,
     pub(crate) title: Text,
     pub(crate) task: Text,
-    /// The helper calls that the fix needs.
+    /// The [`HELPER`] functions and values that the fix needs.
     pub(crate) calls: &'static [Usage],
     /// The buggy program that the learner starts from.
     pub(crate) starter: Code,
@@ -33,7 +33,7 @@ macro_rules! code {
     };
 }
 
-/// Adds the rule that all exercises have.
+/// Builds a task's [`Text`], appending the sentence about releasing locks.
 macro_rules! task {
     ($en:literal, $es:literal,) => {
         [concat!($en, " Release any lock that you take."), concat!($es, " Libera todo bloqueo que tomes.")]

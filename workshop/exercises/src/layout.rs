@@ -35,7 +35,7 @@ pub fn width() -> usize {
     columns().min(TEXT_WIDTH)
 }
 
-/// Returns whether the terminal has no rows to spare for decoration.
+/// Returns whether the terminal has fewer than 24 rows, and so none to spare for decoration.
 pub fn is_low() -> bool {
     rows() < STANDARD_ROWS
 }
@@ -61,7 +61,7 @@ fn fit_line(line: &str) -> String {
     textwrap::fill(line, wrap_options(columns()).subsequent_indent(&indent))
 }
 
-/// Formats a table. If it is wider than the terminal, its longest cells get several lines.
+/// Formats a table. If it is wider than the terminal, its longest cells wrap.
 pub fn table(table: &mut Table) -> String {
     let unwrapped = table.trim_fmt();
     let Some((_, columns)) = terminal_size() else { return unwrapped };
@@ -77,8 +77,7 @@ pub fn table(table: &mut Table) -> String {
 /// Formats the steps of two buyers. Each row has a number and a cell for each buyer, and the first row has
 /// their names.
 ///
-/// A step fills only one of its two cells. So in a narrow terminal, the second column can begin inside the
-/// first.
+/// A step fills only one of its two cells. So in a narrow terminal, the two columns may overlap.
 pub fn steps(rows: &[Vec<String>]) -> String {
     const NUMBER: usize = 0;
     const LEFT: usize = 1;

@@ -21,8 +21,8 @@ pub enum Part {
     Worksheet,
 }
 
-/// The plan for half a day, which has all parts. A new lab gets the next number, because saved progress names
-/// labs by number.
+/// The plan for half a day, which has all parts. The lab numbers are out of order because saved progress
+/// refers to them, so a new lab gets the next free one.
 #[rustfmt::skip]
 pub const WHOLE: &[Part] = &[
     Lab(1), Lab(2), Lab(3), Exercise(1),

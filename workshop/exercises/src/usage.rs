@@ -72,7 +72,7 @@ pub(crate) const EVENTS: Usage = Usage {
     effect: ["is the list of this buyer's events", "es la lista de eventos de este comprador"],
 };
 
-/// Returns the calls of a task. Their effects are beside them if that fits into `width`, and otherwise below.
+/// Formats a list of calls. Each effect goes beside its code if all lines fit `width`, and otherwise below.
 pub(crate) fn list(calls: &[Usage], language: Language, lang: Lang, width: usize) -> String {
     let rows = calls.iter().map(|call| (call.code[language as usize], call.effect[lang as usize]));
     let widest = rows.clone().map(|(code, _)| code.len()).max().unwrap_or_default();

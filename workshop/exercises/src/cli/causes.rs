@@ -80,7 +80,7 @@ fn explain_kept_lock(failure: &Failure, lang: Lang) -> Option<String> {
     ))
 }
 
-/// Explains a wrong guess about a charge without a reply, or a key that changed on the second click.
+/// Explains that the program treated a timed-out charge as paid or failed, or changed its key on a rerun.
 fn explain_outage(failure: &Failure, lang: Lang) -> Option<String> {
     if failure.found_by != FoundBy::Outage {
         return None;
@@ -143,6 +143,7 @@ fn explain_carts(failure: &Failure, lang: Lang) -> Option<String> {
     ))
 }
 
+/// Explains that one copy bought several tickets for the same event.
 fn explain_several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
     let has_several = |who: CopyId, event_name: &str| {
         let sold = steps_of(failure, who).map(|step| match step {
@@ -164,6 +165,7 @@ fn explain_several_tickets(failure: &Failure, lang: Lang) -> Option<String> {
     ))
 }
 
+/// Explains a lock whose name changes from run to run, so that the copies do not share it.
 fn explain_random_lock(failure: &Failure, lang: Lang) -> Option<String> {
     // A lock matters for a payment only if both copies pay for the same purchase.
     if failure.world.goal.is_payment() && failure.world.copies != Copies::DoubleClick {

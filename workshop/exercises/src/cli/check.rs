@@ -1,5 +1,5 @@
-//! Judges a learner's program once, or after each change with `--watch`. Shows the progress, and stops at a
-//! signal.
+//! Judges a learner's program once, or after each change with `--watch`. Shows the progress, and stops on
+//! Ctrl-C or another termination signal.
 
 use std::convert::Infallible;
 use std::io;
@@ -43,7 +43,7 @@ pub(super) async fn run(
             None => std::future::pending().await,
         };
         let status = tokio::select! {
-            status = judge(exercise, program, lang) => status,
+            status = judge_and_print(exercise, program, lang) => status,
             () = changed() => continue,
             _ = &mut stop_signal => return Err(
                 tr!(lang, "stopped before the verdict", "detenido antes del veredicto")
@@ -66,7 +66,7 @@ pub(super) async fn run(
 }
 
 /// Judges the program once, prints the result, and returns the exit status.
-async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
+async fn judge_and_print(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
     let report = Report { exercise, program, lang };
     match verdict(exercise, program, lang).await {
         Ok(verdict) => {
@@ -82,7 +82,7 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
         }
         Err(error) => {
             let reason = match (OldRuntime::causing(&error, program).await, &error) {
-                // The command may start a program that does not use the helper, so its output still matters.
+                // The old runtime is only the likely cause, so show the program's output too.
                 (Some(old_runtime), Error::Run { world, who, output, .. }) => {
                     format!("{}\n\n{}", old_runtime.in_command(lang), report.output(*world, *who, output))
                 }
@@ -95,7 +95,9 @@ async fn judge(exercise: &Exercise, program: &Program, lang: Lang) -> u8 {
 
 /// Runs the judge, and shows its progress meanwhile.
 pub(super) async fn verdict(exercise: &Exercise, program: &Program, lang: Lang) -> Result<Verdict, Error> {
+    // A changed stamp makes Cargo rebuild a Rust program.
     let program = &Program { sources_stamp: Sources::snapshot(program).stamp(), ..program.clone() };
+    // On drop, this kills the processes that the program left behind.
     let _orphans = Orphans::adopt();
 
     let progress = kit_output::progress_bar(None)

@@ -6,6 +6,7 @@
 
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
+use std::process::ExitStatus;
 
 use super::report::Report;
 use super::runtime::Runtime;
@@ -75,14 +76,14 @@ impl Report<'_> {
             && error.kind() == io::ErrorKind::NotFound
             && !is_path
         {
-            let download = runtime.download();
+            let install_hint = runtime.install_hint();
             let executable = name.display();
             return tr!(
                 lang,
                 "cannot start {name:?}: {reason}.\n\
-                 Install {download}, and check that `{executable} --version` works in this terminal.",
+                 Install {install_hint}, and check that `{executable} --version` works in this terminal.",
                 "no se puede iniciar {name:?}: {reason}.\n\
-                 Instala {download} y comprueba que `{executable} --version` funciona en esta terminal."
+                 Instala {install_hint} y comprueba que `{executable} --version` funciona en esta terminal."
             );
         }
 
@@ -153,17 +154,7 @@ impl Report<'_> {
                      Cambia el nombre de tu shop.py y ejecuta en su carpeta: {init}"
                 )
             }
-            RunError::Crashed(status) => match status.code() {
-                Some(code) => tr!(
-                    lang,
-                    "ended with status {code}.\nIt must always end with 0, with or without a ticket.",
-                    "terminó con el código {code}.\nSiempre debe terminar con 0, con o sin boleto."
-                ),
-                None => {
-                    let signal = status.signal().unwrap_or_default();
-                    tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")
-                }
-            },
+            RunError::Crashed(status) => self.describe_crash(*status),
             RunError::Hung => limits::hung(self.program, lang),
             RunError::LoopTimeout => limits::loop_timeout(self.program, lang),
             RunError::RealTimeSleeps => limits::real_time_sleeps(lang),
@@ -210,6 +201,21 @@ impl Report<'_> {
         }
     }
 
+    fn describe_crash(&self, status: ExitStatus) -> String {
+        let lang = self.lang;
+        match status.code() {
+            Some(code) => tr!(
+                lang,
+                "ended with status {code}.\nIt must always end with 0, with or without a ticket.",
+                "terminó con el código {code}.\nSiempre debe terminar con 0, con o sin boleto."
+            ),
+            None => {
+                let signal = status.signal().unwrap_or_default();
+                tr!(lang, "was ended by signal {signal}.", "terminó por la señal {signal}.")
+            }
+        }
+    }
+
     /// Explains nondeterminism, guessing its cause from the part of the call that differs between runs.
     fn describe_nondeterminism(
         &self,
@@ -229,6 +235,7 @@ impl Report<'_> {
         };
 
         let cause = match calls {
+            // The formatter shows keys only as numbers, so quoting these two calls would not help.
             Some((Call::Charge { key: Some(_) }, Call::Charge { key: Some(_) })) => {
                 return tr!(
                     lang,
@@ -238,6 +245,7 @@ impl Report<'_> {
                      Tras las mismas respuestas, una ejecución repitió su clave y otra envió una nueva."
                 );
             }
+            // The lock names differ, and not merely because one run has left a retry loop.
             Some((Call::Lock { names: a, .. }, Call::Lock { names: b, .. }))
             | Some((Call::Unlock { names: a }, Call::Unlock { names: b }))
                 if a != b && is_retry(before) == is_retry(now) =>
@@ -250,6 +258,7 @@ impl Report<'_> {
                      azar o el reloj."
                 )
             }
+            // The calls differ only in a number, such as a token or a version.
             Some((a, b)) if a.is_like(b) => tr!(
                 lang,
                 "A number changes from run to run. Take tokens and versions from the shop's replies, not \

@@ -35,6 +35,7 @@ impl Language {
         Self::ALL.into_iter().find(has_helper).unwrap_or(Self::Python)
     }
 
+    /// Detects the language from a file name's extension.
     pub(super) fn of_file(name: &str) -> Option<Self> {
         match name.rsplit_once('.')?.1 {
             "py" => Some(Self::Python),

@@ -167,6 +167,7 @@ async fn run_exercise(exercise: &Exercise, language: Language, args: &ExerciseAr
     }
 
     if args.watch {
+        // The flag must precede the `--` that starts the learner's command.
         let example = language.check_command(exercise, lang).replace(" -- ", " --watch -- ");
         return Err(tr!(
             lang,
@@ -242,15 +243,15 @@ pub fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
 
 /// Prints why the command could not run, and returns the exit status for that.
 fn could_not_run(lang: Lang, reason: &str) -> u8 {
-    print_stderr(&no_verdict(lang, reason));
+    print_stderr(&could_not_run_message(lang, reason));
     COULD_NOT_RUN
 }
 
-fn no_verdict(lang: Lang, reason: &str) -> String {
+fn could_not_run_message(lang: Lang, reason: &str) -> String {
     tr!(lang, "could not run: {reason}", "no se pudo ejecutar: {reason}")
 }
 
-/// Prints a part of the result.
+/// Prints to standard output, where the same program should get the same verdict in each run.
 fn print_stdout(text: &str) {
     outln!("{text}");
 }

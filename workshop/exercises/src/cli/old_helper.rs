@@ -1,7 +1,7 @@
 //! Updates the *helper* of an earlier release. That is the client library in the learner's folder: `shop.py`,
 //! `shop.mjs` or `shop.rs`.
 //!
-//! A file with an unknown checksum has the learner's changes, and stays. It still works, with the real clock.
+//! A file with an unknown checksum may contain the learner's edits, so it is never replaced.
 
 use std::fs;
 
@@ -34,13 +34,13 @@ pub(super) fn update(language: Language, lang: Lang) -> Option<String> {
     let content = String::from_utf8(read_head(file.as_ref())?).ok()?;
     let file_checksum = checksum(&content);
 
-    // The new helper's comments keep the language of the old one's.
+    // Write the new helper's comments in the same language as the old one's.
     let is_old_in =
         |lang: &Lang| OLD_CHECKSUMS.iter().any(|checksums| checksums[*lang as usize] == file_checksum);
     let helper_lang = [Lang::En, Lang::Es].into_iter().find(is_old_in)?;
     let new_helper = translate(HELPER[language as usize], helper_lang);
 
-    // If the folder is read-only or the disk is full, the old file stays whole and still works.
+    // Replace the file atomically, so that a full disk leaves the old helper intact.
     let temporary = format!(".{file}.{}", std::process::id());
     let replaced = fs::write(&temporary, new_helper).and_then(|()| fs::rename(&temporary, &file));
     if replaced.is_err() {

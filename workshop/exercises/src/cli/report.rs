@@ -50,7 +50,7 @@ impl Report<'_> {
         let cause =
             line_ends::advice(self.program, lang).or_else(|| Some(paragraph(&causes::cause(failure, lang)?)));
         let cause = cause.map(|cause| format!("\n\n{cause}")).unwrap_or_default();
-        let failure = self.failure(failure);
+        let failure = self.describe_failure(failure);
         tr!(lang, "not yet: {failure}{cause}", "todavía no: {failure}{cause}")
     }
 
@@ -107,10 +107,10 @@ impl Report<'_> {
     }
 
     /// Formats a violation, and the table of the steps that lead to it.
-    fn failure(&self, failure: &Failure) -> String {
+    fn describe_failure(&self, failure: &Failure) -> String {
         let Failure { world, steps, waiting, random_names, .. } = failure;
         let lang = self.lang;
-        let violation = self.violation(*world, failure.violation);
+        let violation = self.describe_violation(*world, failure.violation);
         if steps.is_empty() {
             return tr!(
                 lang,
@@ -149,17 +149,17 @@ impl Report<'_> {
             ),
             FoundBy::Outage => tr!(lang, "In a long outage", "En una caída larga"),
             _ if !is_task_world && !is_kept_lock => {
-                let world = self.world(world);
+                let world = self.describe_world(world);
                 tr!(
                     lang,
                     "The program must also work for {world}",
                     "El programa también debe funcionar con {world}"
                 )
             }
-            FoundBy::Search(Loops::Whole) if layout::is_low() => {
+            FoundBy::Search(Loops::Uninterrupted) if layout::is_low() => {
                 tr!(lang, "The shortest order", "El orden más corto")
             }
-            FoundBy::Search(Loops::Whole) => {
+            FoundBy::Search(Loops::Uninterrupted) => {
                 tr!(lang, "The shortest order that shows it", "El orden más corto que lo muestra")
             }
             FoundBy::Search(Loops::Interrupted(_)) => {
@@ -176,8 +176,9 @@ impl Report<'_> {
     }
 
     /// Describes a violation in a phrase, such as "2 tickets for 1 seat".
-    fn violation(&self, world: World, violation: Violation) -> String {
+    fn describe_violation(&self, world: World, violation: Violation) -> String {
         let lang = self.lang;
+        // A buyer or purchase index is also the id of its copy, except that a double click has one of each.
         let with_buyer = |who: CopyId, text: String| match world.copies {
             Copies::DoubleClick => format!("{} {text}", BUYERS[0]),
             _ => format!("{} {text}", copy_name(world, lang, who)),
@@ -235,7 +236,7 @@ impl Report<'_> {
     }
 
     /// Describes a world in a phrase, such as "2 seats" or "a double click".
-    fn world(&self, world: World) -> String {
+    fn describe_world(&self, world: World) -> String {
         let lang = self.lang;
         let seats = world.seats[0];
         match (world.goal, world.copies) {
@@ -268,7 +269,8 @@ impl Report<'_> {
         let lang = self.lang;
         let interleaving_count =
             summaries.iter().map(|summary| summary.interleaving_count).fold(0, u64::saturating_add);
-        let worlds = summaries.iter().map(|summary| self.world(summary.world)).collect::<Vec<_>>().join("; ");
+        let worlds =
+            summaries.iter().map(|summary| self.describe_world(summary.world)).collect::<Vec<_>>().join("; ");
         let faults = match self.exercise.faults {
             Faults::None => tr!(lang, "no pauses or lost replies", "sin pausas ni respuestas perdidas"),
             Faults::LongPause => tr!(

@@ -2,8 +2,8 @@
 //! *helper*, our client library.
 //!
 //! An old runtime reports a syntax error, which looks like the learner's mistake. This module only explains
-//! it, and never keeps a program from running: one without our helper may well work. A version that cannot be
-//! read counts as new enough.
+//! it, and never keeps a program from running: one without our helper may still work. A version that cannot
+//! be read counts as new enough.
 
 use std::path::Path;
 use std::time::Duration;
@@ -26,10 +26,10 @@ pub struct OldRuntime {
 pub(super) struct Runtime {
     language: Language,
     name: &'static str,
-    /// Its executable names, without a version suffix.
-    programs: &'static [&'static str],
+    /// Without a version suffix, so `python` also matches `python3.6`.
+    executables: &'static [&'static str],
     /// What `--version` prints before the number.
-    prefix: &'static str,
+    version_prefix: &'static str,
     /// The major and minor number of the first version that can load the helper.
     works_from: [u32; 2],
     /// The version that the manual asks for.
@@ -41,8 +41,8 @@ static RUNTIMES: [Runtime; 3] = [
     Runtime {
         language: Language::Python,
         name: "Python",
-        programs: &["python"],
-        prefix: "Python ",
+        executables: &["python"],
+        version_prefix: "Python ",
         works_from: [3, 7], // `from __future__ import annotations`
         supported_from: "3.8",
         website: "https://www.python.org",
@@ -50,8 +50,8 @@ static RUNTIMES: [Runtime; 3] = [
     Runtime {
         language: Language::JavaScript,
         name: "Node.js",
-        programs: &["node", "nodejs"],
-        prefix: "v",
+        executables: &["node", "nodejs"],
+        version_prefix: "v",
         works_from: [16, 14], // `scheduler` of `node:timers/promises`
         supported_from: "18",
         website: "https://nodejs.org",
@@ -59,8 +59,8 @@ static RUNTIMES: [Runtime; 3] = [
     Runtime {
         language: Language::Rust,
         name: "Rust",
-        programs: &["cargo"],
-        prefix: "cargo ",
+        executables: &["cargo"],
+        version_prefix: "cargo ",
         works_from: [1, 63], // `Mutex::new` in a static
         supported_from: "1.63",
         website: "https://rustup.rs",
@@ -134,21 +134,21 @@ impl OldRuntime {
 }
 
 impl Runtime {
-    /// Recognizes commands such as `node` and `/usr/bin/python3.6`. Any other one may not know `--version`.
+    /// Recognizes commands such as `node` and `/usr/bin/python3.6`. Others may not support `--version`.
     pub(super) fn started_by(program: &Program) -> Option<&'static Self> {
         let file = Path::new(&program.name).file_name()?.to_str()?;
         let name = file.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-        RUNTIMES.iter().find(|runtime| runtime.programs.contains(&name))
+        RUNTIMES.iter().find(|runtime| runtime.executables.contains(&name))
     }
 
     /// Returns what to install, and from where.
-    pub(super) fn download(&self) -> String {
+    pub(super) fn install_hint(&self) -> String {
         format!("{} {}+ ({})", self.name, self.supported_from, self.website)
     }
 
     /// Returns the version in the output of `--version`, if it is too old.
     fn old_version_in<'a>(&self, output: &'a str) -> Option<&'a str> {
-        let after_prefix = output.lines().find_map(|line| line.strip_prefix(self.prefix))?;
+        let after_prefix = output.lines().find_map(|line| line.strip_prefix(self.version_prefix))?;
         let version = after_prefix.split(' ').next()?;
         let mut numbers = version.split('.');
         let major: u32 = numbers.next()?.parse().ok()?;

@@ -27,7 +27,7 @@ pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
     Ok(())
 }
 
-/// Writes the files that are missing, and calls `report` with a line about each file.
+/// Writes the missing files, updates an outdated helper, and calls `report` with a line about each file.
 pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<(), String> {
     if language == Language::Rust && has_foreign_manifest() {
         return Err(tr!(
@@ -156,7 +156,7 @@ pub fn create_file(name: &str, text: &str) -> io::Result<()> {
     let mut file = File::create_new(name)?;
     let result = file.write_all(text.as_bytes());
     if result.is_err() {
-        // The next start would keep a file that is only half written.
+        // Otherwise the next run would keep the partial file, mistaking it for the learner's work.
         _ = fs::remove_file(name);
     }
     result

@@ -96,13 +96,14 @@ impl<'a> StepFormatter<'a> {
             Call::Record => tr!(lang, "record the payment", "registra el pago"),
             Call::Charge { key: None } => tr!(lang, "charge", "cobra"),
             Call::Charge { key: Some(ref key) } => {
-                let number = self.number(key);
+                let number = self.assign_number(key);
                 tr!(lang, "charge, key #{number}", "cobra, clave #{number}")
             }
         }
     }
 
-    /// Replaces the retries of an outage, and the calls between them, with one row.
+    /// Replaces the retries of an outage, and the calls between them, with one row. `cells` must have one
+    /// entry per step.
     fn fold_outage(&self, steps: &[(CopyId, Step)], cells: &mut Vec<(CopyId, String)>) {
         let mut lost = steps.iter().enumerate().filter(|(_, (_, step))| matches!(step, Step::Lost(..)));
         let Some((first, (who, charge))) = lost.next() else { return };
@@ -121,10 +122,10 @@ impl<'a> StepFormatter<'a> {
     fn step(&mut self, who: CopyId, step: &Step) -> String {
         let lang = self.lang;
         match step {
-            Step::Call(call, reply) => self.call(call) + &self.effect(call) + &self.reply(*reply),
+            Step::Call(call, reply) => self.call(call) + &self.track_charge(call) + &self.reply(*reply),
             Step::Lost(call, Loss::Reply) => {
                 self.call(call)
-                    + &self.effect(call)
+                    + &self.track_charge(call)
                     + &tr!(lang, " (the reply is lost)", " (la respuesta se pierde)")
             }
             Step::Lost(call, Loss::Request) => {
@@ -159,8 +160,8 @@ impl<'a> StepFormatter<'a> {
         }
     }
 
-    /// Says what a charge did. The program cannot see this in the reply.
-    fn effect(&mut self, call: &Call) -> String {
+    /// Remembers a charge's key, and says whether the card was charged. The reply does not reveal that.
+    fn track_charge(&mut self, call: &Call) -> String {
         let Call::Charge { key } = call else { return String::new() };
         if key.as_ref().is_some_and(|key| self.charged_keys.contains(key)) {
             return tr!(self.lang, ": known key, not charged", ": clave conocida, sin cargo");
@@ -184,7 +185,7 @@ impl<'a> StepFormatter<'a> {
         if !self.random_names.contains(name) {
             return format!(" {}", name.as_str().escape_debug());
         }
-        let number = self.number(name);
+        let number = self.assign_number(name);
         tr!(self.lang, " (random name #{number})", " (nombre aleatorio #{number})")
     }
 
@@ -198,7 +199,7 @@ impl<'a> StepFormatter<'a> {
     }
 
     /// Returns the number that stands for a name, counted from 1. A new name gets the next one.
-    fn number(&mut self, name: &Name) -> usize {
+    fn assign_number(&mut self, name: &Name) -> usize {
         if let Some(index) = self.numbered_names.iter().position(|known| known == name) {
             return index + 1;
         }

@@ -98,7 +98,7 @@ impl Task {
         if let Err(error) = &verdict
             && let Some(old_runtime) = OldRuntime::causing(error, &self.program).await
         {
-            let text = super::no_verdict(self.lang, &old_runtime.in_workshop(self.lang));
+            let text = super::could_not_run_message(self.lang, &old_runtime.in_workshop(self.lang));
             return (Judgement::Unknown(text), Some(old_runtime));
         }
 
@@ -113,7 +113,7 @@ impl Task {
                 }
             },
             Err(error) if error.is_a_limit() => Judgement::Undecided(report.unknown(&error)),
-            Err(error) => Judgement::Unknown(super::no_verdict(self.lang, &report.error(&error))),
+            Err(error) => Judgement::Unknown(super::could_not_run_message(self.lang, &report.error(&error))),
         };
         (judgement, None)
     }

@@ -1,7 +1,7 @@
 //! Detects when the learner saves a file.
 //!
 //! It polls, because a folder shared with a container or virtual machine may deliver no file events. Only
-//! source files count, so that a log or compiler output does not restart the judge.
+//! source files and files named in the command count, so that writing a log does not restart the judge.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -23,10 +23,9 @@ const DEPTH_MAX: usize = 4;
 const ENTRIES_MAX: usize = 5_000;
 /// Two saves can have the same mtime and size, because some shared folders have one-second timestamps. So the
 /// first files' contents are compared too. These limits keep that cheap in a large project.
-const READ_FILES_MAX: usize = 50;
-const READ_BYTES_MAX: u64 = 1 << 16;
-/// The extensions of source files, separated by spaces.
-const EXTENSIONS: &str =
+const COMPARED_FILES_MAX: usize = 50;
+const HEAD_BYTES_MAX: u64 = 1 << 16;
+const SOURCE_EXTENSIONS: &str =
     "c cc cjs clj cpp cs dart erl ex exs go h hs java js kt lua mjs ml php pl py rb rs scala sh swift ts zig";
 /// The folders that usually hold build output or dependencies.
 const IGNORED_FOLDERS: [&str; 6] = ["build", "dist", "node_modules", "obj", "target", "venv"];
@@ -42,7 +41,7 @@ pub struct Sources<'a> {
 struct FileState {
     mtime: SystemTime,
     size: u64,
-    /// The first bytes, if the file is among the first [`READ_FILES_MAX`].
+    /// The first bytes, if the file is among the first [`COMPARED_FILES_MAX`].
     head: Option<Vec<u8>>,
 }
 
@@ -55,8 +54,9 @@ impl<'a> Sources<'a> {
             .sort_by_file_name()
             .into_iter()
             .filter_entry(is_watched);
-        let is_source =
-            |path: &PathBuf| EXTENSIONS.split(' ').any(|known| path.extension() == Some(known.as_ref()));
+        let is_source = |path: &PathBuf| {
+            SOURCE_EXTENSIONS.split(' ').any(|known| path.extension() == Some(known.as_ref()))
+        };
         let sources = entries.flatten().take(ENTRIES_MAX).map(DirEntry::into_path).filter(is_source);
 
         let mut files = BTreeMap::new();
@@ -65,14 +65,14 @@ impl<'a> Sources<'a> {
                 && metadata.is_file()
                 && let Ok(mtime) = metadata.modified()
             {
-                let head = if index < READ_FILES_MAX { read_head(&path) } else { None };
+                let head = if index < COMPARED_FILES_MAX { read_head(&path) } else { None };
                 files.insert(path, FileState { mtime, size: metadata.len(), head });
             }
         }
         Self { program, files }
     }
 
-    /// Returns a number that changes with each save.
+    /// Returns a hash of this snapshot.
     pub(super) fn stamp(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.files.hash(&mut hasher);
@@ -102,7 +102,7 @@ pub(super) fn read_head(path: &Path) -> Option<Vec<u8>> {
     }
     let file = File::open(path).ok()?;
     let mut bytes = Vec::new();
-    file.take(READ_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    file.take(HEAD_BYTES_MAX).read_to_end(&mut bytes).ok()?;
     Some(bytes)
 }
 

@@ -26,7 +26,8 @@ pub(super) struct NameChanges {
     pub(super) changed: Vec<Name>,
     /// Names that contain a current wall-clock timestamp.
     with_timestamp: Vec<Name>,
-    /// Names that differ only because the judge rewrote them. Their digits may be a constant or a date.
+    /// Names that the program repeated, but whose digits could be either a constant or a date. The judge
+    /// rewrites these to simulate a later start.
     unclear: Vec<Name>,
 }
 

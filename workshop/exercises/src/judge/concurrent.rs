@@ -34,7 +34,7 @@ impl Judge<'_> {
         let mut can_move = [true; 2];
 
         while can_move.contains(&true) && interleaving.shop.violation_now().is_none() {
-            // Such a loop is polling, and `waits.rs` finds out whether it gives up.
+            // A copy that repeats a call this often is polling. `waits.rs` handles that case.
             if BOTH.into_iter().any(|who| interleaving.repeats(who) > REPEATS_MAX) {
                 return Ok(None);
             }
@@ -44,8 +44,7 @@ impl Judge<'_> {
 
             // With `Pace::RealTime`, the faster of two runnable copies goes next. Otherwise `who` does.
             let is_runnable = |who: CopyId| can_move[who] && !interleaving.is_polling(who);
-            let next;
-            (who, next) = match &mut copies[..] {
+            let (mover, next) = match &mut copies[..] {
                 [first, second] if pace == Pace::RealTime && BOTH.into_iter().all(is_runnable) => {
                     tokio::select! {
                         next = first.next() => (0, next),
@@ -54,6 +53,7 @@ impl Judge<'_> {
                 }
                 copies => (who, copies[who].next().await),
             };
+            who = mover;
 
             let served = match next {
                 Ok(next) => serve(&mut copies[who], next, &mut interleaving, pace).await,
@@ -114,7 +114,8 @@ async fn serve(
     Ok(Served::Moved)
 }
 
-/// Replaces a charge's key with the other copy's, if they differ only in their timestamps.
+/// Replaces a charge's key with the other copy's, if they differ only in their timestamps. This simulates
+/// both copies reading the clock at the same instant.
 fn align_key_timestamp(next: Next, interleaving: &Interleaving, who: CopyId) -> Next {
     let Next::Call(Call::Charge { key: Some(own_key) }) = &next else { return next };
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();

@@ -13,8 +13,8 @@
 //! runs test this: they look for clock-derived keys and names, random decisions, and concurrent calls. If
 //! replies can be lost, a long outage comes last.
 //!
-//! A program passes only if all of this completes. Reaching a limit on time, calls, runs or states is an
-//! [`Error`].
+//! Except in the last, best-effort pass over loops, reaching a limit on time, calls, runs or states is an
+//! [`Error`], and the program does not pass.
 
 mod clock_names;
 mod concurrent;
@@ -56,7 +56,7 @@ const TRIES_MAX: usize = 1_000;
 /// Like [`TRIES_MAX`], for a program whose sleeps take real time. It outlasts a loop of 100 attempts, and
 /// three nested loops of five.
 pub(crate) const REAL_TIME_TRIES_MAX: usize = 150;
-/// This exceeds the usual CPU count, because programs sleep.
+/// How many copies run at once during a search. It exceeds the usual CPU count, because programs sleep.
 const PARALLEL_RUNS_MAX: usize = 32;
 /// How many interleavings are replayed before a program passes, to detect random decisions.
 const REPLAY_SAMPLES: usize = 4;
@@ -156,7 +156,6 @@ pub(crate) struct Judge<'a> {
     /// Whether the program's helper has replaced its clock and its sleeps.
     controls_clock: AtomicBool,
     sleep_lengths: SleepLengths,
-    /// When each copy starts.
     start_times: [StartTime; 2],
     /// How many iterations of each long loop are hidden from the search.
     skipped_iterations: usize,
@@ -192,13 +191,15 @@ impl<'a> Judge<'a> {
             return Ok(verdict);
         }
 
-        // 2. The second copy starts later. That matters if both derived the same name from the clock.
+        // 2. The second copy starts later. Replay both at the later time, and search again if a name that
+        // they shared has changed, because it then comes from the clock.
         self.start_times = [StartTime::Later; 2];
         let names = self.replay_samples(&verdict.summaries).await?;
         self.start_times = [StartTime::First, StartTime::Later];
         let shared_name_changed =
             self.behaviour.shared_names().iter().any(|name| names.changed.contains(name));
         if shared_name_changed {
+            // The second copy's known calls contain the old name.
             self.behaviour.forget(1);
             verdict = self.search_to_the_end().await?;
             if let Some(failure) = &mut verdict.failure {
@@ -233,9 +234,9 @@ impl<'a> Judge<'a> {
         let mut summaries = Vec::new();
         for world in World::all(self.exercise.goal) {
             let mut runs_left = RUNS_MAX;
-            let Findings { stop, complete, interleaving_count, has_repeats, gives_up, kept_lock, .. } =
-                self.explore(world, Loops::Whole, &mut runs_left).await?;
-            let coverage = if has_repeats { Coverage::Partial } else { Coverage::Exhaustive };
+            let Findings { stop, complete, interleaving_count, is_partial, gives_up, kept_lock, .. } =
+                self.explore(world, Loops::Uninterrupted, &mut runs_left).await?;
+            let coverage = if is_partial { Coverage::Partial } else { Coverage::Exhaustive };
             let samples = complete.into_iter().rev().take(REPLAY_SAMPLES).collect();
             summaries.push(WorldSummary {
                 world,
@@ -247,8 +248,8 @@ impl<'a> Judge<'a> {
             });
 
             let failure = match stop {
-                Some(stop) => Some(self.reproduce(stop, Loops::Whole).await?),
-                None if has_repeats => self.run_together(world, Pace::Lockstep).await?,
+                Some(stop) => Some(self.reproduce(stop, Loops::Uninterrupted).await?),
+                None if is_partial => self.run_together(world, Pace::Lockstep).await?,
                 None => None,
             };
             if failure.is_some() {
@@ -264,7 +265,8 @@ impl<'a> Judge<'a> {
             && let Some((interleaving, violation)) =
                 kept_locks.min_by_key(|(interleaving, _)| interleaving.steps.len())
         {
-            failure = Some(self.reproduce(Stop::Violation(interleaving, violation), Loops::Whole).await?);
+            failure =
+                Some(self.reproduce(Stop::Violation(interleaving, violation), Loops::Uninterrupted).await?);
         }
         Ok(Verdict { summaries, failure, tries_max: self.tries_max() })
     }
@@ -272,9 +274,9 @@ impl<'a> Judge<'a> {
     /// Searches again, this time interrupting loops, in each world whose search was not exhaustive.
     async fn interrupt_loops(&mut self, summaries: &mut [WorldSummary]) -> Result<Option<Failure>, Error> {
         let mut runs_used = 0;
-        for (first_iterations, runs_max) in
-            [(FIRST_ITERATIONS, RUNS_MAX), (INTERRUPTED_ITERATIONS_MAX, LOOP_RUNS_MAX)]
-        {
+        let required_pass = (FIRST_ITERATIONS, RUNS_MAX);
+        let best_effort_pass = (INTERRUPTED_ITERATIONS_MAX, LOOP_RUNS_MAX);
+        for (first_iterations, runs_max) in [required_pass, best_effort_pass] {
             let loops = Loops::Interrupted(first_iterations);
             let mut runs_left = runs_max.saturating_sub(runs_used);
             for summary in summaries.iter_mut().filter(|summary| summary.coverage != Coverage::Exhaustive) {
@@ -283,10 +285,10 @@ impl<'a> Judge<'a> {
                 summary.gives_up |= findings.gives_up;
                 summary.kept_lock = summary.kept_lock.take().or(findings.kept_lock);
                 summary.coverage = match findings.stop {
-                    // Only the first pass is required for a verdict. The second is best effort.
+                    // The best-effort pass may exhaust its budget without preventing a verdict.
                     Some(Stop::TooLarge) if first_iterations > FIRST_ITERATIONS => Coverage::Partial,
                     Some(stop) => return self.reproduce(stop, loops).await.map(Some),
-                    None if findings.has_repeats => Coverage::Partial,
+                    None if findings.is_partial => Coverage::Partial,
                     None => Coverage::Exhaustive,
                 };
             }
@@ -322,7 +324,7 @@ impl<'a> Judge<'a> {
             let mut findings =
                 search(Interleaving::new(world, self.exercise.faults), loops, &mut self.behaviour);
             // With interrupted loops, accept the first failure: seeking a shorter one could exhaust the runs.
-            let stops_early = loops != Loops::Whole && findings.stop.is_some();
+            let stops_early = loops != Loops::Uninterrupted && findings.stop.is_some();
             if findings.questions.is_empty() || stops_early {
                 for (interleaving, who) in findings.waits.drain(..) {
                     add_wait(&mut self.waits, interleaving, who);

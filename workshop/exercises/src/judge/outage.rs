@@ -89,7 +89,7 @@ impl Judge<'_> {
             outage.gave_up = true;
             outage.is_over = true;
             outage.sleeps_in_real_time = false;
-            // The second click comes later, also on the real clock.
+            // Let real time pass before the second click, so that a clock-derived key changes.
             if !self.controls_clock() {
                 wait_for_next_second().await;
             }
@@ -124,13 +124,13 @@ impl Outage {
             let call = match copy.next().await {
                 Ok(Next::Call(call)) => call,
                 Ok(Next::End) => break,
-                // Exponential backoff soon exceeds the timeout.
+                // A backoff can outlast the timeout for one call, so keep waiting until `loop_timeout`.
                 Err(RunError::Hung) if !self.is_over => continue,
-                // An exception is a usual way to give up.
+                // Raising an exception after enough retries counts as giving up.
                 Err(RunError::Crashed(_)) if !self.is_over && self.lost_charges > LOSSES_MAX.into() => {
                     // If its backoff overflowed, the program did not choose to exit, so its locks are not
                     // held against it.
-                    if copy.may_overflow() {
+                    if copy.backoff_may_have_overflowed() {
                         for interleaving in &mut self.interleavings {
                             interleaving.end(who);
                         }
@@ -142,10 +142,7 @@ impl Outage {
 
             let reply = if matches!(call, Call::Charge { .. }) && self.loses_charge() {
                 calls_since_loss.clear();
-                self.sleeps_in_real_time = self.lost_charges == self.tries_max && copy.sleeps_in_real_time();
-                for (interleaving, loss) in self.interleavings.iter_mut().zip(LOSSES) {
-                    interleaving.lose(who, &call, loss);
-                }
+                self.time_out(copy, &call);
                 Some(Reply::Timeout)
             } else {
                 // Both shops execute the call, and give the same reply.
@@ -153,6 +150,7 @@ impl Outage {
                     self.interleavings.each_mut().map(|interleaving| interleaving.call(who, &call));
                 reply
             };
+            // No other copy is running, so a call that blocks would block for ever.
             let Some(reply) = reply else { return Ok(self.find_violation(|_| Some(Violation::Deadlock))) };
             if let Some(found) = self.find_violation(|interleaving| interleaving.shop.violation_now()) {
                 return Ok(Some(found));
@@ -168,6 +166,14 @@ impl Outage {
         Ok(self.violation_at_exit(who))
     }
 
+    /// Loses a charge's reply in one shop, and its request in the other.
+    fn time_out(&mut self, copy: &RunningCopy, charge: &Call) {
+        self.sleeps_in_real_time = self.lost_charges == self.tries_max && copy.sleeps_in_real_time();
+        for (interleaving, loss) in self.interleavings.iter_mut().zip(LOSSES) {
+            interleaving.lose(copy.who, charge, loss);
+        }
+    }
+
     /// Checks the shops after a copy's exit. A copy may give up during the outage if it records nothing.
     fn violation_at_exit(&self, who: CopyId) -> Option<(Interleaving, Violation)> {
         let has_recorded = self.interleavings[0].seen_by(who).any(|(call, _)| *call == Call::Record);
@@ -175,7 +181,7 @@ impl Outage {
         if must_be_complete && let Some(found) = self.find_violation(Interleaving::violation_at_end) {
             return Some(found);
         }
-        self.interleavings[0].end_with_lock(who)
+        self.interleavings[0].kept_lock_violation(who)
     }
 
     /// Builds the error for a copy that failed after the steps so far.

@@ -75,14 +75,14 @@ impl Judge<'_> {
     pub(super) async fn start(&self, interleaving: &Interleaving, who: CopyId) -> Result<RunningCopy, Error> {
         let _permit = self.start_permits.acquire().await;
         let start_time = self.start_times[who];
-        let lengths = self.sleep_lengths.clone();
+        let sleep_lengths = self.sleep_lengths.clone();
         let mut copy = RunningCopy::start(
             self.program,
             interleaving.world(),
             who,
             start_time,
             self.skipped_iterations,
-            lengths,
+            sleep_lengths,
         )
         .await
         .map_err(Error::Start)?;
@@ -135,13 +135,14 @@ async fn run_alone(
             return Ok(Some(Next::End));
         };
 
-        let is_waiting = interleaving.repeats(who) >= REPEATS_MAX;
-        let waits_for_nobody = is_waiting && interleaving.is_alone(who);
-        if interleaving.seen_by(who).count() >= CALLS_MAX || waits_for_nobody {
+        let is_polling = interleaving.repeats(who) >= REPEATS_MAX;
+        // Only the other copy could change the reply.
+        let polls_for_ever = is_polling && interleaving.is_alone(who);
+        if interleaving.seen_by(who).count() >= CALLS_MAX || polls_for_ever {
             return Err(RunError::Endless);
         }
 
-        if !is_waiting && let Some(reply) = interleaving.call(who, &call) {
+        if !is_polling && let Some(reply) = interleaving.call(who, &call) {
             copy.send_reply(reply)?;
         } else {
             return Ok(Some(Next::Call(call)));

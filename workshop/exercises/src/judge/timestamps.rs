@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// How far from now a number may be to count as a time. A random id is almost never so close.
 const DISTANCE_SECONDS_MAX: u64 = 60;
-/// The maximum number of fractional digits in a floating-point timestamp. Further digits have another source.
+/// The fractional digits of a Unix time in an `f64`. More digits mean that the program appended something.
 const FRACTION_DIGITS_MAX: usize = 7;
 
 /// Common periods, in seconds, to which programs round the time.
@@ -16,8 +16,8 @@ const DAY_SECONDS: u64 = 86_400;
 /// Like [`DISTANCE_SECONDS_MAX`], for a time that may have been rounded to as much as a day.
 const ROUNDED_DISTANCE_SECONDS_MAX: u64 = 2 * DAY_SECONDS;
 
-/// Returns whether a name contains roughly the current Unix time, in seconds, or divided by or rounded to a
-/// common period.
+/// Returns whether a name contains roughly the current Unix time, counted in seconds or in another common
+/// period, as in `pay-{now / 60}`.
 pub(super) fn contains_timestamp(name: &str, now: Duration) -> bool {
     let is_now = |number: u64| {
         let is_near =

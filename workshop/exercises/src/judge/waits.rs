@@ -28,7 +28,7 @@ impl Judge<'_> {
             self.waits.clear();
             let verdict = self.search_all_worlds().await?;
             searches += 1;
-            // Two loops that wait for each other are no deadlock if one of them gives up.
+            // Any failure is final except a deadlock, which one of the loops may still resolve by giving up.
             if matches!(verdict.failure, Some(Failure { violation, .. }) if violation != Violation::Deadlock)
             {
                 return Ok(verdict);

@@ -71,6 +71,7 @@ impl Call {
 /// Everything that a copy learns from a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Reply {
+    /// A write, an unlock or a charge succeeded.
     Done,
     Stock {
         seats: i32,
@@ -82,7 +83,9 @@ pub(crate) enum Reply {
         token: u64,
     },
     Busy,
+    /// The reply to [`Call::Holds`].
     Held(bool),
+    /// The reply to [`Call::LookUp`].
     Paid(bool),
     /// The reply to [`Call::Record`]: whether the record is new.
     Created(bool),

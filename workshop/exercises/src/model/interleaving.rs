@@ -9,7 +9,7 @@ use super::shop::{Shop, Violation};
 use super::world::World;
 use super::{BOTH, CopyId, Faults, other};
 
-/// The most requests and replies that the search drops per interleaving. With two, one retry is not enough.
+/// How many requests or replies the search may drop per interleaving. Two losses defeat a single retry.
 pub(crate) const LOSSES_MAX: u8 = 2;
 /// A copy that gets the same reply to the same call this often counts as waiting in the search.
 pub(crate) const REPEATS_MAX: usize = 25;
@@ -164,8 +164,8 @@ impl Interleaving {
         self.steps.push((who, Step::End));
     }
 
-    /// Returns the failure if a copy that ends now still holds a lock.
-    pub(crate) fn end_with_lock(&self, who: CopyId) -> Option<(Self, Violation)> {
+    /// If the copy holds a lock, returns this interleaving extended by its exit, and the resulting violation.
+    pub(crate) fn kept_lock_violation(&self, who: CopyId) -> Option<(Self, Violation)> {
         if !self.holds_locks(who) {
             return None;
         }
@@ -231,7 +231,7 @@ impl Interleaving {
         copy.repeats = repeats;
         copy.is_polling = match repeats {
             1 => false,
-            // A second read or a second attempt is not yet a loop.
+            // One repeat is not yet a loop, unless it retries a busy lock.
             2 => copy.is_polling || reply == Reply::Busy,
             _ => true,
         };

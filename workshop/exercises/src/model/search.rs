@@ -25,11 +25,11 @@ use super::{BOTH, CopyId, other};
 
 /// The maximum number of distinct states in one search.
 pub(crate) const STATES_MAX: usize = 100_000;
-/// A program passes only after the other copy has interrupted its loops in this many first iterations, and in
-/// the last [`LAST_ITERATIONS`].
+/// How many iterations at the start of a loop must be interleaved with the other copy for a program to pass.
 pub(crate) const FIRST_ITERATIONS: usize = 3;
+/// The same for the end of a loop.
 const LAST_ITERATIONS: usize = 2;
-/// How many first iterations are interrupted if the budget allows. It is well below [`REPEATS_MAX`], so that
+/// Replaces [`FIRST_ITERATIONS`] if the run budget allows. It is well below [`REPEATS_MAX`], so that
 /// a loop does not count as endless merely because every iteration was interrupted.
 pub(crate) const INTERRUPTED_ITERATIONS_MAX: usize = 12;
 
@@ -37,8 +37,9 @@ pub(crate) const INTERRUPTED_ITERATIONS_MAX: usize = 12;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loops {
     /// After the first iterations, the rest of the loop is one move.
-    Whole,
-    /// Each call is a separate move in this many first iterations, and in the last [`LAST_ITERATIONS`].
+    Uninterrupted,
+    /// Each call is a separate move in the given number of initial iterations, and in the final
+    /// [`LAST_ITERATIONS`].
     Interrupted(usize),
 }
 
@@ -53,8 +54,8 @@ pub(crate) struct Findings {
     /// The number of interleavings tried: the complete ones, plus those as long as the one that stopped the
     /// search.
     pub(crate) interleaving_count: u64,
-    /// Whether a copy has repeated a call so often that the search has left out some interleavings.
-    pub(crate) has_repeats: bool,
+    /// Whether some interleavings were left out, because several loop iterations ran as one move.
+    pub(crate) is_partial: bool,
     /// Whether a buyer has given up in a conflict, although a seat was free.
     pub(crate) gives_up: bool,
     /// The first interleaving in which a copy ends with a lock.
@@ -165,7 +166,7 @@ impl Search<'_> {
                 continue;
             }
             if self.findings.kept_lock.is_none() {
-                self.findings.kept_lock = state.interleaving.end_with_lock(who);
+                self.findings.kept_lock = state.interleaving.kept_lock_violation(who);
             }
             let ends_later = self.ends_are_moves && state.interleaving.holds_locks(who);
             if !ends_later {
@@ -256,8 +257,7 @@ impl Search<'_> {
 
         self.findings.interleaving_count =
             self.findings.interleaving_count.saturating_add(state.interleaving_count);
-        let all_buyers = 2;
-        self.findings.gives_up |= state.interleaving.shop.unsold(all_buyers).is_some();
+        self.findings.gives_up |= state.interleaving.shop.unsold(BOTH.len() as i32).is_some();
         self.findings.complete.push(state.interleaving);
         None
     }
@@ -284,14 +284,14 @@ impl Search<'_> {
             while middle.contains(&state.interleaving.repeats(who))
                 && state.interleaving.steps.len() < end.interleaving.steps.len()
             {
-                self.findings.has_repeats = true;
+                self.findings.is_partial = true;
                 self.step(&mut state, who)?;
             }
             return Some(state);
         }
 
         // The rest of the loop is one move.
-        self.findings.has_repeats = true;
+        self.findings.is_partial = true;
         let other_waits = self.step_if_progress(from, other(who)).is_none();
         self.finish_loop(state, who, other_waits)
     }

@@ -32,7 +32,7 @@ pub(crate) enum Violation {
         buyer: usize,
         tickets: i32,
     },
-    /// A buyer has neither one ticket for each event of the cart nor none at all.
+    /// A buyer's tickets do not match the cart, which must be bought whole or not at all.
     Cart {
         buyer: usize,
     },
@@ -74,7 +74,7 @@ struct Stock {
     /// The free seats, according to the latest write.
     seats: i32,
     version: u64,
-    /// The highest token that a call has stored.
+    /// The highest fencing token of any read or accepted write. A write with a lower one is rejected.
     fence: u64,
     /// The tickets sold, indexed by purchase.
     tickets: [i32; 2],
@@ -175,6 +175,7 @@ impl Shop {
 
     /// Returns a violation if fewer than `buyers` buyers got tickets although seats remained.
     pub(super) fn unsold(&self, buyers: i32) -> Option<Violation> {
+        // The scarcest event that both buyers want limits how many of them can be served.
         let shared_events = self.world.cart(0).iter().filter(|event| self.world.cart(1).contains(event));
         let scarcest = shared_events.map(|event| &self.stock[event]).min_by_key(|stock| stock.capacity)?;
         let tickets = scarcest.sold();

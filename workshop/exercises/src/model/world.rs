@@ -6,7 +6,8 @@
 
 use super::{CopyId, Goal};
 
-/// The initial stock version of each event in a world with earlier sales.
+/// The initial stock version of each event in a world with earlier sales. The values are arbitrary, but
+/// differ from each other and from the tokens.
 const VERSIONS_WITH_HISTORY: [u64; 3] = [7, 19, 1];
 /// The number of fencing tokens already granted in a world with earlier sales.
 const TOKENS_WITH_HISTORY: u64 = 30;

@@ -2,8 +2,8 @@
 //!
 //! `shop.py`, `shop.mjs` and `shop.rs` replace the clock of their language. It starts at `SHOP_CLOCK_MS`, and
 //! each reply moves it forward by its header `Elapsed-Ms`. A sleep is the request `POST /sleep/MILLISECONDS`,
-//! which gets such a reply at once (see [`super::sleeps`]). A helper that does this sends `Slept-Ms`, the sum
-//! of the sleeps, with each call.
+//! which gets such a reply at once (see [`super::sleeps`]). These *helpers* also send `Slept-Ms`, the sum of
+//! the sleeps, with each call.
 //!
 //! A loop can also depend on its own jitter, as in "stop if the next sleep would pass the deadline". So at
 //! the first error reply, the helpers seed `random` and `Math.random` with `SHOP_SEED`. Until then they are
@@ -44,7 +44,7 @@ pub(super) fn elapsed_ms(earlier_count: usize) -> u64 {
     1 << earlier_count.min(DOUBLINGS_MAX)
 }
 
-/// Returns whether a name has two digits in a row, as a time or its hash does. `purchase-1-v2` does not.
+/// Guesses whether a name contains a time or its hash, from two consecutive digits. `purchase-1-v2` has none.
 pub(crate) fn may_contain_time(name: &Name) -> bool {
     name.as_str().as_bytes().windows(2).any(|pair| pair.iter().all(u8::is_ascii_digit))
 }

@@ -1,7 +1,7 @@
 //! The HTTP server for one *copy* (process) of the learner's program. It parses each request into a call,
 //! passes that to the judge, and responds with the judge's reply.
 //!
-//! Parameters come from the query, a form or a JSON object, so that the simplest call of each client works.
+//! Parameters come from the query, a form or a JSON object, so that any HTTP client's default works.
 //! An unknown parameter is an error: a misspelled `token` would otherwise look like a fence that does not
 //! work.
 
@@ -71,7 +71,6 @@ pub(super) struct PendingCall {
     pub(super) reply_to: oneshot::Sender<TimedReply>,
 }
 
-/// The judge's reply to a call.
 pub(super) struct TimedReply {
     pub(super) reply: Reply,
     /// How long the call takes on the judge's virtual clock.
@@ -110,7 +109,7 @@ impl Server {
 
 /// Answers at once. A sleep is not a call, so the search does not see it.
 async fn handle_sleep(State(shared): State<Arc<Shared>>, Path(ms): Path<u64>) -> impl IntoResponse {
-    let elapsed_ms = shared.sleeps.lock().expect("no holder panics").elapsed_ms(ms);
+    let elapsed_ms = shared.sleeps.lock().expect("no holder panics").add_sleep(ms);
     ([("elapsed-ms", elapsed_ms.to_string())], Json(json!({"ok": true})))
 }
 
@@ -120,8 +119,8 @@ async fn handle_call(
     request: Request,
 ) -> Result<impl IntoResponse, StatusCode> {
     let request_line = format!("{} {}", request.method(), request.uri().path());
-    let slept_ms = request.headers().get("slept-ms").and_then(|value| parse(value.to_str().ok()?));
-    let paused_ms = request.headers().get("paused-ms").and_then(|value| parse(value.to_str().ok()?));
+    let slept_ms = numeric_header(&request, "slept-ms");
+    let paused_ms = numeric_header(&request, "paused-ms");
     let caller = Caller::from_request(&request).map(Box::new);
     let call = parse_call(shared.goal, request).await;
     let call = call.map_err(|reason| RunError::BadCall { request: request_line, reason, caller });
@@ -138,6 +137,10 @@ async fn handle_call(
 
     let (status, body) = encode_reply(reply);
     Ok((status, [("elapsed-ms", elapsed_ms.to_string())], Json(body)))
+}
+
+fn numeric_header(request: &Request, name: &str) -> Option<u64> {
+    parse(request.headers().get(name)?.to_str().ok()?)
 }
 
 fn encode_reply(reply: Reply) -> (StatusCode, Value) {

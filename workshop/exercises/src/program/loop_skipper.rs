@@ -52,7 +52,7 @@ impl LoopSkipper {
     }
 
     /// Starts repeating the latest iteration `iterations` times. Returns `false` if there is no such
-    /// iteration, or if it has side effects on the shop.
+    /// iteration, or if it contains an accepted write or a charge without a key, which are not idempotent.
     pub(super) fn skip(&mut self, iterations: usize) -> bool {
         // The latest iteration is everything after the previous occurrence of the latest call and reply.
         let Some(((call, reply), before)) = self.history.split_last() else { return false };

@@ -29,8 +29,7 @@ use process::Process;
 use renaming::Renaming;
 use sleeps::{SleepLengths, Sleeps};
 
-/// How long to wait for a concurrent second call, which would explain why a copy diverged from an earlier
-/// run.
+/// How long to wait for a concurrent second call after a copy has diverged from an earlier run.
 const SECOND_CALL_WAIT: Duration = Duration::from_millis(500);
 /// A week. Uncapped exponential backoff overflows some time after sleeping this long.
 const OVERFLOW_SLEPT_MS: u64 = 7 * 86_400_000;
@@ -42,7 +41,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// program may start a process, such as curl, for each call.
 const PAUSE_WITHOUT_HELPER_MIN: Duration = Duration::from_millis(40);
 
-/// The learner's command.
+/// The command that starts the learner's program.
 #[derive(Clone)]
 pub(crate) struct Program {
     pub(crate) name: OsString,
@@ -177,6 +176,7 @@ impl RunningCopy {
         if self.renaming.unify(&now, before, known) {
             return Ok(());
         }
+        // Concurrent calls arrive in random order, so report those rather than nondeterminism.
         self.delay_reply(SECOND_CALL_WAIT).await?;
         Err(RunError::Nondeterministic { before: Box::new(before.clone()), now: Box::new(now) })
     }
@@ -211,7 +211,7 @@ impl RunningCopy {
             return Err(RunError::Endless);
         }
         match self.receive().await {
-            Err(RunError::Crashed(_)) if self.may_overflow() => Ok(None),
+            Err(RunError::Crashed(_)) if self.backoff_may_have_overflowed() => Ok(None),
             Ok(_) if self.loop_skipper.skipped() == iterations && self.sleeps_in_real_time() => {
                 Err(RunError::RealTimeSleeps)
             }
@@ -234,7 +234,7 @@ impl RunningCopy {
     }
 
     /// Returns whether the copy slept for so long that a crash may be just a backoff overflow.
-    pub(crate) fn may_overflow(&self) -> bool {
+    pub(crate) fn backoff_may_have_overflowed(&self) -> bool {
         self.slept_ms.is_some_and(|slept_ms| slept_ms > OVERFLOW_SLEPT_MS)
     }
 
@@ -292,7 +292,8 @@ impl RunningCopy {
             let is_timed = self.start_time == StartTime::Later
                 && !self.uses_virtual_clock()
                 && clock::may_contain_time(name);
-            // A program in Rust can begin to use our clock between `lock` and `unlock`.
+            // Once rewritten, a name is always rewritten: a Rust program can switch to the virtual clock
+            // between `lock` and `unlock`.
             if is_timed || self.timed_names.contains(name) {
                 let original = std::mem::replace(name, clock::later_name(name));
                 self.timed_names.push(original);

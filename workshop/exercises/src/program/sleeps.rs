@@ -19,7 +19,7 @@ pub(super) struct Sleeps {
     lengths: SleepLengths,
     /// A running hash of the copy's identity, its replies (as `Some`) and its sleeps (as `None`).
     history: DefaultHasher,
-    /// Virtual time spent in calls that bypassed the helper, and so did not advance the program's clock.
+    /// Virtual time that the program's clock has missed, because calls bypassed our client library.
     missed_ms: u64,
 }
 
@@ -36,8 +36,8 @@ impl Sleeps {
         self.missed_ms += missed_ms;
     }
 
-    /// Returns the milliseconds that pass in the next sleep.
-    pub(super) fn elapsed_ms(&mut self, requested_ms: u64) -> u64 {
+    /// Adds a sleep to the history, and returns the virtual milliseconds that it takes.
+    pub(super) fn add_sleep(&mut self, requested_ms: u64) -> u64 {
         None::<Reply>.hash(&mut self.history);
         let mut lengths = self.lengths.0.lock().expect("no holder panics");
         let length_ms = *lengths.entry(self.history.finish()).or_insert(requested_ms);

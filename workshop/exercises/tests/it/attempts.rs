@@ -1,5 +1,5 @@
 //! Wrong fixes fail with the shortest interleaving, and alternative correct solutions pass. The programs are
-//! in `attempts.py`.
+//! functions in `tests/attempts.py`: the attempt `charges fresh 9` runs `charges("fresh", "9")`.
 
 use crate::support::{Folder, NOT_SOLVED, SUCCESS, UNKNOWN};
 
@@ -193,8 +193,9 @@ fn a_key_from_the_clock_does_not_pass() {
 #[test]
 fn a_client_that_gives_up_on_a_held_call_gets_the_same_verdict() {
     let Some(folder) = Folder::with_curl() else { return };
-    // In their second run, both copies run at once. Ben then makes his call only after Ana has given up on
-    // hers. Her timeout leaves time to send the call, also if the machine stalls for 2 seconds.
+    // `mkdir` succeeds only once, which singles out each buyer's second run. In that run, both processes run
+    // at once, and Ben calls only after Ana's call has timed out. Her 4-second timeout is long enough to send
+    // the call even if the machine stalls for 2 seconds.
     let script = r#"
         if mkdir first-$BUYER || ! mkdir second-$BUYER; then exec curl "$SHOP_URL/stock" -d seats=0; fi
         if [ $BUYER = ana ]; then curl -m 4 "$SHOP_URL/stock" -d seats=0 || touch gave-up; exit; fi

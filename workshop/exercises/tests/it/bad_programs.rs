@@ -1,4 +1,4 @@
-//! A program that cannot be judged gets one message and status 3 or 4, and leaves no process behind.
+//! A program that cannot be judged gets an explanation instead of a verdict, and leaves no process behind.
 
 use crate::support::{COULD_NOT_RUN, Folder, NOT_SOLVED, UNKNOWN};
 
@@ -12,7 +12,7 @@ fn a_missing_program_is_named() {
 fn a_crash_shows_the_end_of_the_output() {
     let run = Folder::new().sh("1", "seq 100; echo broken >&2; exit 7");
     run.shows(COULD_NOT_RUN, "ended with status 7").shows(COULD_NOT_RUN, "| 100\n  | broken");
-    assert!(!run.stderr.contains("| 50"));
+    assert!(!run.stderr.contains("| 50"), "only the last lines should be quoted: {run:?}");
 
     Folder::new().sh("1", "kill -9 $$").shows(COULD_NOT_RUN, "signal 9");
 }

@@ -9,7 +9,7 @@ fn assert_names_clock(run: &Run, word: &str) {
     let output = format!("{}{}", run.stdout, run.stderr);
     assert!([NOT_SOLVED, COULD_NOT_RUN].contains(&run.status), "{run:?}");
     assert!(output.contains(word), "{run:?}");
-    assert!(!output.contains("loop"), "{run:?}");
+    assert!(!output.contains("loop"), "a retry loop must not be blamed: {run:?}");
 }
 
 #[thorough::only]
@@ -29,8 +29,8 @@ fn two_calls_at_once_are_named() {
 #[thorough::only]
 #[test]
 fn a_key_that_changes_only_in_some_runs_is_named() {
-    // The first run gets no timeout, and the second repeats its key. Later runs act as if a second had
-    // passed.
+    // `mkdir` succeeds only in a buyer's first two runs, which keep one key for all tries. Later runs change
+    // the key with each try, as if the clock had ticked.
     let script = r#"
         if mkdir first-$BUYER || mkdir second-$BUYER; then step=0; else step=1; fi
         for try in 1 2 3; do curl -f "$SHOP_URL/charge" -d key=$PURCHASE-$((try * step)) && break; done
@@ -131,7 +131,8 @@ fn a_failure_says_what_really_happened() {
 #[test]
 fn the_line_ends_of_windows_are_named_where_they_break_a_script() {
     let Some(folder) = Folder::with_python() else { return };
-    // Linux cannot start a file that is open for writing, as it could be in a child of another test.
+    // Write the script from a shell. Otherwise another test's child could inherit the open file, and
+    // executing it would fail with ETXTBSY.
     let create = r"printf '#!/bin/sh\r\nset -e\r\n' >buy && chmod +x buy";
     Run::capture(testkit::blocking_command("sh").args(["-c", create]).current_dir(folder.path(".")))
         .shows(SUCCESS, "");

@@ -29,14 +29,15 @@ impl Case {
     }
 }
 
-/// Returns cases for the first `kinds_max` kinds of program. `offset` gives each language another sample.
+/// Returns two fixed cases, plus one variant of each of the first `kinds_max` kinds of program. `offset`
+/// selects the variant, so that each language tests a different one. `MUTANTS` overrides both counts.
 fn sample_cases(offset: usize, kinds_max: usize) -> Vec<Case> {
     let (variants_per_kind, kinds_max) = match std::env::var("MUTANTS") {
         Ok(variants_per_kind) => (variants_per_kind.parse().unwrap(), usize::MAX),
         Err(_) => (1, kinds_max),
     };
 
-    // The two lengths have no common factor, so this reaches each pair.
+    // The two lengths are coprime, so this yields every combination.
     let limited: Vec<_> = (0..BACKOFFS.len() * LIMITS.len())
         .map(|index| format!("{} {}", BACKOFFS[index % BACKOFFS.len()], LIMITS[index % LIMITS.len()]))
         .collect();
@@ -165,7 +166,7 @@ fn a_loop_that_pauses_in_real_time_may_have_a_deadline_and_does_not_pass() {
 #[test]
 fn a_loop_that_outlasts_the_judge_in_real_time_makes_the_verdict_unknown() {
     let Some(folder) = with_real_clock() else { return };
-    // The first tries are quick, so the limit is reached after the search.
+    // The first 31 sleeps take no time, so the search finishes. Each later one takes a real second.
     let slow = "import time\nreal, turns = time.sleep, iter(range(999))\n\
                 time.sleep = lambda _: real(1 if next(turns) > 30 else 0)\nimport timed";
     folder.write("slow.py", slow);

@@ -10,7 +10,7 @@ const NOT_ALL_TRIED: &str = "but not all orders were tried";
 #[test]
 fn buyers_who_retry_in_step_and_give_up_sell_nothing() {
     let Some(folder) = Folder::with_python() else { return };
-    // The generated programs of `mutants` include three tries.
+    // `mutants.rs` covers three tries.
     let try_counts: &[u32] = if thorough::enabled!() { &[2, 5] } else { &[2] };
     for tries in try_counts {
         folder

@@ -1,8 +1,9 @@
 //! Differential tests: the judge agrees with a simple model on generated correct and incorrect programs.
 //! `tests/mutants` has the generator and the model.
 //!
-//! Exempt are programs that loop without a call: the judge can only wait for their timeout, which
-//! `bad_programs` tests.
+//! The model labels each program "right", "wrong", "broken" (it crashes or does not end) or "subtle" (it
+//! fails only in an initial state other than the task's). Programs that loop without a call are skipped: the
+//! judge can only wait for their timeout, which `bad_programs` tests.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

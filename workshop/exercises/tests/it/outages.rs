@@ -9,6 +9,8 @@ fn a_charge_without_a_reply_is_neither_paid_nor_failed() {
     const CASES_MAX: usize = if thorough::enabled!() { usize::MAX } else { 3 };
     let Some(folder) = Folder::with_python() else { return };
 
+    // `charges_in_rounds` takes the kind of key, the tries per round, the number of rounds, and what the
+    // program does after giving up. A random key is renewed in each round.
     // Columns: the program in `tests/attempts.py`, expected exit status, expected text.
     let cases = [
         ("charges_in_rounds random 3 1000", NOT_SOLVED, "No reply does not mean \"failed\""),

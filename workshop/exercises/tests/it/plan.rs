@@ -5,17 +5,18 @@ use exercises::plan::Part::{self, Exercise, Lab, Worksheet};
 use exercises::plan::{SHORT, WHOLE};
 use exercises::{Lang, Task};
 
-/// For each language: the name of its folders and notes, and that of its main pages.
+/// Each language, its code in file paths, and the name of its README.
 const LANGS: [(Lang, &str, &str); 2] = [(Lang::En, "en", "README.md"), (Lang::Es, "es", "LEEME.md")];
 
-/// The minimum minutes that a plan must allow for each lab, starting at lab 1, and for its other parts.
+/// The minimum time that a timetable must allow for each lab, starting at lab 1.
 const LAB_MINUTES: &[usize] = &[4, 3, 9, 14, 10, 5, 8, 6, 10, 10, 12, 3, 8];
+// The minimum times for the other rows.
 const EXERCISE_MINUTES: usize = 7;
 const WORKSHEET_MINUTES: usize = 15;
 const START_MINUTES: usize = 10;
 const QUESTIONS_MINUTES: usize = 15;
 
-// The columns of a timetable. The step is empty in a row that is no part of the plan, such as questions.
+// The columns of a timetable. The step is empty in a row that is not part of the plan, such as questions.
 const TIME: usize = 0;
 const STEP: usize = 1;
 const TITLE: usize = 2;

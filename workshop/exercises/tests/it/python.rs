@@ -33,6 +33,8 @@ fn old_helper(kept_marker: &str, dropped_marker: &str) -> String {
 fn a_block_releases_its_locks_however_it_ends() {
     let Some(folder) = Folder::with_python_starters() else { return };
     folder.write("mine.py", WITH_BLOCKS_PROGRAM);
+
+    // Each line shows the grant, its token, `is_lost()`, the exception if any, and whether a lock remains.
     folder
         .run("1 -- python3 mine.py")
         .shows(

@@ -27,7 +27,7 @@ fn exercises() -> impl Iterator<Item = (usize, &'static str, &'static str)> {
 fn python_starters_fail_and_solutions_pass() {
     let Some(folder) = Folder::with_python_starters() else { return };
     let Some(fast_folder) = Folder::with_python() else { return };
-    // A pass needs hundreds of starts, so a smaller run gives the solutions the `shop.py` that loads quickly.
+    // Judging a solution starts Python hundreds of times, so only a thorough run uses the real `shop.py`.
     let solution_folder = if thorough::enabled!() { &folder } else { &fast_folder };
     for_each_in_parallel(exercises(), |(number, file, failure)| {
         folder.run(&format!("{number} -- python3 {file}.py")).shows(NOT_SOLVED, failure);

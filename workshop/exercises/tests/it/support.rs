@@ -35,7 +35,7 @@ impl Folder {
         Self(TempDir::new().unwrap())
     }
 
-    /// Creates a folder with the Python starters, `attempts.py`, and a fast-loading `shop.py`. Skips the test
+    /// Creates a folder with the Python starters, `attempts.py`, and a fast-loading `shop.py`. Returns `None`
     /// if Python is missing.
     pub(crate) fn with_python() -> Option<Self> {
         let folder = Self::with_python_starters()?;
@@ -46,7 +46,7 @@ impl Folder {
         Some(folder)
     }
 
-    /// Creates a folder with the Python starters. Skips the test if Python is missing.
+    /// Creates a folder with the Python starters. Returns `None` if Python is missing.
     pub(crate) fn with_python_starters() -> Option<Self> {
         testkit::python()?;
         let folder = Self::new();
@@ -54,7 +54,7 @@ impl Folder {
         Some(folder)
     }
 
-    /// Creates a folder with the JavaScript starters, commented in `lang`. Skips the test if Node is missing.
+    /// Creates a folder with the JavaScript starters, commented in `lang`. Returns `None` if Node is missing.
     pub(crate) fn with_node(lang: &str) -> Option<Self> {
         Tool::NODE.find()?;
         let folder = Self::new();
@@ -64,7 +64,7 @@ impl Folder {
         Some(folder)
     }
 
-    /// Creates an empty folder. Skips the test if curl is missing.
+    /// Creates an empty folder. Returns `None` if curl is missing.
     pub(crate) fn with_curl() -> Option<Self> {
         Tool::CURL.find().map(|_| Self::new())
     }
@@ -136,7 +136,7 @@ impl Run {
     }
 }
 
-/// Checks a few cases at a time, because the judge waits for the clock before each pass.
+/// Checks the cases on a few threads, because the judge may spend much of its time sleeping.
 pub(crate) fn for_each_in_parallel<T>(cases: impl Iterator<Item = T> + Send, check: impl Fn(T) + Sync) {
     const THREADS: usize = 4;
     let pending = Mutex::new(cases);
