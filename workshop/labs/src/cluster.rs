@@ -35,8 +35,8 @@ const LOCKED_PURCHASE_TIMEOUT: Duration = Duration::from_secs(1);
 /// lost.
 pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     // The learner's browser cannot reach the page of a shop in the workshop's container.
-    let has_page = !exercises::plan::is_in_compose();
-    if has_page {
+    let has_web_page = !exercises::plan::is_in_compose();
+    if has_web_page {
         harness.pager.pause(START_SALE).await?;
     }
 
@@ -55,7 +55,7 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
         let answer = harness.buy_with_retries(&plan.burst_order(buyer)).await;
         all_served &= answer.is_completed();
 
-        // The first buyers open the shop's connections, and the last ones show that the sale continues.
+        // Only two buyers get a row. Earlier ones warm up connections, and later ones test that sales go on.
         let name = match buyer {
             LAST_BUYER_BEFORE_CUT => BEFORE_CUT,
             FIRST_BUYER_AFTER_CUT => AFTER_CUT,
@@ -65,20 +65,20 @@ pub(crate) async fn leader_lost(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::R
     }
     harness.print_table(&rows).await?;
 
-    // The front door probes the members only twice a second.
+    // Poll, because the shop refreshes its view of the cluster only twice a second.
     let is_replaced =
         wait_until(async || Ok(current_leader(harness).await.is_ok_and(|new| new != old_leader))).await?;
     if !is_replaced {
         return quiz.reveal(Err(missed::NO_NEW_LEADER)).await;
     }
-    if !all_served || harness.audit(&plan).await?.sold != i64::from(BUYERS) {
+    if !all_served || harness.audit_at_rest(&plan).await?.sold != i64::from(BUYERS) {
         return quiz.reveal(Err(missed::NO_TICKET)).await;
     }
 
     let right = Ok(GUESS_SHORT_WAIT);
-    // The result would replace the logs on the shop's page, so the page gets it last.
+    // Explain in the terminal first. On the web page, the result would hide the members' logs.
     let effect = quiz.explain(right).await?;
-    if has_page {
+    if has_web_page {
         harness.pager.pause(BEFORE_RECONNECTING).await?;
         harness.reconnect().await?;
         harness.pager.pause(AFTER_RECONNECTING).await?;
@@ -110,13 +110,13 @@ async fn reconnect_with_tables(harness: &Harness, old_leader: u64) -> anyhow::Re
 /// Returns the status of each member that answers.
 async fn statuses(harness: &Harness) -> anyhow::Result<Vec<Value>> {
     let topology = harness.shop.topology().await?;
-    let nodes = topology["cluster"]["nodes"].as_array().into_iter().flatten();
-    Ok(nodes.map(|node| node["status"].clone()).filter(Value::is_object).collect())
+    let members = topology["cluster"]["nodes"].as_array().into_iter().flatten();
+    Ok(members.map(|member| member["status"].clone()).filter(Value::is_object).collect())
 }
 
 /// Builds a table of the members' log positions, which marks the leader and the `isolated` member.
 fn log_table(harness: &Harness, statuses: &[Value], isolated: Option<u64>) -> Vec<Vec<String>> {
-    let mut rows = vec![[LOCK_NODE, TERM, LAST_ENTRY, COMMITTED].map(|header| harness.text(header)).to_vec()];
+    let mut rows = vec![[MEMBER, TERM, LAST_ENTRY, COMMITTED].map(|header| harness.text(header)).to_vec()];
     for status in statuses {
         let [mut member, term, last_index, commit_index] =
             ["id", "term", "last_log_index", "committed_index"].map(|field| status[field].to_string());
@@ -140,15 +140,16 @@ pub(crate) async fn no_lock_needed(harness: &Harness) -> anyhow::Result<RightGue
     let (mut rows, mut is_seen) = sell_without_majority(harness).await?;
     // Retry, because the shop abandons the purchase if the election is slow.
     for _ in 1..ATTEMPTS_MAX {
-        if !is_seen {
-            (rows, is_seen) = sell_without_majority(harness).await?;
+        if is_seen {
+            break;
         }
+        (rows, is_seen) = sell_without_majority(harness).await?;
     }
     harness.print_table(&rows).await?;
     Ok(if is_seen { Ok(GUESS_ONLY_CONDITION) } else { Err(missed::NOT_RESUMED) })
 }
 
-/// Returns the table of lab 7, and whether it shows the effect.
+/// Returns the table of lab 7, and whether Ana bought during the partition and Ben only after it.
 async fn sell_without_majority(harness: &Harness) -> anyhow::Result<(Vec<Vec<String>>, bool)> {
     let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
     let order = |buyer, strategy| Order {
@@ -159,8 +160,8 @@ async fn sell_without_majority(harness: &Harness) -> anyhow::Result<(Vec<Vec<Str
     let sold = async || anyhow::Ok(harness.shop.audit(&plan.event_id(0)).await?.sold);
 
     // Without a majority, Ana's conditional update succeeds, while Ben waits for the lock.
-    for node in MEMBER_IDS {
-        harness.isolate(node).await?;
+    for member in MEMBER_IDS {
+        harness.isolate(member).await?;
     }
     let (ana, _) = harness.buy(&order(0, Strategy::Atomic)).await;
     let sold_after_ana = sold().await?;
@@ -169,9 +170,9 @@ async fn sell_without_majority(harness: &Harness) -> anyhow::Result<(Vec<Vec<Str
 
     // With a majority, Ben's purchase completes by itself. His retry must not buy a second ticket.
     harness.reconnect().await?;
-    let sold_after_reconnect = harness.audit(&plan).await?.sold;
+    let sold_after_reconnect = harness.audit_at_rest(&plan).await?.sold;
     let ben_retry = harness.buy_with_retries(&order(1, Strategy::Raft)).await;
-    let sold_after_retry = harness.audit(&plan).await?.sold;
+    let sold_after_retry = harness.audit_at_rest(&plan).await?.sold;
 
     let rows = vec![
         vec![String::new(), harness.text(ANSWER), harness.text(SOLD_SO_FAR)],

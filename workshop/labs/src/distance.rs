@@ -31,16 +31,16 @@ const CONTROL_TOLERANCE: f64 = 0.5;
 const BUYERS: u32 = 5;
 /// The minimum number of passes. The first opens connections, which would make nearby members look slow.
 const PASSES_MIN: u32 = 3;
-/// With this many added round trips, the lab needs no further pass.
+/// Three locks should add three round trips. A result in this range ends the measurement early.
 const CLEARLY_THREE: Range<f64> = 2.8..3.3;
-/// These limits are halfway to the neighbouring guesses, which are 1 and 6 round trips.
+/// The range that the final result must be in. It extends halfway to the quiz options 1 and 6.
 const ABOUT_THREE: Range<f64> = 2.0..4.5;
-/// The number of the guess "one round trip for each lock".
-const ONE_FOR_EACH_LOCK: usize = 3;
+/// The right option of the quiz: "one round trip for each lock".
+const GUESS_ONE_TRIP_PER_LOCK: usize = 3;
 
 words! {
     TITLE: "Second half: what does distance cost?", "Segunda parte: ¿cuánto cuesta la distancia?";
-    NODES_IN: "members in", "miembros en";
+    MEMBERS_IN: "members in", "miembros en";
     ROUND_TRIP: "round trip", "ida y vuelta";
     PURCHASE: "fastest purchase", "compra más rápida";
     BUILDING: "one building", "un edificio";
@@ -54,11 +54,11 @@ words! {
 }
 
 /// The fastest purchases: a row for [`NEAR`] and [`FAR`], and a column for each of [`STRATEGIES`].
-/// A time is `None` if a buyer got no ticket.
+/// A time is `None` if, in every pass, some buyer got no ticket.
 type Times = [[Option<Duration>; 2]; 2];
 
 /// Asks the second question, measures, and reveals the answer.
-pub(crate) async fn far_nodes(harness: &Harness) -> anyhow::Result<Effect> {
+pub(crate) async fn distant_members(harness: &Harness) -> anyhow::Result<Effect> {
     if !can_delay(&harness.shop).await? {
         harness.conclude(&harness.text(LEFT_OUT)).await?;
         return Ok(Effect::Seen);
@@ -79,13 +79,13 @@ async fn can_delay(shop: &Shop) -> anyhow::Result<bool> {
 
 /// Runs each strategy at each latency in several passes, and keeps the fastest times.
 async fn measure(harness: &Harness) -> anyhow::Result<Times> {
-    // With an owner, the shop itself ends the delay if the lab is killed.
+    // Register as the fault's owner, so that the shop removes the delay if the lab is killed.
     let owner = harness.shop.cut_owner().await.ok();
     let mut times = Times::default();
 
     for pass in 1..=ATTEMPTS_MAX {
         for (round_trip, row) in [NEAR, FAR].into_iter().zip(&mut times) {
-            harness.delay_nodes(round_trip, owner.as_ref()).await?;
+            harness.delay_members(round_trip, owner.as_ref()).await?;
             for (strategy, best) in STRATEGIES.into_iter().zip(row) {
                 // Background load only adds time, so the minimum is the least noisy measurement.
                 let fastest = fastest_purchase(harness, strategy).await?;
@@ -118,7 +118,7 @@ async fn fastest_purchase(harness: &Harness, strategy: Strategy) -> anyhow::Resu
     }
 
     // Payments are captured after the response. The audit waits for that, so that sales do not overlap.
-    harness.audit(&plan).await?;
+    harness.audit_at_rest(&plan).await?;
     Ok(times.into_iter().min())
 }
 
@@ -133,7 +133,7 @@ fn right_guess([near, far]: &Times, expected: Range<f64>) -> RightGuess {
 
     missed::ensure(control.abs() < CONTROL_TOLERANCE, missed::CONTROL_CHANGED)?;
     missed::ensure(expected.contains(&with_locks), missed::UNEXPECTED_DIFFERENCE)?;
-    Ok(ONE_FOR_EACH_LOCK)
+    Ok(GUESS_ONE_TRIP_PER_LOCK)
 }
 
 /// Builds the result table, which leaves out the control.
@@ -145,7 +145,7 @@ fn rows(harness: &Harness, times: &Times) -> Vec<Vec<String>> {
     let [[near, _], [far, _]] = *times;
     let difference = far.zip(near).and_then(|(far, near)| far.checked_sub(near));
     vec![
-        vec![harness.text(NODES_IN), harness.text(ROUND_TRIP), harness.text(PURCHASE)],
+        vec![harness.text(MEMBERS_IN), harness.text(ROUND_TRIP), harness.text(PURCHASE)],
         row(BUILDING, NEAR, near),
         row(CONTINENTS, FAR, far),
         row(DIFFERENCE, FAR.saturating_sub(NEAR), difference),
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn the_answer_needs_three_more_round_trips_and_an_unchanged_control() {
         // Each round trip adds 78 ms, so three make about 56 + 234 ms.
-        assert_eq!(right_guess(&times([285, 33]), ABOUT_THREE), Ok(ONE_FOR_EACH_LOCK));
+        assert_eq!(right_guess(&times([285, 33]), ABOUT_THREE), Ok(GUESS_ONE_TRIP_PER_LOCK));
         assert_eq!(right_guess(&times([285, 260]), ABOUT_THREE), Err(missed::CONTROL_CHANGED));
 
         // Zero, one and six added round trips.
@@ -192,7 +192,7 @@ mod tests {
             assert!(page.question.ends_with('?'), "{}", page.question);
             assert!(page.question.len() <= 500, "{}", page.question);
             assert_eq!(page.guesses.len(), 4);
-            assert!(page.guesses[ONE_FOR_EACH_LOCK - 1].contains("240 ms"));
+            assert!(page.guesses[GUESS_ONE_TRIP_PER_LOCK - 1].contains("240 ms"));
             assert!((1..=700).contains(&page.why.len()), "{}", page.why);
         }
     }

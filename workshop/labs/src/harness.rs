@@ -25,17 +25,15 @@ use crate::{LabArgs, OwnShop, StartShop, terminal};
 /// The seats of a round, which is a sale whose buyers all come at once.
 pub(crate) const ROUND_SEATS: u32 = 10;
 const ROUND_BUYERS: u32 = 100;
-/// The ids of the lock cluster's members.
 pub(crate) const MEMBER_IDS: [u64; 3] = [1, 2, 3];
-/// Protects the money on all sides of a comparison, so that only inventory's lock differs.
+/// The charge strategy for all sides of a comparison, so that only inventory's strategy differs.
 pub(crate) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
 /// The maximum number of attempts for an experiment whose effect depends on timing.
 pub(crate) const ATTEMPTS_MAX: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PURCHASE_TIMEOUT: Duration = Duration::from_secs(40);
-/// The timeout for checking whether the shop serves `/explore`.
-const PAGE_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long an open page may take to receive the result, before the shop of the lab stops.
+const WEB_PAGE_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Gives an open web page time to fetch the result before the lab's own shop stops.
 const SHUTDOWN_DELAY: Duration = Duration::from_millis(500);
 /// How long to wait until all purchases have ended, or until the lock cluster has a leader again.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -133,9 +131,10 @@ impl Harness {
     /// Returns the address of the page that shows the lab. An older shop has it at `/`.
     pub(crate) async fn link(&self) -> String {
         let response =
-            self.display_shop.request(Method::HEAD, "/explore").timeout(PAGE_PROBE_TIMEOUT).send().await;
+            self.display_shop.request(Method::HEAD, "/explore").timeout(WEB_PAGE_PROBE_TIMEOUT).send().await;
         let is_older_shop = response.is_ok_and(|response| response.status() == 404);
         let path = if is_older_shop { "" } else { "explore" };
+        // English is the default, so only Spanish needs a query.
         let query = self.text(["", "?lang=es"]);
         format!("{}/{path}{query}", input::without_password(self.display_shop.base()))
     }
@@ -200,28 +199,32 @@ impl Harness {
     }
 
     /// Waits until all purchases of the event have ended, and audits it.
-    pub(crate) async fn audit(&self, plan: &Plan) -> anyhow::Result<AuditReport> {
+    pub(crate) async fn audit_at_rest(&self, plan: &Plan) -> anyhow::Result<AuditReport> {
         let (audits, at_rest) = self.shop.audit_at_rest(&plan.event_ids(), WAIT_MAX).await;
         ensure!(at_rest, "some purchases have not ended within {} s", WAIT_MAX.as_secs());
         audits.and_then(|mut audits| audits.pop()).context("the audit could not be read")
     }
 
     /// Partitions a member from the others, until [`Harness::reconnect`] or [`Harness::close`].
-    pub(crate) async fn isolate(&self, node: u64) -> anyhow::Result<()> {
+    pub(crate) async fn isolate(&self, member: u64) -> anyhow::Result<()> {
         self.has_isolated.store(true, Relaxed);
-        Ok(self.shop.cut_off(node, None).await?)
+        Ok(self.shop.cut_off(member, None).await?)
     }
 
     /// Connects all members again, and waits until the shop is ready.
     pub(crate) async fn reconnect(&self) -> anyhow::Result<()> {
-        for node in MEMBER_IDS {
-            self.shop.without_retries().reconnect(node).await?;
+        for member in MEMBER_IDS {
+            self.shop.without_retries().reconnect(member).await?;
         }
         ready::wait(self.shop.base(), WAIT_MAX).await
     }
 
     /// Makes each round trip between the members longer, until [`Harness::end_delay`] or [`Harness::close`].
-    pub(crate) async fn delay_nodes(&self, delay: Duration, owner: Option<&CutOwner>) -> anyhow::Result<()> {
+    pub(crate) async fn delay_members(
+        &self,
+        delay: Duration,
+        owner: Option<&CutOwner>,
+    ) -> anyhow::Result<()> {
         self.has_delayed.store(true, Relaxed);
         Ok(self.shop.delay_members(delay, owner).await?)
     }

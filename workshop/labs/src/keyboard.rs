@@ -15,7 +15,7 @@ use kit_output::out;
 use tokio::sync::{Mutex, oneshot};
 
 const LINE_BYTES_MAX: u64 = 4096;
-/// A line that arrives within this time was typed earlier.
+/// A line that can be read within this time counts as typed ahead, before its prompt appeared.
 const TYPE_AHEAD_WINDOW: Duration = Duration::from_millis(30);
 
 /// The lines of stdin. The stream owns the read in progress, so a cancelled caller loses no line.

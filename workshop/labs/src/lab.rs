@@ -99,7 +99,7 @@ async fn play(number: usize, quiz: &Quiz<'_>, args: &LabArgs, tasks: &TaskTracke
 /// Runs the lab's second experiment, if it has one.
 async fn play_second_half(number: usize, harness: &Harness) -> anyhow::Result<Effect> {
     match number {
-        3 => distance::far_nodes(harness).await,
+        3 => distance::distant_members(harness).await,
         4 => failover::redis_or_raft(harness).await,
         7 => slow_work::lock_saves_calls(harness).await,
         9 => locks::one_for_everything(harness).await,

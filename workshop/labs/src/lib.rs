@@ -97,7 +97,8 @@ pub struct LabArgs {
         default_value = "env:LOCK_CLIENT_TOKEN",
         value_parser = Secret::from_flag
     )]
-    lock_token: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
+    // The value parser returns an `Option`. The full path stops clap from treating that type specially.
+    lock_token: std::option::Option<Secret>,
 
     /// The database of lab 13.
     #[command(flatten)]

@@ -1,5 +1,6 @@
 //! Labs 9 and 11: several locks at once, and the lock of a program that was killed.
 
+use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -23,7 +24,7 @@ const LOCK_WAIT: Duration = Duration::from_secs(2);
 /// The session TTL where expiry is not the lab's subject. It is long because a busy machine delays
 /// keep-alives.
 const SESSION_TTL: Duration = Duration::from_secs(10);
-/// Events of lab 9, each with one buyer.
+/// The number of events in the second half of lab 9. Each has one buyer.
 const EVENTS: u32 = 4;
 
 /// The two session TTLs that lab 11 compares, in seconds.
@@ -39,8 +40,8 @@ const GUESS_UNTIL_EXPIRY: usize = 2;
 
 /// Lab 9: locks in opposite order block each other.
 pub(crate) async fn opposite_order(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let ana = client(harness, "Ana", SESSION_TTL).await?;
-    let ben = client(harness, "Ben", SESSION_TTL).await?;
+    let ana = connect_client(harness, "Ana", SESSION_TTL).await?;
+    let ben = connect_client(harness, "Ben", SESSION_TTL).await?;
     let run = RunId::fresh();
     let seat_a = format!("seat/{run}/a");
     let seat_b = format!("seat/{run}/b");
@@ -64,7 +65,7 @@ pub(crate) async fn opposite_order(harness: &Harness) -> anyhow::Result<RightGue
     let together = count_served(results.into())?;
 
     let rows = [
-        vec![String::new(), harness.text(FINISHED)],
+        vec![String::new(), harness.text(BUYERS_SERVED)],
         vec![harness.text(ONE_BY_ONE), harness.ratio(one_by_one, 2)],
         vec![harness.text(TOGETHER), harness.ratio(together, 2)],
     ];
@@ -81,7 +82,7 @@ pub(crate) async fn one_for_everything(harness: &Harness) -> anyhow::Result<Effe
     let per_event = sell_all(harness, Strategy::Raft).await?;
     let global = sell_all(harness, Strategy::RaftGlobal).await?;
     let rows = [
-        vec![String::new(), harness.text(FINISHED), harness.text(TIME)],
+        vec![String::new(), harness.text(BUYERS_SERVED), harness.text(TIME)],
         vec![
             harness.text(LOCK_EACH),
             harness.ratio(per_event.sold, EVENTS),
@@ -97,7 +98,7 @@ pub(crate) async fn one_for_everything(harness: &Harness) -> anyhow::Result<Effe
     if global.duration <= per_event.duration {
         return not_seen(harness, missed::NOT_SLOWER).await;
     }
-    harness.conclude(&harness.text(LOCK_LITTLE)).await?;
+    harness.conclude(&harness.text(WHY_ONE_LOCK_IS_SLOW)).await?;
     Ok(Effect::Seen)
 }
 
@@ -157,11 +158,11 @@ pub(crate) async fn holder_killed(harness: &Harness, quiz: &Quiz<'_>) -> anyhow:
     rows.extend(go_wait.iter().map(|wait| vec!["article.go".to_owned(), format_duration(*wait)]));
     harness.print_table(&rows).await?;
 
-    let is_seen = short_wait > Duration::from_secs(1) && long_wait > short_wait;
+    let is_seen = short_wait > Duration::from_secs(SHORT_TTL_S) / 2 && long_wait > short_wait;
     let right = if is_seen { Ok(GUESS_UNTIL_EXPIRY) } else { Err(missed::UNEXPECTED_WAITS) };
     let effect = quiz.reveal(right).await?;
 
-    // A container would not find the Go that the learner installs.
+    // Say why the Go row is missing, except in a container, where the learner cannot install Go.
     if let Err(reason) = go_wait
         && !exercises::plan::is_in_compose()
     {
@@ -173,31 +174,20 @@ pub(crate) async fn holder_killed(harness: &Harness, quiz: &Quiz<'_>) -> anyhow:
 /// Measures how long the next client waits after the holder stops its keep-alives, as if it were killed.
 async fn wait_after_kill(harness: &Harness, ttl_s: u64) -> anyhow::Result<Duration> {
     let name = [format!("invoices/{}", RunId::fresh())];
-    let killed = client(harness, "killed", Duration::from_secs(ttl_s)).await?;
+    let killed = connect_client(harness, "killed", Duration::from_secs(ttl_s)).await?;
     let grant = killed.acquire(&name, LOCK_WAIT).await?;
     let _keep_alive_pause = grant.pause_keep_alive();
 
     let started_at = Instant::now();
-    let _grant = client(harness, "next", SESSION_TTL).await?.acquire(&name, TAKEOVER_TIMEOUT).await?;
+    let _grant = connect_client(harness, "next", SESSION_TTL).await?.acquire(&name, TAKEOVER_TIMEOUT).await?;
     Ok(started_at.elapsed())
 }
 
-/// Kills `workshop/labs/article.go` while it has the lock, and returns how long its next run waits. The error
-/// says what to install.
+/// Kills `workshop/labs/article.go` while it has the lock, and returns how long its next run waits. If Go is
+/// missing, the error says how to install it.
 async fn wait_after_kill_in_go(harness: &Harness) -> anyhow::Result<Duration> {
     let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("article.go"), include_str!("../article.go"))?;
-    #[expect(clippy::disallowed_methods, reason = "not a test")]
-    let mut build = Command::new("go");
-    build.args(["build", "article.go"]).current_dir(folder.path()).stderr(Stdio::piped());
-    let build = harness.tether.spawn(&mut build).with_context(|| harness.text(GET_GO))?;
-    harness.pager.note(&harness.text(COMPILING)); // the first time, Go also compiles its library
-    let build_output = build.wait_with_output().await?;
-    ensure!(
-        build_output.status.success(),
-        "go build article.go: {}",
-        String::from_utf8_lossy(&build_output.stderr)
-    );
+    build_go_program(harness, folder.path()).await?;
 
     let urls = lock_urls(harness).await?.join(",");
     let start_holder = async || {
@@ -221,18 +211,34 @@ async fn wait_after_kill_in_go(harness: &Harness) -> anyhow::Result<Duration> {
     Ok(started_at.elapsed())
 }
 
-/// Connects a lock client with this session TTL.
-async fn client(harness: &Harness, label: &str, ttl: Duration) -> anyhow::Result<LockClient> {
+/// Compiles `article.go` to the executable `article` in `folder`.
+async fn build_go_program(harness: &Harness, folder: &Path) -> anyhow::Result<()> {
+    std::fs::write(folder.join("article.go"), include_str!("../article.go"))?;
+    #[expect(clippy::disallowed_methods, reason = "not a test")]
+    let mut build = Command::new("go");
+    build.args(["build", "article.go"]).current_dir(folder).stderr(Stdio::piped());
+    let build = harness.tether.spawn(&mut build).with_context(|| harness.text(GET_GO))?;
+    harness.pager.note(&harness.text(COMPILING)); // the first time, Go also compiles its library
+    let build_output = build.wait_with_output().await?;
+    ensure!(
+        build_output.status.success(),
+        "go build article.go: {}",
+        String::from_utf8_lossy(&build_output.stderr)
+    );
+    Ok(())
+}
+
+async fn connect_client(harness: &Harness, label: &str, ttl: Duration) -> anyhow::Result<LockClient> {
     let urls = lock_urls(harness).await?;
     let token = harness.lock_token.as_ref().map(|token| token.expose().to_owned());
     let config = ClientConfig { label: label.to_owned(), ttl, token, ..ClientConfig::new(urls) };
     let client = LockClient::connect(config).await?;
-    client.check(SESSION_TTL).await.with_context(|| harness.text(NO_LOCK_NODES))?;
+    client.check(SESSION_TTL).await.with_context(|| harness.text(NEEDS_LOCK_TOKEN))?;
     Ok(client)
 }
 
 async fn lock_urls(harness: &Harness) -> anyhow::Result<Vec<String>> {
     let topology = harness.shop.topology().await?;
-    let nodes = topology["cluster"]["nodes"].as_array().into_iter().flatten();
-    Ok(nodes.filter_map(|node| node["url"].as_str().map(str::to_owned)).collect())
+    let members = topology["cluster"]["nodes"].as_array().into_iter().flatten();
+    Ok(members.filter_map(|member| member["url"].as_str().map(str::to_owned)).collect())
 }

@@ -7,7 +7,7 @@ use crate::words::{Text, words};
 
 /// Returns the text that takes the place of the right answer.
 pub(crate) fn explain(reason: Text, lang: Lang) -> String {
-    // Do not suggest a rerun, which could not disprove this failure.
+    // A lost lock is a bug even if the next run succeeds, so do not suggest one.
     if reason == LOCK_LOST {
         return reason[lang as usize].to_owned();
     }

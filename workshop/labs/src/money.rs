@@ -33,18 +33,18 @@ struct Totals {
     tickets: i64,
 }
 
-/// Lab 12: a buyer clicks twice. Checkout's lock makes one purchase of the two requests.
+/// Lab 12: a buyer clicks twice. With checkout's lock, the two requests result in one purchase.
 pub(crate) async fn double_click(harness: &Harness) -> anyhow::Result<RightGuess> {
     let mut rows = vec![vec![String::new(), harness.text(CHARGES), harness.text(TICKETS)]];
     let mut results = Vec::new();
-    // The database's check in the charge strategy `raft` would hide a broken lock.
+    // Use the lock without fencing, because the database's check would hide a broken lock.
     for (name, strategy) in [(NO_LOCK, ChargeStrategy::None), (KEY_LOCK, ChargeStrategy::RaftUnfenced)] {
         let plan = harness.create_event(Strategy::Raft, CAPACITY).await?;
-        // Both sides wait between the read and the write, so that one buyer is enough to show the race.
+        // A delay between the read and the write widens the race window, so one double click is enough.
         let delay = fault("checkout.critical-section", "delay=1s")?;
         let order = Order { charge_strategy: Some(strategy), fault: Some(delay), ..plan.burst_order(0) };
         tokio::join!(harness.buy(&order), harness.buy(&order));
-        let audit = harness.audit(&plan).await?;
+        let audit = harness.audit_at_rest(&plan).await?;
         rows.push(vec![harness.text(name), format_charges(harness, &audit).await?, audit.sold.to_string()]);
         results.push(Totals { charges: charges(&audit), tickets: audit.sold });
     }
@@ -66,7 +66,7 @@ pub(crate) async fn reply_lost(harness: &Harness) -> anyhow::Result<RightGuess> 
         let plan = harness.create_event(Strategy::Raft, 1).await?;
         let order = Order { card: Card::CardLostReply, payment_key: Some(key), ..plan.burst_order(0) };
         let (answer, _) = harness.buy(&order).await;
-        let audit = harness.audit(&plan).await?;
+        let audit = harness.audit_at_rest(&plan).await?;
         results.push(charges(&audit));
         rows.push(vec![harness.text(name), harness.outcome(&answer), format_charges(harness, &audit).await?]);
     }
@@ -76,7 +76,7 @@ pub(crate) async fn reply_lost(harness: &Harness) -> anyhow::Result<RightGuess> 
     Ok(if results == [2, 1] { Ok(GUESS_CHARGED_TWICE) } else { Err(missed::UNEXPECTED_CHARGES) })
 }
 
-/// Counts the charges of an event that has one buyer: the first one, and those beyond it.
+/// Counts the charges of an event that has one buyer: at most one legitimate charge, plus the duplicates.
 fn charges(audit: &AuditReport) -> i64 {
     audit.charged.min(1) + audit.double_charged
 }
@@ -100,13 +100,13 @@ pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
     checkout.wait().await?;
     let after_crash = harness.shop.audit(&plan.event_id(0)).await?;
 
-    // Unlike the audit above, this one waits until the purchase has ended.
-    let after_recovery = harness.audit(&plan).await?;
+    // Wait until another instance has finished the purchase.
+    let after_recovery = harness.audit_at_rest(&plan).await?;
     let recovery_time = crashed_at.elapsed();
 
     // The buyer retries with the same key.
     let (retry, _) = harness.buy(&plan.burst_order(0)).await;
-    let after_retry = harness.audit(&plan).await?;
+    let after_retry = harness.audit_at_rest(&plan).await?;
 
     let row = |name, answer, audit: &AuditReport| {
         vec![name, answer, audit.sold.to_string(), charges(audit).to_string()]
@@ -115,7 +115,7 @@ pub(crate) async fn crash(harness: &Harness) -> anyhow::Result<RightGuess> {
         vec![String::new(), harness.text(ANSWER), harness.text(TICKETS), harness.text(CHARGES)],
         row(harness.text(CRASHED), harness.outcome(&answer), &after_crash),
         row(
-            format!("{} {}", format_duration(recovery_time), harness.text(CONTINUED)),
+            format!("{} {}", format_duration(recovery_time), harness.text(LATER)),
             String::new(),
             &after_recovery,
         ),

@@ -1,7 +1,7 @@
 //! The shop that a lab starts for itself.
 //!
-//! The labs know the shop by its HTTP interface only. The program that runs them has the services, and starts
-//! them.
+//! This crate does not depend on the services, and calls them only over HTTP. So the `last-ticket` binary,
+//! which links them, passes in a [`StartShop`] function.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ pub type StartShop = fn(PathBuf) -> BoxFuture<'static, anyhow::Result<Box<dyn Ow
 
 /// A running shop that belongs to one lab.
 pub trait OwnShop: Send + Sync {
-    /// Returns the base URL of its front door.
+    /// Returns the base URL of its front door (the edge service).
     fn front_door(&self) -> String;
 
     /// Returns the flags with which `last-ticket checkout` becomes one more instance of this shop.

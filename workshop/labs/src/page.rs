@@ -55,8 +55,8 @@ impl Page {
         }
     }
 
-    /// Reads a second half that has its own question. It follows "By hand", and its first subsection is
-    /// "Why".
+    /// Reads the question, options and explanation of a lab's second experiment. Its section follows "By
+    /// hand", and the explanation is its first subsection.
     pub(crate) fn second_half(number: usize, lang: Lang) -> Self {
         let text = page_text(&file_name(number), lang);
         let mut subsections = section(text, SECOND_HALF_SECTION).split("\n### ");
@@ -103,6 +103,7 @@ fn parse_commands(text: &str) -> String {
 /// Returns the worksheet as standalone text. `test_command` is the learner's command for testing the SQL
 /// shop.
 pub(crate) fn worksheet(test_command: &str, lang: Lang) -> String {
+    // The worksheet assumes that `loadtest` is in the `PATH`. Substitute the commands that work here.
     let race_command = if plan::is_in_compose() {
         format!("\n{} loadtest race http://host.docker.internal:", plan::program())
     } else {

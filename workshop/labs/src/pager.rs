@@ -1,6 +1,6 @@
 //! [`Pager`]: prints the results of a lab as they come, and waits for the Enter key between them.
 //!
-//! It also waits before new text would push unread text off the screen. Without a keyboard, it never waits.
+//! It also waits before new text would push unread text off the screen. Non-interactive runs never wait.
 
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -13,8 +13,8 @@ use kit_output::outln;
 use crate::words::{self, Text};
 use crate::{LabArgs, keyboard};
 
-/// The most rows that follow the explanation in the workshop: an empty one, two for the next step, and two
-/// for the keys.
+/// The rows to reserve below a lab's last paragraph. The workshop prints an empty one, up to two about the
+/// next step, and up to two of key bindings.
 pub(crate) const CLOSING_ROWS: usize = 5;
 
 /// The error returned when the learner stops a lab.

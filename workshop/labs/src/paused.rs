@@ -46,13 +46,13 @@ const SALES: [Sale; 4] = [
 const EXPECTED_RESULTS: [(i64, Text); 4] = [(2, NOTHING), (2, NOTHING), (1, TOKEN), (1, VERSION)];
 
 /// How many of the [`SALES`] have no check. They come first, and answer the question.
-const UNCHECKED: usize = 2;
+const UNCHECKED_SALES: usize = 2;
 
 /// The steps of one sale in their order: the buyer, and what the shop has reported, if anything.
 type Steps = Vec<(usize, Option<Step>)>;
 
 /// The purchases of one sale. Each is sent with its buyer's first step.
-type Pair = [Option<Stepper<Answer>>; 2];
+type Purchases = [Option<Stepper<Answer>>; 2];
 
 /// Returns the sequence of steps, each as a buyer and the breakpoint after the step.
 fn script(first_writer: usize) -> [(usize, &'static str); 6] {
@@ -70,11 +70,11 @@ fn script(first_writer: usize) -> [(usize, &'static str); 6] {
 /// Runs all sales, reveals the answer with the unchecked ones, and then explains the checks.
 pub(crate) async fn lock_expired(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::Result<Effect> {
     let plans = try_join_all(SALES.map(|sale| harness.create_event(sale.strategy, 1))).await?;
-    let mut pairs = SALES.map(|_| Pair::default());
-    let steps = run_sales(harness, &plans, &mut pairs).await?;
-    // In each sale, Ben is still paused after his write.
-    let sql = join_all(pairs.iter().map(async |pair| pair[BEN].as_ref()?.sql().await)).await;
-    let answers = try_join_all(pairs.into_iter().flatten().flatten().map(Stepper::finish)).await?;
+    let mut purchases = SALES.map(|_| Purchases::default());
+    let steps = run_sales(harness, &plans, &mut purchases).await?;
+    // Ben is still paused after his write in each sale, so the shop can report his SQL.
+    let sql = join_all(purchases.iter().map(async |sale| sale[BEN].as_ref()?.sql().await)).await;
+    let answers = try_join_all(purchases.into_iter().flatten().flatten().map(Stepper::finish)).await?;
 
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), harness.text(REFUSED_BY)]];
     let mut results = Vec::new();
@@ -86,7 +86,7 @@ pub(crate) async fn lock_expired(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::
         let ben = harness.outcome(&sale_answers[BEN]);
         rows.push(vec![harness.text(name), ana, ben, harness.text(refused_by(&steps[index]))]);
 
-        let audit = harness.audit(&plans[index]).await?;
+        let audit = harness.audit_at_rest(&plans[index]).await?;
         results.push((audit.sold, refused_by(&steps[index])));
         let scene =
             projector::scene(&plans[index], &steps[index], sql[index].as_deref(), sale_answers, &audit);
@@ -96,13 +96,14 @@ pub(crate) async fn lock_expired(harness: &Harness, quiz: &Quiz<'_>) -> anyhow::
     harness.findings.table.get_or_init(|| rows.clone());
 
     // Nothing is rejected without a check, so this table leaves out the last column.
-    let unchecked: Vec<_> = rows[..=UNCHECKED].iter().map(|row| row[..3].to_vec()).collect();
+    let unchecked: Vec<_> = rows[..=UNCHECKED_SALES].iter().map(|row| row[..3].to_vec()).collect();
     harness.print_table(&unchecked).await?;
     let right = if results == EXPECTED_RESULTS { Ok(GUESS_BOTH) } else { Err(missed::UNEXPECTED_WRITES) };
     let effect = quiz.reveal(right).await?;
 
-    rows.drain(1..=UNCHECKED);
-    show_checked(harness, &rows, &steps[UNCHECKED..]).await?;
+    // Keep the header and the checked sales.
+    rows.drain(1..=UNCHECKED_SALES);
+    show_checked(harness, &rows, &steps[UNCHECKED_SALES..]).await?;
 
     harness.pager.pause(TO_SQL).await?;
     // The last sale has the check.
@@ -121,7 +122,7 @@ async fn show_checked(harness: &Harness, rows: &[Vec<String>], steps: &[Steps]) 
     let localize = |text| harness.text(text);
     for (index, prompt) in [TO_STEPS, TO_OTHER_STEPS].into_iter().enumerate() {
         harness.pager.pause(prompt).await?;
-        let name = SALES[UNCHECKED + index].name;
+        let name = SALES[UNCHECKED_SALES + index].name;
         let table = terminal::indent(layout::steps(&timeline(&steps[index], localize)));
         harness.pager.print(&format!("{} ({}):\n{table}", localize(STEPS), localize(name))).await?;
     }
@@ -129,24 +130,28 @@ async fn show_checked(harness: &Harness, rows: &[Vec<String>], steps: &[Steps]) 
 }
 
 /// Advances all sales in lockstep, so that the learner waits for only one lock expiry.
-async fn run_sales(harness: &Harness, plans: &[Plan], pairs: &mut [Pair]) -> anyhow::Result<Vec<Steps>> {
+async fn run_sales(
+    harness: &Harness,
+    plans: &[Plan],
+    purchases: &mut [Purchases],
+) -> anyhow::Result<Vec<Steps>> {
     let mut steps = vec![Steps::new(); SALES.len()];
     for position in 0..script(ANA).len() {
         let next_steps = SALES.map(|sale| script(sale.first_writer)[position]);
         for (index, (buyer, breakpoint)) in next_steps.into_iter().enumerate() {
             let loses_lock = buyer == ANA && breakpoint == "read";
             let stop = if loses_lock { Stop::LosingLock(breakpoint) } else { Stop::KeepingLock(breakpoint) };
-            match &pairs[index][buyer] {
+            match &purchases[index][buyer] {
                 Some(purchase) => purchase.run_to(stop).await?,
                 None => {
-                    pairs[index][buyer] = Some(start_purchase(harness, &plans[index], buyer, stop).await?)
+                    purchases[index][buyer] = Some(start_purchase(harness, &plans[index], buyer, stop).await?)
                 }
             }
         }
 
-        try_join_all(pairs.iter().flatten().flatten().map(|purchase| purchase.wait(WAIT_MAX))).await?;
+        try_join_all(purchases.iter().flatten().flatten().map(|purchase| purchase.wait(WAIT_MAX))).await?;
         for (index, (buyer, _)) in next_steps.into_iter().enumerate() {
-            let purchase = pairs[index][buyer].as_ref().expect("the purchase was started above");
+            let purchase = purchases[index][buyer].as_ref().expect("the purchase was started above");
             steps[index].push((buyer, purchase.step().await?));
         }
     }
@@ -201,15 +206,8 @@ fn timeline(steps: &Steps, localize: impl Fn(Text) -> String) -> Vec<Vec<String>
             }
             Some(Step::ReadStock { available, version }) => {
                 versions[buyer] = version.to_string();
-                add(
-                    buyer,
-                    format!(
-                        "{}: {available} {}, {} {version}",
-                        localize(READS),
-                        localize(FREE),
-                        localize(VERSION_IS)
-                    ),
-                );
+                let stock = format!("{available} {}, {} {version}", localize(FREE), localize(VERSION_IS));
+                add(buyer, format!("{}: {stock}", localize(READS)));
             }
             Some(Step::Written) => add(buyer, format!("{write}\n{}", localize(ACCEPTED))),
             Some(Step::RefusedToken) => add(buyer, format!("{write}\n{}", localize(OLD_TOKEN))),
@@ -218,6 +216,11 @@ fn timeline(steps: &Steps, localize: impl Fn(Text) -> String) -> Vec<Vec<String>
         }
     }
 
+    numbered_rows(lines)
+}
+
+/// Numbers the lines, and puts each in its buyer's column.
+fn numbered_rows(lines: Vec<(usize, String)>) -> Vec<Vec<String>> {
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into()]];
     for (number, (buyer, text)) in (1_u32..).zip(lines) {
         let mut row = vec![number.to_string(), String::new(), String::new()];
@@ -227,15 +230,15 @@ fn timeline(steps: &Steps, localize: impl Fn(Text) -> String) -> Vec<Vec<String>
     rows
 }
 
-/// Returns the statement to copy, and whether the shop has run its checks.
+/// Formats the page's SQL for learners to copy, after a note on whether the shop `reported` the same checks.
 ///
-/// The shop's own statement writes the number that it has read. That is safe only because each of its writers
-/// raises the version.
+/// The shop's own statement is not shown. It writes an absolute seat count, which is safe only because all
+/// of its writers increment the version.
 fn format_statement(reported: Option<&str>, page: &Page, localize: impl Fn(Text) -> String) -> String {
     let has_checks = reported.is_some_and(|sql| sql.trim_end().ends_with(CHECKS));
     let origin = if has_checks { SQL_REPORTED } else { SQL_UNKNOWN };
 
-    // Put each clause, assignment and condition on its own line.
+    // Put each clause, assignment and condition on its own line, but keep `between 1 and …` together.
     let sql = page.sql.split_whitespace().collect::<Vec<_>>().join(" ");
     let sql = sql.replace(" set ", "\n  set ").replace(", ", ",\n      ").replace(" where ", "\n  where ");
     let sql = sql.replace(" and ", "\n    and ").replace("between 1\n    and", "between 1 and");

@@ -13,7 +13,7 @@ use crate::page::Page;
 use crate::words::RIGHT_ON_PAGE;
 use crate::{RightGuess, missed};
 
-/// The steps of a purchase in a scene: lock, read, write, unlock and charge.
+/// The steps of a purchase in a *scene* (a sale shown step by step): lock, read, write, unlock and charge.
 const SCENE_STEPS: usize = 5;
 /// The fields that an older shop without polls rejects.
 const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
@@ -21,7 +21,7 @@ const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
 /// How far a lab has got, which decides what the web page shows.
 pub(crate) enum Phase {
     Question,
-    /// The phones can no longer answer. The page shows the question, or the live log of the members.
+    /// The poll is closed. The page shows the question, or the live log of the members.
     Experiment {
         shows_log: bool,
     },
@@ -32,7 +32,7 @@ pub(crate) enum Phase {
 /// What the page shows of an experiment that has ended.
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// The first table that the lab printed, unless it has chosen a larger one.
+    /// The first table that the lab printed, unless the lab stored another one here before.
     pub(crate) table: OnceLock<Vec<Vec<String>>>,
     /// The sales that ran step by step, each with its title.
     pub(crate) scenes: OnceLock<Vec<Value>>,

@@ -25,9 +25,9 @@ const ROUND_SEATS: i64 = crate::harness::ROUND_SEATS as i64;
 const MUTEX_SEATS: usize = 10;
 const MUTEX_BUYERS: u32 = 40;
 const HOLD_TIMEOUT: Duration = Duration::from_secs(30);
-/// The buyers of lab 3 who come one after the other.
-const SINGLE_BUYERS: u32 = 9;
-/// A broken lock can pass one round by chance, so the lock must pass this many. The first failure counts.
+/// The sample size for the uncontended lock wait of lab 3.
+const SEQUENTIAL_BUYERS: u32 = 9;
+/// A broken lock can pass one round by chance, so the lock must pass this many. A failed round is final.
 const LOCKED_ROUNDS: u32 = 3;
 
 /// The right option of lab 2: "10 with one, more than 10 with two".
@@ -81,9 +81,10 @@ pub(crate) async fn mutex(harness: &Harness) -> anyhow::Result<RightGuess> {
     let held_with_one = reserve(harness, 1).await?;
     let mut held_with_two = reserve(harness, 2).await?;
     for _ in 1..ATTEMPTS_MAX {
-        if held_with_two <= MUTEX_SEATS {
-            held_with_two = reserve(harness, 2).await?;
+        if held_with_two > MUTEX_SEATS {
+            break;
         }
+        held_with_two = reserve(harness, 2).await?;
     }
 
     let rows = [
@@ -138,12 +139,12 @@ pub(crate) async fn distributed_lock(harness: &Harness) -> anyhow::Result<RightG
     Ok(sold.and(Ok(GUESS_EXACTLY_TEN)))
 }
 
-/// Returns how long a buyer waits for a lock that no other buyer wants.
+/// Returns the median wait for an uncontended lock.
 async fn median_wait(harness: &Harness) -> anyhow::Result<Duration> {
-    let plan = harness.create_event(Strategy::Raft, SINGLE_BUYERS).await?;
+    let plan = harness.create_event(Strategy::Raft, SEQUENTIAL_BUYERS).await?;
     let plan = Plan { charge_strategy: Some(SAME_CHARGE_STRATEGY), ..plan };
     let mut waits_ms = Vec::new();
-    for buyer in 0..SINGLE_BUYERS {
+    for buyer in 0..SEQUENTIAL_BUYERS {
         let (answer, _) = harness.buy(&plan.burst_order(buyer)).await;
         waits_ms.push(answer.timings.map_or(0.0, |timings| timings.lock_wait_ms));
     }
@@ -152,7 +153,8 @@ async fn median_wait(harness: &Harness) -> anyhow::Result<Duration> {
 
 /// Lab 8: a lock that is released before the write protects nothing.
 pub(crate) async fn released_early(harness: &Harness) -> anyhow::Result<RightGuess> {
-    let sold = compare_with_lock(harness, Strategy::RaftEarly, [EARLY, IN_TIME]).await?;
+    let sold =
+        compare_with_lock(harness, Strategy::RaftEarly, [RELEASED_EARLY, RELEASED_AFTER_WRITE]).await?;
     Ok(sold.map(guess_for_sold))
 }
 
@@ -173,12 +175,13 @@ async fn compare_with_lock(
     [racy_name, locked_name]: [Text; 2],
 ) -> anyhow::Result<Result<i64, Text>> {
     let racy_round = provoke_race(harness, racy).await?;
-    // The database's check in `raft` would hide a broken lock.
+    // Use the lock without fencing, because the database's check would hide a broken lock.
     let mut locked_round = harness.run_round(Strategy::RaftUnfenced).await?;
     for _ in 1..LOCKED_ROUNDS {
-        if locked_round.sold == ROUND_SEATS {
-            locked_round = harness.run_round(Strategy::RaftUnfenced).await?;
+        if locked_round.sold != ROUND_SEATS {
+            break;
         }
+        locked_round = harness.run_round(Strategy::RaftUnfenced).await?;
     }
     print_rounds(harness, &[(racy_name, &racy_round), (locked_name, &locked_round)]).await?;
 
@@ -197,9 +200,10 @@ async fn compare_with_lock(
 async fn provoke_race(harness: &Harness, strategy: Strategy) -> anyhow::Result<RoundReport> {
     let mut round = harness.run_round(strategy).await?;
     for _ in 1..ATTEMPTS_MAX {
-        if round.oversold == 0 {
-            round = harness.run_round(strategy).await?;
+        if round.oversold != 0 {
+            break;
         }
+        round = harness.run_round(strategy).await?;
     }
     Ok(round)
 }

@@ -36,7 +36,7 @@ words! {
     ONE_BY_ONE: "check only, one by one", "solo control, uno por uno";
     TO_ADVICE: "Press Enter for the advice for your own service.",
         "Pulsa Enter para ver el consejo para tu servicio.";
-    ALWAYS: "In your own service:\n\
+    ADVICE_CONDITION: "In your own service:\n\
          1. Always change the stored value with a condition, as Ana's `update` does. Add constraints, \
          which are rules that the database enforces. Give each request a key, so that you can recognize \
          its retry. Most shops need no more.",
@@ -44,11 +44,13 @@ words! {
          1. Cambia siempre el valor guardado con una condición, como el `update` de Ana. Añade \
          restricciones, que son reglas que impone la base de datos. Da una clave a cada petición, para \
          reconocer su reintento. Suele bastar.";
-    ROW_LOCK: "2. If you must read first, read with `for update`. This row lock makes the next buyer wait \
+    ADVICE_ROW_LOCK:
+        "2. If you must read first, read with `for update`. This row lock makes the next buyer wait \
          until your transaction ends.",
         "2. Si debes leer antes, lee con `for update`. Este bloqueo de fila hace esperar al siguiente \
          comprador hasta que termina tu transacción.";
-    DISTRIBUTED_LOCK: "3. Add a distributed lock, such as that of the lock cluster, only if the work is \
+    ADVICE_DISTRIBUTED_LOCK:
+        "3. Add a distributed lock, such as that of the lock cluster, only if the work is \
          too long for a transaction, or your programs share no database. Such a lock can expire, so check \
          each write, too.",
         "3. Añade un bloqueo distribuido, como el del clúster, solo si el trabajo es demasiado largo para \
@@ -83,38 +85,39 @@ pub(crate) async fn lock_saves_calls(harness: &Harness) -> anyhow::Result<Effect
     let quiz = second_half::ask(harness, LAB_NUMBER, TITLE).await?;
 
     let mut rows = vec![vec![String::new(), harness.text(SOLD), harness.text(CALLS)]];
-    let mut is_seen = true;
-    let mut right = None;
+    let mut all_as_expected = true;
+    let mut right_option = None;
     for (name, strategy, concurrency) in SALES {
         let expects_extra_calls = !strategy.takes_lock() && concurrency > 1;
         let is_as_expected =
             |sale: &Sale| if expects_extra_calls { sale.has_extra_calls() } else { sale.has_one_call_each() };
 
         let mut sale = sell(harness, strategy, concurrency).await?;
-        // On a busy computer, a request can time out. Extra calls are never retried, because that could
-        // hide a broken lock.
+        // On a busy computer, a request can time out. A sold-out sale with extra calls is not retried,
+        // because that could hide a broken lock.
         for _ in 1..ATTEMPTS_MAX {
-            if !is_as_expected(&sale) && !sale.has_extra_calls() {
-                sale = sell(harness, strategy, concurrency).await?;
+            if is_as_expected(&sale) || sale.has_extra_calls() {
+                break;
             }
+            sale = sell(harness, strategy, concurrency).await?;
         }
 
-        is_seen &= is_as_expected(&sale);
+        all_as_expected &= is_as_expected(&sale);
         if expects_extra_calls {
-            right = sale.calls.map(guess_for_calls);
+            right_option = sale.calls.map(guess_for_calls);
         }
         let calls = sale.calls.map_or(harness.text(UNKNOWN), |calls| calls.to_string());
         rows.push(vec![harness.text(name), sale.sold.to_string(), calls]);
     }
 
-    let right = right.filter(|_| is_seen).ok_or(missed::UNEXPECTED_CALLS);
-    let effect = quiz.reveal_with_table(&rows, right).await?;
+    let right_option = right_option.filter(|_| all_as_expected).ok_or(missed::UNEXPECTED_CALLS);
+    let effect = quiz.reveal_with_table(&rows, right_option).await?;
     if effect == Effect::Seen {
-        // This is the last lab that compares protections.
+        // The advice goes here because no later lab in the plan compares protections.
         harness.pager.pause(TO_ADVICE).await?;
-        harness.print_text(ALWAYS).await?;
-        harness.print_text(ROW_LOCK).await?;
-        harness.conclude(&harness.text(DISTRIBUTED_LOCK)).await?;
+        harness.print_text(ADVICE_CONDITION).await?;
+        harness.print_text(ADVICE_ROW_LOCK).await?;
+        harness.conclude(&harness.text(ADVICE_DISTRIBUTED_LOCK)).await?;
     }
     Ok(effect)
 }
@@ -136,7 +139,7 @@ async fn sell(harness: &Harness, strategy: Strategy, concurrency: u32) -> anyhow
     let before = harness.shop.faults().await?;
     let buy = async |buyer| drop(harness.buy_with_retries(&plan.burst_order(buyer)).await);
     stream::iter(0..BUYERS).for_each_concurrent(concurrency as usize, &buy).await;
-    let sold = harness.audit(&plan).await?.sold;
+    let sold = harness.audit_at_rest(&plan).await?.sold;
     let after = harness.shop.faults().await?;
     Ok(Sale { sold, calls: calls_between(&before, &after) })
 }

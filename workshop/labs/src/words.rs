@@ -1,4 +1,5 @@
-//! The texts that the labs print, in English and Spanish.
+//! Most of the texts that the labs print, in English and Spanish. A `TO_` text is the prompt that leads to
+//! the next screen.
 
 /// English and Spanish, in the order of [`exercises::Lang`].
 pub(crate) type Text = [&'static str; 2];
@@ -43,7 +44,8 @@ words! {
         "ahí no responde ninguna tienda. Inicia una con `last-ticket`, o quita --target";
     NO_FAULTS: "this shop was started without faults, which the labs need",
         "esta tienda se inició sin los fallos simulados que necesitan los laboratorios";
-    NO_LOCK_NODES: "this lab calls the lock cluster, and needs its token in LOCK_CLIENT_TOKEN if it has one",
+    NEEDS_LOCK_TOKEN:
+        "this lab calls the lock cluster, and needs its token in LOCK_CLIENT_TOKEN if it has one",
         "este laboratorio llama al clúster de bloqueo, y necesita su token en LOCK_CLIENT_TOKEN si lo tiene";
     STOPPED: "it was stopped", "se detuvo";
 
@@ -59,10 +61,10 @@ words! {
     CHARGES: "charges", "cobros";
     BUYER: "buyer", "comprador";
     ANSWER: "answer", "respuesta";
-    FINISHED: "buyers served", "atendidos";
+    BUYERS_SERVED: "buyers served", "atendidos";
     TIME: "time", "tiempo";
     NEXT_WAITS: "the next one waits", "el siguiente espera";
-    LOCK_NODE: "member", "miembro";
+    MEMBER: "member", "miembro";
     TERM: "term", "mandato";
     LAST_ENTRY: "last entry", "última entrada";
     COMMITTED: "committed up to", "confirmado hasta";
@@ -72,8 +74,8 @@ words! {
     LEADER: "(leader)", "(líder)";
     NO_LOCK: "without a lock", "sin bloqueo";
     LOCK: "with a distributed lock", "con un bloqueo distribuido";
-    EARLY: "lock released before the write", "bloqueo liberado antes de escribir";
-    IN_TIME: "lock released after the write", "bloqueo liberado después de escribir";
+    RELEASED_EARLY: "lock released before the write", "bloqueo liberado antes de escribir";
+    RELEASED_AFTER_WRITE: "lock released after the write", "bloqueo liberado después de escribir";
     ONE_INSTANCE: "a mutex, one instance", "un mutex, una instancia";
     TWO_INSTANCES: "a mutex each, two instances", "un mutex en cada una, dos instancias";
     BEFORE_CUT: "the last one before the cut", "el último antes del corte";
@@ -96,7 +98,7 @@ words! {
     LOCK_EACH: "one lock for each event", "un bloqueo por evento";
     LOCK_ALL: "one lock for all events", "un bloqueo para todos los eventos";
     CRASHED: "checkout dies", "checkout muere";
-    CONTINUED: "later", "después";
+    LATER: "later", "después";
     TRIES_AGAIN: "Ana tries again", "Ana lo intenta otra vez";
     SESSION: "session of", "sesión de";
 
@@ -181,7 +183,8 @@ words! {
          four different events, and each holds a lock for half a second.",
         "Un bloqueo para todo también evita los deadlocks, pero tiene un precio. Cuatro compradores \
          quieren cuatro eventos distintos, y cada uno tiene un bloqueo medio segundo.";
-    LOCK_LITTLE: "With one lock for all events, the buyers wait for each other, which takes at least 4 × \
+    WHY_ONE_LOCK_IS_SLOW:
+        "With one lock for all events, the buyers wait for each other, which takes at least 4 × \
          0.5 = 2 seconds. Lock only what you write.",
         "Con un bloqueo para todos los eventos, cada comprador espera a los demás, y eso tarda al menos 4 \
          × 0.5 = 2 segundos. Pide solo el bloqueo de lo que escribes.";

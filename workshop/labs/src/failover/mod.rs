@@ -32,8 +32,8 @@ use crate::words::{TICKETS, Text, UNKNOWN};
 const LOCK_TTL: Duration = Duration::from_secs(300);
 const SALE_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// The sales, and the results that the explanation describes.
-const SALES: [(Text, Sale); 5] = [
+/// The label of each sale, and its expected result. Ana asks for the lock before the failover, and Ben after.
+const EXPECTED_SALES: [(Text, Sale); 5] = [
     (REDIS_INTACT, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Taken, tickets: Some(1) }),
     (REDIS_CUT, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Granted, tickets: Some(2) }),
     (RAFT_INTACT, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Taken, tickets: Some(1) }),
@@ -41,7 +41,7 @@ const SALES: [(Text, Sale); 5] = [
     (REDIS_CHECKED, Sale { ana: LockOutcome::Granted, ben: LockOutcome::Granted, tickets: Some(1) }),
 ];
 
-/// The outcome of one attempt to run all [`SALES`].
+/// The outcome of one attempt to run all [`EXPECTED_SALES`].
 enum Attempt {
     Sold([Sale; 5]),
     RedisDoesNotStart(anyhow::Error),
@@ -50,19 +50,19 @@ enum Attempt {
 /// Runs the comparison. Without a working Redis it is skipped with a note, and the first half decides the
 /// lab's result.
 pub(crate) async fn redis_or_raft(harness: &Harness) -> anyhow::Result<Effect> {
-    let Some(program) = redis_pair::installed() else {
+    let Some(redis_server) = redis_pair::installed() else {
         return skip(harness, &harness.text(GET_REDIS)).await;
     };
     heading(harness, TITLE).await?;
     harness.print_text(STEPS).await?;
 
-    let mut attempt = sell_all(harness, &program).await;
+    let mut attempt = sell_all(harness, &redis_server).await;
     // On a busy machine, a request can time out. Only inconclusive runs are retried.
     for _ in 1..ATTEMPTS_MAX {
         match &attempt {
             Ok(Attempt::Sold(sales)) if is_final(sales) => break,
             Ok(Attempt::RedisDoesNotStart(_)) => break,
-            _ => attempt = sell_all(harness, &program).await,
+            _ => attempt = sell_all(harness, &redis_server).await,
         }
     }
 
@@ -75,19 +75,19 @@ pub(crate) async fn redis_or_raft(harness: &Harness) -> anyhow::Result<Effect> {
     report(harness, &sales).await
 }
 
-/// Whether the sales need no retry. A retry of an unknown sale must not hide that Raft has lost a lock.
+/// Whether the sales need no retry: all results are known, or Raft lost a lock, which a retry could hide.
 fn is_final(sales: &[Sale; 5]) -> bool {
     sales.iter().all(Sale::is_known) || judge(sales) == Err(missed::LOCK_LOST)
 }
 
-/// Checks the results against [`SALES`]. A lost Raft lock takes precedence over any other difference.
+/// Checks the results against [`EXPECTED_SALES`]. A lost Raft lock outranks any other difference.
 fn judge(sales: &[Sale; 5]) -> Result<(), Text> {
     let [_, _, raft_intact, ..] = sales;
     missed::ensure(!raft_intact.has_two_holders(), missed::LOCK_LOST)?;
-    missed::ensure(*sales == SALES.map(|(_, sale)| sale), missed::UNEXPECTED_FAILOVER)
+    missed::ensure(*sales == EXPECTED_SALES.map(|(_, sale)| sale), missed::UNEXPECTED_FAILOVER)
 }
 
-/// Prints the sales without a check, and then the one with it.
+/// Prints the sales with unchecked writes, and then the one whose write the database checks.
 async fn report(harness: &Harness, sales: &[Sale; 5]) -> anyhow::Result<Effect> {
     let mut rows = rows(sales, |text| harness.text(text));
     if let Err(reason) = judge(sales) {
@@ -96,7 +96,7 @@ async fn report(harness: &Harness, sales: &[Sale; 5]) -> anyhow::Result<Effect> 
     }
 
     // The header is row 0, so this removes the last sale.
-    let checked_row = rows.remove(SALES.len());
+    let checked_row = rows.remove(EXPECTED_SALES.len());
     harness.pager.pause(TO_RESULT).await?;
     harness.print_table(&rows).await?;
     harness.print_text(WHY).await?;
@@ -110,13 +110,13 @@ async fn report(harness: &Harness, sales: &[Sale; 5]) -> anyhow::Result<Effect> 
     Ok(Effect::Seen)
 }
 
-/// Runs all [`SALES`] in a new shop. Each Redis sale gets new servers, because its failover kills the
-/// primary.
-async fn sell_all(harness: &Harness, program: &Path) -> anyhow::Result<Attempt> {
+/// Runs all [`EXPECTED_SALES`] in a new shop. Each Redis sale gets new servers, because its failover kills
+/// the primary.
+async fn sell_all(harness: &Harness, redis_server: &Path) -> anyhow::Result<Attempt> {
     let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     let folder = folder.context("cannot create a temporary folder")?;
     let password = uuid::Uuid::new_v4().to_string();
-    let setup = Setup { program, folder: folder.path(), password, tether: &harness.tether };
+    let setup = Setup { program: redis_server, folder: folder.path(), password, tether: &harness.tether };
     let pair = match RedisPair::start(&setup).await {
         Ok(pair) => pair,
         Err(error) => return Ok(Attempt::RedisDoesNotStart(error)),
@@ -137,11 +137,12 @@ async fn sell_all(harness: &Harness, program: &Path) -> anyhow::Result<Attempt> 
     // The sales with Redis need no lock cluster, so they run during its election.
     let (redis, raft_intact) = tokio::join!(Box::pin(redis), Box::pin(sell(&shop, LockService::RaftIntact)));
     let raft_intact = raft_intact?;
-    let raft_cut = async { sell(&shop, LockService::RaftCut { leader: shop.leader(None).await? }).await };
+    let raft_cut =
+        async { sell(&shop, LockService::RaftCut { leader: shop.wait_for_leader().await? }).await };
     let raft_cut = Box::pin(raft_cut).await;
     shop.stop().await?;
 
-    // An error causes a retry, which would discard the evidence of a lost lock.
+    // If Raft lost a lock, ignore errors in the other sales: they would cause a retry, and hide that.
     let ([intact, cut, checked], raft_cut) = if raft_intact.has_two_holders() {
         (redis.unwrap_or_default(), raft_cut.unwrap_or_default())
     } else {
@@ -156,7 +157,7 @@ async fn skip(harness: &Harness, reason: &str) -> anyhow::Result<Effect> {
     Ok(Effect::Seen)
 }
 
-/// Builds the result table. `sales` are in the order of [`SALES`].
+/// Builds the result table. `sales` are in the order of [`EXPECTED_SALES`].
 fn rows(sales: &[Sale], localize: impl Fn(Text) -> String) -> Vec<Vec<String>> {
     let lock = |lock| match lock {
         LockOutcome::Granted => localize(GRANTED),
@@ -165,7 +166,7 @@ fn rows(sales: &[Sale], localize: impl Fn(Text) -> String) -> Vec<Vec<String>> {
         LockOutcome::Unknown => localize(UNKNOWN),
     };
     let mut rows = vec![vec![String::new(), "Ana".into(), "Ben".into(), localize(TICKETS)]];
-    for ((name, _), sale) in SALES.into_iter().zip(sales) {
+    for ((name, _), sale) in EXPECTED_SALES.into_iter().zip(sales) {
         let tickets = sale.tickets.map_or(localize(UNKNOWN), |tickets| tickets.to_string());
         rows.push(vec![localize(name), lock(sale.ana), lock(sale.ben), tickets]);
     }
@@ -186,7 +187,7 @@ mod tests {
 
     /// Returns the expected results, with `sale` in place of the Raft sale with intact links.
     fn with_raft_intact(sale: Sale) -> [Sale; 5] {
-        SALES.map(|(name, expected)| if name == RAFT_INTACT { sale } else { expected })
+        EXPECTED_SALES.map(|(name, expected)| if name == RAFT_INTACT { sale } else { expected })
     }
 
     #[test]
@@ -218,7 +219,7 @@ mod tests {
     fn the_pages_have_the_table_that_the_lab_requires() {
         let pages = [include_str!("../../en/lab-04.md"), include_str!("../../es/lab-04.md")];
         for (lang, page) in pages.into_iter().enumerate() {
-            for row in rows(&SALES.map(|(_, sale)| sale), |text| text[lang].into()) {
+            for row in rows(&EXPECTED_SALES.map(|(_, sale)| sale), |text| text[lang].into()) {
                 assert!(page.contains(&row.join(" | ")), "{row:?}");
             }
         }

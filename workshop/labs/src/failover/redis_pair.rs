@@ -86,14 +86,14 @@ impl RedisPair {
 
     /// Waits until the replica has caught up with the primary.
     pub(super) async fn wait_for_replica(&self) -> anyhow::Result<()> {
-        // WAIT covers the writes up to the last one on the same connection.
-        let has_copy = async || {
+        // WAIT only waits for this connection's last write and those before it, so make a dummy write first.
+        let has_caught_up = async || {
             self.primary.call::<()>(&["incr", "marker"]).await?;
             // Wait for 1 replica, for up to 100 ms.
             let synced_replicas: u32 = self.primary.call(&["wait", "1", "100"]).await?;
             Ok(synced_replicas == 1)
         };
-        ensure!(wait_until(has_copy).await?, "the Redis replica does not follow its primary");
+        ensure!(wait_until(has_caught_up).await?, "the Redis replica does not follow its primary");
         Ok(())
     }
 
@@ -123,6 +123,7 @@ impl RedisPair {
     pub(super) async fn has_kept(&self, lock: &str, holder: &str) -> anyhow::Result<bool> {
         let commands: InfoDict = self.replica.call(&["info", "commandstats"]).await?;
         let current_holder: Option<String> = self.replica.call(&["get", lock]).await?;
+        // Clients acquire a lock with SET, and Redis lists only the commands that it has run.
         let was_requested = commands.contains_key(&"cmdstat_set");
         Ok(was_requested && current_holder.as_deref() == Some(holder))
     }

@@ -1,8 +1,7 @@
 //! One sale of the last seat during a failover. [`sell`] runs the steps, which are the same for Redis and for
 //! Raft.
 //!
-//! Each step begins when the servers have reported the end of the step before it. So a slow computer cannot
-//! change the order.
+//! Each step waits until the servers confirm the previous one, so a slow computer cannot change the order.
 
 use std::time::Duration;
 
@@ -12,10 +11,9 @@ use ticketing_types::{ProblemKind, Strategy};
 
 use super::SALE_TIMEOUT;
 use super::redis_pair::RedisPair;
-use super::shop::{SeparateShop, has_lock};
+use super::shop::{Buyer, SeparateShop, has_lock};
 use crate::harness::{MEMBER_IDS, WAIT_MAX, wait_until};
 
-/// The two buyers.
 const ANA: u32 = 0;
 const BEN: u32 = 1;
 
@@ -95,19 +93,8 @@ async fn run_steps(shop: &SeparateShop, mut service: LockService<'_>) -> anyhow:
 
     // 4. Ben asks. His instance may need a retry to find the new leader.
     let ben = shop.start_buyer(&plan, BEN, SALE_TIMEOUT).await?;
-    let is_taken = async || service.has_kept(shop, &lock, holder.as_deref()).await;
-    wait_until(async || Ok(has_lock(&ben).await? || ben.has_ended() || is_taken().await?)).await?;
-    let ben_has_lock = has_lock(&ben).await?;
-    let ana_kept_lock = is_taken().await?;
-    let ben_took_over = ben_has_lock && !ana_kept_lock;
-    let ben_outcome = if ben_took_over && !service.may_have_ended(shop, &lock, holder.as_deref()).await? {
-        LockOutcome::Granted
-    } else if ana_kept_lock && !ben_has_lock {
-        LockOutcome::Taken
-    } else {
-        LockOutcome::Unknown
-    };
-    // Checked after Ben, because a stall can end her breakpoint, and then she releases the lock.
+    let ben_outcome = observe_ben(shop, &service, &ben, &lock, holder.as_deref()).await?;
+    // Check Ana last: on a stalled machine her breakpoint can expire, and then she releases the lock.
     let ana_has_lock = has_lock(&ana).await? && holder.is_some();
 
     // 5. Each buyer who has the lock writes.
@@ -125,6 +112,29 @@ async fn run_steps(shop: &SeparateShop, mut service: LockService<'_>) -> anyhow:
     Ok(Sale { ana: ana_outcome, ben: ben_outcome, tickets: count_tickets(&[ana_result, ben_result]) })
 }
 
+/// Waits until the new leader has handled Ben's request. `holder` identifies Ana's grant, if she got one.
+async fn observe_ben(
+    shop: &SeparateShop,
+    service: &LockService<'_>,
+    ben: &Buyer,
+    lock: &str,
+    holder: Option<&str>,
+) -> anyhow::Result<LockOutcome> {
+    let is_taken = async || service.has_kept(shop, lock, holder).await;
+    wait_until(async || Ok(has_lock(ben).await? || ben.has_ended() || is_taken().await?)).await?;
+
+    let ben_has_lock = has_lock(ben).await?;
+    let ana_kept_lock = is_taken().await?;
+    let ben_took_over = ben_has_lock && !ana_kept_lock;
+    Ok(if ben_took_over && !service.may_have_ended(shop, lock, holder).await? {
+        LockOutcome::Granted
+    } else if ana_kept_lock && !ben_has_lock {
+        LockOutcome::Taken
+    } else {
+        LockOutcome::Unknown
+    })
+}
+
 /// Adds up the buyers' tickets. Returns `None` if an error leaves open whether a ticket was sold.
 fn count_tickets(results: &[Result<usize, CallError>]) -> Option<usize> {
     let count = |result: &Result<usize, CallError>| match result {
@@ -138,7 +148,7 @@ fn count_tickets(results: &[Result<usize, CallError>]) -> Option<usize> {
 }
 
 impl LockService<'_> {
-    /// With `redis` and `raft-unfenced`, the database accepts every write.
+    /// Raft runs unfenced, so that the database cannot hide a lost lock by rejecting a write.
     fn strategy(&self) -> Strategy {
         match self {
             Self::Redis { strategy, .. } => *strategy,
@@ -154,8 +164,8 @@ impl LockService<'_> {
             // The followers are also cut off from each other. Otherwise they could elect a leader before Ana
             // asks.
             Self::RaftCut { .. } => {
-                for node in MEMBER_IDS {
-                    shop.front_door.cut_off(node, None).await?;
+                for member in MEMBER_IDS {
+                    shop.front_door.cut_off(member, None).await?;
                 }
             }
         }
@@ -172,15 +182,15 @@ impl LockService<'_> {
                 pair.fail_over().await
             }
             Self::RaftIntact => {
-                let leader = shop.leader(None).await?;
+                let leader = shop.wait_for_leader().await?;
                 shop.front_door.cut_off(leader, None).await?;
-                shop.leader(Some(leader)).await.map(drop)
+                shop.wait_for_leader_except(Some(leader)).await.map(drop)
             }
             Self::RaftCut { leader } => {
-                for follower in MEMBER_IDS.into_iter().filter(|node| node != leader) {
+                for follower in MEMBER_IDS.into_iter().filter(|member| member != leader) {
                     shop.front_door.reconnect(follower).await?;
                 }
-                shop.leader(Some(*leader)).await.map(drop)
+                shop.wait_for_leader_except(Some(*leader)).await.map(drop)
             }
         }
     }
@@ -195,8 +205,8 @@ impl LockService<'_> {
         }
     }
 
-    /// Whether this holder's Raft lock may have expired or been released before the next grant, which would
-    /// then be correct.
+    /// Whether this holder's Raft lock may have expired or been released, which would make the next grant
+    /// legitimate. Only a member's log that shows overlapping grants rules that out.
     async fn may_have_ended(
         &self,
         shop: &SeparateShop,

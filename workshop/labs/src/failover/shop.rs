@@ -58,7 +58,6 @@ impl SeparateShop {
         Ok(self.process.kill().await?)
     }
 
-    /// Creates an event with one seat.
     pub(super) async fn create_one_seat_event(&self, strategy: Strategy) -> anyhow::Result<Plan> {
         let plan = Plan { capacity: 1, storm: None, ..Plan::new(RunId::fresh(), strategy) };
         self.front_door.prepare(&plan).await?;
@@ -105,8 +104,13 @@ impl SeparateShop {
         })
     }
 
+    pub(super) async fn wait_for_leader(&self) -> anyhow::Result<u64> {
+        self.wait_for_leader_except(None).await
+    }
+
     /// Waits until the lock cluster has a leader other than `old_leader`, and returns it.
-    pub(super) async fn leader(&self, old_leader: Option<u64>) -> anyhow::Result<u64> {
+    pub(super) async fn wait_for_leader_except(&self, old_leader: Option<u64>) -> anyhow::Result<u64> {
+        // `wait_until` takes a closure that cannot mutate its captures, hence the cell.
         let new_leader = std::sync::OnceLock::new();
         let has_new_leader = async || {
             // A cached topology could name the leader from before Ana's grant.

@@ -10,7 +10,8 @@ use crate::words::Text;
 /// PostgreSQL's isolation levels. The first is its default.
 pub(super) const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
 
-pub(super) const TABLES: &str = "create table event (event_id text primary key, available bigint not null);
+pub(super) const CREATE_TABLES: &str =
+    "create table event (event_id text primary key, available bigint not null);
     create table ticket (event_id text not null, seat bigint)";
 /// Each event has one seat.
 pub(super) const NEW_EVENT: &str = "insert into event (event_id, available) values ($1, 1)";
@@ -26,8 +27,8 @@ pub(super) const INSERT_IF_FREE: &str =
     "insert into ticket (event_id) select $1 where\n(select count(*) from ticket where event_id = $1) < 1";
 const LOCK_AND_INSERT_IF_FREE: &str = "insert into ticket (event_id) select event_id from event
     where event_id = $1 and (select count(*) from ticket where event_id = $1) < 1 for update";
-pub(super) const UNIQUE: &str = "alter table ticket add unique (event_id, seat)";
-const CHECK: &str = "alter table event add check (available >= 0)";
+pub(super) const ADD_UNIQUE: &str = "alter table ticket add unique (event_id, seat)";
+const ADD_CHECK: &str = "alter table event add check (available >= 0)";
 
 /// One way to sell a seat, shown as one row in the lab's tables.
 pub(super) struct Approach {
@@ -57,7 +58,7 @@ const LOCKED_COUNTER: Steps = Steps::Counter(READ_AND_LOCK);
 const LOCKED_COUNTING: Steps = Steps::Count { locks_event: true };
 const LOCKED_STATEMENT: Steps = Steps::Statement(LOCK_AND_INSERT_IF_FREE);
 
-/// The page's three tables: typical code, its fixes in recommended order, and fixes that can fail.
+/// Three groups: typical unprotected code, its fixes in recommended order, and fixes that can fail.
 #[rustfmt::skip]
 pub(super) static APPROACHES: [[Approach; 3]; 3] = [
     // name, steps, constraint, expected tickets at each isolation level
@@ -68,11 +69,11 @@ pub(super) static APPROACHES: [[Approach; 3]; 3] = [
     ],
     [
         approach(["counter + condition", "contador + condición"], Steps::Condition, None, [1, 1, 1]),
-        approach(["count + unique", "conteo + unique"], COUNTING, Some(UNIQUE), [1, 1, 1]),
+        approach(["count + unique", "conteo + unique"], COUNTING, Some(ADD_UNIQUE), [1, 1, 1]),
         approach(["counter + for update", "contador + for update"], LOCKED_COUNTER, None, [1, 1, 1]),
     ],
     [
-        approach(["counter + check", "contador + check"], COUNTER, Some(CHECK), [2, 1, 1]),
+        approach(["counter + check", "contador + check"], COUNTER, Some(ADD_CHECK), [2, 1, 1]),
         approach(["count + for update", "conteo + for update"], LOCKED_COUNTING, None, [1, 2, 1]),
         approach(["statement + for update", "sentencia + for update"], LOCKED_STATEMENT, None, [2, 2, 1]),
     ],

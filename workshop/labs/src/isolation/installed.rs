@@ -20,6 +20,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 /// The supervising shell script. It prints `ready` if the server starts, and closes stdout either way.
+/// The server's options turn off TCP (`-h ''`) and fsync (`-F`), and put the socket in `data` (`-k .`).
 const SUPERVISOR_SCRIPT: &str = r#"bin=$1 folder=$2
     trap '"$bin/pg_ctl" stop -D "$folder/data" -m immediate >&2; command -p rm -rf "$folder"' EXIT
     trap exit HUP INT PIPE TERM

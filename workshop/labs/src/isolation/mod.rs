@@ -35,7 +35,7 @@ use installed::OwnServer;
 use postgres::Measured;
 use report::Results;
 
-/// The guess "both get a ticket".
+/// The right option of the quiz: "both get a ticket".
 const GUESS_BOTH: usize = 3;
 
 /// The flag that `lab` and `workshop` share. It does not read `DATABASE_URL`, which may belong to another
@@ -47,7 +47,8 @@ pub(crate) struct DatabaseArgs {
     #[arg(long, env = "LAB_DATABASE_URL", hide_env_values = true, value_name = "URL")]
     #[arg(default_value = "", hide_default_value = true)]
     #[arg(value_parser = |url: &str| Ok::<_, Infallible>(Secret::new(url)))]
-    database_url: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
+    // The value parser returns an `Option`. The full path stops clap from treating that type specially.
+    database_url: std::option::Option<Secret>,
 }
 
 /// The PostgreSQL results, or why there are none.
@@ -82,6 +83,8 @@ pub(crate) async fn transactions(
         anyhow::Ok((postgres, sqlite::race().await?))
     });
     let (postgres, sqlite_sale) = sales.await??;
+
+    // SQLite allows one writer at a time, so it must have rejected the second buyer.
     let sqlite::Sale { tickets: 1, busy_error: Some(sqlite_error) } = sqlite_sale else {
         return quiz.reveal(Err(missed::UNEXPECTED_SQLITE)).await;
     };

@@ -16,7 +16,7 @@ use sqlx_postgres::PgConnection;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::code::{APPROACHES, Approach, COUNT, LEVELS, NEW_EVENT, TABLES};
+use super::code::{APPROACHES, Approach, COUNT, CREATE_TABLES, LEVELS, NEW_EVENT};
 use crate::pager::Stopped;
 
 /// The errors with which PostgreSQL prevents a second ticket: a serialization failure, and a unique
@@ -39,7 +39,7 @@ pub(super) struct Measured {
     pub(super) version: u32,
     /// For each of the [`APPROACHES`], a sale under each of the [`LEVELS`].
     pub(super) races: Vec<Vec<Sale>>,
-    /// The control: the typical code again, with the buyers running serially.
+    /// The control: the three unprotected approaches again, with the buyers running serially.
     pub(super) controls: Vec<Sale>,
 }
 
@@ -52,7 +52,7 @@ pub(super) async fn measure(
 ) -> anyhow::Result<Measured> {
     let schema = format!("last_ticket_lab_{}", uuid::Uuid::new_v4().simple());
     let created = timeout(SCHEMA_TIMEOUT, execute(&mut observer, &format!("create schema {schema}"))).await?;
-    // The source of such an error only repeats its message.
+    // Flatten the error, because sqlx's source would print the same message twice.
     created.map_err(|error| anyhow!("{error}")).context(tr!(
         lang,
         "the lab needs a database in which you may create a schema",
@@ -102,7 +102,8 @@ impl Sessions<'_> {
         let [typical_approaches, ..] = &APPROACHES;
         for (index, approach) in APPROACHES.as_flattened().iter().enumerate() {
             let needs_control = index < typical_approaches.len();
-            execute(self.observer, &format!("{TABLES}; {}", approach.constraint.unwrap_or_default())).await?;
+            execute(self.observer, &format!("{CREATE_TABLES}; {}", approach.constraint.unwrap_or_default()))
+                .await?;
             let mut row = Vec::new();
             for level in LEVELS {
                 ensure!(!stop.is_cancelled(), Stopped(lang));

@@ -13,10 +13,10 @@ use crate::terminal::{self, paragraph};
 use crate::words::{MORE, TICKETS, Text};
 
 /// Each table's rows, as indexes into the flattened [`APPROACHES`].
-const COUNTER: Range<usize> = 0..1;
-const COUNTING: Range<usize> = 1..3;
-const REPAIRS: Range<usize> = 3..6;
-const MISTAKES: Range<usize> = 6..9;
+const COUNTER_ROWS: Range<usize> = 0..1;
+const COUNTING_ROWS: Range<usize> = 1..3;
+const REPAIR_ROWS: Range<usize> = 3..6;
+const MISTAKE_ROWS: Range<usize> = 6..9;
 
 /// The PostgreSQL results, formatted as table cells.
 pub(super) struct Results<'a> {
@@ -40,16 +40,16 @@ impl<'a> Results<'a> {
         Self { harness, server: harness.text(words::RECORDED), cells }
     }
 
-    /// Prints the one sale that decides the guess. The shop's page gets all usual ways to buy.
+    /// Prints the one sale that answers the quiz. The shop's web page gets all three unprotected approaches.
     pub(super) async fn print_question_result(&self) -> anyhow::Result<()> {
         let Self { harness, server, cells } = self;
-        let mut web_table = self.rows(COUNTER.start..COUNTING.end, &LEVELS);
+        let mut web_table = self.rows(COUNTER_ROWS.start..COUNTING_ROWS.end, &LEVELS);
         web_table[0][0] = tr!(harness.lang, "tickets on {server}", "boletos en {server}");
         harness.findings.table.get_or_init(|| web_table);
 
         print_sql(harness, words::ORDER, &[code::READ, code::WRITE]).await?;
         let header = vec![server.clone(), harness.text(TICKETS)];
-        let tickets_at_default_level = cells[COUNTER.start][0].clone();
+        let tickets_at_default_level = cells[COUNTER_ROWS.start][0].clone();
         let row = vec![harness.text(words::ONE_SEAT), tickets_at_default_level];
         harness.print_table(&[header, row]).await
     }
@@ -59,13 +59,13 @@ impl<'a> Results<'a> {
         let harness = self.harness;
         harness.pager.pause(words::TO_LEVELS).await?;
         harness.print_text(words::LEVELS).await?;
-        self.print_table(words::COUNTER, COUNTER, &LEVELS).await?;
+        self.print_table(words::COUNTER, COUNTER_ROWS, &LEVELS).await?;
         harness.print_text(words::ERROR_40001).await?;
 
         harness.pager.pause(words::TO_COUNTING).await?;
         print_sql(harness, words::COUNT, &[code::COUNT, code::INSERT]).await?;
         print_sql(harness, words::STATEMENT, &[code::INSERT_IF_FREE]).await?;
-        self.print_table(words::SOLD, COUNTING, &LEVELS).await?;
+        self.print_table(words::SOLD, COUNTING_ROWS, &LEVELS).await?;
         harness.print_text(words::WHY_COUNTING).await
     }
 
@@ -74,12 +74,12 @@ impl<'a> Results<'a> {
         let harness = self.harness;
         harness.pager.pause(words::TO_REPAIRS).await?;
         print_sql(harness, words::CONDITION, &[code::WRITE_IF_FREE]).await?;
-        print_sql(harness, words::CONSTRAINT, &[code::UNIQUE]).await?;
+        print_sql(harness, words::CONSTRAINT, &[code::ADD_UNIQUE]).await?;
         print_sql(harness, words::ROW_LOCK, &[code::READ_AND_LOCK]).await?;
 
         harness.pager.pause(words::TO_RESULT).await?;
         let default_level = &LEVELS[..1];
-        self.print_table(words::SOLD, REPAIRS, default_level).await?;
+        self.print_table(words::SOLD, REPAIR_ROWS, default_level).await?;
         harness.print_text(words::ERROR_23505).await?;
         harness.conclude(&harness.text(words::SEE_PAGE)).await
     }
@@ -88,11 +88,11 @@ impl<'a> Results<'a> {
     pub(super) async fn print_details(&self, controls: &[Sale], sqlite_error: &str) -> anyhow::Result<()> {
         let harness = self.harness;
         harness.pager.pause(MORE).await?;
-        self.print_table(words::REPAIRED, REPAIRS, &LEVELS).await?;
+        self.print_table(words::REPAIRED, REPAIR_ROWS, &LEVELS).await?;
         harness.print_text(words::WHY_REPAIRED).await?;
 
         harness.pager.pause(words::TO_MISTAKES).await?;
-        self.print_table(words::MISTAKES, MISTAKES, &LEVELS).await?;
+        self.print_table(words::MISTAKES, MISTAKE_ROWS, &LEVELS).await?;
         harness.print_text(words::WHY_MISTAKES).await?;
 
         harness.pager.pause(MORE).await?;

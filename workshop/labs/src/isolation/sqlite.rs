@@ -3,7 +3,7 @@
 use sqlx::{ConnectOptions as _, Connection as _};
 use sqlx_sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode};
 
-use super::code::{COUNT, INSERT, NEW_EVENT, READ, TABLES, WRITE};
+use super::code::{COUNT, CREATE_TABLES, INSERT, NEW_EVENT, READ, WRITE};
 
 const EVENT: &str = "gala";
 /// SQLite's result code for "database is locked".
@@ -22,7 +22,7 @@ pub(super) async fn race() -> anyhow::Result<Sale> {
     let options = SqliteConnectOptions::new().filename(folder.path().join("lab.db"));
     let options = options.create_if_missing(true).journal_mode(SqliteJournalMode::Wal);
     let mut ana = options.connect().await?;
-    sqlx::query(TABLES).execute(&mut ana).await?;
+    sqlx::query(CREATE_TABLES).execute(&mut ana).await?;
     sqlx::query(NEW_EVENT).bind(EVENT).execute(&mut ana).await?;
     let mut ben = options.connect().await?;
 

@@ -41,8 +41,8 @@ pub(super) async fn show(
 ) -> anyhow::Result<Move> {
     let lang = step.progress.lang();
     let task = Task::new(number, language, lang, timeout);
-    // Do not repeat this on each save: an editor may briefly remove the file, and a starter must not replace
-    // it.
+    // Create missing exercise files now, but not on each save: an editor may briefly remove the learner's
+    // file, and the original must not take its place.
     task.write_starters().map_err(anyhow::Error::msg)?;
 
     let mut help = Help::default();
@@ -66,10 +66,10 @@ pub(super) async fn show(
 
         match judgement {
             Judgement::Solved(_) => {
-                step.tick()?;
+                step.mark_done()?;
                 help = Help::default();
             }
-            Judgement::NotYet(_) => step.untick()?,
+            Judgement::NotYet(_) => step.mark_not_done()?,
             // Without a verdict, the tick is unchanged.
             Judgement::Unknown(_) | Judgement::Undecided(_) => {}
         }
@@ -83,6 +83,7 @@ pub(super) async fn show(
             () = width_changed(columns) => {}
             next = verdict_screen.handle_keys(pending_key, &mut help) => match next {
                 Some(next) => return Ok(next),
+                // The learner asked for a rerun, which also restores a deleted file.
                 None => task.write_starters().map_err(anyhow::Error::msg)?,
             },
         }
@@ -157,6 +158,7 @@ impl VerdictScreen<'_> {
         let description = description(task);
         let verdict = verdict(judgement);
         let (solution, hints) = if help.shows_solution {
+            // Collapse double blank lines to save rows.
             (task.solution().replace("\n\n\n", "\n\n"), Vec::new())
         } else {
             (String::new(), help.hints(task))

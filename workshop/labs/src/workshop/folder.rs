@@ -1,6 +1,6 @@
 //! [`Folder`]: the learner's folder, which has the exercises and the progress file.
 //!
-//! The progress file contains no code, so the learner loses none if it is corrupted.
+//! The learner's code is in separate files, so a corrupt progress file cannot damage it.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -22,7 +22,7 @@ const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 /// The working directory, locked against a second workshop.
 pub(super) struct Folder {
-    /// Its path, as the learner knows it.
+    /// The path for messages: absolute, or under Compose the name of the folder on the host.
     pub(super) path: PathBuf,
     /// Its path from the folder in which the workshop was started.
     relative_path: PathBuf,
@@ -90,10 +90,10 @@ impl Folder {
         let shown_path = host_path.unwrap_or(&path).to_owned();
         let lock = open().with_context(|| cannot_write(&shown_path, lang))?;
 
-        // Any other error means that this file system has no locks. The workshop works there, too.
+        // Ignore other errors, so that the workshop also runs on a file system without locks.
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             let path = shown_path.display();
-            // A container continues when its terminal is closed.
+            // A container keeps running when its terminal is closed.
             let quit_hint =
                 if is_in_compose() { ":\n  docker compose kill --remove-orphans workshop" } else { "." };
             bail!(tr!(

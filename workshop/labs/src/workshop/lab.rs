@@ -36,7 +36,7 @@ pub(super) async fn show(
     let retry_keys = tr!(lang, "Enter try again · s skip", "Enter repetir · s saltar");
     let (keys, on_enter) = match effect {
         Ok(Effect::Seen) => {
-            step.tick()?;
+            step.mark_done()?;
             outln!("{}", step.done_message());
             (tr!(lang, "Enter continue", "Enter continuar"), Move::Forward)
         }

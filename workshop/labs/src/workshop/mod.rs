@@ -119,7 +119,7 @@ async fn try_run(args: &WorkshopArgs, start_shop: StartShop) -> anyhow::Result<(
     if saved.is_damaged && welcome::repair(&screen, &folder, &progress).await? == Move::Quit {
         return Ok(());
     }
-    let language = welcome::language(&screen, &folder, &mut progress, args.timeout).await;
+    let language = welcome::select_language(&screen, &folder, &mut progress, args.timeout).await;
     let Some(language) = language else { return Ok(()) };
 
     run_screens(&screen, &folder, &mut progress, language, args, start_shop).await?;
@@ -175,8 +175,8 @@ async fn run_screens(
     }
 }
 
-/// Returns a token that Ctrl-C cancels. A closed terminal does so too, because the learner's programs must
-/// end with it.
+/// Returns a token that a termination signal cancels. That includes SIGHUP, so that closing the terminal
+/// also stops the learner's programs.
 fn cancel_on_signal() -> anyhow::Result<CancellationToken> {
     let stop = service_kit::shutdown::on_signal()?;
     for kind in [SignalKind::hangup(), SignalKind::quit()] {

@@ -96,7 +96,7 @@ impl Progress {
         }
     }
 
-    /// Returns the place of a part in the plan, from 1. This is the only number that the learner sees.
+    /// Returns the place of a part in the plan, from 1. The screens show this, not the lab's own number.
     pub(super) fn step_number(&self, part: Part) -> usize {
         self.parts().iter().take_while(|other| **other != part).count() + 1
     }

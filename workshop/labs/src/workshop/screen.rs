@@ -45,7 +45,7 @@ impl Input {
         }
     }
 
-    /// The keys of both languages always work. None is a letter from A to F, which are the guesses of a lab.
+    /// Accepts both English and Spanish keys. The letters A to F are reserved for a lab's quiz options.
     fn parse(line: String) -> Self {
         match line.as_str() {
             "" => Self::Enter,
@@ -143,7 +143,7 @@ impl Step<'_> {
         let lang = self.progress.lang();
         let step_count = self.progress.parts().len();
         let step = self.progress.step_number(self.part);
-        let kind = kind(self.part, lang);
+        let kind = kind_label(self.part, lang);
         let position = if self.progress.parts().contains(&self.part) {
             tr!(lang, "step {step} of {step_count}", "paso {step} de {step_count}")
         } else {
@@ -154,7 +154,7 @@ impl Step<'_> {
     }
 
     /// Saves that this step is done, and that the learner continues after it.
-    pub(super) fn tick(&mut self) -> anyhow::Result<()> {
+    pub(super) fn mark_done(&mut self) -> anyhow::Result<()> {
         if !self.progress.done.contains(&self.part) {
             self.progress.done.push(self.part);
         }
@@ -163,7 +163,7 @@ impl Step<'_> {
     }
 
     /// Saves that this step is not done, and that the learner continues with it.
-    pub(super) fn untick(&mut self) -> anyhow::Result<()> {
+    pub(super) fn mark_not_done(&mut self) -> anyhow::Result<()> {
         self.progress.done.retain(|part| *part != self.part);
         self.progress.position = self.part;
         self.folder.save(self.progress)
@@ -207,7 +207,7 @@ pub(super) fn title(part: Part, lang: Lang) -> String {
     }
 }
 
-pub(super) fn kind(part: Part, lang: Lang) -> String {
+pub(super) fn kind_label(part: Part, lang: Lang) -> String {
     match part {
         Part::Lab(_) => tr!(lang, "lab", "laboratorio"),
         Part::Exercise(_) => tr!(lang, "exercise", "ejercicio"),

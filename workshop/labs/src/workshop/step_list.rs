@@ -7,7 +7,7 @@ use kit_output::{errln, outln};
 
 use super::folder::PROGRESS_FILE;
 use super::progress::{Progress, part_named};
-use super::screen::{Input, Move, Screen, kind, title, workshop_title};
+use super::screen::{Input, Move, Screen, kind_label, title, workshop_title};
 use super::view::{View, heading, keys};
 
 const CURRENT_MARKER: &str = "→";
@@ -66,7 +66,7 @@ pub(super) fn print(progress: &Progress, is_damaged: bool, program: &str) {
     }
 }
 
-/// Reads the number of a step, or the name of a part's own command, such as `lab 5`.
+/// Parses a step number, such as `3` or `step 3`, or a name, such as `lab 5`.
 fn parse_step(text: &str, progress: &Progress) -> Option<Part> {
     let number = text.trim_start_matches("step").trim_start_matches("paso").trim_matches([' ', '.']);
     let number = number.parse();
@@ -96,7 +96,7 @@ fn format_step(part: Part, progress: &Progress) -> String {
     let step = progress.step_number(part);
     let tick = style(if progress.done.contains(&part) { "✓" } else { "·" }).green();
     let title = title(part, lang);
-    let kind = kind(part, lang);
+    let kind = kind_label(part, lang);
 
     // In a narrow terminal, right-align the kinds.
     let title_width = match layout::width() {

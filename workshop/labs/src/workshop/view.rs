@@ -23,7 +23,7 @@ const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 #[derive(Default)]
 pub(super) struct View {
     pub(super) heading: String,
-    /// The terminal wraps its long lines, so that copied code gets no extra line breaks.
+    /// Long lines are left for the terminal to wrap, so that copied code gets no extra line breaks.
     pub(super) body: String,
     /// The page that has this text is shown first.
     pub(super) focus: &'static str,
@@ -53,7 +53,7 @@ impl View {
     /// Returns one page of the body, wrapping around after the last.
     fn page(&self, page_turns: usize, lang: Lang) -> String {
         // One row is needed for the "more" line.
-        let pages = pages(&self.body, self.available_rows() - 1);
+        let pages = paginate(&self.body, self.available_rows() - 1);
         let first = pages.iter().position(|page| page.contains(self.focus)).unwrap_or_default();
         let number = (first + page_turns) % pages.len() + 1;
         let page_count = pages.len();
@@ -76,16 +76,17 @@ impl View {
 
 /// Splits a text into pages of at most `rows` rows. A paragraph that does not fit starts a new page, unless
 /// the current one is less than half full.
-fn pages(text: &str, rows: usize) -> Vec<String> {
+fn paginate(text: &str, rows: usize) -> Vec<String> {
     let mut pages: Vec<Vec<&str>> = Vec::new();
     for paragraph in text.split("\n\n") {
         let mut lines: Vec<_> = paragraph.lines().collect();
-        let should_continue = |page: &mut Vec<&str>| {
+        let has_room = |page: &mut Vec<&str>| {
             let used_rows = rows_of(&*page);
             let paragraph_fits = used_rows + rows_of(&lines) < rows;
             paragraph_fits || used_rows < rows / 2
         };
-        if let Some(page) = pages.pop_if(should_continue) {
+        // Reopen the last page, and split it again together with this paragraph.
+        if let Some(page) = pages.pop_if(has_room) {
             lines = [page, vec![""], lines].concat();
         }
 
@@ -140,7 +141,7 @@ mod tests {
 
     #[test]
     fn pages_lose_no_line_and_keep_short_paragraphs_whole() {
-        assert_eq!(pages("a\n\nb\nc\n\nd\ne\nf\ng\n\nh", 3), ["a", "b\nc", "d\ne\nf", "g\n\nh"]);
-        assert_eq!(pages("a\n\nb\nc\nd", 4), ["a\n\nb\nc", "d"]);
+        assert_eq!(paginate("a\n\nb\nc\n\nd\ne\nf\ng\n\nh", 3), ["a", "b\nc", "d\ne\nf", "g\n\nh"]);
+        assert_eq!(paginate("a\n\nb\nc\nd", 4), ["a\n\nb\nc", "d"]);
     }
 }

@@ -13,7 +13,7 @@ use super::view::{View, heading, keys};
 use crate::options;
 use crate::terminal::paragraph;
 
-/// The programming languages and their names. Rust is last, so that [`choose`] can leave it out.
+/// The programming languages and their names. Rust is last, so that it can be sliced off in a container.
 const LANGUAGES: [(Language, &str); 3] =
     [(Language::Python, "Python"), (Language::JavaScript, "JavaScript"), (Language::Rust, "Rust")];
 
@@ -33,14 +33,14 @@ enum Decision {
 
 /// Returns the learner's programming language, after a note if its runtime is too old. Returns `None` if the
 /// learner quits.
-pub(super) async fn language(
+pub(super) async fn select_language(
     screen: &Screen,
     folder: &Folder,
     progress: &mut Progress,
     timeout: Duration,
 ) -> Option<Language> {
     loop {
-        let language = choose(screen, folder, progress).await?;
+        let language = ask_for_language(screen, folder, progress).await?;
         let old_runtime = screen.stop.run_until_cancelled(OldRuntime::find(language, timeout)).await?;
         let Some(old_runtime) = old_runtime else { return Some(language) };
         match warn_about_runtime(screen, &old_runtime, progress.lang()).await {
@@ -73,7 +73,7 @@ async fn warn_about_runtime(screen: &Screen, old_runtime: &OldRuntime, lang: Lan
 }
 
 /// Asks for the programming language, unless the learner has chosen one.
-async fn choose(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Option<Language> {
+async fn ask_for_language(screen: &Screen, folder: &Folder, progress: &mut Progress) -> Option<Language> {
     // The container has no Rust, and the learner cannot install it there.
     let offered = if plan::is_in_compose() { &LANGUAGES[..2] } else { &LANGUAGES[..] };
     while !offered.iter().any(|(language, _)| progress.language == Some(*language)) {
