@@ -72,7 +72,7 @@ impl Args {
         let arguments = arguments();
         let mut command = only_own_variables(Self::command(), &arguments);
 
-        // React projects keep a path in this variable, which is not meant for the shop.
+        // React projects set this variable to a path. Ignore such a value, which is not meant for the shop.
         if std::env::var("PUBLIC_URL").is_ok_and(|value| value.starts_with(['/', '.'])) {
             command = command.mut_arg("public_url", |arg| arg.env(None::<&str>));
         }

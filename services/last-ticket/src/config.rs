@@ -13,7 +13,7 @@ use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::{Strategy, default};
 
-#[expect(deprecated, reason = "it was also offered here")]
+#[expect(deprecated, reason = "earlier versions exported the old name from this module too")]
 pub use crate::compat::SuiteConfig;
 
 /// The ports of all parts, on 127.0.0.1. [`Resources`](crate::Resources) replaces defaults that are taken.
@@ -308,7 +308,6 @@ impl ShopConfig {
         }
     }
 
-    /// Returns the settings of the payment gateway.
     pub(crate) fn gateway(&self) -> card_gateway::Config {
         card_gateway::Config { service: self.service("gateway", 0, self.ports.gateway), ..defaults() }
     }
@@ -374,11 +373,12 @@ impl ShopConfig {
         }
     }
 
-    /// Returns the database URL, unless it is empty.
+    /// Returns `--database-url`, from which each service derives its own URL, or `None` if it is blank.
     pub fn server_url(&self) -> Option<&str> {
         let url = self.database_url.as_deref().filter(|url| !url.trim().is_empty())?.trim_start();
 
         // Keep whitespace after a database name: earlier versions created databases whose names include it.
+        // A name can only follow a `/` or `?` after the host, or be an SQLite path.
         let may_have_name = url.starts_with("sqlite:") || url.replacen("://", "", 1).contains(['/', '?']);
         Some(if may_have_name { url } else { url.trim_end() })
     }

@@ -132,7 +132,7 @@ impl Shop {
         nodes_result.and(services_result)
     }
 
-    /// Stops everything. Returns the services' result, then the lock cluster members'.
+    /// Stops the services and then the lock cluster, and returns their results in that order.
     async fn stop_components(self) -> (anyhow::Result<()>, anyhow::Result<()>) {
         self.shutdown.cancel();
 
@@ -187,7 +187,7 @@ impl Shop {
         let main_runtime = Handle::current();
 
         let stop = || self.shutdown.clone();
-        // The folder lock does not cover databases elsewhere, so a run id keeps a second shop out of those.
+        // The data folder's lock does not cover external databases. A run id keeps a second shop out of them.
         let run_id = config.server_url().map(|_| ShopRun::random());
 
         // Start sequentially, because a service's first instance creates its database.
@@ -235,7 +235,7 @@ impl Shop {
         Ok(())
     }
 
-    /// Fails with the reason why the first unready service is not ready. The front door knows only its name.
+    /// Asks each service directly whether it is ready, and fails with the first unready one's own reason.
     async fn check_services_ready(&self) -> anyhow::Result<()> {
         for (name, service) in &self.services {
             let url = format!("http://{}", service.addr);

@@ -23,8 +23,8 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
             Stored::Nothing if first_member.is_some() => "is missing or empty",
             Stored::Incomplete => "has lost some of its files",
             Stored::Member(_) if Some(stored) != first_member => "is from another shop",
-            // An interrupted bootstrap leaves members without a cluster id. Only the Raft log can tell
-            // whether their disks belong to this cluster.
+            // The rest is accepted, even a member that an interrupted bootstrap left without a cluster id.
+            // Only the Raft log can tell whether its disk belongs to this cluster.
             _ => continue,
         };
         problems.push(format!("{} {problem}", node.data_dir.display()));
@@ -39,7 +39,7 @@ pub(crate) fn check(nodes: &[NodeConfig]) -> anyhow::Result<()> {
 /// Adds repair instructions to a member's error, unless the error shows that the folders are intact.
 pub(crate) fn explain(cause: anyhow::Error, nodes: &[NodeConfig]) -> anyhow::Error {
     match cause.downcast_ref().map(io::Error::kind) {
-        // A newer version has written them, another process uses them, or the disk is full.
+        // In this order: a newer version wrote the folders, another process uses them, or the disk is full.
         Some(ErrorKind::Unsupported | ErrorKind::WouldBlock | ErrorKind::StorageFull) => cause,
         _ => anyhow!("the lock cluster cannot start: {cause:#}.\n{}", repair_instructions(nodes)),
     }

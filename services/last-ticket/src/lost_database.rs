@@ -27,7 +27,7 @@ pub(crate) async fn warn(config: &ShopConfig) {
         match SqliteContents::of(url, sales_table).await {
             Ok(SqliteContents::NoSchema(file)) => lost_files.push(file),
             Ok(SqliteContents::Rows) => has_sales = true,
-            // The service itself reports a file that it cannot read.
+            // The table has no rows, or the file is unreadable, which the service itself reports.
             _ => {}
         }
     }

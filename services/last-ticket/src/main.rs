@@ -17,11 +17,11 @@ use last_ticket::lab;
 use service_kit::{limits, telemetry, traces};
 
 /// A purchase often frees memory that another thread allocated. With glibc's allocator, that takes a fifth of
-/// a burst's time.
+/// the time during a burst of purchases.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The exit status after an error, except in the labs and exercises, where 1 is a verdict.
+/// The exit status after an error, except in the labs and exercises, where 1 means a negative result.
 const EXIT_FAILURE: u8 = 1;
 /// The exit status for an invalid command line.
 const EXIT_USAGE: u8 = 2;
@@ -85,7 +85,7 @@ fn init_telemetry(args: &cli::Args) {
                 tracing::info!("{variables}");
             }
         }
-        // A lab causes errors on purpose, and prints their effect.
+        // A lab causes errors on purpose, so it logs only if `RUST_LOG` asks for it.
         Some(Command::Lab(_) | Command::Workshop(_)) => {
             if std::env::var_os("RUST_LOG").is_some() {
                 telemetry::init_silent(&args.telemetry);

@@ -54,7 +54,8 @@ impl PublicAccess {
         Self::new(url, &mut config.presenter.presenter_token, &mut config.link_code)
     }
 
-    /// Generates the sign-in link's secret: a one-time `code` if there is a `token`, or else the token.
+    /// Generates the sign-in link's secret. If `token` is set, fills `code` with a one-time code that the
+    /// page exchanges for it. Otherwise fills `token`.
     fn new(url: String, token: &mut Option<Secret>, code: &mut Option<Secret>) -> Self {
         let link_fragment = match token {
             Some(_) => {

@@ -11,7 +11,8 @@ use crate::ShopConfig;
 /// How long to wait for the default strategy's server to grant a lock. It may still be starting up.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Checks that the default strategy's server is configured and responds. Creates no data.
+/// Checks that the default locking strategy has the settings it needs, and that its external server, such as
+/// Redis, responds. Creates no data.
 pub(crate) async fn check_strategy(config: &ShopConfig) -> anyhow::Result<()> {
     let inventory::Config { service, guard, .. } = config.inventory(0);
     guard.check(&service.database_url)?;

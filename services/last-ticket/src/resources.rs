@@ -1,8 +1,8 @@
 //! Reserves a shop's data folder and ports before any component starts.
 //!
 //! Several shops may start on one machine at once. Each binds all its ports first, so its settings never
-//! point at another shop. A flag's ports are reassigned as a group, if at all: the shop tries the defaults,
-//! then the replacements saved by an earlier run, then any free ports.
+//! point at another shop. If a default internal port is taken, all ports of its flag move together: to the
+//! replacements saved by an earlier run, or else to any free ports.
 
 use std::fs::{self, File, TryLockError};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -191,13 +191,7 @@ impl Service {
                 let FrontDoor { mut config, public_url, local_url } = *args;
                 access = public_url.map(|url| PublicAccess::for_front_door(url, &mut config));
                 presenter_url = local_url;
-
-                let token = &mut config.presenter.presenter_token;
-                // This address is reachable from the network, so without a token anyone could create events.
-                if token.is_none() && !config.listen.ip().is_loopback() {
-                    let token = token.insert(random_secret());
-                    announce!("presenter's token {}", token.expose());
-                }
+                require_token_if_exposed(&mut config);
                 (None, boxoffice::start(config, service_shutdown))
             }
         };
@@ -215,7 +209,8 @@ impl Service {
 }
 
 impl HostArgs {
-    /// Starts the member if this instance hosts it. Other replicas only become clients of the members.
+    /// Starts the member if this instance hosts it. If another replica does, only points `cluster` at the
+    /// members.
     async fn start(
         self,
         service: &ServiceArgs,
@@ -243,16 +238,26 @@ impl HostArgs {
 async fn announce_and_join(
     running: Running,
     access: Option<PublicAccess>,
-    local_url: Option<String>,
+    presenter_url: Option<String>,
 ) -> anyhow::Result<()> {
     let Some(access) = access else {
         announce!("ready http://{}", running.addr);
         return running.join().await;
     };
 
-    let print_welcome = welcome::print_when_ready(running.addr, access, local_url);
+    let print_welcome = welcome::print_when_ready(running.addr, access, presenter_url);
     let _welcome_task = AbortOnDropHandle::new(tokio::spawn(print_welcome));
     running.join().await
+}
+
+/// Generates and prints a presenter's token if the front door has none and is reachable from the network.
+/// Otherwise anyone there could create events.
+fn require_token_if_exposed(config: &mut boxoffice::Config) {
+    let token = &mut config.presenter.presenter_token;
+    if token.is_none() && !config.listen.ip().is_loopback() {
+        let token = token.insert(random_secret());
+        announce!("presenter's token {}", token.expose());
+    }
 }
 
 /// Rejects a strategy that this inventory instance cannot serve, before it or its member creates data.

@@ -8,7 +8,7 @@ use clap::{ArgMatches, Command};
 
 /// In this variable, `loadtest` lists the variables that it derived from its own flags. They are not
 /// reported, because the user did not set them.
-const FROM_FLAGS: &str = "LAST_TICKET_FROM_FLAGS";
+const SET_BY_LOADTEST: &str = "LAST_TICKET_FROM_FLAGS";
 
 /// The names of the environment variables in use.
 #[derive(Debug, Clone, Default)]
@@ -23,7 +23,7 @@ impl Variables {
             return Self::used_by(command, matches);
         }
 
-        let from_flags = std::env::var(FROM_FLAGS).unwrap_or_default();
+        let set_by_loadtest = std::env::var(SET_BY_LOADTEST).unwrap_or_default();
         let mut names = Vec::new();
         for arg in command.get_arguments() {
             let Some(name) = arg.get_env() else { continue };
@@ -33,7 +33,7 @@ impl Variables {
 
             let has_value = std::env::var_os(name).is_some_and(|value| !value.is_empty());
             let name = name.to_string_lossy().into_owned();
-            let is_from_loadtest = from_flags.split(',').any(|listed| listed == name);
+            let is_from_loadtest = set_by_loadtest.split(',').any(|listed| listed == name);
             if has_value && !is_from_loadtest {
                 names.push(name);
             }
