@@ -103,7 +103,7 @@ async fn a_proxied_route_documents_all_upstream_parameters_and_statuses() {
     shop.stop().await;
 }
 
-/// Returns all operations in the order that the API page shows them.
+/// Returns the operations in the order that the API page shows them: by tag, then path, then method.
 fn operations(document: &Value) -> Vec<Operation<'_>> {
     let mut operations = Vec::new();
     for (path, item) in document["paths"].as_object().unwrap() {

@@ -1,23 +1,23 @@
-//! While its databases reject writes, the shop is not ready, and tells buyers that nothing was done.
+//! While its databases reject writes, the shop is not ready, and rejects purchases.
 //!
-//! The tests cause this with a PostgreSQL standby, a read-only server, a full disk and deleted files.
+//! On a PostgreSQL standby, a read-only server or a full disk, buyers are told that nothing was done. If the
+//! database files were deleted, they are told that the outcome is unknown.
 
 use std::path::Path;
 use std::process::Stdio;
 
 use reqwest::Method;
-use serde_json::json;
 use testkit::{DEADLINE, Program, eventually};
 use ticketing_types::EventId;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::support::client::{BEFORE_HOLDS_EXPIRE, assert_audit_passes, send_retrying};
+use crate::support::client::{BEFORE_HOLDS_EXPIRE, assert_audit_passes, cart, send_retrying};
 use crate::support::{AllInOne, ApiClient, Reply, free_ports, program};
 
 async fn buy(api: &ApiClient, event: &EventId, buyer: &str, strategy: &str) -> Reply {
-    let order = json!({ "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok" });
+    let order = cart(buyer, "card_ok", &[event.as_str()]);
     send_retrying(api.purchase(buyer, &order).header("lock-strategy", strategy)).await
 }
 
@@ -160,7 +160,8 @@ async fn startup_reports_insufficient_disk_space() {
 /// Starts a shop with `free_kib` of disk space, and waits for a log line that contains `expected` and
 /// mentions the disk.
 async fn assert_startup_logs(free_kib: u32, expected: &str) {
-    // Run the shop once to create its files, then fill the disk except for `$ROOM` KiB.
+    // Line by line: link the lock folders to another file system; run the shop (`$@`) once to create its
+    // files; fill the disk except for `$ROOM` KiB, and run the shop again.
     const START_SCRIPT: &str = r#"for n in 1 2 3; do mkdir "$0-$n"; ln -s "$0-$n" "$0/lock-node-$n"; done
         mkfifo "$0-output"; "$@" >"$0-output" 2>/dev/null & exec 3<"$0-output"; read ready <&3; kill $!; wait
         head -c ${ROOM}K /dev/zero >"$0/room"; cat /dev/zero >"$0/filler" 2>/dev/null; rm "$0/room"; exec "$@""#;

@@ -1,6 +1,6 @@
-//! The whole shop is killed with `kill -9`: in the middle of a burst, and when its disk is full. The
-//! databases then have purchases in every state, holds without a client, payments that were not captured, and
-//! locks of dead sessions. The next start must finish all of them.
+//! The whole shop is killed with `kill -9`: in the middle of a burst, and when its disk is full. That
+//! can leave unfinished purchases, abandoned seat holds, uncaptured payments and locks of dead sessions. The
+//! restarted shop must clean all of them up.
 
 use std::time::{Duration, Instant};
 
@@ -17,11 +17,10 @@ use crate::support::{ApiClient, Crowd, RetryPolicy, free_ports, order, program};
 
 const CAPACITY: u32 = if thorough::enabled!() { 60 } else { 30 };
 const BUYERS: u32 = if thorough::enabled!() { 200 } else { 60 };
-/// Kill everything after this many sales.
 const SALES_BEFORE_KILL: u64 = if thorough::enabled!() { 15 } else { 5 };
 /// Sales that fit on the small disk.
 const FIRST_SALES: usize = 3;
-/// How long the shop holds the seats of a purchase.
+/// The shop's default time for which it holds a purchase's seats.
 const HOLD_TTL: Duration = Duration::from_secs(60);
 /// How long the shop may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for
 /// the holds to expire.
@@ -53,7 +52,7 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     let restarted_at = Instant::now();
     let mut program = program::start(dir.path(), &ports).await;
     eprintln!("ready again after {:?}", restarted_at.elapsed());
-    // From here on, only the audit sends requests.
+    // No buyer retries yet, so the shop must recover by itself.
     let audit = api.settled_audit_within(&event, RECOVERY_TIMEOUT).await;
     eprintln!("in order after {:?}: {:?}", restarted_at.elapsed(), audit.purchases);
     assert_audit_passes(&audit);
@@ -93,7 +92,7 @@ async fn a_full_disk_loses_no_sale_and_failed_purchases_can_be_retried() {
     let orders: Vec<Order> =
         (0..BUYERS_TO_FILL).map(|index| order(Strategy::Atomic, "full", index, &[(&event, 1)])).collect();
 
-    // A burst can fill the disk before it has sold anything, so the first buyers come before it.
+    // A burst can fill the disk before it has sold anything, so a few buyers go first.
     let mut first_attempts = Vec::new();
     let started_at = Instant::now();
     for orders in [&orders[..FIRST_SALES], &orders[FIRST_SALES..]] {
@@ -148,7 +147,7 @@ fn the_default_recovery_delays_fit_within_the_guaranteed_time() {
     assert!(total_delay <= Duration::from_secs(20), "{total_delay:?}");
 }
 
-/// Cycles through test cards, so that the crash interrupts payments in every state.
+/// Cycles through test cards, so that the crash interrupts payments in different states.
 fn card(index: u32) -> Card {
     match index % 8 {
         1 => Card::CardSlow,

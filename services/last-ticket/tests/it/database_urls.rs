@@ -1,4 +1,4 @@
-//! Where the shop keeps its data: empty variables, and data folders with unusual names.
+//! Where the shop keeps its data: data folders with unusual names, empty variables, and `PG*` variables.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;

@@ -56,6 +56,7 @@ async fn the_printed_line_buys_the_last_ticket_after_each_start() {
 async fn many_first_buyers_create_the_example_event_once() {
     let shop = SharedShop::join().await;
     let api = &shop.api;
+    // The shop creates this one-seat event on its first purchase.
     let event = "example-last-ticket";
 
     // A request without an idempotency key is invalid, and does not create the event.
@@ -124,7 +125,7 @@ async fn a_stored_rejection_explains_that_retries_replay_it() {
     assert_eq!(replay.body, first.body);
     let note = replay.body["note"].as_str().unwrap();
 
-    // The "2" is the first digit of the year.
+    // The note gives the date of the first response, so "2" is the start of its year.
     assert!(note.contains("replays this response from 2"), "{note}");
     assert!(note.contains("new Idempotency-Key"), "{note}");
 

@@ -56,7 +56,7 @@ fn the_short_help_fits_on_one_screen_and_the_long_one_has_headings() {
         assert!(flags(&short).all(|flag| flags(&long).any(|listed| listed == flag)), "{short}\n{long}");
 
         assert!(long.lines().count() <= LONG_HELP_LINES_MAX, "{long}");
-        assert!(!flags(&long).any(|flag| flag == "--sticky-follow"), "{long}");
+        assert!(!flags(&long).any(|flag| flag == "--sticky-follow"), "an ignored flag is listed:\n{long}");
         for section in long.split("\n\n") {
             assert!(
                 flags(section).count() <= FLAGS_PER_HEADING_MAX,

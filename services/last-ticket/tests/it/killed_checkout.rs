@@ -1,5 +1,5 @@
-//! The only checkout instance is killed and restarted at each fault point: after a step, before saving its
-//! result.
+//! The only checkout instance is killed during a purchase, and restarted. The kill comes before the purchase
+//! is saved, or after one of its steps, before that step's result is saved.
 
 use std::os::unix::process::ExitStatusExt as _;
 

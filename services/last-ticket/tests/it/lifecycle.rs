@@ -8,8 +8,7 @@ use ticketing_types::EventId;
 use crate::support::client::{assert_audit_passes, send_retrying};
 use crate::support::{ApiClient, free_ports, program};
 
-/// Returns the body of a purchase of two seats.
-fn cart(event: &EventId, card: &str) -> serde_json::Value {
+fn two_seat_order(event: &EventId, card: &str) -> serde_json::Value {
     json!({ "buyer": "alice", "items": [{ "event_id": event, "quantity": 2 }], "card": card })
 }
 
@@ -21,17 +20,17 @@ async fn a_restart_keeps_the_data_and_replays_earlier_purchases() {
 
     let mut program = program::start(dir.path(), &ports).await;
     let event = api.event("kept", 10).await;
-    let first = send_retrying(api.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
+    let first = send_retrying(api.purchase("k1", &two_seat_order(&event, "card_ok"))).await.is(201);
     assert!(program.terminate(DEADLINE).await.success(), "SIGTERM exits cleanly");
 
     let mut program = program::start(dir.path(), &ports).await;
-    let replay = send_retrying(api.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
+    let replay = send_retrying(api.purchase("k1", &two_seat_order(&event, "card_ok"))).await.is(201);
     assert_eq!(replay.header("idempotent-replayed"), Some("true"));
     assert_eq!(replay.body, first.body);
-    send_retrying(api.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
+    send_retrying(api.purchase("k2", &two_seat_order(&event, "card_ok"))).await.is(201);
 
     let audit = api.settled_audit(&event).await;
-    assert_audit_passes(&audit); // also checks that fencing tokens did not restart from 1 (I8)
+    assert_audit_passes(&audit); // also checks that fencing tokens did not restart from 1
     assert_eq!(audit.sold, 4, "two purchases of two seats");
     assert_eq!(audit.available, 6);
     assert_eq!(audit.charged, 2);
@@ -53,14 +52,14 @@ async fn a_start_without_the_lock_clusters_data_sells_at_once() {
         api.retry_at_lock_leader(Method::PUT, &session_path, |request| request.json(&session_body)).await;
     assert!(reply.is_success(), "{reply:?}");
     let event = api.event("kept", 10).await;
-    send_retrying(api.purchase("k1", &cart(&event, "card_ok"))).await.is(201);
+    send_retrying(api.purchase("k1", &two_seat_order(&event, "card_ok"))).await.is(201);
     assert!(program.terminate(DEADLINE).await.success());
 
     for member in 1..=3 {
         std::fs::remove_dir_all(dir.path().join(format!("lock-node-{member}"))).unwrap();
     }
     let mut program = program::start(dir.path(), &ports).await;
-    send_retrying(api.purchase("k2", &cart(&event, "card_ok"))).await.is(201);
+    send_retrying(api.purchase("k2", &two_seat_order(&event, "card_ok"))).await.is(201);
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
     assert_eq!(audit.sold, 4, "two purchases of two seats");
@@ -83,7 +82,7 @@ async fn shutdown_waits_for_neither_streams_nor_slow_cards_and_loses_no_purchase
     stream.chunk().await.unwrap();
 
     // Keep a purchase in flight during shutdown.
-    let buyer = tokio::spawn(send_retrying(api.purchase("slow", &cart(&event, "card_slow"))));
+    let buyer = tokio::spawn(send_retrying(api.purchase("slow", &two_seat_order(&event, "card_slow"))));
     api.wait_for_a_charge(&event).await;
     assert!(program.terminate(DEADLINE).await.success());
 

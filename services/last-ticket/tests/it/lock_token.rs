@@ -1,11 +1,11 @@
 //! A lock cluster that requires a token from its clients: services with the token work, services without it
-//! say why they do not, and no response shows the token.
+//! say why they do not, and the public topology does not reveal the token.
 
 use guard::GuardArgs;
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
 use service_kit::args::defaults;
-use service_kit::{LockArgs, Running, Secret, ServiceArgs};
+use service_kit::{LockArgs, Secret, ServiceArgs};
 use testkit::DEADLINE;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -17,10 +17,6 @@ const TOKEN: &str = "what-the-clients-say";
 
 fn token() -> Secret {
     Secret::new(TOKEN).unwrap()
-}
-
-fn port(service: &Running) -> u16 {
-    service.addr.port()
 }
 
 /// Builds a request to hold one seat at the inventory instance on `port`.
@@ -81,8 +77,7 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
     let shop = AllInOne::with_lock_token(token()).await;
     let api = &shop.api;
     api.event("gala", 3).await;
-    let lock_urls: Vec<_> =
-        api.ports().lock_clients.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+    let lock_urls = api.ports().lock_clients.map(local_url).to_vec();
 
     for lock_token in [None, Secret::new("a-guess")] {
         // Start a third inventory instance on the shop's database, with a missing or wrong token.
@@ -97,11 +92,11 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
         let unauthorized = inventory::start(unauthorized, shutdown.clone()).await.unwrap();
 
         // The `raft` strategy needs the lock cluster, while `atomic` needs only the database.
-        let reply = send_retrying(hold_request(api, port(&unauthorized), "gala", "raft")).await;
+        let reply = send_retrying(hold_request(api, unauthorized.addr.port(), "gala", "raft")).await;
         let reply = reply.problem(503, "lock-unavailable");
         assert_eq!(reply.header("retry-after"), Some("60"), "a rejected token is not a transient error");
         assert!(reply.body["detail"].as_str().unwrap().contains("client token"), "{}", reply.body);
-        send_retrying(hold_request(api, port(&unauthorized), "gala", "atomic")).await.is(201);
+        send_retrying(hold_request(api, unauthorized.addr.port(), "gala", "atomic")).await.is(201);
 
         // A front door with the same settings is not ready, and names the variable to set.
         let ports = api.ports();
@@ -116,7 +111,8 @@ async fn an_instance_without_the_token_returns_503_for_raft_but_sells_with_atomi
         };
         let front_door = boxoffice::start(front_door, shutdown.clone()).await.unwrap();
         let status = testkit::eventually(DEADLINE, "the front door to report the refusal", async || {
-            let readiness = send_retrying(api.request_on(port(&front_door), Method::GET, "/readyz")).await;
+            let readiness =
+                send_retrying(api.request_on(front_door.addr.port(), Method::GET, "/readyz")).await;
             let detail = readiness.body["checks"]["suite"]["detail"].as_str().unwrap_or_default();
             detail.contains("LOCK_CLIENT_TOKEN").then_some(readiness.status)
         })

@@ -1,4 +1,5 @@
-//! The default log shows each purchase and each change in the lock cluster, and a crowd does not flood it.
+//! The shop logs the steps of a purchase and the changes in the lock cluster. In a burst of purchases, it
+//! omits lines and reports their number.
 
 use futures::future::join_all;
 use reqwest::Method;
@@ -172,7 +173,7 @@ async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_lev
     log.wait_for("lock-node-", recovery("following a new leader")).await;
     log.wait_for(observer, warning(&format!("member {old_leader} is unreachable"))).await;
 
-    // Without a second member, the quorum is lost.
+    // Partitioning a second member loses the quorum.
     api.arm(&format!("raft.peer/{second_victim}"), "error=503").await;
     log.wait_for(observer, warning("this member cannot reach a quorum")).await;
     log.wait_for("lock-node-", warning("lost the leader: no heartbeats")).await;

@@ -8,7 +8,6 @@ use crate::support::{ApiClient, free_ports, program};
 
 const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
-/// Returns the next log line that contains `text`.
 async fn next_line_containing(shop: &mut ShopConsole, text: &str) -> Value {
     let log = shop.read_log_until(text).await;
     let line = log.lines().last().unwrap();

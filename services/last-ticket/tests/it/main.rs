@@ -1,5 +1,5 @@
-//! End-to-end tests. A test starts the whole shop on free ports, buys tickets over HTTP, stops or kills parts
-//! of it, and then reads the audit. Nothing is mocked.
+//! End-to-end tests. A typical test starts the real shop on free ports, buys tickets over HTTP, stops or
+//! kills parts of it, and then reads the audit, which cross-checks the services' databases.
 //!
 //! | file | what it tests |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Correct strategies can be mixed on one event without overselling. Set `MIXED_ROUNDS` for more rounds.
+//! Each request chooses its locking strategy. Strategies that never oversell by themselves ("correct" ones)
+//! do not oversell when mixed on one event either. Set `MIXED_ROUNDS` for more rounds.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,6 @@ async fn mixed_strategies_sell_every_seat_once_on_postgres() {
     }
 }
 
-/// Assigns the [`STRATEGIES`] to the buyers in turn.
 fn strategy_of(buyer: u32) -> Strategy {
     STRATEGIES[buyer as usize % STRATEGIES.len()]
 }
@@ -125,7 +125,7 @@ async fn assert_pair_sells_out(shop: &AllInOne, pair: [Strategy; 2]) {
 
     let outcomes = outcomes(&records);
     let counts: Vec<_> = outcomes.values().copied().collect();
-    assert_eq!(counts, [12, 4], "{event}: {outcomes:?}");
+    assert_eq!(counts, [12, 4], "{event} needs 12 sales and 4 rejections: {outcomes:?}");
 
     let audit = shop.api.settled_audit(&event).await;
     assert_audit_passes(&audit);

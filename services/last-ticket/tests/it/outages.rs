@@ -1,5 +1,5 @@
-//! A server that a strategy needs fails in the middle of a round. Buyers get 503 with `Retry-After` while it
-//! lasts, never a 500. Then the sales continue, and the audit passes.
+//! A server that a locking strategy needs fails during a sale. Buyers may get 503 with `Retry-After`, but
+//! never a 500. Afterwards the sale continues, and only the Redis strategy may have oversold.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const SALES_BEFORE_OUTAGE: u64 = 10;
 const DOWNTIME: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs a round, and calls `fail` in the middle of it.
+/// Sends a burst of buyers, calls `fail` after the first sales, and checks that the event still sells out.
 async fn assert_sales_survive(shop: &AllInOne, strategy: Strategy, fail: impl AsyncFnOnce()) {
     let event = shop.api.event(&format!("outage-{strategy}"), SEATS).await;
     let orders = (0..BUYERS).map(|index| {

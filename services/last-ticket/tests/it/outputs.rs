@@ -4,12 +4,11 @@
 use std::process::Stdio;
 
 use reqwest::Method;
-use serde_json::{Value, json};
 use testkit::{DEADLINE, binary, closed_pipe, end_of, full_disk, full_pipe, wait_ready};
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-use crate::support::client::{assert_audit_passes, send_retrying};
+use crate::support::client::{assert_audit_passes, cart, send_retrying};
 use crate::support::program;
 use crate::support::{ApiClient, free_ports};
 
@@ -23,10 +22,6 @@ fn spawn_line(words: &str, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -
 
 fn spawn(command: &mut Command, stdout: impl Into<Stdio>, stderr: impl Into<Stdio>) -> Child {
     command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).kill_on_drop(true).spawn().unwrap()
-}
-
-fn cart(buyer: &str, card: &str) -> Value {
-    json!({ "buyer": buyer, "items": [{ "event_id": "gala", "quantity": 1 }], "card": card })
 }
 
 #[thorough::only]
@@ -46,7 +41,7 @@ async fn with_closed_outputs_an_open_purchase_is_answered_after_ctrl_c_and_lost_
 
     // Press Ctrl-C while a slow card keeps a purchase in flight.
     let event = api.event("gala", 10).await;
-    let buyer = tokio::spawn(send_retrying(api.purchase("k", &cart("ana", "card_slow"))));
+    let buyer = tokio::spawn(send_retrying(api.purchase("k", &cart("ana", "card_slow", &["gala"]))));
     api.wait_for_a_charge(&event).await;
     assert_eq!(end_of(shop, Some("INT")).await.status.code(), Some(0));
 
@@ -71,7 +66,8 @@ async fn with_stalled_outputs_the_shop_sells_and_sigterm_stops_it() {
 
     let event = api.event("gala", 10).await;
     for buyer in 0..10 {
-        send_retrying(api.purchase("k", &cart(&format!("buyer-{buyer}"), "card_ok"))).await.is(201);
+        let order = cart(&format!("buyer-{buyer}"), "card_ok", &["gala"]);
+        send_retrying(api.purchase("k", &order)).await.is(201);
     }
     assert_audit_passes(&api.settled_audit(&event).await);
     assert_eq!(end_of(shop, Some("TERM")).await.status.code(), Some(0));
@@ -162,7 +158,8 @@ async fn sigterm_stops_a_judge_whose_verdict_is_not_read() {
     let (_reader, stdout) = full_pipe().await;
     let mut judge = spawn_line("last-ticket exercise 1 --lang en -- echo hello", stdout, Stdio::piped());
 
-    // The output of the learner's program follows the verdict.
+    // The exercise's judge writes its verdict to the blocked stdout, and then the learner's "hello" to
+    // stderr.
     let mut log = judge.stderr.take().unwrap();
     let wait_for_verdict = async {
         let mut text = Vec::new();

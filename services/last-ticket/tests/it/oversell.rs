@@ -1,4 +1,5 @@
-//! Under the same burst, correct strategies sell each seat once, and the others oversell.
+//! Correct locking strategies sell each seat once in a burst of buyers (a round). Without a lock, or with one
+//! mutex per instance, buyers who race for the last seat oversell it.
 
 use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
 use testkit::{StallWatch, repeat_until};
@@ -132,7 +133,7 @@ fn assert_invariants_hold(report: &RoundReport) {
         assert_eq!(check.verdict, Verdict::Pass, "{name}: {report:#?}");
     }
 
-    // I9 checks that each 503 has a Retry-After.
+    // Any 503 is acceptable here, because invariant I9 has checked that it has a `Retry-After` header.
     let is_expected = |label: &str| matches!(label, "201" | "409 sold-out") || label.starts_with("503 ");
     assert!(report.outcomes.keys().all(|label| is_expected(label)), "{report:#?}");
 }

@@ -82,7 +82,7 @@ async fn race_with_paused_holder(
     (early.await.expect("the first buyer's request"), late)
 }
 
-/// A purchase at one checkout, which calls the inventory of the same number.
+/// Builds a purchase request to the checkout instance with this index, which calls only its paired inventory.
 fn purchase_at(api: &ApiClient, event: &EventId, checkout: usize, buyer: &str) -> reqwest::RequestBuilder {
     let body = json!({
         "buyer": buyer, "items": [{ "event_id": event, "quantity": 1 }], "card": "card_ok"

@@ -1,5 +1,5 @@
-//! However the payment gateway or a service responds, a purchase ends with paid tickets, or with no open
-//! hold or payment.
+//! Purchases that meet an expired authorization, a slow payment gateway or an error after a commit end up
+//! either paid or cancelled. Also tests which error wins if an event is sold out and its buyer at the limit.
 
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};

@@ -22,9 +22,7 @@ const LAST_TICKET_ROUNDS: u32 = if thorough::enabled!() { 30 } else { 2 };
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_correct_strategies_sell_every_seat_once_on_postgres() {
-    let Some(shop) = AllInOne::on_postgres().await else {
-        return;
-    };
+    let Some(shop) = AllInOne::on_postgres().await else { return };
     for strategy in [Strategy::Raft, Strategy::Atomic, Strategy::Optimistic, Strategy::Serializable] {
         assert_sells_every_seat_once(&shop, strategy, CAPACITY, BUYERS).await;
     }
@@ -37,9 +35,7 @@ async fn only_correct_strategies_sell_every_seat_once_on_postgres() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_card_is_charged_twice_only_without_a_lock_on_postgres() {
-    let Some(shop) = AllInOne::on_postgres().await else {
-        return;
-    };
+    let Some(shop) = AllInOne::on_postgres().await else { return };
     assert_charges_once(&shop, STORM).await;
     assert_charges_each_click(&shop.api, STORM.triples).await;
     shop.stop().await;
@@ -48,9 +44,7 @@ async fn a_card_is_charged_twice_only_without_a_lock_on_postgres() {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_ticket_is_sold_once_on_postgres() {
-    let Some(shop) = AllInOne::on_postgres().await else {
-        return;
-    };
+    let Some(shop) = AllInOne::on_postgres().await else { return };
     sells_the_last_ticket_once(&shop, LAST_TICKET_BUYERS, LAST_TICKET_ROUNDS).await;
     shop.stop().await;
 }

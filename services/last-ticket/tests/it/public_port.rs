@@ -31,7 +31,7 @@ enum Caller {
 }
 use Caller::{Anyone, Nobody, Presenter};
 
-/// Every route of every service.
+/// The service, route and permitted caller of each route in the services' OpenAPI documents.
 const ROUTES: &[(&str, &str, Caller)] = &[
     ("boxoffice", "GET /healthz", Anyone),
     ("boxoffice", "GET /readyz", Anyone),
@@ -329,7 +329,7 @@ async fn the_locks_can_be_read_without_learning_the_id_of_a_purchase_or_a_sessio
         assert!(!text.contains(&session), "{path}: {text}");
     }
 
-    // A prefix with part of an id would reveal that id character by character.
+    // A prefix with part of an id would reveal that id character by character. `limit=0` is invalid too.
     for query in
         ["prefix=payment/0", "prefix=payment/f", "prefix=payment%2F0", "prefix=&prefix=payment/0", "limit=0"]
     {
@@ -364,7 +364,7 @@ impl SeenIds {
     }
 }
 
-/// Returns one request body with the fields of all services.
+/// Returns a request body that combines the fields of many routes, so that it gets past their validation.
 fn universal_body(seen: &SeenIds) -> Value {
     json!({
         "buyer": "stranger",
@@ -384,7 +384,7 @@ fn universal_body(seen: &SeenIds) -> Value {
     })
 }
 
-/// Calls every path with every method in a loop, until the deadline.
+/// Calls each path with the five common methods until the deadline, reusing the ids found in responses.
 async fn call_all_routes(url: String, paths: Vec<String>, seen: SeenIds, deadline: Instant) {
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     while Instant::now() < deadline {
@@ -408,7 +408,7 @@ async fn call_all_routes(url: String, paths: Vec<String>, seen: SeenIds, deadlin
     }
 }
 
-/// Buys one ticket after the other until the deadline.
+/// Buys one ticket after another until the deadline, and at least once.
 async fn buy_tickets(shop: Shop, event: EventId, fan: u32, deadline: Instant) -> Vec<Record> {
     let mut records = Vec::new();
     while Instant::now() < deadline || records.is_empty() {
@@ -421,7 +421,7 @@ async fn buy_tickets(shop: Shop, event: EventId, fan: u32, deadline: Instant) ->
     records
 }
 
-/// Runs for three seconds, or for `STRANGER_SECONDS`.
+/// A stranger is a client without a token. Runs for three seconds, or for `STRANGER_SECONDS`.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stranger_on_the_public_port_changes_nothing_but_their_own_purchases() {

@@ -12,7 +12,6 @@ use crate::support::client::{ApiClient, assert_audit_passes, cart, send_retrying
 
 const SEATS: usize = 8;
 
-/// An event's seat counts.
 #[derive(Debug, PartialEq, Deserialize)]
 struct Stock {
     available: usize,
@@ -109,8 +108,8 @@ testkit::for_each_engine! {
     }
 }
 
-/// Sells all seats. Then each purchase is cancelled three times at once, while as many buyers try until they
-/// have a seat.
+/// Sells all seats. Then cancels each purchase at checkout and at both inventory instances at once, while
+/// one new buyer per seat keeps trying to buy.
 async fn cancellations_race_with_buyers(api: &ApiClient, strategy: Strategy) {
     let event = api.event_with(strategy.name(), json!({ "capacity": SEATS, "resell_cancelled": true })).await;
     let buy = async |buyer: String| {

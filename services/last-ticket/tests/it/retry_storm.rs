@@ -50,7 +50,7 @@ pub(crate) async fn assert_charges_once(shop: &AllInOne, size: StormPlan) {
             assert_one_sale_at_most(key, &responses);
         }
 
-        // A buyer who clicks three times does not retry, and may have bought nothing.
+        // Repeat the storm if the lock cluster was unavailable: buyers who click three times do not retry.
         let was_rejected = outcomes(&records).contains_key(LOCK_UNAVAILABLE);
         (!was_rejected).then_some((charges, records))
     })
@@ -86,8 +86,8 @@ fn assert_one_sale_at_most(key: &str, responses: &[&Answer]) {
     assert!(sold.iter().all(|response| response.tickets == sold[0].tickets), "{key}: {responses:#?}");
 }
 
-/// With `none`, the clicks of one buyer become several purchases. No reply is lost, so the payment key cannot
-/// be the cause.
+/// Checks that without a lock, each of a buyer's three clicks is charged. No gateway response is lost here,
+/// so only the race in checkout can cause the extra charges.
 pub(crate) async fn assert_charges_each_click(api: &ApiClient, buyers: u32) {
     // Each buyer clicks three times, and there is a seat for every click.
     let clicks = 3 * u64::from(buyers);

@@ -1,7 +1,8 @@
 //! Scenes: two purchases that the presenter steps through. `npm test` runs the demo's scenes in a browser;
 //! these tests cover other interleavings, and services in separate processes.
 //!
-//! A scene has one column per buyer (Ana, then Ben), which lists that buyer's steps.
+//! A scene has one column per buyer (Ana, then Ben), which lists that buyer's steps. Tests script a scene
+//! with strings such as `aaxbb`: see [`click`].
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -41,12 +42,12 @@ async fn wait_for_scene(api: &ApiClient, what: &str, condition: impl Fn(&Value) 
     .await
 }
 
-/// Performs one action per character, and waits for its effect: `a` and `b` step the first and second buyer,
-/// `x` expires the lock, and `l` drops the reply.
+/// Performs one action per character, and waits for its effect: `a` and `b` step Ana and Ben,
+/// `x` expires the lock, and `l` loses the payment gateway's reply.
 pub(crate) async fn click(api: &ApiClient, clicks: &str) {
     let is_idle = |column: &Value| {
-        let has_arrived = column["started"] == column["steps"].as_array().unwrap().len();
-        column["answer"].is_string() || (has_arrived && column["keep_alive"] != "stopped")
+        let has_finished_step = column["started"] == column["steps"].as_array().unwrap().len();
+        column["answer"].is_string() || (has_finished_step && column["keep_alive"] != "stopped")
     };
 
     for click in clicks.chars() {
@@ -70,7 +71,7 @@ async fn finish(api: &ApiClient, clicks: &str) -> Value {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reconnected_page_restarts_its_scene_and_keeps_the_votes() {
-    let shop = AllInOne::start(None, |_| {}).await;
+    let shop = AllInOne::on_sqlite().await;
     let api = &shop.api;
     let setup = json!({ "challenge": "sell-twice", "protection": "none", "payment_key": "stable" });
 
@@ -144,20 +145,21 @@ async fn the_steps_work_across_processes() {
     }
 }
 
-/// Every interleaving of two reads and two writes. Each buyer's first step takes no lock, so its position
-/// does not matter.
+/// Every interleaving of two reads and two writes. A buyer's three clicks are the lock step, the read and the
+/// write. These scenes take no lock, so the position of the first click does not matter.
 const INTERLEAVINGS: [&str; 6] = ["aabbba", "ababab", "aaabbb", "bbaaab", "bababa", "abbbaa"];
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_sells_twice_in_each_order_with_an_outdated_read_unless_it_is_serializable() {
     let Some(db) = testkit::postgres().await else { return };
-    let shop = AllInOne::start(Some(db), |_| {}).await;
+    let shop = AllInOne::in_database(db).await;
     let interleavings = if thorough::enabled!() { &INTERLEAVINGS[..] } else { &INTERLEAVINGS[..1] };
     for (protection, late_write) in [("transaction", "written"), ("serializable", "refused_change")] {
         start_retrying(&shop.api, "pay-twice", protection, "stable").await.problem(409, "action-refused");
         for clicks in interleavings {
             start_retrying(&shop.api, "sell-twice", protection, "stable").await.is(200);
+            // Two more clicks per buyer complete the purchases.
             let scene = finish(&shop.api, &format!("{clicks}abab")).await;
 
             let [ana, ben] = [0, 1].map(|index| &scene["columns"][index]);

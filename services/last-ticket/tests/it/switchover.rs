@@ -15,7 +15,6 @@ use crate::support::{ApiClient, free_ports, program};
 
 /// The strategy of each buyer.
 const STRATEGIES: [&str; 4] = ["raft", "raft", "atomic", "row"];
-/// The pause between two requests of a buyer.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of sales to wait for, both before and after a switchover.
 const SALES_PER_PHASE: usize = 30;

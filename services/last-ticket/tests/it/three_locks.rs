@@ -1,5 +1,8 @@
 //! Checkout, inventory and billing each need their own lock. The tests race requests across both instances of
 //! one service, then count the resulting charges or held seats.
+//!
+//! A request selects its strategy: `raft` (the distributed lock and a fenced write), `raft-unfenced` (that
+//! lock alone), `process` (a mutex per instance), `unique` (a unique key in the database) or `none`.
 
 use std::fmt;
 use std::time::Duration;
@@ -142,7 +145,7 @@ enum FirstWriter {
     Successor,
 }
 
-/// Runs [`paused_holder_in`] in all services at once, and returns their results.
+/// Runs [`paused_holder_in`] in all services at once. Returns how often each one's operation took effect.
 async fn paused_holder(api: &ApiClient, strategy: &str, first: FirstWriter) -> Vec<i64> {
     join_all(SERVICES.map(|service| paused_holder_in(api, service, strategy, first))).await
 }
@@ -153,7 +156,7 @@ async fn paused_holder_in(api: &ApiClient, service: Service, strategy: &str, fir
     let race = Race::new(api, service, strategy).await;
     let watch = StallWatch::start();
 
-    // The successor reaches its breakpoint only after the paused holder's lock has expired.
+    // `pausing_at` also stops the holder's keep-alives. The successor arrives once that lock has expired.
     let breakpoints = [
         Breakpoint::pausing_at(&[local_url(race.port(0))], &race.point()).await,
         Breakpoint::at(&[local_url(race.port(1))], &race.point()).await,

@@ -26,7 +26,22 @@ struct Span {
     name: String,
     has_fencing_token: bool,
     /// The HTTP status, if the span is marked as an error.
-    error: Option<String>,
+    error_status: Option<String>,
+}
+
+impl Span {
+    fn parse(service: &str, span: &Value) -> Self {
+        let text = |name: &str| span[name].as_str().unwrap_or_default().to_owned();
+        let is_error = span["status"]["code"] == STATUS_CODE_ERROR;
+        Self {
+            service: service.to_owned(),
+            trace_id: text("traceId"),
+            parent_id: text("parentSpanId"),
+            name: text("name"),
+            has_fencing_token: attribute(span, "fencing_token").is_some(),
+            error_status: if is_error { attribute(span, "http.response.status_code") } else { None },
+        }
+    }
 }
 
 /// The spans that a collector has received, by id.
@@ -42,17 +57,8 @@ async fn start_collector(spans: Spans) -> String {
             let service =
                 attribute(&resource_spans["resource"], "service.name").expect("each span has a service");
             for span in elements(&resource_spans["scopeSpans"]).flat_map(|scope| elements(&scope["spans"])) {
-                let text = |name: &str| span[name].as_str().unwrap_or_default().to_owned();
-                let is_error = span["status"]["code"] == STATUS_CODE_ERROR;
-                let received = Span {
-                    service: service.clone(),
-                    trace_id: text("traceId"),
-                    parent_id: text("parentSpanId"),
-                    name: text("name"),
-                    has_fencing_token: attribute(span, "fencing_token").is_some(),
-                    error: if is_error { attribute(span, "http.response.status_code") } else { None },
-                };
-                spans.insert(text("spanId"), received);
+                let id = span["spanId"].as_str().unwrap_or_default();
+                spans.insert(id.to_owned(), Span::parse(&service, span));
             }
         }
         Json(Value::Object(Default::default()))
@@ -116,6 +122,7 @@ async fn a_purchase_is_one_trace_from_the_front_door_to_the_leader_of_the_lock_c
     let find_paths = async || grant_paths(&spans.lock().unwrap());
     let (trace_id, paths) =
         eventually(DEADLINE, "three spans of the leader and all of their parents", find_paths).await;
+    // Each span is written as `service: name`, and `<` leads to its parent.
     let expected = [
         "billing: lock < billing: PUT /v1/payments/{id} < checkout: Authorizing",
         "checkout: lock",
@@ -158,7 +165,7 @@ async fn a_5xx_is_exported_as_an_error_unless_the_sampler_is_off() {
         assert!(program.terminate(DEADLINE).await.success());
 
         let spans = spans.lock().unwrap();
-        let errors: Vec<_> = spans.values().filter_map(|span| span.error.as_deref()).collect();
+        let errors: Vec<_> = spans.values().filter_map(|span| span.error_status.as_deref()).collect();
         assert_eq!(errors, expected_errors, "{sampler}");
     }
 }

@@ -16,7 +16,7 @@ use crate::support::{AllInOne, ApiClient};
 /// The sale is split into short rounds, so that a machine stall invalidates only one of them.
 const ROUNDS: u32 = 10;
 /// With three locks for each purchase, all rounds together make 360 lock requests.
-const BUYERS: u32 = 12;
+const BUYERS_PER_ROUND: u32 = 12;
 const BUYERS_AT_ONCE: usize = 2;
 /// A purchase that takes a hundred times as long as usual has hung, even if it succeeds in the end.
 const HANG_TIMEOUT: Duration = Duration::from_secs(15);
@@ -49,7 +49,7 @@ async fn a_healthy_shop_under_light_load_gives_no_503_and_holds_no_election() {
 
     let audit = api.settled_audit(&event).await;
     assert_audit_passes(&audit);
-    assert!(audit.sold >= i64::from(ROUNDS * BUYERS), "{audit:?}");
+    assert!(audit.sold >= i64::from(ROUNDS * BUYERS_PER_ROUND), "{audit:?}");
     shop.stop().await;
 }
 
@@ -74,14 +74,14 @@ async fn run_round(api: &ApiClient, event: &EventId) -> Vec<String> {
     };
 
     let results: Vec<_> =
-        futures::stream::iter(0..BUYERS).map(buy).buffer_unordered(BUYERS_AT_ONCE).collect().await;
+        futures::stream::iter(0..BUYERS_PER_ROUND).map(buy).buffer_unordered(BUYERS_AT_ONCE).collect().await;
     results.into_iter().flatten().collect()
 }
 
 /// What must not change in a healthy shop.
 #[derive(Debug, PartialEq)]
 struct Counters {
-    /// The highest term of a member. Each election raises it.
+    /// The highest Raft term among the lock cluster's members. Each election raises it.
     term: u64,
     /// The services' 503 responses. Checkout retries its steps, so buyers do not see all of them.
     rejections: u64,

@@ -72,7 +72,7 @@ impl Sale<'_> {
         self.audits_left.get() > 0
     }
 
-    /// Buys with each card in turn, and cancels every second purchase.
+    /// Buys with each card in turn. Cancels each even-numbered purchase that succeeds.
     async fn run_buyer(&self, name: &str, cards: &[&str]) {
         for (number, card) in cards.iter().cycle().enumerate() {
             if !self.is_running() {
@@ -92,7 +92,7 @@ impl Sale<'_> {
         }
     }
 
-    /// Runs the audits, none of which may fail. `first_event` is audited as a part of the whole shop.
+    /// Runs the audits, none of which may fail. While `first_event` is on sale, they cover the whole shop.
     async fn run_audits(&self, first_event: &EventId) {
         while self.is_running() {
             if self.has_kept.get() && self.has_cancelled.get() {

@@ -26,11 +26,9 @@ const ENUM_VALUES: [(&str, &[&str]); 10] = [
 ];
 
 const UUID_LEN: usize = 36;
-/// The length of the year at the start of a timestamp.
-const YEAR_LEN: usize = 4;
 
-/// These copied rows belong to neither event on sale, so they need the shop-wide audit. The per-event audits
-/// must detect every other edit.
+/// Name prefixes of the edits from [`Row::copies`] whose new row belongs to no event on sale. They are
+/// checked by the shop-wide audit, and all other edits by the per-event audits.
 const COPIES_WITHOUT_EVENT: [&str; 5] = [
     "event copied",
     "hold copied",
@@ -55,7 +53,6 @@ pub(super) struct Edit {
     pub(super) scope: Scope,
 }
 
-/// A change of one value.
 struct Change {
     /// Follows `table.column` in the edit's name, for example ` higher` or a JSON pointer.
     name_suffix: String,
@@ -79,7 +76,6 @@ pub(super) fn all(service: &'static str, tables: &[Table]) -> Vec<Edit> {
     edits
 }
 
-/// The row to edit.
 struct Row<'a> {
     service: &'static str,
     table: &'a Table,
@@ -93,7 +89,7 @@ impl Row<'_> {
         self.edit(format!("{table} deleted"), format!("delete from {table} where {}", self.condition()))
     }
 
-    /// Returns one copy per key column. A copy needs a new primary key, so each varies that column.
+    /// Returns edits that insert a copy of the row: one per primary key column, with a new value in it.
     fn copies(&self) -> Vec<Edit> {
         let table = &self.table.name;
         let key_conditions = self.table.key_conditions(self.values);
@@ -206,7 +202,7 @@ fn changes(
         changes.push(change("higher", &(number + 1).to_string()));
         changes.push(change("lower", &(number - 1).to_string()));
     } else if is_time {
-        let after_year = &value[YEAR_LEN..];
+        let after_year = &value["YYYY".len()..];
         changes.push(change("earlier", &format!("2020{after_year}")));
         changes.push(change("later", &format!("2120{after_year}")));
     } else if let Ok(json @ (Value::Object(_) | Value::Array(_))) = value.parse() {
@@ -221,7 +217,7 @@ fn changes(
     changes
 }
 
-/// Changes each value inside `json`, which is at `path` in `document`.
+/// Returns changes for each non-null scalar inside `json`, which is at the JSON Pointer `path` in `document`.
 fn json_changes(column_path: &str, document: &Value, json: &Value, path: &str) -> Vec<Change> {
     let child_changes = |key: &dyn std::fmt::Display, json| {
         json_changes(column_path, document, json, &format!("{path}/{key}"))

@@ -126,8 +126,8 @@ testkit::for_each_engine! {
     }
 }
 
-/// Selects the edits to try. The quick run omits harmless ones, and tries one of each kind on SQLite but only
-/// a few on PostgreSQL, because the audit's rules do not depend on the engine.
+/// Selects the edits to try: all in the thorough test run. The quick run omits harmless ones, and tries one
+/// per name on SQLite but only a few on PostgreSQL, because the audit's rules do not depend on the engine.
 fn select_edits(edits: Vec<Edit>, harmless: &[String], db: &TestDb) -> Vec<Edit> {
     if thorough::enabled!() {
         return edits;

@@ -67,6 +67,7 @@ async fn generated_edits_are_found(shop: &QuietShop<'_>) {
             let has_money = !deletes_both([PAYMENT, ENTRIES]);
             // A trigger already deletes the index row with the purchase.
             let is_redundant = deletes_both([INDEX, PURCHASE]);
+            // If neither tickets nor money are left, the audit has nothing to find.
             let is_detectable = has_tickets || has_money;
             if is_detectable && !is_redundant {
                 let scope = if deletes_both([PURCHASE, HOLD]) { Scope::Shop } else { Scope::Events };
@@ -101,13 +102,13 @@ async fn findings_say_what_is_wrong(shop: &QuietShop<'_>) {
         let other = ticket_id("two-events", event);
         replace_statements(&databases, &["checkout", "inventory"], id, [&own, &other])
     };
-    // PostgreSQL writes a space after the colon.
+    // Add a ticket to checkout's stored JSON, in which only PostgreSQL puts a space after the colon.
     let with_extra_ticket = [r#""tickets":["#, r#""tickets": ["#].map(|list| {
         let longer = format!(r#"{list}{{"id":"extra","event_id":"ball"}},"#);
         replace_statements(&databases, &["checkout"], id, [list, &longer])
     });
 
-    // The statements, the audit to run, and its expected finding.
+    // The statements, the audit to run, and its expected finding, in which `ID` is the purchase's short id.
     let cases = [
         (
             delete_statements(id, &[INDEX, HOLD]),

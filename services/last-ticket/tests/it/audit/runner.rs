@@ -1,8 +1,8 @@
 //! Applies edits (deliberate corruptions of the databases), runs the audit, and reverts them.
 //!
 //! An audit costs much more than an edit, so edits of different purchases are batched into one audit. An edit
-//! counts as found only if a finding names its purchase. The rest are retried in a smaller batch, and finally
-//! one by one.
+//! counts as found if the audit fails and names the edit's purchase, if it has one. The other edits of such a
+//! batch are retried in a smaller one, and finally one by one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,6 @@ use super::shop::{Databases, QuietShop, Scope};
 /// The most findings that the audit lists per invariant.
 const FINDINGS_MAX: usize = 3;
 
-/// The results of trying a set of edits.
 #[derive(Default)]
 pub(super) struct Outcome {
     /// The number of edits that the audit detected.
@@ -27,7 +26,7 @@ pub(super) struct Outcome {
     pub(super) unclear: BTreeSet<String>,
 }
 
-/// Tries all edits. `may_pass` affects only how they are batched.
+/// Tries all edits. `may_pass` tells by an edit's name whether it is harmless, which affects only batching.
 pub(super) async fn try_all(
     shop: &QuietShop<'_>,
     databases: &mut Databases,
@@ -44,7 +43,7 @@ pub(super) async fn try_all(
             } else if applied.is_empty() {
                 outcome.rejected += 1;
             } else {
-                // Another edit may have taken the same key.
+                // Retry it alone: an earlier edit in this batch may have taken the same primary key.
                 batches.push(vec![edit]);
             }
         }
@@ -93,7 +92,7 @@ fn make_batches<'e>(
             batches.push(vec![edit]);
             continue;
         };
-        // Harmless edits with one name usually all pass, or all fail.
+        // Batch harmless edits by name, because those with the same name usually get the same verdict.
         let kind = (edit.scope, may_pass(&edit.name).then_some(&edit.name));
         let count = edits_per_purchase.entry((kind, purchase_id)).or_default();
         *count += 1;

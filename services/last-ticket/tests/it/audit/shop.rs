@@ -25,7 +25,6 @@ const HOUR: Duration = Duration::from_secs(3600);
 const SHORT_ID_START: usize = 30;
 pub(super) const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
 
-/// The database of each service.
 pub(super) type Databases = BTreeMap<&'static str, Database>;
 
 /// What is audited: the two events one after the other, or the whole shop.
@@ -66,7 +65,8 @@ impl<'a> QuietShop<'a> {
         shop.buy("declined", "card_declined", &[("gala", 1)], None).await;
         shop.buy("refunded", "card_ok", &[("gala", 1), ("ball", 2)], None).await;
         shop.cancel("refunded", "cancelled").await;
-        // A fault header makes the request capture inline, so handling the rejected capture needs no worker.
+        // This card's capture is rejected. Any fault header makes the request itself capture the payment, so
+        // the cancellation needs no background worker.
         shop.buy("revoked", "card_expiring", &[("gala", 1)], Some("checkout.after-hold=delay=1ms")).await;
         shop.cancel_after_its_authorization("voided").await;
 

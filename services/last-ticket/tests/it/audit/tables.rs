@@ -29,7 +29,7 @@ impl Table {
 
 pub(super) struct Column {
     pub(super) name: String,
-    /// Whether it is a part of the primary key.
+    /// Whether it is part of the primary key.
     pub(super) is_key: bool,
     /// In lower case, as the database names it.
     pub(super) sql_type: String,
@@ -150,8 +150,8 @@ impl Connection {
         }
     }
 
-    /// Returns a query for the table, name and type of each column, and a fourth value if it is in the
-    /// primary key.
+    /// Returns a query with one row per column: its table, name, type, and `key` (in the primary key) or
+    /// null.
     fn schema_query(&self) -> &'static str {
         match self {
             Self::Sqlite(_) => {

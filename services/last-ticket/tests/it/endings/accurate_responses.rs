@@ -1,7 +1,7 @@
 //! Every response is accurate, whichever database write or service call fails.
 //!
-//! A fault-free run records each scenario's writes and calls. Each of them is then failed in turn, in every
-//! applicable way.
+//! A fault-free run records each scenario's writes and calls. The thorough test run then fails each of them
+//! in turn, in every applicable way. The quick run tries a sample.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -45,7 +45,7 @@ async fn responses_are_accurate_whichever_write_or_call_fails_on_sqlite() {
     fail_each_in_turn((0..SHOPS).map(|_| testkit::sqlite()).collect(), |_| true).await;
 }
 
-/// Only writes depend on the database engine, and the omitted cards cause no additional ones.
+/// Fails only writes, because calls do not depend on the engine. The other scenarios add no new writes.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn responses_are_accurate_whichever_write_fails_on_postgres() {
@@ -92,6 +92,7 @@ async fn fail_each_in_turn(dbs: Vec<TestDb>, is_selected: fn(&Case) -> bool) {
     let reached: Vec<_> = results.iter().flat_map(|(_, points)| points).collect();
     let sites: BTreeSet<_> = reached.iter().map(|point| point.site.as_str()).collect();
     eprintln!("{} of {count} faults were reached, at {sites:#?}", reached.len());
+    // A write's site is named after its service and the store function that makes it.
     let required_sites = [
         "write checkout update_all",
         "write billing update",

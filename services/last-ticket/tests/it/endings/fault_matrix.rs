@@ -1,4 +1,5 @@
-//! Tests every combination of fault point, test card and fault, with each service in its own process.
+//! A purchase finishes under any combination of fault point, test card and fault. Each service instance runs
+//! in its own process.
 //!
 //! A fault point is a hook in a service, where a request's `fault` header can delay or fail it. A test card
 //! selects how the simulated payment gateway behaves.
@@ -20,7 +21,6 @@ use crate::support::deployment::{Deployment, Topology};
 const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
 /// The services have at least this many fault points. A shorter list would silently shrink the matrix.
 const FAULT_POINTS_MIN: usize = 14;
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Shorter timeouts than the defaults. A fault header also applies to every retry, so its request uses up the
 /// whole time budget.
@@ -43,7 +43,7 @@ enum Fault {
 }
 
 impl Fault {
-    /// Returns the effect for the `fault` header. A harmless delay still counts as a fired fault.
+    /// Returns the effect for the `fault` header. The 1 ms delay only makes the point count the request.
     fn effect(self) -> &'static str {
         match self {
             Self::Nothing | Self::Cancel => "delay=1ms",
@@ -128,7 +128,7 @@ async fn buy_with_fault(api: &ApiClient, point: &str, card: &'static str, fault:
             false
         }
     };
-    assert_ends(api, &purchase, is_cancelled).await;
+    assert_ends(api, &purchase, if is_cancelled { Intent::Cancel } else { Intent::Buy }).await;
 }
 
 /// Cancels the purchase while it waits at the point. Returns whether there was a purchase to cancel.
@@ -149,11 +149,11 @@ async fn cancel_at(api: &ApiClient, point: &str, purchase: &Purchase, request: R
     let is_cancelled = cancel().await;
     breakpoint.release().await;
     request.await.unwrap();
-    // At the first point, the purchase did not exist yet.
+    // Checkout's first point comes before the purchase is saved, so it can be cancelled only now.
     is_cancelled || cancel().await
 }
 
-/// Holds a purchase with each card at the point, and kills all instances of its service.
+/// Pauses one purchase per card at the point, kills and restarts that service, and checks how each ends.
 async fn all_cards_end_after_a_kill(deployment: &mut Deployment, point: &str) {
     let api = &deployment.api.clone();
     let name = format!("kill-{point}");
@@ -187,8 +187,7 @@ async fn all_cards_end_after_a_kill(deployment: &mut Deployment, point: &str) {
         deployment.restart((service, instance)).await;
     }
 
-    let is_cancelled = false;
-    join_all(purchases.iter().map(|purchase| assert_ends(api, purchase, is_cancelled))).await;
+    join_all(purchases.iter().map(|purchase| assert_ends(api, purchase, Intent::Buy))).await;
 }
 
 /// Sends the request again whenever its purchase does not exist. A purchase that does not get its seats in
@@ -198,7 +197,7 @@ async fn keep_buying(api: ApiClient, buyer: String, request: RequestBuilder) {
         if api.purchase_of(&buyer).await.is_none() {
             try_send(request.try_clone().unwrap()).await;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(Duration::from_millis(250)).await;
     }
 }
 
@@ -207,11 +206,18 @@ async fn has_ended(api: &ApiClient, purchase: &Purchase) -> bool {
     records.purchases.first().is_some_and(|record| record.status != PurchaseStatus::Pending)
 }
 
+/// What the buyer last asked the shop to do.
+#[derive(Clone, Copy, PartialEq)]
+enum Intent {
+    Buy,
+    Cancel,
+}
+
 /// Checks that the purchase ends in a state that its card and any cancellation allow.
-async fn assert_ends(api: &ApiClient, purchase: &Purchase, is_cancelled: bool) {
+async fn assert_ends(api: &ApiClient, purchase: &Purchase, intent: Intent) {
     let allowed: &[&str] = match purchase.card {
         "card_declined" => &["rejected"],
-        _ if is_cancelled => &["rejected", "cancelled"],
+        _ if intent == Intent::Cancel => &["rejected", "cancelled"],
         "card_expiring" => &["cancelled"],
         _ => &["completed"],
     };

@@ -1,7 +1,7 @@
-//! A shop in which a test can fail any single database write or service-to-service call.
+//! A shop in which a test can fail a single database write or service-to-service call of a purchase.
 //!
-//! Each service has one instance in this process. Its calls go through a proxy, and its writes are
-//! intercepted.
+//! Each service has one instance in this process. A purchase's calls between them go through proxies, and
+//! its writes are intercepted. Calls to the lock cluster are left alone.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -52,10 +52,10 @@ pub(super) enum FailureMode {
 pub(super) struct Point {
     /// `write SERVICE FUNCTION` or `call SERVICE METHOD PATH`.
     pub(super) site: String,
+    /// Distinguishes repeated visits to one site, such as retries.
     earlier_visits: usize,
 }
 
-/// Which write or call fails, and how.
 #[derive(Debug, Clone)]
 pub(super) struct Fault {
     pub(super) point: Point,
@@ -126,8 +126,8 @@ impl Harness {
         };
         let proxy = async |name, port| {
             let proxy = Proxy {
-                name,
-                port,
+                service: name,
+                service_port: port,
                 gateway_port: ports.gateway,
                 recording: recording.clone(),
                 http: http_client(),
@@ -232,10 +232,8 @@ fn record_write(recording: &Mutex<Recording>, service: &str, writer: &str) -> Op
 /// A fault-injecting HTTP proxy in front of one service.
 #[derive(Clone)]
 struct Proxy {
-    /// The name of the service behind the proxy.
-    name: &'static str,
-    /// That service's port.
-    port: u16,
+    service: &'static str,
+    service_port: u16,
     /// The port of the payment gateway, whose ledger shows whether money has moved.
     gateway_port: u16,
     recording: Arc<Mutex<Recording>>,
@@ -254,7 +252,7 @@ impl Proxy {
 
     /// Records a call that is part of a purchase, and returns how it must fail, if at all.
     fn record_call(&self, method: &Method, path: &str) -> Option<FailureMode> {
-        let is_part_of_purchase = match self.name {
+        let is_part_of_purchase = match self.service {
             "checkout" => method == Method::POST && path.starts_with("/v1/purchases"),
             _ => path.starts_with("/v1/"),
         };
@@ -266,7 +264,7 @@ impl Proxy {
             .split('/')
             .map(|part| if part.len() > ROUTE_SEGMENT_LEN_MAX { "ID" } else { part })
             .collect();
-        let site = format!("call {} {method} {}", self.name, without_ids.join("/"));
+        let site = format!("call {} {method} {}", self.service, without_ids.join("/"));
         self.recording.lock().unwrap().visit(site)
     }
 
@@ -278,7 +276,7 @@ impl Proxy {
         }
         match mode {
             Some(FailureMode::Busy | FailureMode::BusyLate) => {
-                Problem::busy(format!("{}-relay-busy", self.name), Duration::from_secs(1)).into_response()
+                Problem::busy(format!("{}-relay-busy", self.service), Duration::from_secs(1)).into_response()
             }
             Some(FailureMode::RequestLost) => bad_gateway,
             Some(FailureMode::ResponseLost | FailureMode::ResponseLostThenBusy) => {
@@ -293,14 +291,14 @@ impl Proxy {
     async fn forward(&self, request: Request) -> Option<Response> {
         let (mut head, body) = request.into_parts();
         head.headers.remove(header::HOST);
-        let url = format!("{}{}", local_url(self.port), head.uri);
+        let url = format!("{}{}", local_url(self.service_port), head.uri);
         let body = axum::body::to_bytes(body, usize::MAX).await.ok()?;
         let request = self.http.request(head.method, url).headers(head.headers).body(body);
         let reply = try_send(request).await?;
 
         // Exempt lock errors: the request may have waited behind an earlier attempt, which did move money.
         let is_lock_error = reply.slug().starts_with("lock-");
-        if self.name == "billing" && super::says_nothing_was_done(&reply) && !is_lock_error {
+        if self.service == "billing" && super::says_nothing_was_done(&reply) && !is_lock_error {
             self.check_that_no_money_has_moved(head.uri.path(), &reply.text).await;
         }
         Some((StatusCode::from_u16(reply.status).ok()?, reply.headers, reply.text).into_response())

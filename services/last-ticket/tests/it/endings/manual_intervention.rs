@@ -32,7 +32,7 @@ async fn a_cancellation_that_billing_rejects_needs_an_operator_and_finishes_afte
     }
     api.cancel(&id).await.is(202);
 
-    // The purchase, the audit (invariant I6) and the metrics all report the stuck cancellation.
+    // The purchase, the audit (invariant I6: purchases finish) and the metrics all report the problem.
     let stuck = wait_until_stuck(api, &purchase).await;
     assert_eq!(stuck["status"], "pending", "{stuck}");
     assert!(stuck["detail"].as_str().unwrap().contains("billing refused"), "{stuck}");
@@ -60,8 +60,8 @@ async fn a_cancellation_that_billing_rejects_needs_an_operator_and_finishes_afte
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purchase_with_a_lost_authorization_finishes_after_a_manual_void() {
-    // With a quicker recovery, the other checkout could take the purchase over on a busy machine, and pass
-    // the breakpoint.
+    // With a shorter `RECOVERY_STALE_MS`, the other checkout instance could take the purchase over on a busy
+    // machine, and bypass the breakpoint.
     let variables = &[("LOCK_WAIT_MS", "1000"), ("RECOVERY_STALE_MS", "4000")];
     let mut deployment = Deployment::start_with(Topology::Embedded, None, variables).await;
     let api = &deployment.api.clone();
@@ -91,6 +91,7 @@ async fn a_purchase_with_a_lost_authorization_finishes_after_a_manual_void() {
     let finished = eventually(COMPLETION_TIMEOUT, "the purchase to be cancelled", is_cancelled).await;
     assert_eq!(finished["tickets"][0]["invalid"], true, "{finished}");
 
+    // Invariant I11 requires the services' records of a purchase to agree.
     let audit = api.get(&format!("/v1/audit/{}?wait=30s", purchase.name)).await.body;
     let invariants = audit["invariants"].as_object().unwrap().iter();
     let violated: Vec<_> =

@@ -1,5 +1,5 @@
-//! Every purchase reaches a terminal state, with a complete stored response. This file has the [`Purchase`]
-//! helper, which checks that.
+//! Despite faults and restarts, a purchase reaches a terminal state with a complete stored response, or asks
+//! for an operator. This file has the shared [`Purchase`] helper.
 //!
 //! | file | what it tests |
 //! |---|---|

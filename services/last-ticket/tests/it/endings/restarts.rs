@@ -123,7 +123,29 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
         purchases.push(purchase);
     }
 
-    // Also leave a payment, a refund and a hold that no purchase will finish.
+    abandon_a_payment_a_refund_and_a_hold(api).await;
+    shop.kill().await;
+
+    // Restart an hour earlier, so that all stored deadlines are too far ahead.
+    clock.set(-3600);
+    let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
+    for finished in join_all(purchases.iter().map(|purchase| purchase.finish(api))).await {
+        assert_eq!(finished["status"], "completed");
+    }
+    eventually(COMPLETION_TIMEOUT, "the end of the hold, the payment and the refund", async || {
+        let is_free = api.get("/v1/events/held").await.body["available"] == 1;
+        let get_payment = api.request_on(ports.billing[0], Method::GET, "/v1/payments/open");
+        let is_settled = send_retrying(get_payment).await.body["status"] == "authorized";
+        let is_refunded = api.ledger(vec![PaymentId::parse("paid").unwrap()]).await[0].refunded_minor == 100;
+        (is_free && is_settled && is_refunded).then_some(())
+    })
+    .await;
+}
+
+/// Leaves work that no purchase will finish: the payment `open`, a refund of the payment `paid`, and a hold
+/// on the event `held`.
+async fn abandon_a_payment_a_refund_and_a_hold(api: &ApiClient) {
+    let ports = api.ports();
     let billing = |method, path: &str| api.request_on(ports.billing[0], method, path);
     let payment =
         json!({ "buyer": "ann", "amount": { "amount_minor": 100, "currency": "EUR" }, "card": "card_ok" });
@@ -140,22 +162,6 @@ async fn after_a_restart_with_an_earlier_clock_purchases_holds_and_payments_end(
     hold["ttl_ms"] = 4000.into();
     let place_hold = api.request_on(ports.inventory[0], Method::PUT, "/v1/holds/alone").json(&hold);
     send_retrying(place_hold).await.is(201);
-    shop.kill().await;
-
-    // Restart an hour earlier, so that all stored deadlines are too far ahead.
-    clock.set(-3600);
-    let _shop = start(dir.path(), &ports, variables.chain(QUICK_RECOVERY)).await;
-    for finished in join_all(purchases.iter().map(|purchase| purchase.finish(api))).await {
-        assert_eq!(finished["status"], "completed");
-    }
-    eventually(COMPLETION_TIMEOUT, "the end of the hold, the payment and the refund", async || {
-        let is_free = api.get("/v1/events/held").await.body["available"] == 1;
-        let is_settled =
-            send_retrying(billing(Method::GET, "/v1/payments/open")).await.body["status"] == "authorized";
-        let is_refunded = api.ledger(vec![PaymentId::parse("paid").unwrap()]).await[0].refunded_minor == 100;
-        (is_free && is_settled && is_refunded).then_some(())
-    })
-    .await;
 }
 
 testkit::for_each_engine! {

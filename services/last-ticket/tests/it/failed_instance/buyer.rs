@@ -29,15 +29,7 @@ const CLUB: &str = "club";
 const CLUB_SEATS: u64 = 4;
 /// Timeout for a series of requests, each of which may take [`REQUEST_TIMEOUT`].
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(300);
-/// How often a waiting buyer checks whether the shop is ready.
 const READINESS_POLL_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The probability that a cart includes the [`CLUB`].
-const CLUB_PROBABILITY: f64 = 0.25;
-/// The probability that an order is sent twice at once.
-const DOUBLE_CLICK_PROBABILITY: f64 = 0.3;
-/// The probability that a purchase without the [`CLUB`] is cancelled.
-const CANCEL_PROBABILITY: f64 = 0.1;
 
 /// What a buyer knows about one purchase.
 #[derive(Debug)]
@@ -93,7 +85,7 @@ impl<'a> Buyers<'a> {
         self.is_stopped.set(true);
     }
 
-    /// Waits until the sale is running.
+    /// Waits for three more sales, by any buyers.
     pub(super) async fn wait_for_sales(&self) {
         let sales = || self.sales.iter().map(Cell::get).sum::<u32>();
         let before = sales();
@@ -122,10 +114,10 @@ impl<'a> Buyers<'a> {
 
     /// Makes one random purchase, and possibly cancels it.
     async fn purchase(&self, number: u32, rng: &mut StdRng) -> Receipt {
-        let has_club = rng.random_bool(CLUB_PROBABILITY);
+        let has_club = rng.random_bool(0.25);
         let order = random_order(number, has_club, rng);
-        let clicks = if rng.random_bool(DOUBLE_CLICK_PROBABILITY) { 2 } else { 1 };
-        let wants_to_cancel = has_club || rng.random_bool(CANCEL_PROBABILITY);
+        let clicks = if rng.random_bool(0.3) { 2 } else { 1 };
+        let wants_to_cancel = has_club || rng.random_bool(0.1);
 
         // One click may get "sold out" and the other tickets, because a seat can become free between them.
         let responses = join_all((0..clicks).map(|_| self.buy_until_final(&order))).await;
@@ -170,10 +162,10 @@ impl<'a> Buyers<'a> {
         .await;
     }
 
-    /// Sends one request. Returns `None` if it has timed out while the whole shop was not ready for a long
-    /// time.
+    /// Sends one request. Returns `None` if it got no response, and the shop was unready for at least a
+    /// quarter of [`REQUEST_TIMEOUT`] meanwhile.
     ///
-    /// On an overloaded machine, an election can take a minute, and requests rightly wait for it. The buyer
+    /// On an overloaded machine, an election can take a minute, and requests have to wait for it. The buyer
     /// then tries again. A shop that stays unready still fails the test, after [`PROGRESS_TIMEOUT`].
     async fn send(&self, request: RequestBuilder) -> Option<Answer> {
         let mut unready_for = Duration::ZERO;

@@ -1,4 +1,4 @@
-//! The shop keeps selling while any one instance is frozen or dead.
+//! The shop keeps selling while any one instance of checkout, inventory or billing is frozen or dead.
 //!
 //! Each instance is a separate process, and three of them host the lock cluster. Buyers buy continuously
 //! ([`buyer`]) while instances fail and recover one at a time ([`outage`]). At the end, the shop must agree

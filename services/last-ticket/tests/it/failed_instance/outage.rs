@@ -15,7 +15,6 @@ const SERVICES: [&str; 3] = ["inventory", "billing", "checkout"];
 /// An SQLite file counts as locked if its write lock is unavailable for this long.
 const LOCK_PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How an instance fails.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Outage {
     /// SIGSTOP. The process keeps its connections, its locks and its open transactions, and later continues
@@ -27,11 +26,10 @@ pub(super) enum Outage {
     Restart(Victim),
 }
 
-/// Which instance fails.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Victim {
     Instance(ProcessName),
-    /// The instance whose member leads the lock cluster at that moment.
+    /// The instance that embeds the lock cluster's leader when the outage begins.
     HostOfLeader,
 }
 

@@ -1,4 +1,5 @@
-//! Each lab answers the learner's guess after its first result, and shows further tables one at a time.
+//! A lab asks the learner to guess an experiment's outcome. It must reveal the answer right after its first
+//! table of results, and show further tables one at a time.
 //!
 //! The other tests of the labs check their runs with [`assert_answers_first`]. This file adds the languages
 //! that they leave out.
@@ -12,7 +13,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::learner::{Learner, learner_folder};
-use super::{WITHOUT_REDIS, lab_command};
+use super::{WITHOUT_REDIS, hide_postgres, lab_command};
 
 /// The most words that a learner must read before the answer.
 const WORDS_MAX: usize = 300;
@@ -50,6 +51,7 @@ pub(super) fn count_tables(text: &str) -> usize {
 #[thorough::only]
 #[tokio::test]
 async fn each_lab_also_answers_first_in_its_other_language() {
+    // Other tests run these labs in Spanish, and all but lab 2 in English.
     const TESTED_IN_SPANISH: [usize; 6] = [1, 2, 5, 7, 12, 13];
     let spanish = plan::labs().filter(|lab| !TESTED_IN_SPANISH.contains(lab)).map(|lab| (lab, "es"));
     for (number, lang) in spanish.chain([(2, "en")]) {
@@ -73,10 +75,8 @@ async fn each_lab_also_answers_first_in_its_other_language() {
 #[tokio::test]
 async fn a_single_lab_waits_before_each_further_table_even_in_a_tall_terminal() {
     let Some(folder) = learner_folder() else { return };
-    // These empty files hide an installed PostgreSQL, so the lab prints its recorded tables at once.
-    for program in ["initdb", "pg_ctl", "postgres"] {
-        std::fs::write(folder.path().join(".bin").join(program), "").unwrap();
-    }
+    // Without PostgreSQL, the lab prints its recorded tables at once.
+    hide_postgres(&folder.path().join(".bin"));
 
     let mut learner = Learner::spawn(&["lab", "13", "--guess", "a"], (80, 200), folder.path(), &[]);
     let first_screen = learner.wait_for_prompt().await;

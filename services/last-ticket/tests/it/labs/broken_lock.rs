@@ -1,7 +1,8 @@
 //! Labs that demonstrate the lock must report the anomalies if that lock is broken.
 //!
-//! A proxy simulates a lock that does not exclude other instances: it replaces `raft-unfenced` with
-//! `process`, a mutex per instance. It leaves `raft` alone, whose write check would hide such a bug.
+//! A proxy simulates a lock that does not exclude other instances: it replaces the strategy `raft-unfenced`
+//! (the distributed lock alone) with `process` (a mutex per instance). It does not touch `raft`, which also
+//! checks each write and so would hide such a bug.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -38,8 +39,8 @@ fn proxy(shop: String, replaced: Arc<AtomicUsize>) -> Router {
     })
 }
 
-/// Runs a lab through the proxy. `requests` is the number of its requests that select the lock.
-async fn assert_reports_the_lock(lab_number: &str, requests: usize) {
+/// Runs a lab through the proxy. The lab must select the lock strategy exactly `lock_requests` times.
+async fn assert_reports_broken_lock(lab_number: &str, lock_requests: usize) {
     let (shop, url) = shop_with_a_race().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap().to_string();
@@ -51,7 +52,7 @@ async fn assert_reports_the_lock(lab_number: &str, requests: usize) {
     let printed = testkit::repeat_until("a race between the two instances", async || {
         let output = lab.output().await.unwrap();
         eprintln!("{output:?}");
-        assert_eq!(replaced.swap(0, Relaxed), requests, "the sale with the lock alone runs once");
+        assert_eq!(replaced.swap(0, Relaxed), lock_requests, "the sale with the lock alone runs once");
 
         let printed = String::from_utf8(output.stdout).unwrap();
         if !printed.contains("The lock did not prevent the race") {
@@ -70,11 +71,11 @@ async fn assert_reports_the_lock(lab_number: &str, requests: usize) {
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn labs_3_and_8_report_a_lock_that_oversells() {
-    assert_reports_the_lock("3", 1).await;
-    assert_reports_the_lock("8", 1).await;
+    assert_reports_broken_lock("3", 1).await;
+    assert_reports_broken_lock("8", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lab_12_reports_a_lock_that_lets_both_clicks_buy() {
-    assert_reports_the_lock("12", 2).await;
+    assert_reports_broken_lock("12", 2).await;
 }

@@ -9,8 +9,8 @@ use tokio::process::Command;
 use super::{TOKENS, run_lab, shop_with_tokens};
 use crate::support::AllInOne;
 
-/// Expected output by lab number. The two labs that disrupt the lock cluster come last. Blocks of unlisted
-/// labs only have to succeed.
+/// Fragments of the expected output, by lab number. `000` is curl's status for no response. Labs 4 and 7 come
+/// last, because they disrupt the lock cluster. Blocks of unlisted labs only have to succeed.
 const EXPECTED_OUTPUT: &[(usize, &[&str])] = &[
     (1, &["none: sold "]),
     (2, &["instances 1: held 10\n", "instances 2: held "]),
@@ -94,7 +94,7 @@ async fn a_block_accepts_an_address_copied_from_a_browser() {
     shop.stop().await;
 }
 
-/// Returns the commands that a lab prints, with the folder of this shop in place of the usual one.
+/// Returns a bash command that runs a lab's block against `shop`, whose data folder replaces the default one.
 pub(super) fn block(number: usize, shop: &AllInOne, url: &str) -> Command {
     let script = String::from_utf8(run_lab(&[&number.to_string(), "--commands"]).stdout).unwrap();
     let script = script.replace(".last-ticket", shop.data_dir().to_str().unwrap());

@@ -1,4 +1,5 @@
-//! Lab 3, whose second half delays the messages between the members of the lock cluster.
+//! Lab 3 of the workshop. Its first half sells ten seats under the distributed lock. Its second half delays
+//! the messages between the lock cluster's members, and times a purchase.
 
 use reqwest::Method;
 use testkit::{DEADLINE, Program, eventually};

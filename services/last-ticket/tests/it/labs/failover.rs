@@ -60,6 +60,7 @@ async fn only_partitioned_unchecked_redis_oversells_and_the_users_redis_is_untou
     assert!(output.status.success(), "{output:?}");
     let printed = collapse_whitespace(&String::from_utf8_lossy(&output.stdout));
 
+    // Each table row has the setup, what the first and the second buyer get, and the tickets sold.
     assert!(printed.contains("Redis, link intact gets the lock must wait 1"));
     assert!(printed.contains("Redis, link cut gets the lock gets the lock 2"));
     assert!(printed.contains("Raft, links intact gets the lock must wait 1"));

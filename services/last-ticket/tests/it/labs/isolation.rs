@@ -1,5 +1,7 @@
 //! Lab 13, which races two buyers at each of PostgreSQL's isolation levels. Its results match the tables in
 //! the talk and the manual, and it cleans up after itself.
+//!
+//! The lab's tables show SQLSTATE codes: 40001 is a serialization failure, and 23505 a unique violation.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -20,7 +22,7 @@ use tokio::time::timeout;
 use super::answer_first::assert_answers_first;
 use super::learner::{Learner, PANEL_SIZE, learner_folder};
 use super::workshop::{read, take_lab};
-use super::{EXIT_COULD_NOT_RUN, collapse_whitespace, shop_address};
+use super::{EXIT_COULD_NOT_RUN, collapse_whitespace, hide_postgres, shop_address};
 use crate::support::AllInOne;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -62,6 +64,7 @@ async fn query_number(sql: &'static str, connection: &mut PgConnection) -> i64 {
 
 /// Returns a folder with `/tmp`'s permissions, because root runs the server as the user `postgres`.
 fn world_writable_folder() -> TempDir {
+    // The space in the name tests the lab's quoting.
     let folder = TempDir::with_prefix("a b").unwrap();
     fs::set_permissions(&folder, Permissions::from_mode(0o1777)).unwrap();
     folder
@@ -97,7 +100,7 @@ async fn concurrent_labs_reproduce_the_published_results_and_leave_user_tables_a
 
     // Run the lab in both languages at once. Each must print the four tables of its own text.
     let repository = Path::new(REPOSITORY);
-    let run_and_check = async |lang: &str, control: &str| {
+    let run_and_check = async |lang: &str, control_result: &str| {
         let printed =
             run_expecting(0, &mut lab(&["--lang", lang, "--details", "--database-url", &url])).await;
         let rows = isolation_table_rows(&repository.join(format!("workshop/labs/{lang}/lab-13.md")));
@@ -107,20 +110,22 @@ async fn concurrent_labs_reproduce_the_published_results_and_leave_user_tables_a
         }
         let levels = printed.find("- repeatable read: ").expect(&printed);
         assert!(levels < printed.find("(40001)").unwrap(), "the levels are explained before their table");
-        assert!(printed.contains(control), "{printed}");
+        assert!(printed.contains(control_result), "{printed}");
         assert!(printed.contains("database is locked"), "{printed}");
         rows
     };
     let (measured, _) = tokio::join!(run_and_check("en", " 0 of 9 "), run_and_check("es", " 0 de 9 "));
 
     // The user's tables are unchanged, and the labs have dropped their schemas.
-    assert_eq!(
-        query_number("select available + (select count(*) from ticket) from event", &mut user).await,
-        7
-    );
+    let seats_plus_tickets = "select available + (select count(*) from ticket) from event";
+    assert_eq!(query_number(seats_plus_tickets, &mut user).await, 7);
     assert_eq!(query_number(COUNT_LAB_SCHEMAS, &mut user).await, 0);
 
-    // The copies in the talk and the manual have the same figures.
+    assert_published_copies_match(repository, &measured);
+}
+
+/// Checks that the tables in the talk and the manual have the measured ticket counts.
+fn assert_published_copies_match(repository: &Path, measured: &[Vec<String>]) {
     let talk = read(repository, "page/public/talk/isolation-table.js");
     for row in &measured[..3] {
         assert!(talk.contains(&format!(" {}: [{}],", row[0], ticket_counts(row))), "{row:?}\n{talk}");
@@ -130,7 +135,7 @@ async fn concurrent_labs_reproduce_the_published_results_and_leave_user_tables_a
     for page in
         pages.iter().flatten().filter(|file| file.extension().is_some_and(|extension| extension == "md"))
     {
-        for (copy, row) in isolation_table_rows(page).iter().zip(&measured) {
+        for (copy, row) in isolation_table_rows(page).iter().zip(measured) {
             assert_eq!(ticket_counts(copy), ticket_counts(row), "{page:?}: {copy:?}");
         }
     }
@@ -219,11 +224,7 @@ async fn an_installed_server_is_private_and_ends_with_a_killed_lab() {
 #[tokio::test]
 async fn without_a_server_the_lab_runs_on_sqlite_and_says_what_it_has_not_measured() {
     let bin_dir = world_writable_folder();
-
-    // These empty files hide any installed server.
-    for program in ["initdb", "pg_ctl", "postgres"] {
-        fs::write(bin_dir.path().join(program), "").unwrap();
-    }
+    hide_postgres(bin_dir.path());
 
     let printed = run_expecting(0, lab(&[]).env("PATH", bin_dir.path())).await;
     for text in [
@@ -255,10 +256,7 @@ async fn the_workshop_passes_the_url_on_fits_a_panel_and_keeps_earlier_progress(
     let Some((_db, url, _)) = database().await else { return };
     let Some(folder) = learner_folder() else { return };
     let folder = folder.path();
-    // These empty files hide the installed server.
-    for program in ["initdb", "pg_ctl", "postgres"] {
-        fs::write(folder.join(".bin").join(program), "").unwrap();
-    }
+    hide_postgres(&folder.join(".bin"));
     fs::write(folder.join("workshop-progress.txt"), EARLIER_PROGRESS).unwrap();
     let mut learner = Learner::start_in(PANEL_SIZE, folder, &[], &["--database-url", &url]);
     learner.wait_for(&format!("2 de {}", SHORT.len() - 1)).await;

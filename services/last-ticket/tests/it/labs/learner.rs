@@ -107,6 +107,7 @@ impl Learner {
         loop {
             let printed = String::from_utf8_lossy(&self.unread).replace("\r\n", "\n");
             let line = printed.lines().last().unwrap_or_default();
+            // A prompt is either a menu's ` > `, or a pause such as "Press Enter to start the sale. ".
             let is_prompt = printed.ends_with(" > ") || (line.contains("Enter") && printed.ends_with(". "));
             if is_prompt && printed.contains(text) {
                 self.unread.clear();

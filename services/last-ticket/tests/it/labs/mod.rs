@@ -3,6 +3,8 @@
 //! A lab asks the learner to guess an outcome, runs an experiment against a shop, and explains the result.
 //! Its *effect* is what the experiment should demonstrate, such as oversold seats. This file has the shared
 //! helpers, and the tests of labs that need no module of their own.
+//!
+//! Output is compared with its whitespace collapsed, so a table row reads like `without a lock 10 25`.
 
 mod answer_first;
 mod broken_lock;
@@ -17,6 +19,7 @@ mod stopped;
 mod workshop;
 
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::{Command, Output};
 
 use exercises::Lang;
@@ -42,6 +45,13 @@ const TOKENS: [(&str, &str); 2] =
 
 /// Hides `redis-server`, so that lab 4 skips its second half, which `failover.rs` tests.
 const WITHOUT_REDIS: (&str, &str) = ("PATH", "/nonexistent");
+
+/// Shadows an installed PostgreSQL with empty files in `bin_dir`, a folder on the lab's `PATH`.
+fn hide_postgres(bin_dir: &Path) {
+    for program in ["initdb", "pg_ctl", "postgres"] {
+        std::fs::write(bin_dir.join(program), "").unwrap();
+    }
+}
 
 /// Returns a shop that requires both tokens, and its URL.
 async fn shop_with_tokens() -> (AllInOne, String) {
@@ -82,7 +92,7 @@ fn run_retrying(lab: &mut Command) -> Output {
     lab.output().unwrap()
 }
 
-/// Runs a lab that must succeed, and returns its output with whitespace collapsed.
+/// Runs a lab that must succeed, checks what all labs print, and returns the output, whitespace collapsed.
 #[track_caller]
 fn run_to_success(args: &[&str]) -> String {
     run_to_success_with(args, &[])
@@ -128,7 +138,7 @@ fn shop_address(stdout: &str) -> &str {
 }
 
 /// Returns a shop that waits between the read and the write of the stock, so that the race does not depend on
-/// the machine. Only lab 1 is tested without that help.
+/// the machine.
 async fn shop_with_a_race() -> (AllInOne, String) {
     let (shop, url) = shop_with_tokens().await;
     let request = shop.api.request(Method::PUT, "/v1/faults/inventory.critical-section");

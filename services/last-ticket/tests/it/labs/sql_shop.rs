@@ -1,7 +1,7 @@
 //! The SQL repair exercise (`sql-shop.py`), tested with the command and solution that the workshop displays.
 //!
 //! The script is a small shop with a race, which the learner repairs. It load-tests itself and prints a
-//! verdict. Each test edits the script as a learner might, and checks that verdict.
+//! verdict. Most tests edit the script as a learner might, and check that verdict.
 
 use std::path::Path;
 
@@ -71,7 +71,8 @@ SEATS = 10"#;
     edit(&code, "\nSEATS = 10", BARRIER_CODE)
 }
 
-/// Holds a mutex from the read to the commit. Only one buyer of each process can then reach a barrier.
+/// Makes code from [`with_barriers`] hold a mutex from the read to the commit. Only one buyer per process can
+/// then reach a barrier, so `MUTEXES` shrinks the barriers to the number of processes.
 fn with_a_mutex(code: &str) -> String {
     const MUTEX_CODE: &str = "MUTEX = threading.Lock()
 def buy(db, buyer):
@@ -83,8 +84,8 @@ def sell(";
 }
 
 /// Runs the command with this code, and checks its exit status and a part of its output. Returns the output,
-/// with one space between the words.
-async fn assert_result(command: &str, code: &str, status: i32, text: &str) -> String {
+/// with whitespace collapsed.
+async fn assert_output(command: &str, code: &str, status: i32, text: &str) -> String {
     let folder = learner_folder().unwrap();
     save(folder.path(), FILE, code);
     let mut shell = testkit::command("/bin/sh");
@@ -98,9 +99,9 @@ async fn assert_result(command: &str, code: &str, status: i32, text: &str) -> St
     printed
 }
 
-/// Like [`assert_result`], and checks that this is the only verdict in the output.
+/// Like [`assert_output`], and checks that this is the only verdict in the output.
 async fn assert_verdict(command: &str, code: &str, (verdict, status): Verdict, text: &str) -> String {
-    let printed = assert_result(command, code, status, text).await;
+    let printed = assert_output(command, code, status, text).await;
     let found: Vec<_> = VERDICTS.iter().flat_map(|(words, _)| printed.matches(words)).collect();
     assert_eq!(found, [verdict], "{printed}");
     printed
@@ -156,6 +157,7 @@ async fn a_mutex_fails_because_the_shop_runs_as_two_processes() {
 async fn a_ticket_that_is_inserted_before_the_update_gets_one_verdict_with_its_cause() {
     let Some(folder) = learner_folder() else { return };
     let Exercise { command, repaired, .. } = load_exercise(folder.path(), "C").await;
+    // Move the insert in front of the solution's update, whose SQL is in the variable `take`.
     let code = edit(&repaired, INSERT, "ticket");
     let code = edit(&code, "    take = ", &format!("    ticket = {INSERT}\n    take = "));
     let printed = assert_verdict(&command, &code, OVERSOLD, "Insert the ticket only after the update").await;
@@ -185,6 +187,7 @@ async fn the_verdicts_are_in_the_learners_language() {
         assert_verdict(&command, &mutex, SOBREVENTA, "cada proceso tiene el suyo"),
         assert_verdict(&command, &repaired, SIN_SOBREVENTA, "10 boletos para 10 asientos"),
     );
+    // Neither English text nor a language marker may remain.
     for printed in [failed, passed] {
         assert!([" the ", " en: ", " es: "].iter().all(|text| !printed.contains(text)), "{printed}");
     }
@@ -250,8 +253,8 @@ async fn a_typing_error_is_reported_once_and_the_learners_file_is_kept() {
     let (mut learner, command) = open_last_step(folder.path(), &[("LANG", "es_MX")]).await;
     let starter = read(folder.path(), FILE);
     assert!(!starter.lines().any(|line| line.contains("# ") && line.contains(" the ")), "{starter}");
-    assert_result("python3 sql-shop.py", &starter, 1, "Usa el comando").await;
-    assert_result("python3 sql-shop.py lodtest race", &starter, 1, "No se encontró: lodtest").await;
+    assert_output("python3 sql-shop.py", &starter, 1, "Usa el comando").await;
+    assert_output("python3 sql-shop.py lodtest race", &starter, 1, "No se encontró: lodtest").await;
 
     let mistyped = edit(&starter, "update stock", "update stok");
     let printed = assert_verdict(&command, &mistyped, SIN_REPARAR, "db.execute(\"update stok").await;

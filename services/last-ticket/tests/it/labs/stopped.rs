@@ -18,7 +18,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(40);
 /// A fake `go` that keeps lab 11 waiting. Like the real one, it spawns a child process.
 const SLOW_GO: &str = "#!/bin/sh\nsleep 60 &\necho go is running\nwait\n";
 
-/// How an interrupted lab ended.
 struct Stopped {
     /// `None` if the signal killed the process.
     exit_code: Option<i32>,

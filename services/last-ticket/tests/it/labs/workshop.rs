@@ -2,7 +2,8 @@
 //!
 //! The workshop leads through a plan of steps: labs, in which the learner guesses an experiment's outcome,
 //! and coding exercises, which a judge checks on each save. The tests use these keys: `l` lists the steps,
-//! `s` skips one, `<` goes back, `h` gives a hint, `!` shows the solution, and `q` quits.
+//! `s` skips one, `<` goes back, `h` gives a hint, `!` shows the solution, and `q` quits. In the list, `→`
+//! marks the selected step, `✓` a finished one, and `·` an open one.
 
 use std::fs;
 use std::path::Path;
@@ -16,8 +17,8 @@ use super::learner::{Learner, PANEL_SIZE, STANDARD_SIZE, learner_folder};
 use super::{EXIT_COULD_NOT_RUN, collapse_whitespace};
 
 pub(super) const STEPS: usize = WHOLE.len();
-/// The number of steps that can be ticked off as done: all but the worksheet.
-const TICKS: usize = STEPS - 1;
+/// The final step, the worksheet, is never marked done.
+const MARKABLE_STEPS: usize = STEPS - 1;
 const PROGRESS_FILE: &str = "workshop-progress.txt";
 const CTRL_C: &str = "\x03";
 const END_OF_INPUT: &str = "\x04";
@@ -45,7 +46,7 @@ pub(super) fn save(folder: &Path, file: &str, text: &str) {
     fs::rename(folder.join(".new"), folder.join(file)).unwrap();
 }
 
-/// Saves the exercise's solution. The judge runs it hundreds of times, so it gets a fast-loading `shop.py`.
+/// Saves the exercise's solution. The judge runs it hundreds of times, so it imports a lighter `shop.py`.
 fn solve(folder: &Path, exercise: &str) {
     let quick_shop = workshop_file("exercises/tests/mutants/shop.py");
     fs::write(folder.join(".bin/shop.py"), quick_shop).unwrap();
@@ -172,7 +173,7 @@ async fn a_completed_lab_is_marked_done_and_a_skipped_step_is_not() {
     let mut learner = Learner::start(folder, "es_MX", &[]);
     learner.wait_for("JavaScript (necesita node").await;
     assert!(learner.enter("d", "no está en la lista").await.contains("A, B o C"));
-    learner.enter("js", &format!("0 de {TICKS}")).await;
+    learner.enter("js", &format!("0 de {MARKABLE_STEPS}")).await;
     learner.enter(&(STEPS + 1).to_string(), "no tiene ese paso").await;
 
     // Complete a lab.
@@ -191,8 +192,8 @@ async fn a_completed_lab_is_marked_done_and_a_skipped_step_is_not() {
 
     // The lab has no tick if its race did not happen. `take_lab` has checked that.
     let done = if read(folder, PROGRESS_FILE).contains("done: lab 12\n") { 1 } else { 0 };
-    learner.enter("l", &format!("{done} de {TICKS}")).await;
-    learner.enter_for_code(&format!("Paso {STEPS}"), &format!("pendientes: {}", TICKS - done)).await;
+    learner.enter("l", &format!("{done} de {MARKABLE_STEPS}")).await;
+    learner.enter_for_code(&format!("Paso {STEPS}"), &format!("pendientes: {}", MARKABLE_STEPS - done)).await;
     assert!(read(folder, "mi-servicio.md").starts_with("# Hoja de trabajo"));
     learner.enter("", &heading(1)).await;
 
@@ -305,6 +306,7 @@ async fn saving_stops_an_endless_program_and_progress_follows_the_verdict() {
     solve(folder, "01-race");
     learner.wait_for("solved:").await;
     wait_for_programs_to_exit(folder).await;
+    // Steps count from 1, so a step's number is the index of the next one.
     let Lab(next) = WHOLE[step(Exercise(1))] else { panic!("a lab follows exercise 1") };
     assert!(read(folder, PROGRESS_FILE).ends_with(&format!("at: lab {next}\ndone: exercise 1\n")));
 
@@ -422,7 +424,7 @@ async fn among_other_files_the_workshop_has_its_own_folder_and_remembers_the_fla
 fn without_a_terminal_the_workshop_prints_the_path_and_writes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let printed = run_without_terminal(folder.path());
-    assert!(printed.contains(&format!("0 of {TICKS}")), "{printed}");
+    assert!(printed.contains(&format!("0 of {MARKABLE_STEPS}")), "{printed}");
     assert!(printed.ends_with(" lab 1\n"), "{printed}");
     assert!(!printed.contains('\x1b'), "{printed}");
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);

@@ -54,9 +54,17 @@ fn sum(series: &Series, name: &str) -> Option<i64> {
     series.iter().filter(|(key, _)| key.starts_with(name)).map(|(_, &value)| value).reduce(|a, b| a + b)
 }
 
-/// Returns the totals of [`AUDITED_METRICS`]: tickets sold, seats oversold and cards charged twice.
-fn totals(series: &Series) -> [Option<i64>; 3] {
-    AUDITED_METRICS.map(|name| sum(series, name))
+/// The sums of the [`AUDITED_METRICS`]. An absent metric is `None`.
+#[derive(Debug, PartialEq)]
+struct Totals {
+    sold: Option<i64>,
+    oversold: Option<i64>,
+    double_charged: Option<i64>,
+}
+
+fn totals(series: &Series) -> Totals {
+    let [sold, oversold, double_charged] = AUDITED_METRICS.map(|name| sum(series, name));
+    Totals { sold, oversold, double_charged }
 }
 
 /// Waits until the metric totals equal the audit totals over all events.
@@ -73,7 +81,7 @@ pub(crate) async fn assert_sums_fit_the_audits(api: &ApiClient) {
         double_charged += audit.double_charged;
     }
 
-    let audited = [sold, oversold, double_charged].map(Some);
+    let audited = Totals { sold: Some(sold), oversold: Some(oversold), double_charged: Some(double_charged) };
     let what = format!("the sums {audited:?}");
     scrape_until(api, &what, |series| totals(series) == audited).await;
 }
@@ -112,7 +120,8 @@ for_each_engine! {
     async fn each_series_starts_at_0_and_then_matches_the_audit(db: TestDb) {
         let shop = AllInOne::start(Some(db), |config| config.session_ttl = LONG_SESSION_TTL).await;
         let api = &shop.api;
-        let initial_series = scrape_until(api, "zeros", |series| totals(series) == [Some(0); 3]).await;
+        let zeros = Totals { sold: Some(0), oversold: Some(0), double_charged: Some(0) };
+        let initial_series = scrape_until(api, "zeros", |series| totals(series) == zeros).await;
 
         let (mut sales, duplicate_sales) = tokio::join!(races(api), double_charges(api));
         sales.extend(duplicate_sales);
@@ -146,7 +155,8 @@ async fn a_killed_service_loses_only_its_own_metrics_until_it_restarts() {
     api.event("gala", 1).await;
     let buy = |buyer| api.purchase("key", &cart(buyer, "card_ok", &["gala"])).header("lock-strategy", "none");
     sales::send_racing(api, "inventory", vec![buy("ana"), buy("ben")], 2).await;
-    scrape_until(api, "the oversell", |series| totals(series) == [Some(2), Some(1), Some(0)]).await;
+    let after_sale = Totals { sold: Some(2), oversold: Some(1), double_charged: Some(0) };
+    scrape_until(api, "the oversell", |series| totals(series) == after_sale).await;
 
     // Without the gateway, the count of double charges disappears and a purchase stalls.
     api.event("later", 1).await;
@@ -154,7 +164,7 @@ async fn a_killed_service_loses_only_its_own_metrics_until_it_restarts() {
     let unpaid = api.purchase("later", &cart("eva", "card_declined", &["later"]));
     let unpaid = tokio::spawn(send_retrying(unpaid.header("lock-strategy", "atomic")));
     scrape_until(api, "a stalled purchase, and no charges", |series| {
-        totals(series) == [Some(2), Some(1), None]
+        totals(series) == Totals { double_charged: None, ..after_sale }
             && sum(series, "purchases_pending") >= Some(1)
             && sum(series, "purchase_stalled_seconds") >= Some(1)
     })
@@ -168,8 +178,9 @@ async fn a_killed_service_loses_only_its_own_metrics_until_it_restarts() {
         deployment.restart(name).await;
     }
     let api = &ApiClient::at(api.ports());
-    let after_restart = scrape_until(api, "all counts", |series| !totals(series).contains(&None)).await;
-    assert_eq!(totals(&after_restart), [Some(2), Some(1), Some(0)]);
+    let is_complete = |series: &Series| AUDITED_METRICS.iter().all(|name| sum(series, name).is_some());
+    let after_restart = scrape_until(api, "all counts", is_complete).await;
+    assert_eq!(totals(&after_restart), after_sale);
     assert_rules_name_exported_metrics(api).await;
 }
 

@@ -8,7 +8,7 @@ use ticketing_types::EventId;
 use crate::support::client::{cart, send_retrying};
 use crate::support::{ApiClient, Reply};
 
-/// The series that these sales always increment.
+/// The series that these sales always increment: metric, strategy and, for charges, payment key mode.
 pub(super) const ANOMALIES: [&str; 7] = [
     "seats_oversold none",
     "seats_oversold raft-early",
@@ -43,7 +43,6 @@ pub(super) async fn send_racing(
     join_all(tasks).await.into_iter().map(Result::unwrap).collect()
 }
 
-/// What follows a race.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum FollowUp {
     Nothing,
@@ -74,8 +73,8 @@ pub(super) async fn races(api: &ApiClient) -> Vec<Sale> {
     sales
 }
 
-/// Two buyers race for two events with room for two carts. If one write is lost, a third buyer with `raft`
-/// gets seats, too. Only the second event sells cancelled seats again.
+/// Creates two events with enough seats for two carts, and races two buyers. After a lost update, a third
+/// buyer also gets seats, which oversells. Returns the events, of which only the second resells.
 async fn race(api: &ApiClient, number: usize, strategies: [&str; 2], follow_up: FollowUp) -> Vec<EventId> {
     let mut events = Vec::new();
     let mut items = Vec::new();
@@ -144,8 +143,8 @@ pub(super) async fn double_charges(api: &ApiClient) -> Vec<Sale> {
     for (number, (duplicate, strategy, key, card, label)) in cases.into_iter().enumerate() {
         // Every second cart has two events.
         let mut events = Vec::new();
-        for line in 0..=number % 2 {
-            events.push(api.event(&format!("charge-{number}-{line}"), 10).await);
+        for item in 0..=number % 2 {
+            events.push(api.event(&format!("charge-{number}-{item}"), 10).await);
         }
         let ids: Vec<_> = events.iter().map(EventId::as_str).collect();
         let buy = |strategy: &str| {

@@ -34,10 +34,10 @@ struct RecordedPurchase {
     request: Value,
     /// The HTTP status, or [`NO_RESPONSE`].
     status: u16,
-    /// The response body.
-    answer: String,
-    /// The status that the purchase must reach.
-    ends: String,
+    #[serde(rename = "answer")]
+    response_body: String,
+    #[serde(rename = "ends")]
+    final_state: String,
 }
 
 /// Starts the current shop on a release's data, and checks that old and new purchases work.
@@ -62,7 +62,7 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
     let hold = api.request_on(api.ports().inventory[0], Method::PUT, "/v1/holds/new");
     send_retrying(hold.json(&large_cart)).await.is(400);
 
-    // An old purchase can be cancelled, and an old cancellation does not count for the buyer's limit.
+    // An old purchase can be cancelled, and an old cancellation does not count towards the buyer's limit.
     let finished = purchase_of(&api, "finished").await;
     let cancel_path = format!("/v1/purchases/{}/cancel", finished["id"].as_str().unwrap());
     assert_eq!(api.post(&cancel_path, &json!({})).await.is(200).body["status"], "cancelled");
@@ -82,9 +82,10 @@ pub(super) async fn assert_shop_continues(dir: &Path, config: ShopConfig) {
 /// Checks that a recorded purchase reaches its final status, and that a retry replays its response.
 async fn assert_finishes_and_replays(api: &ApiClient, recorded: &RecordedPurchase) {
     let buyer = recorded.request["buyer"].as_str().unwrap();
+    let final_state = &recorded.final_state;
     let purchase =
-        eventually(DEADLINE, &format!("the purchase of {buyer} to be {}", recorded.ends), async || {
-            Some(purchase_of(api, buyer).await).filter(|purchase| purchase["status"] == recorded.ends)
+        eventually(DEADLINE, &format!("the purchase of {buyer} to be {final_state}"), async || {
+            Some(purchase_of(api, buyer).await).filter(|purchase| purchase["status"] == *final_state)
         })
         .await;
     assert_eq!(purchase["items"], recorded.request["items"]);
@@ -97,9 +98,9 @@ async fn assert_finishes_and_replays(api: &ApiClient, recorded: &RecordedPurchas
     .await;
     assert_eq!(replay.header("idempotent-replayed"), Some("true"), "{buyer}: {}", replay.body);
     if matches!(recorded.status, NO_RESPONSE | 202) {
-        assert_eq!(replay.status == 201, recorded.ends == "completed", "{buyer}: {}", replay.body);
+        assert_eq!(replay.status == 201, final_state == "completed", "{buyer}: {}", replay.body);
     } else {
-        assert_eq!(replay.is(recorded.status).body, recorded.answer.parse::<Value>().unwrap());
+        assert_eq!(replay.is(recorded.status).body, recorded.response_body.parse::<Value>().unwrap());
     }
 }
 
@@ -130,7 +131,7 @@ pub(super) async fn assert_node_continues(dir: &Path) {
     let grant = client.acquire(&["new".to_owned()], LOCK_WAIT).await.unwrap();
     assert_eq!(cluster.lock("new").await.unwrap().unwrap().holder.unwrap().acquire_id, grant.acquire_id());
 
-    // Without its last byte, it cannot.
+    // A truncated backup is rejected.
     let backup = fs::read(dir.join("backup")).unwrap();
     fs::write(dir.join("backup"), &backup[..backup.len() - 1]).unwrap();
     assert_eq!(restore.status().await.unwrap().code(), Some(1), "a damaged backup is refused");

@@ -1,7 +1,7 @@
 //! The routes, fields, flags and environment variables of a release still exist.
 //!
-//! Format 2 removed some of format 1. Those flags name their replacement, and `removed.txt` lists those
-//! routes and fields.
+//! The exceptions were removed on purpose after the first release. Such a flag must still name its
+//! replacement, and such a route or field must be listed in the release's `removed.txt`.
 
 use std::collections::BTreeSet;
 use std::fs;

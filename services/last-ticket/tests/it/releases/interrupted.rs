@@ -58,6 +58,7 @@ testkit::for_each_engine! {
 #[tokio::test]
 async fn a_lock_node_that_was_killed_before_the_commit_of_its_upgrade_begins_again() {
     let dir = FIRST_RELEASE.unpack("lock-node");
+    // An upgrade writes its new files to `converted`. Leave them half-written.
     let partial_log = dir.path().join("node/converted/log");
     fs::create_dir_all(&partial_log).unwrap();
     for file in fs::read_dir(dir.path().join("node/log")).unwrap() {
@@ -77,7 +78,8 @@ async fn a_lock_node_that_was_killed_after_the_commit_of_its_upgrade_finishes_it
     let upgraded = upgraded_dir.path().join("node");
     Node::start(NodeConfig::alone(&upgraded)).await.unwrap().shutdown().await;
 
-    // The old log is gone, and the new one is not in its place yet.
+    // Recreate the state at the kill: the new identity file has committed the upgrade and the old log is
+    // gone, but the new log is still in `converted`.
     fs::rename(upgraded.join("identity"), node.join("identity")).unwrap();
     fs::rename(upgraded, node.join("converted")).unwrap();
     fs::remove_dir_all(node.join("log")).unwrap();

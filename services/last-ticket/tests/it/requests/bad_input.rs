@@ -105,11 +105,12 @@ fn invalid_requests() -> Vec<Case> {
         invalid(with_events(&[]), "/items"),
         invalid(with_events(&["show"; 11]), "/items"),
         invalid(with_events(&["No Such Id"]), "/items/0/event_id"),
-        invalid(with_events(&["dear", "dear"]), "/items"), // too much money for 63 bits
+        invalid(with_events(&["dear", "dear"]), "/items"), // the total overflows an i64
         invalid(with_events(&["dear", "show"]), "/items"),
         invalid(with_card("\"card_gold\""), "/card"),
         invalid(with_card("null"), "/card"),
         invalid(valid_body().replace("bob", ""), "/buyer"),
+        // Malformed JSON. The empty pointer refers to the whole body.
         invalid(valid_body().replace('}', ""), ""),
         invalid(format!("{} {{}}", valid_body()), ""),
         invalid("", ""),
@@ -126,7 +127,7 @@ fn invalid_requests() -> Vec<Case> {
         rejected("", 405, "method-not-allowed").with_route(Method::DELETE, "/v1/events/show"),
         rejected("", 404, "purchase-not-found").with_route(Method::GET, "/v1/purchases/nobody-s"),
         rejected("", 404, "event-not-found").with_route(Method::GET, "/v1/events/nowhere"),
-        // 20 tickets in total.
+        // Each item is valid, but 20 tickets in total are too many.
         invalid(with_events(&["show"; 10]).replace(r#""quantity":1"#, r#""quantity":2"#), "/items"),
         rejected(valid_body(), 404, "not-found").with_route(Method::PUT, "/v1/holds/mine"),
     ]);

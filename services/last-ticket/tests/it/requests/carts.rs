@@ -1,5 +1,5 @@
-//! Carts with the same two events in opposite orders. Two separate locks would deadlock; here all locks of a
-//! cart are granted together.
+//! Carts with the same two events in opposite orders. Acquiring the events' locks one by one could deadlock,
+//! so all locks of a cart are granted together.
 
 use ticketing_types::Strategy;
 

@@ -24,7 +24,7 @@ async fn thirty_purchases_at_once_do_not_pass_a_limit_of_two() {
 
         let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::AfterStall).records().await;
         let outcomes = outcomes(&records);
-        // No seat is released here, so the two that fit are sold.
+        // No purchase is declined or cancelled, so exactly two succeed.
         assert_eq!(outcomes.get("201"), Some(&2), "{strategy}: {outcomes:?}");
         assert_eq!(outcomes.get("422 limit-reached"), Some(&28), "{strategy}: {outcomes:?}");
 

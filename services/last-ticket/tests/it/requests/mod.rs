@@ -1,5 +1,5 @@
-//! Tests that only send requests. They share one shop, so each has its own events, and its own keys for each
-//! buyer.
+//! Tests that only send requests. Most share one shop, so they must not reuse another test's event id, or its
+//! combination of buyer and idempotency key.
 //!
 //! | file | what it tests |
 //! |---|---|

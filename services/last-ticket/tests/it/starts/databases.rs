@@ -44,7 +44,7 @@ async fn a_second_shop_is_rejected_until_the_first_one_has_ended() {
     };
     tokio::join!(assert_rejected("second"), assert_rejected("copy"));
 
-    // To the database, this is a shop that has lost its lock data.
+    // Once the first shop is gone, another may take over the database, even with a new lock cluster.
     first.kill().await;
     let _second = program::spawn(command("second", &ports), &ports).await;
     buy(&ApiClient::at(&ports), "ana").await;

@@ -150,7 +150,7 @@ async fn a_backup_that_was_copied_over_a_longer_log_is_rejected_and_the_advice_w
         let long_names = |batch| Vec::from_iter((0..16).map(|name| format!("{batch}/{name:0250}")));
         let write = async |batch| client.acquire(&long_names(batch), std::time::Duration::ZERO).await;
         futures::future::join_all((0..50).map(write)).await;
-        // One of the files is `LOCK`.
+        // Two log files, plus the folder's `LOCK` file.
         (fs::read_dir(dir.join("lock-node-1/log")).unwrap().count() > 2).then_some(())
     })
     .await;
@@ -167,6 +167,7 @@ async fn a_backup_that_was_copied_over_a_longer_log_is_rejected_and_the_advice_w
 async fn the_manuals_commands_back_up_and_restore_a_shop() {
     let manual =
         fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md")).unwrap();
+    // The manual tags the two code blocks that this test runs with `sh by=` and this file's path.
     let blocks = manual.split("```").filter_map(|block| block.strip_prefix(concat!("sh by=", file!())));
     let [back_up, restore] = Vec::from_iter(blocks)[..] else { panic!("the manual has two blocks") };
     let temp = tempfile::tempdir().unwrap();
@@ -197,7 +198,7 @@ async fn the_shop_does_not_advise_to_delete_the_lock_folders_of_a_newer_version(
     assert!(!error.contains("rm -rf"), "{error}");
 }
 
-/// An earlier release created such folders at startup, in place of deleted ones.
+/// An earlier release replaced a deleted lock folder with a new one at startup, so users may have these.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lock_folder_that_was_replaced_by_a_new_one_is_rejected_and_the_advice_works() {
@@ -218,6 +219,7 @@ async fn a_lock_folder_that_was_replaced_by_a_new_one_is_rejected_and_the_advice
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_start_that_was_killed_is_finished_by_the_next() {
     let dir = tempfile::tempdir().unwrap();
+    // The kill left one member without a cluster, an empty secret, and a half-written identity file.
     start_alone(1, dir.path()).await;
     shell("touch peer-secret; mkdir lock-node-2; touch lock-node-2/identity.new", dir.path()).await;
     sell_one(dir.path(), &free_ports()).await;

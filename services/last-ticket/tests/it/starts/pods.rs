@@ -99,7 +99,7 @@ async fn a_member_that_lost_its_volume_rejoins_by_the_steps_in_its_error() {
     let Some(db) = testkit::postgres().await else { return };
     let pods = Pods::new(db);
     let mut running = join_all((1..=4).map(|pod| pods.start(pod))).await;
-    assert_eq!(pods.volume(REPLICA).read_dir().unwrap().count(), 1, "the replica hosts no member");
+    assert_eq!(pods.volume(REPLICA).read_dir().unwrap().count(), 1, "the replica has only lost+found");
     let token_before = pods.next_token().await;
 
     // Wipe member 1, because it is the one that may bootstrap a cluster.
@@ -116,7 +116,7 @@ async fn a_member_that_lost_its_volume_rejoins_by_the_steps_in_its_error() {
     running[0] = pods.start(1).await;
     pods.lockctl(step("3. lockctl ")).await;
 
-    // A rolling restart. While pod 3 or pod 2 is down, a lock needs the vote of member 1.
+    // A rolling restart. While pod 3 or pod 2 is down, there is a quorum only if member 1 has rejoined.
     for pod in (1..=4).rev() {
         assert!(running[pod - 1].terminate(DEADLINE).await.success());
         assert!(pods.next_token().await > token_before);

@@ -61,16 +61,16 @@ impl Shop {
         }
     }
 
-    /// Sells the shop's `ticket`-th ticket, and stops it.
-    async fn sell_and_stop(self, ticket: u64) -> Run {
+    /// Sells one ticket, and stops the shop. `sale_number` counts the sales in its data folder, from 1.
+    async fn sell_and_stop(self, sale_number: u64) -> Run {
         let api = &self.api;
-        if ticket == 1 {
+        if sale_number == 1 {
             api.event("gala", 10).await;
         }
-        buy(api, &format!("buyer-{ticket}")).await;
+        buy(api, &format!("buyer-{sale_number}")).await;
         let audit = api.settled_audit(&EventId::parse("gala").unwrap()).await;
         assert_audit_passes(&audit);
-        assert_eq!(u64::try_from(audit.sold).ok(), Some(ticket));
+        assert_eq!(u64::try_from(audit.sold).ok(), Some(sale_number));
 
         let cluster_id = check_advertised_urls(api).await;
         assert!(testkit::end_of(self.process, Some("TERM")).await.status.success());

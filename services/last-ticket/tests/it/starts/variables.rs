@@ -7,7 +7,8 @@ use super::startup_error;
 use crate::support::console::ShopConsole;
 use crate::support::{free_ports, program};
 
-/// Returns the variables that Kubernetes injects for Services with these names.
+/// Returns the variables that Kubernetes would inject for Services named after the shop's components. Some
+/// collide with the shop's own, such as `GATEWAY_PORT`.
 fn service_links() -> Vec<(String, &'static str)> {
     let names =
         "GATEWAY INVENTORY BILLING CHECKOUT BOXOFFICE LOCK LOCK_NODE LOCK_CLIENT LOCKCTL LOADTEST REDIS PG";

@@ -10,8 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ApiClient, free_ports};
 
-/// A shop with empty databases. End the test with [`AllInOne::stop`], which checks that the shop stops
-/// cleanly.
+/// A running shop. End the test with [`AllInOne::stop`], which checks that it stops cleanly.
 pub(crate) struct AllInOne {
     shop: Shop,
     pub(crate) api: ApiClient,
@@ -73,7 +72,7 @@ impl AllInOne {
 
     /// Returns the database that the shop was started with. Panics if none was given.
     pub(crate) fn db(&self) -> &TestDb {
-        self.db.as_ref().expect("this shop uses PostgreSQL")
+        self.db.as_ref().expect("the shop was started with a `TestDb`")
     }
 
     pub(crate) fn data_dir(&self) -> &Path {

@@ -91,7 +91,7 @@ impl ApiClient {
 
     /// Waits until the event has no pending purchases or held seats, and returns its audit.
     ///
-    /// The shop guarantees that within a minute. A longer wait would also let a leaked hold expire.
+    /// The shop guarantees that within a minute. Waiting longer could hide a leaked hold, which expires.
     pub(crate) async fn settled_audit(&self, event: &EventId) -> AuditReport {
         self.settled_audit_within(event, Duration::from_secs(60)).await
     }
@@ -214,13 +214,13 @@ impl ApiClient {
         Breakpoint::at(&urls, point).await
     }
 
-    /// Returns the ports of the service that has this fault point.
-    pub(crate) fn ports_of(&self, point: &str) -> &[u16] {
-        match point.split('.').next().unwrap() {
+    /// Returns a service's ports, given its name or one of its fault points, such as `billing.after-capture`.
+    pub(crate) fn ports_of(&self, service_or_point: &str) -> &[u16] {
+        match service_or_point.split('.').next().unwrap() {
             "checkout" => &self.ports.checkout,
             "inventory" => &self.ports.inventory,
             "billing" => &self.ports.billing,
-            _ => std::slice::from_ref(&self.ports.gateway),
+            _gateway => std::slice::from_ref(&self.ports.gateway),
         }
     }
 
@@ -270,7 +270,7 @@ pub(crate) fn local_url(port: u16) -> String {
 }
 
 fn parse_body<T: DeserializeOwned>(reply: Reply) -> T {
-    serde_json::from_value(reply.body).expect("a body of the type that both share")
+    serde_json::from_value(reply.body).expect("the body has the expected type")
 }
 
 /// Fails unless the audit could read all records, and every invariant holds.

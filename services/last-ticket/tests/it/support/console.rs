@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::time::timeout;
 
-/// The startup message is read up to the line that contains this text.
+/// The startup message ends by explaining that a second buyer gets "sold out".
 const MESSAGE_END: &str = "sold out";
 /// The length of the HTTP status code, which curl is told to print after the body.
 const STATUS_CODE_LEN: usize = 3;

@@ -24,22 +24,20 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The response label of a purchase rejected during a long election. Nothing was done.
 pub(crate) const LOCK_UNAVAILABLE: &str = "503 lock-unavailable";
 /// The response label of a purchase that lost a write conflict on every attempt. Expected in a burst whose
-/// buyers share no lock queue.
+/// buyers do not all use the same lock.
 pub(crate) const CONTENDED: &str = "503 contended";
 
-/// When a buyer retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RetryPolicy {
     /// One request each.
     Never,
     /// Retry only if the lock cluster was unavailable after a machine stall.
     AfterStall,
-    /// Retry with the same key until the response is final. For tests that provoke transient errors, for
-    /// example by killing a service.
+    /// Retry with the same key until the response is final or [`DEADLINE`] has passed. For tests that provoke
+    /// transient errors, for example by killing a service.
     UntilFinal,
 }
 
-/// A group of running buyers.
 pub(crate) struct Crowd {
     buyers: JoinSet<Vec<Record>>,
     /// The number of completed purchases so far.
@@ -158,7 +156,7 @@ pub(crate) fn assert_retries_are_excused(records: &[Record], provoked: &[&str], 
     }
 }
 
-/// Fails if a request got no response, or one that contention must not cause (invariant I9).
+/// Fails if a request got no response, or one that load must not cause, such as a 500.
 #[track_caller]
 pub(crate) fn assert_allowed(records: &[Record]) {
     let disallowed: Vec<_> = records.iter().filter(|record| !record.answer.is_allowed()).collect();

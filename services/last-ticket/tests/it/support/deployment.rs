@@ -53,7 +53,7 @@ pub(crate) struct Deployment {
     running: BTreeMap<ProcessName, Program>,
     /// If `None`, the databases are SQLite files in `dir`.
     db: Option<TestDb>,
-    /// More environment variables for each program that is started from now on.
+    /// Extra environment variables for the services started from now on. Standalone members do not get them.
     pub(crate) variables: &'static [(&'static str, &'static str)],
     dir: tempfile::TempDir,
 }
@@ -146,7 +146,6 @@ impl Deployment {
         HOSTS[leader_id as usize - 1]
     }
 
-    /// Returns a running program.
     pub(crate) fn get(&self, name: ProcessName) -> &Program {
         &self.running[&name]
     }
@@ -216,7 +215,9 @@ impl Deployment {
         if self.topology == Topology::Embedded
             && let Some(host_index) = HOSTS.iter().position(|host| *host == name)
         {
-            add_member_flags(command.arg("--embed-lock-node"), ports, self.dir.path(), host_index + 1);
+            let id = host_index + 1;
+            command.args(["--embed-lock-node", &id.to_string()]);
+            add_member_flags(command, ports, self.dir.path(), id);
         } else {
             command.args(["--lock-urls", &url_list(&ports.lock_clients)]);
         }
@@ -233,15 +234,16 @@ impl Deployment {
 
 fn lock_node_command(ports: &Ports, dir: &Path, id: usize) -> Command {
     let mut command = testkit::command(testkit::binary("lock-node"));
-    add_member_flags(command.args(["--enable-faults", "--id"]), ports, dir, id).env("RUST_LOG", log_filter());
+    command.args(["--enable-faults", "--id", &id.to_string()]).env("RUST_LOG", log_filter());
+    add_member_flags(&mut command, ports, dir, id);
     command
 }
 
-/// Adds a member's id, and then its other flags. `command` must end with the flag that takes the id.
-fn add_member_flags<'a>(command: &'a mut Command, ports: &Ports, dir: &Path, id: usize) -> &'a mut Command {
-    command.args([&id.to_string(), "--bootstrap"]).args(membership_flags(ports));
+/// Adds the settings that standalone and embedded members share.
+fn add_member_flags(command: &mut Command, ports: &Ports, dir: &Path, id: usize) {
+    command.arg("--bootstrap").args(membership_flags(ports));
     command.arg("--data-dir").arg(dir.join(format!("lock-node-{id}")));
-    command.env("LOCK_NODE_PEER_SECRET", "known to the members of this test")
+    command.env("LOCK_NODE_PEER_SECRET", "known to the members of this test");
 }
 
 /// Returns a `--member` flag for each member of the lock cluster.

@@ -61,6 +61,6 @@ impl Drop for ShopThread {
         let (stop_tx, thread) = self.stop.take().expect("`drop` runs only once");
         drop(stop_tx);
         // A second panic would abort all tests.
-        assert!(thread.join().is_ok() || std::thread::panicking(), "the shared shop has not stopped well");
+        assert!(thread.join().is_ok() || std::thread::panicking(), "the shared shop did not stop cleanly");
     }
 }
