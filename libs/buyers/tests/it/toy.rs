@@ -14,7 +14,7 @@ use axum::routing::{get, post};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-/// How long a buyer tries to connect before a burst. Copied from the private constant in `src/burst.rs`.
+/// How long a buyer tries to connect before a burst. Copied from `WARM_UP_TIMEOUT` in `src/burst.rs`.
 pub(crate) const LINE_UP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// A way in which the shop misbehaves.
