@@ -13,7 +13,7 @@ use ticketing_types::{ChargeStrategy, ProblemKind, PurchaseId, header};
 
 use crate::Order;
 
-/// The shortest pause before a retry, whatever `Retry-After` says.
+/// The pause before a retry if `Retry-After` is missing or 0.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// The longest pause before a retry that is meant to race with other requests.
 const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub struct Answer {
     pub purchase_id: Option<PurchaseId>,
     /// The status of the purchase.
     pub purchase_status: Option<PurchaseStatus>,
-    /// The tickets.
+    /// The tickets that the buyer received.
     pub tickets: Vec<Ticket>,
     /// The protection against double charges that the shop reports having used.
     pub charge_strategy: Option<ChargeStrategy>,
@@ -120,20 +120,20 @@ impl Answer {
         }
     }
 
-    /// Whether the purchase has tickets.
+    /// Whether the purchase succeeded (201).
     pub fn is_completed(&self) -> bool {
         self.status == Some(201)
     }
 
-    /// Whether the purchase was rejected because no seat is left.
+    /// Whether the purchase was rejected because too few seats are left.
     pub fn is_sold_out(&self) -> bool {
         self.problem_kind() == Some(ProblemKind::SoldOut)
     }
 
-    /// Returns the pause before the same request is sent again, or `None` if a retry would get the same
-    /// response, or the retry budget is used up.
+    /// Returns the pause before the same request is sent again, or `None` if the response is not retryable or
+    /// the retry budget is used up.
     ///
-    /// The pause honours `Retry-After`, but ends with the budget, so the buyer then makes one last attempt.
+    /// The pause honours `Retry-After`, but is capped at `budget_left`, which allows one last attempt.
     pub fn retry_pause_within(&self, budget_left: Duration) -> Option<Duration> {
         // The only 409 that is not final is `purchase-in-progress`.
         let is_retryable = !self.is_final() && matches!(self.status, None | Some(202 | 409 | 429 | 500..));

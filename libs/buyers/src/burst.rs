@@ -14,8 +14,8 @@ use tokio::task::JoinSet;
 
 use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop};
 
-/// How many connections are opened in advance: enough to start the race, but too few to evict each other at a
-/// front door with a low connection limit.
+/// How many connections are opened in advance: enough to start the race, and few enough that a shop with a
+/// low connection limit does not evict them.
 const WARM_CONNECTIONS_MAX: u32 = 128;
 /// How long a buyer waits for its connection. After this time the burst starts anyway.
 const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -121,8 +121,8 @@ impl<'a> From<&'a Record> for Request<'a> {
 /// Warms up the connection pool for the plan's first buyers. A proxy such as Docker's accepts new connections
 /// in groups, and purchases that arrive far apart rarely overlap (decision 0029).
 pub async fn line_up(shop: &Shop, plan: &Plan) {
-    // The front door serves this route itself. A proxied request would make it keep an upstream connection
-    // open as well.
+    // The shop's edge service serves this route itself. A proxied request would make it keep an upstream
+    // connection open as well.
     let url = format!("{}/healthz", shop.base());
     let connections = (plan.buyers * plan.clicks).min(WARM_CONNECTIONS_MAX);
     let requests = (0..connections).map(async |_| {

@@ -1,6 +1,7 @@
 //! [`Evidence`]: the inputs for the verdict on a round (one simulated sale), so that `judge` needs no I/O.
 //!
-//! It combines what the buyers saw with the shop's audits, which cross-check the services' databases.
+//! It combines what the buyers saw with the shop's audits, which cross-check the services' databases. In a
+//! round's *burst* all buyers purchase at once, and in its *storm* they send duplicate requests.
 
 use ticketing_types::ChargeStrategy;
 use ticketing_types::audit::AuditReport;
@@ -14,7 +15,7 @@ pub struct Kept {
     pub seen: u64,
     /// Descriptions of those that are missing or have changed.
     pub lost: Vec<String>,
-    /// How many of them could not be read back.
+    /// How many acknowledged purchases could not be read back.
     pub unreadable: u64,
 }
 
@@ -55,7 +56,7 @@ impl Evidence {
         }
     }
 
-    /// Waits until all purchases have ended, reads the audits, and reads every completed purchase again.
+    /// Audits the events until all purchases have ended or the wait times out, then reads back each sale.
     /// `lock_use` is left empty, for the caller to fill in.
     pub async fn gather(
         shop: &Shop,

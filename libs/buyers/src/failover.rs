@@ -5,9 +5,9 @@
 //! cluster    the partition ─┘       the election ─┘
 //! ```
 //!
-//! Buyer 41 does not arrive before the partition, nor buyer 81 before the election. Usually neither has to
-//! wait. But even on a slow machine, 20 seats are left for the new leader. The old leader stays partitioned
-//! until all buyers have their responses.
+//! Buyer 41 does not arrive before the partition, nor buyer 81 before the election. So however slow the
+//! machine is, at least 20 seats are left for the new leader. The old leader stays partitioned until all
+//! buyers have their responses.
 
 pub(crate) mod timeline;
 
@@ -36,8 +36,6 @@ const ALL_CONNECTED_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a running round waits for a leader, both before and after the partition.
 pub(crate) const LEADER_WAIT_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The smallest cluster that still has a quorum without its leader.
-const VOTERS_MIN: usize = 3;
 
 // Reasons for skipping the round.
 const FAULTS_DISABLED: &str =
@@ -108,7 +106,7 @@ pub async fn run<E: From<ShopError>>(
         let result = futures::future::try_join(send(Arc::clone(&arrivals)), inject_partition).await;
 
         if let Some(old_leader) = timeline.cut {
-            // If this fails, the front door keeps retrying once the owner is dropped.
+            // If this fails, dropping the owner still makes the shop end the partition.
             let _ = shop.reconnect(old_leader.member).await;
         }
         drop(fault_owner);
@@ -142,7 +140,7 @@ async fn replace_leader(
     Some(())
 }
 
-/// Returns the leader and its term, as soon as the cluster has one and meets the condition.
+/// Returns the leader and its term, once there is one and `is_ready` holds, or `None` after `wait_max`.
 pub(crate) async fn wait_for_leader(
     shop: &Shop,
     wait_max: Duration,
@@ -186,7 +184,7 @@ pub(crate) async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
 fn unsuitable_reason(cluster: &Cluster) -> Option<&'static str> {
     if cluster.connected_ids.is_none() {
         Some(SHOP_TOO_OLD)
-    } else if cluster.voters < VOTERS_MIN {
+    } else if cluster.voters < 3 {
         Some("this shop has no lock cluster of three or more members, so no quorum could replace the leader")
     } else if cluster.nodes.len() < cluster.voters {
         Some("the front door cannot partition the leader, because its --lock-urls do not name all members")
@@ -195,7 +193,7 @@ fn unsuitable_reason(cluster: &Cluster) -> Option<&'static str> {
     }
 }
 
-/// Turns an error response into the reason for skipping the round.
+/// Turns an error response into the reason for skipping the round. A bare 404 means a missing route.
 fn into_skip_reason(error: ShopError) -> ShopError {
     match error {
         ShopError::Refused { status: 401, .. } => {

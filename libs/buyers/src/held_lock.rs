@@ -19,7 +19,7 @@ use reqwest::header::HeaderMap;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use self::observations::{Election, Observations, has_acquire_in_term};
+use self::observations::{Election, Observations, has_acquire_since_term};
 pub use self::observations::{GrantHistory, grant_history};
 use crate::failover::{self, LEADER_WAIT_MAX, skip_error, wait_for_leader, wait_for_successor};
 use crate::paused::buy_with_retries;
@@ -74,8 +74,8 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     let Round { rivals, mut records, observed, .. } = round;
     records.extend(holder.finish().await?);
     records.extend(rivals.join_all().await.into_iter().flatten());
-    if let Some(member) = observed.partitioned {
-        // After an error, the front door retries when the owner is dropped.
+    if let Some(member) = observed.old_leader {
+        // If this fails, dropping the owner still makes the shop end the partition.
         let _ = shop.reconnect(member).await;
     }
     drop(fault_owner);
@@ -104,13 +104,13 @@ impl Round<'_> {
         let holder = self.read_lock().await?.holder?;
         let token = holder.fencing_token;
         self.observed.holder = Some(holder);
-        self.observed.waiter = Some(self.queue_rival().await?);
+        self.observed.rival_instance = Some(self.queue_rival().await?);
 
         // 2. Partition the leader, and wait for its successor.
         let (old_leader, old_term) =
             wait_for_leader(self.shop, LEADER_WAIT_MAX, Cluster::is_fully_connected).await?;
         self.shop.cut_off(old_leader, Some(fault_owner)).await.ok()?;
-        self.observed.partitioned = Some(old_leader);
+        self.observed.old_leader = Some(old_leader);
         let (leader, term) = wait_for_successor(self.shop, old_leader, old_term).await?;
         let election = Election { leader, term };
         self.observed.election = Some(election);
@@ -120,12 +120,12 @@ impl Round<'_> {
         Some(())
     }
 
-    /// Waits until a rival has queued at the new leader, or has finished its purchase.
+    /// Waits until a rival has queued at the new leader, a rival has finished, or [`RIVAL_TIMEOUT`] passes.
     async fn challenge_holder(&mut self, token: u64, Election { leader, term }: Election) {
         let deadline = Instant::now() + RIVAL_TIMEOUT;
         let mut next_rival_at = Instant::now() + RIVAL_INTERVAL_AFTER_ELECTION;
         loop {
-            let is_last_attempt = self.has_rival_finished() || Instant::now() >= deadline;
+            let is_last_poll = self.has_rival_finished() || Instant::now() >= deadline;
 
             // The lock is read after the log, so it reflects every request that the log shows.
             self.observed.log = self.read_log(leader).await;
@@ -135,13 +135,15 @@ impl Round<'_> {
 
             let is_held =
                 self.observed.holder_after.as_ref().is_some_and(|holder| holder.fencing_token == token);
-            let is_acquire_logged = has_acquire_in_term(&self.observed.log, &self.observed.lock_name, term);
+            let is_acquire_logged =
+                has_acquire_since_term(&self.observed.log, &self.observed.lock_name, term);
             let is_rival_queued = is_acquire_logged && self.observed.has_waiter_after;
-            if (is_held && is_rival_queued) || is_last_attempt {
+            if (is_held && is_rival_queued) || is_last_poll {
                 return;
             }
 
-            // During a slow election the rival gets 503, and its retry may reach the holder's instance.
+            // During a slow election the rival gets 503, and its retry may reach the holder's instance,
+            // which queues it locally. So keep sending rivals.
             if Instant::now() >= next_rival_at {
                 self.send_rival();
                 next_rival_at = Instant::now() + RIVAL_INTERVAL_AFTER_ELECTION;

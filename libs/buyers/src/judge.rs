@@ -44,13 +44,6 @@ pub const RETRIES: &str = "retries";
 /// A check that is present only if no buyer was served.
 pub const SERVED: &str = "served";
 
-// The results of `exit_status`.
-const EXIT_OK: u8 = 0;
-const EXIT_VIOLATED: u8 = 1;
-const EXIT_UNKNOWN: u8 = 2;
-const EXIT_ALL_SKIPPED: u8 = 3;
-const EXIT_THRESHOLD_MISSED: u8 = 4;
-
 /// Judges one round. It cannot pass if no buyer was served: a shop that sells nothing also oversells nothing.
 pub fn round(evidence: &Evidence) -> RoundReport {
     let mut checks = checks::all(evidence);
@@ -63,7 +56,7 @@ pub fn round(evidence: &Evidence) -> RoundReport {
 }
 
 /// Judges one round of an experiment. It passes only if its race actually occurred. Unless the experiment
-/// pauses a holder, the lock alone (`raft-unfenced`) must be enough.
+/// pauses a holder, even the unfenced lock (`raft-unfenced`) must prevent all anomalies.
 pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
     let pauses = match race {
         Race::PausedHolder { .. } => HolderPauses::Possible,
@@ -72,8 +65,8 @@ pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
     judge_experiment(Promises::of(evidence, pauses), evidence, race)
 }
 
-/// Like [`experiment`], for a shop in which an injected fault pauses lock holders. The lock alone guarantees
-/// nothing there.
+/// Like [`experiment`], for a shop in which an injected fault pauses lock holders. An unfenced lock
+/// guarantees nothing there.
 pub fn experiment_with_pauses(evidence: &Evidence, race: Race) -> RoundReport {
     judge_experiment(Promises::of(evidence, HolderPauses::Possible), evidence, race)
 }
@@ -96,8 +89,8 @@ pub fn failover(evidence: &Evidence, timeline: &Failover) -> RoundReport {
     build_report(evidence, Promises::of(evidence, HolderPauses::Possible), checks)
 }
 
-/// Judges a round in which the lock alone is held across an election. Without proof that the lock survived or
-/// was granted twice, the round is untested, even if it oversold.
+/// Judges a round in which an unfenced lock is held across an election. Without proof that the lock survived
+/// or was granted twice, the round is untested, even if it oversold.
 pub(crate) fn held_lock(evidence: &Evidence, observed: &Observations) -> RoundReport {
     let mut checks = checks::all(evidence);
     let survival = lock_survival::check(evidence, observed, &checks);
@@ -127,14 +120,9 @@ fn build_report(
         burst.requests().filter(|request| matches(request.answer)).count() as i64
     };
 
-    // If retries caused all wrong charges, the checks that those charges fail say nothing about the lock.
-    let is_invalidated = retries::have_invalidated_round(evidence);
-    if is_invalidated {
+    if retries::have_invalidated_round(evidence) {
         checks.insert(RETRIES.into(), retries::check(audit_total(|audit| audit.charged_by_retries)));
     }
-    let is_ignored = |name: &str| is_invalidated && retries::can_fail_check(name);
-    let relevant_checks = checks.iter().filter(|(name, _)| !is_ignored(name));
-    let worst_verdict = relevant_checks.map(|(name, check)| promises.verdict(name, check.verdict)).max();
 
     let sold = audit_total(|audit| audit.sold);
     let wall_s = burst.wall.as_secs_f64();
@@ -177,12 +165,20 @@ fn build_report(
         refused_writes: refused_writes.collect(),
         storm: plan.storm.map(|_| storm_report(evidence)),
         lost_201: evidence.kept.lost.len() as i64,
+        verdict: worst_verdict(promises, &checks),
         checks,
-        verdict: worst_verdict.unwrap_or(StrategyVerdict::Unknown),
         reason: String::new(),
     };
     report.reason = round_reason(&report);
     report
+}
+
+fn worst_verdict(promises: Promises, checks: &BTreeMap<String, Invariant>) -> StrategyVerdict {
+    // If retries caused all extra charges, the checks on charges say nothing about the lock.
+    let is_ignored = |name: &str| checks.contains_key(RETRIES) && retries::can_fail_check(name);
+    let relevant_checks = checks.iter().filter(|(name, _)| !is_ignored(name));
+    let verdicts = relevant_checks.map(|(name, check)| promises.verdict(name, check.verdict));
+    verdicts.max().unwrap_or(StrategyVerdict::Unknown)
 }
 
 /// Judges a strategy by its worst round.
@@ -200,15 +196,15 @@ pub fn strategy(name: Strategy, rounds: Vec<RoundReport>) -> StrategyReport {
 pub fn exit_status(strategies: &[StrategyReport], threshold_missed: bool) -> u8 {
     let has_verdict = |verdict| strategies.iter().any(|strategy| strategy.verdict == verdict);
     if has_verdict(StrategyVerdict::Fail) {
-        EXIT_VIOLATED
+        1
     } else if has_verdict(StrategyVerdict::Unknown) {
-        EXIT_UNKNOWN
+        2
     } else if strategies.iter().all(|strategy| strategy.verdict == StrategyVerdict::Skipped) {
-        EXIT_ALL_SKIPPED
+        3
     } else if threshold_missed {
-        EXIT_THRESHOLD_MISSED
+        4
     } else {
-        EXIT_OK
+        0
     }
 }
 

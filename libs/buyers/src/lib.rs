@@ -1,9 +1,10 @@
 //! Simulated buyers for a ticket shop: a burst, a retry storm, and a verdict on the result.
 //!
 //! The load test and the front door (`POST /v1/rounds`) share this code. A *round* is one simulated sale with
-//! one concurrency control strategy. It has these steps ([`round::play`]):
+//! one concurrency control strategy. It has these steps ([`round::run`]):
 //!
 //! ```text
+//! probe     buy one ticket, to test that the strategy is available           Shop::probe
 //! prepare   create the events, and one more for the storm                    Shop::prepare
 //! burst     N buyers send one purchase each, at the same moment              burst::release
 //! storm     buyers who send a purchase three times at once, and buyers       storm::release
@@ -18,7 +19,7 @@
 //!
 //! The same seed creates the same buyers. Which of them wins the race depends on the machine.
 //!
-//! `loadtest` lets goose send the buyers of the burst: it gives [`round::play`] a function for that step.
+//! `loadtest` sends the burst with the goose load testing library, by passing a function to [`round::play`].
 //! [`paused`] is a round of two buyers in a fixed order. Two rounds partition the lock cluster's leader:
 //! [`failover`] during a sale, and [`held_lock`] while one buyer holds the lock. A [`Stepper`] stops a
 //! purchase between two of its steps.

@@ -12,7 +12,6 @@ use utoipa::ToSchema;
 
 use crate::Plan;
 
-// The names of the Prometheus metrics.
 const GRANTS_METRIC: &str = "lock_grants_total";
 const REFUSED_WRITES_METRIC: &str = "refused_writes_total";
 const SECTIONS_METRIC: &str = "critical_sections_total";
@@ -49,7 +48,7 @@ pub struct LockUse {
     pub grants: BTreeMap<&'static str, f64>,
     /// Writes rejected by the database, for each service that reported a count.
     pub refused_writes: BTreeMap<&'static str, u64>,
-    /// The services in which an instance fell back to `unique`, as it does without a lock cluster.
+    /// The services in which an instance fell back to a unique constraint, as it does without a lock cluster.
     pub without_lock: BTreeSet<&'static str>,
     /// Whether a billing instance stopped or started. Stopping loses in-flight payment gateway responses.
     pub billing_restarted: bool,
@@ -188,7 +187,8 @@ mod tests {
     use crate::RunId;
 
     /// Returns the lock use while each service's count of critical sections goes from `before` to `after`.
-    /// Every ten sections add one grant and one second of waiting.
+    /// Every ten sections add one grant and one second of waiting. The `raft-early` series must be ignored,
+    /// although its label starts with `raft`.
     fn lock_use_between(strategy: Strategy, before: u32, after: u32) -> LockUse {
         let scrape = |sections: u32| {
             let metrics = format!(

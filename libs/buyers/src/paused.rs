@@ -5,9 +5,8 @@
 //! second buyer                  waits for the lock until the session expires, buys the seat
 //! ```
 //!
-//! The first purchase waits at a breakpoint of inventory, and continues when the second one has ended. No
-//! step depends on a timer of this module, so the order is the same on a slow machine and with any session
-//! TTL.
+//! The first purchase waits at a breakpoint of inventory, and continues when the second one has ended. Each
+//! step waits for the previous one, not for a fixed time, so the order is the same on a slow machine.
 
 use std::time::{Duration, Instant};
 
@@ -23,8 +22,8 @@ use crate::{
     Answer, Burst, Evidence, Order, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop,
 };
 
-/// Runs and judges a round for each plan, which has one seat. The rounds run at the same time, so that all
-/// wait for the same expiry. The shop must allow faults.
+/// Runs and judges a round for each plan. Each plan must have one seat, and the shop must allow faults. The
+/// rounds run concurrently, so that their waits for a session to expire overlap.
 pub async fn run(shop: &Shop, plans: &[Plan], progress: &Progress) -> Result<Vec<RoundReport>, ShopError> {
     for plan in plans {
         shop.probe(plan).await?;
@@ -101,8 +100,8 @@ impl<'a> Holder<'a> {
     }
 }
 
-/// Sends an order with extra headers, and retries until its outcome is known or `timeout` has passed since
-/// `started_at`. Each attempt also has this timeout.
+/// Sends an order with extra headers, and retries until a response is not retryable or `timeout` has passed
+/// since `started_at`. Each attempt also has this timeout.
 pub(crate) async fn buy_with_retries(
     shop: Shop,
     order: Order,

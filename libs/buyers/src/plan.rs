@@ -20,7 +20,7 @@ pub(crate) const REQUESTS_PER_TRIPLE: u32 = 3;
 pub(crate) const RETRY_ATTEMPTS_MAX: u32 = 12;
 const RUN_ID_LEN: usize = 12;
 
-/// Identifies a run: 12 characters of `0-9a-f`. Two runs with the same seed need different events.
+/// Identifies a run: up to 12 letters and digits. It gives runs with the same seed different event ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct RunId(String);
@@ -31,7 +31,7 @@ impl RunId {
         Self(uuid::Uuid::new_v4().simple().to_string()[..RUN_ID_LEN].to_owned())
     }
 
-    /// Creates an id from the lower-case letters and digits of a text.
+    /// Creates an id from the first 12 lower-case letters and digits of a text.
     pub fn named(text: &str) -> Self {
         let is_allowed = |c: &char| c.is_ascii_lowercase() || c.is_ascii_digit();
         Self(text.chars().filter(is_allowed).take(RUN_ID_LEN).collect())
@@ -79,7 +79,7 @@ pub struct Plan {
     pub events: u32,
     /// Seats of each event.
     pub capacity: u32,
-    /// Buyers of the burst; each wants one ticket and can pay.
+    /// Buyers of the burst; each wants one ticket.
     pub buyers: u32,
     /// How many times each of these buyers sends its purchase at the same moment: 2 is a double click.
     pub clicks: u32,
@@ -90,9 +90,9 @@ pub struct Plan {
     /// A fault for every purchase, such as `inventory.critical-section=delay=5ms` to make the race easier to
     /// hit.
     pub fault: Option<FaultSpec>,
-    /// The purchase timeout. It exceeds the services' timeouts, so that they can report the outcome.
+    /// The purchase timeout. The default exceeds the services' timeouts, so that they can report the outcome.
     pub request_timeout: Duration,
-    /// How long to wait for all purchases to finish. It exceeds a hold's lifetime.
+    /// How long to wait for all purchases to finish. The default exceeds a seat hold's lifetime.
     pub rest_timeout: Duration,
 }
 
@@ -113,7 +113,6 @@ impl Plan {
             card: Card::CardOk,
             storm: Some(StormPlan::default()),
             fault: None,
-            // Longer than the front door waits by default, so that a slow shop still reports the outcome.
             request_timeout: Duration::from_secs(115),
             rest_timeout: Duration::from_secs(90),
         }
@@ -145,7 +144,7 @@ impl Plan {
     }
 
     /// Seats of the storm's event: enough for every attempt to become another purchase, which happens if
-    /// nothing guards the key.
+    /// nothing deduplicates them.
     pub fn storm_capacity(&self) -> u32 {
         let Some(storm) = self.storm else { return 1 };
         let requests_max = storm.triples * REQUESTS_PER_TRIPLE + storm.lost_replies * RETRY_ATTEMPTS_MAX;
@@ -175,7 +174,7 @@ impl Plan {
     /// The order that tests the strategy before the burst.
     pub(crate) fn probe_order(&self, event_id: EventId) -> Order {
         let order = self.order("probe", event_id, 0, Card::CardOk);
-        // These faults let the purchase succeed, so it also tests whether the shop allows faults.
+        // Keep only a fault that lets the purchase succeed.
         let fault = order.fault.filter(|fault| matches!(fault.effect, Effect::Delay(_) | Effect::Duplicate));
         Order { fault, ..order }
     }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -45,22 +45,22 @@ pub struct RoundProgress {
 #[derive(Debug, Clone, Default)]
 pub struct Progress(Arc<Mutex<RoundProgress>>);
 
-// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
+// Keeps this type usable in `catch_unwind`. Unlike std's mutex, parking_lot's lacks these marker traits.
 impl std::panic::UnwindSafe for Progress {}
 impl std::panic::RefUnwindSafe for Progress {}
 
 impl Progress {
     /// Starts a phase and resets the response count. `expected` is its planned requests, without retries.
     pub fn enter(&self, phase: Phase, expected: u64) {
-        let mut progress = self.lock();
+        let mut progress = self.0.lock();
         progress.phase = phase;
         progress.answered = 0;
         progress.expected = expected;
     }
 
-    /// Counts a response.
+    /// Counts a response, and during the burst also its outcome.
     pub fn answered(&self, answer: &crate::Answer) {
-        let mut progress = self.lock();
+        let mut progress = self.0.lock();
         progress.answered += 1;
         if progress.phase == Phase::Burst {
             *progress.outcomes.entry(answer.label()).or_default() += 1;
@@ -69,10 +69,6 @@ impl Progress {
 
     /// Returns the current progress.
     pub fn now(&self) -> RoundProgress {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, RoundProgress> {
-        self.0.lock()
+        self.0.lock().clone()
     }
 }

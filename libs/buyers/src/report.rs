@@ -161,7 +161,7 @@ impl RoundReport {
 
     /// Returns a lower bound on the unserved buyers whose purchase completed without their knowledge.
     pub fn completed_later(&self) -> i64 {
-        // A buyer with a second ticket also has an extra charge.
+        // `with_ticket` counts each buyer once. Each extra charge may stand for a buyer's second ticket.
         let known_tickets = self.account.with_ticket.cast_signed() + self.double_charged;
         (self.sold - known_tickets).clamp(0, self.unserved)
     }

@@ -15,8 +15,8 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     Ok(judge::round(&evidence))
 }
 
-/// Like [`run`], but skips the probe purchase, which would wait out an election that the buyers are meant to
-/// experience.
+/// Like [`run`], but skips the probe. Use it to sell during a leader election: the probe would delay the
+/// buyers until the election is over.
 pub async fn run_without_probe(
     shop: &Shop,
     plan: &Plan,

@@ -33,15 +33,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to retry while the shop is busy or down (an election, a restart).
 const RETRY_BUDGET: Duration = Duration::from_secs(20);
-/// The pause before a retry.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// The limit of the exponential backoff between two audits.
+/// The cap on the exponential backoff between two audits.
 const AUDIT_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// The size of the connection pool. In a burst, each buyer has its own connection.
 const IDLE_CONNECTIONS_MAX: usize = 4096;
 
-/// Names the first request of every measurement. All releases have that route, so an unexpected response
-/// means that the server is not our shop.
+/// The `what` by which `send_once` recognizes an event creation. All releases have that route, so an
+/// unexpected response there means that the server is not our shop.
 const CREATING_EVENT: &str = "creating an event";
 
 /// Why a request to the shop failed.
@@ -245,9 +244,10 @@ impl Shop {
         self.get("reading a purchase", &format!("/v1/purchases/{id}")).await
     }
 
-    /// Audits these events until no purchase is pending, no seat is on hold and all records can be read, at
-    /// most until the timeout. Returns the last audits, or `None` if one is missing, and whether all
-    /// purchases and holds have ended.
+    /// Repeats these events' audits until they are conclusive and the shop is *at rest* (no pending purchase
+    /// and no held seat), or until the timeout.
+    ///
+    /// Returns the last audits (`None` if one could not be read), and whether the shop was at rest.
     pub async fn audit_at_rest(
         &self,
         events: &[EventId],
@@ -364,10 +364,7 @@ impl Shop {
             answer.detail.or(answer.slug).unwrap_or_default()
         };
 
-        // A proxy in front of the shop may return its own 5xx.
-        let may_be_proxy_error = status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED;
-        let may_be_ours = is_our_problem(&body) || may_be_proxy_error;
-        if what == CREATING_EVENT && !may_be_ours {
+        if what == CREATING_EVENT && !may_come_from_shop(status, &body) {
             return Err(ShopError::AnotherServer {
                 base: without_password(&self.base),
                 status: status.as_u16(),
@@ -386,8 +383,11 @@ fn instance_urls(topology: &Value, service: &str) -> Vec<String> {
     instances.filter_map(|instance| instance["url"].as_str().map(str::to_owned)).collect()
 }
 
-/// Whether a body has the format of the shop's error responses, which are called problems.
-fn is_our_problem(body: &[u8]) -> bool {
+/// Whether an error response has the shop's format, or could come from a proxy in front of the shop.
+fn may_come_from_shop(status: StatusCode, body: &[u8]) -> bool {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
-    body["type"].as_str().is_some_and(|kind| kind.starts_with("/problems/"))
+    let has_shop_format = body["type"].as_str().is_some_and(|kind| kind.starts_with("/problems/"));
+    // 501 comes from a server that does not support the method, such as a static file server.
+    let may_be_proxy_error = status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED;
+    has_shop_format || may_be_proxy_error
 }

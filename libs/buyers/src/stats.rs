@@ -1,4 +1,4 @@
-//! Percentiles and medians by nearest rank: each result is one of the measured values.
+//! Summary statistics. Percentiles and medians use the nearest-rank method, without interpolation.
 
 use serde::{Deserialize, Serialize};
 use ticketing_types::milliseconds::{rounded, rounded_or_null};
@@ -52,7 +52,7 @@ pub struct ServedWithin {
 }
 
 impl ServedWithin {
-    /// Takes the time of each buyer, or `None` for a buyer who was not served.
+    /// Computes the percentiles from each buyer's latency, which is `None` for a buyer who was not served.
     pub fn of(served_after_ms: impl IntoIterator<Item = Option<f64>>) -> Self {
         // An unserved buyer counts as infinitely slow.
         let percentiles = Percentiles::of(served_after_ms.into_iter().map(|ms| ms.unwrap_or(f64::INFINITY)));
@@ -69,7 +69,7 @@ pub fn mean(values: &[f64]) -> Option<f64> {
     Some(values.iter().sum::<f64>() / values.len() as f64)
 }
 
-/// Returns the middle value; 0 if there are none.
+/// Returns the middle value, or the lower of the two middle ones; 0 if there are no values.
 pub fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     Percentiles::of(values).p50
 }

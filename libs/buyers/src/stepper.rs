@@ -3,9 +3,6 @@
 //! The client chooses the order of the steps, so that order is the same on a slow machine. A breakpoint
 //! expires unless it is renewed (`libs/kit/src/experiments/breakpoints.rs`), and a task does that for as long
 //! as the stepper exists. If the client crashes, the purchase continues by itself.
-//!
-//! The front door's scenes have their own code (`stage/workers/scenes/purchases.rs`). They set different
-//! breakpoints in checkout and inventory, over the front door's own connections.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -52,7 +49,7 @@ pub struct Stepper<T> {
 impl<T: Send + 'static> Stepper<T> {
     /// Sets the breakpoint, and then starts `request`, which must send the headers that it gets.
     ///
-    /// `shop` is the front door, or the one instance of inventory that the request calls.
+    /// `shop` is the front door (the edge service), or the inventory instance that the request calls.
     pub async fn start<F>(
         shop: &Shop,
         stop: Stop,
@@ -82,7 +79,7 @@ impl<T: Send + 'static> Stepper<T> {
         self.breakpoint.update(stop.orders()).await
     }
 
-    /// Waits until the request is at its breakpoint or has ended, but at most for `timeout`.
+    /// Waits until the request is at its breakpoint or has ended. Also returns `Ok` once `timeout` passes.
     pub async fn wait(&self, timeout: Duration) -> Result<(), ShopError> {
         let started_at = Instant::now();
         while !self.has_ended() && self.step().await?.is_none() && started_at.elapsed() < timeout {

@@ -2,11 +2,11 @@
 //!
 //! *Triples* send one purchase three times at the same moment (a double click, a proxy that retries), with
 //! one idempotency key. *Lost replies* pay with a card for which the payment gateway charges and then drops
-//! the connection. They time out, and retry under the same key until they know the outcome, and then once
-//! more to see that the response stays the same.
+//! the connection. Their first request has a short timeout. They retry with the same key until they know the
+//! outcome, and then once more to check that the response stays the same.
 //!
-//! A correct shop makes one purchase and one charge per key. Every further response is the stored one, marked
-//! `Idempotent-Replayed: true`, or says that the purchase is in progress.
+//! A correct shop makes one purchase and one charge per key. Every further final response is the stored one,
+//! marked `Idempotent-Replayed: true`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -11,10 +11,9 @@ pub(crate) struct Observations {
     pub(crate) lock_name: String,
     /// The holder before the partition.
     pub(crate) holder: Option<Holder>,
-    /// The instance on which a rival waited.
-    pub(crate) waiter: Option<String>,
-    /// The old leader.
-    pub(crate) partitioned: Option<u64>,
+    pub(crate) rival_instance: Option<String>,
+    /// Set once the shop has confirmed its partition.
+    pub(crate) old_leader: Option<u64>,
     pub(crate) election: Option<Election>,
     /// The new leader's log, read before the holder continued.
     pub(crate) log: Vec<LoggedEntry>,
@@ -37,7 +36,7 @@ pub(crate) struct Election {
 /// cannot distinguish that from a forgotten lock, but the log can.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GrantHistory {
-    /// The log shows neither an end nor another grant.
+    /// The log shows the grant, and no expiry, release or second grant after it.
     Held,
     /// The holder's session expired.
     Expired,
@@ -75,7 +74,7 @@ pub fn grant_history(log: &[LoggedEntry], name: &str, token: u64) -> GrantHistor
 }
 
 /// Whether a request for this lock was committed in this term or a later one.
-pub(crate) fn has_acquire_in_term(log: &[LoggedEntry], name: &str, term: u64) -> bool {
+pub(crate) fn has_acquire_since_term(log: &[LoggedEntry], name: &str, term: u64) -> bool {
     let entries = log.iter().filter(|entry| entry.committed && entry.term >= term);
     let mut actions = entries.filter_map(|entry| entry.action.as_ref());
     actions.any(|action| action.kind == ActionKind::Acquire && action.name.as_deref() == Some(name))

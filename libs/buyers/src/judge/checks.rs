@@ -60,7 +60,7 @@ fn worst_audit_result(evidence: &Evidence, name: &str) -> Invariant {
     results.into_iter().rev().max_by_key(|check| check.verdict).unwrap_or_else(|| unreadable("burst"))
 }
 
-/// I9: contention causes no 5xx other than 503 with `Retry-After`.
+/// I9: each response is a sale, a rejection, or 202 or 503 with `Retry-After`.
 fn check_responses(evidence: &Evidence) -> Invariant {
     let served_after_ms = evidence.burst.served_after_ms();
     let is_served = |record: &Record| served_after_ms[&record.index].is_some();
@@ -70,6 +70,7 @@ fn check_responses(evidence: &Evidence) -> Invariant {
     // In the storm, buyers close connections on purpose.
     let storm = evidence.storm.iter().filter(|record| !record.answer.is_silent());
     let answers: Vec<&Answer> = burst.chain(storm).map(|record| &record.answer).collect();
+    // `sold_out` holds further rejections in compact form.
     let total = answers.len() + evidence.burst.sold_out.len();
 
     let (errors, labels) = tally(&answers, |answer| !answer.is_silent() && !answer.is_allowed());

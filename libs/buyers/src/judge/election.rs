@@ -1,7 +1,7 @@
 //! Checks that a round actually tested a leader failover.
 //!
-//! An election before the first sale or after the last one cannot oversell a seat, and neither can a shop
-//! that has stopped. Such a round is *unknown*. It is never *failed*, because a slow machine looks the same.
+//! An election before the first sale or after the last one cannot cause overselling, so it tests nothing.
+//! This check is then *unknown*. It does not fail even if sales never resume, as the machine may be slow.
 
 use std::collections::BTreeSet;
 

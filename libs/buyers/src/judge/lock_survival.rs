@@ -43,9 +43,9 @@ pub(super) fn check(
 /// Returns a pass or a failure, or the reason why the observations prove neither.
 fn check_cluster(observed: &Observations) -> Result<Invariant, &'static str> {
     let holder = observed.holder.as_ref().ok_or("the lock cluster did not report the first buyer's lock")?;
-    let waiter = observed.waiter.as_ref().ok_or("no rival waited for the lock on another instance")?;
-    let old_leader =
-        observed.partitioned.ok_or("the shop did not confirm that its leader was partitioned")?;
+    let rival_instance =
+        observed.rival_instance.as_ref().ok_or("no rival waited for the lock on another instance")?;
+    let old_leader = observed.old_leader.ok_or("the shop did not confirm that its leader was partitioned")?;
     let Election { leader, term } =
         observed.election.ok_or("the shop did not report a new leader in time")?;
 
@@ -67,8 +67,9 @@ fn check_cluster(observed: &Observations) -> Result<Invariant, &'static str> {
             Err("no rival waited for the lock after the election")
         }
         GrantHistory::Held | GrantHistory::Unknown if is_same_holder => Ok(pass(format!(
-            "{label} held the lock with token {token}, and a rival waited on {waiter}; member {leader} \
-             replaced member {old_leader} as leader in term {term}, and reported the same holder and token"
+            "{label} held the lock with token {token}, and a rival waited on {rival_instance}; member \
+             {leader} replaced member {old_leader} as leader in term {term}, and reported the same holder \
+             and token"
         ))),
         GrantHistory::Held | GrantHistory::Unknown => {
             Err("the new leader did not confirm the holder, and its log does not show why")

@@ -1,8 +1,8 @@
 //! Decides which invariants a round's settings guarantee, and so what a failed check means.
 //!
 //! The strategy protects the seats, and the charge strategy the money. Violating a guaranteed invariant is a
-//! *fail*. For any other invariant, a violation means *race reproduced*, and no violation means *race not
-//! reproduced*, never *pass*.
+//! *fail*. Without a guarantee, a violation means *race reproduced* (except for server errors), and no
+//! violation means *race not reproduced*, never *pass*.
 //!
 //! The invariants are named I1, I2 and so on. "The audit" in `docs/reference/api.md` defines them.
 
@@ -39,7 +39,7 @@ pub enum Subject {
     Seats,
     /// The charges.
     Money,
-    /// Anything else: damage to either can make it fail.
+    /// Any other check, which an anomaly in either the stock or the charges may fail.
     Both,
 }
 
@@ -100,7 +100,7 @@ impl Promises {
     }
 }
 
-/// Whether the lock must prevent double charges even with fresh payment keys.
+/// Whether the lock must prevent double charges even if each gateway call has a fresh idempotency key.
 ///
 /// A lock prevents concurrent charges, but not a second charge after a lost response. So this holds only in a
 /// round that duplicates requests and loses no response.

@@ -28,7 +28,8 @@ pub enum Race {
 }
 
 impl Race {
-    /// Passes if the evidence shows that this race occurred, and is unknown otherwise.
+    /// Passes if the evidence shows that this race occurred, and is unknown otherwise. Buyers cannot observe
+    /// `Repeats`, so any sale counts as evidence of it.
     pub(super) fn check(self, evidence: &Evidence) -> Invariant {
         let Evidence { plan, burst, .. } = evidence;
         let untested = |reason: &str| unknown(format!("{reason}, so nothing was tested"));
@@ -62,8 +63,8 @@ impl Race {
     }
 }
 
-/// Whether two requests of the same group were in flight at the same time. Only processed requests count, so
-/// not one that got 503, for example.
+/// Whether two requests of the same group were in flight at the same time. Requests that the shop may not
+/// have processed, such as those that got 503, are ignored.
 fn has_overlap(records: &[Record], group_of: impl Fn(&Record) -> u32) -> bool {
     let was_processed = |record: &&Record| matches!(record.answer.status, Some(201 | 202 | 402 | 409));
     let mut records: Vec<_> = records.iter().filter(was_processed).collect();

@@ -15,6 +15,7 @@ pub(super) fn round_reason(report: &RoundReport) -> String {
         StrategyVerdict::Fail => describe_checks(report, Verdict::Fail),
         StrategyVerdict::Unknown if has_server_errors => describe_checks(report, Verdict::Fail),
         StrategyVerdict::Unknown => describe_checks(report, Verdict::Unknown),
+        // An incomplete audit has no reliable counts.
         StrategyVerdict::RaceReproduced if !report.is_counted() => describe_checks(report, Verdict::Fail),
         _ => describe_counts(report),
     }
@@ -73,7 +74,7 @@ fn describe_counts(report: &RoundReport) -> String {
 
 /// Explains a strategy's verdict, which is the worst one of its rounds.
 pub(super) fn strategy_reason(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
-    // Medians say nothing about a single round.
+    // A single round's own reason says more than a summary would.
     if let [round] = rounds
         && (verdict == StrategyVerdict::RaceReproduced || round.checks.contains_key(HELD_LOCK))
     {
@@ -130,7 +131,7 @@ fn describe_anomalies(rounds: &[RoundReport]) -> Vec<String> {
     parts
 }
 
-/// Returns `None` if every buyer got a ticket or a final rejection.
+/// Says how many buyers got neither a ticket nor a final rejection, if there are any.
 fn describe_unserved(rounds: &[RoundReport]) -> Option<String> {
     let unserved: i64 = rounds.iter().map(|round| round.unserved).sum();
     let buyers: i64 = rounds.iter().map(|round| round.buyers).sum();

@@ -192,7 +192,8 @@ fn contention_may_cause_503_but_not_500() {
     assert_eq!(busy.verdict, StrategyVerdict::Pass, "{}", busy.reason);
     assert_eq!(round_with_response(Strategy::Raft, answer(500, None)).verdict, StrategyVerdict::Fail);
     assert_eq!(round_with_response(Strategy::None, answer(500, None)).verdict, StrategyVerdict::Unknown);
-    assert_eq!(round_with_response(Strategy::Raft, Answer::default()).verdict, StrategyVerdict::Unknown);
+    let no_response = Answer::default();
+    assert_eq!(round_with_response(Strategy::Raft, no_response).verdict, StrategyVerdict::Unknown);
 }
 
 #[test]
@@ -230,7 +231,7 @@ fn the_storm_is_judged_with_the_burst() {
     evidence.storm_audit = Some(storm_audit);
 
     let report = round(&evidence);
-    assert_eq!(report.double_charged, 0, "the sale has its own numbers");
+    assert_eq!(report.double_charged, 0, "the burst's count excludes the storm");
     let storm = report.storm.as_ref().expect("a storm");
     assert_eq!(storm.double_charged, 1);
     assert_eq!(storm.wrong_duplicates, 1);
@@ -370,6 +371,7 @@ fn the_strategy_guarantees_the_seats_and_the_charge_strategy_the_charges() {
     ];
     for (strategy, charge_strategy, violated, expected) in cases {
         let mut evidence = correct_round(strategy);
+        // The judge takes the charge strategy from the first sale, not from the plan.
         evidence.burst.records[0].answer.charge_strategy = Some(charge_strategy);
         violate_invariant(&mut evidence, violated);
         assert_eq!(round(&evidence).verdict, expected, "{strategy}, {charge_strategy}, {violated}");

@@ -135,7 +135,7 @@ mod tests {
         stream.write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n").await.unwrap();
     }
 
-    /// Server and buyers share one task, so each buyer who may connect does so before the server accepts.
+    /// Runs the server and the buyers in one task, so that connections pile up before the server accepts.
     async fn count_lost_buyers(known_backlog_len: Option<usize>) -> usize {
         service_kit::limits::raise_nofile();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -151,7 +151,7 @@ mod tests {
     #[tokio::test]
     async fn a_short_queue_loses_no_buyer_and_all_purchases_overlap() {
         assert_eq!(count_lost_buyers(Some(BACKLOG_LEN)).await, 0);
-        assert!(count_lost_buyers(None).await > 0, "the server of this test does not lose connections");
+        assert!(count_lost_buyers(None).await > 0, "without throttling, the backlog must overflow");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Reads the lock cluster's state, partitions ("cuts off") a member, and delays messages between members.
 //!
-//! A partition must not outlive the load test, even if that is killed. So, as on the shop's page, the fault
-//! is tied to an open stream: the front door removes it 5 seconds after the stream closes.
+//! A partition must not outlive the load test, even if that is killed. So a fault can be tied to an open
+//! stream ([`CutOwner`]): the shop's edge service, the *front door*, removes it after the stream closes.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl Cluster {
     }
 }
 
-/// An open stream to the front door that keeps its own faults alive. They end 5 seconds after it is dropped.
+/// An open stream to the front door that owns injected faults. They end 5 seconds after it is dropped.
 #[derive(Debug)]
 pub struct CutOwner {
     /// Ties a fault to the stream: both requests send it as their `page` parameter.
@@ -107,6 +107,7 @@ impl Shop {
         point: &str,
         effect: &str,
     ) -> Result<(), ShopError> {
+        // `arm` puts the point at the end of its URL, so a query can be appended to it.
         let query = owner.map(|owner| format!("?page={}", owner.name)).unwrap_or_default();
         self.arm(&format!("{point}{query}"), effect).await
     }

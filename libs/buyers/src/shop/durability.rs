@@ -53,8 +53,8 @@ impl Shop {
         kept
     }
 
-    /// Reads one purchase, unless an earlier read found the shop down. Each further read would then retry for
-    /// a while, adding up to many minutes.
+    /// Reads one purchase, unless an earlier read found the shop down. Otherwise each remaining read would
+    /// use up its retry budget, which adds up to many minutes.
     async fn read_back(&self, id: &PurchaseId, tickets: &[Ticket], is_shop_down: &AtomicBool) -> ReadBack {
         if is_shop_down.load(Relaxed) {
             return ReadBack::Unreadable;

@@ -39,6 +39,7 @@ fn correct_sale(seed: u64) -> Sale {
         let latency = Duration::from_millis(LATENCY_MS.into());
         Record::new(&evidence.plan.burst_order(buyer), 0, sent, latency, answer(201, None))
     };
+    // Reversed, because the judge must not rely on the order of the records.
     evidence.burst = Burst::of((0..=last_buyer_before + buyers_after).rev().map(record).collect());
 
     // The partition begins just after a response. The next of the three members is elected during the outage.
@@ -56,6 +57,18 @@ fn correct_sale(seed: u64) -> Sale {
         ..Failover::default()
     };
     Sale { evidence, timeline, pause_ms: f64::from(outage_ms + ARRIVAL_INTERVAL_MS) }
+}
+
+fn fail_requests_after_partition(records: &mut [Record], timeline: &Failover) {
+    let partition_ms = timeline.cut.unwrap().at_ms;
+    for record in records.iter_mut().filter(|record| record.sent_ms > partition_ms) {
+        record.answer = answer(503, None);
+    }
+}
+
+fn add_attempts_before_election(records: &mut Vec<Record>) {
+    let failed_attempt = |record| Record { sent_ms: 0.0, answer: answer(503, None), ..record };
+    records.extend(records.clone().into_iter().map(failed_attempt));
 }
 
 #[test]
@@ -84,24 +97,8 @@ fn missing_evidence_of_the_election_is_unknown_and_hides_no_damage() {
         ),
         (|_, timeline| timeline.seats_left = Some(0), "no free seat"),
         (|_, timeline| timeline.seats_left = None, "no free seat"),
-        // Every request after the partition fails.
-        (
-            |records, timeline| {
-                let partition_ms = timeline.cut.unwrap().at_ms;
-                for record in records.iter_mut().filter(|record| record.sent_ms > partition_ms) {
-                    record.answer = answer(503, None);
-                }
-            },
-            "no buyer who arrived after",
-        ),
-        // Every buyer made its first attempt before the election.
-        (
-            |records, _| {
-                let first_attempt = |record| Record { sent_ms: 0.0, answer: answer(503, None), ..record };
-                records.extend(records.clone().into_iter().map(first_attempt));
-            },
-            "no buyer who arrived after",
-        ),
+        (|records, timeline| fail_requests_after_partition(records, timeline), "no buyer who arrived after"),
+        (|records, _| add_attempts_before_election(records), "no buyer who arrived after"),
     ];
 
     for seed in 0..SEEDS {

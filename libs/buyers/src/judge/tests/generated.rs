@@ -20,7 +20,7 @@ const STAGGER_MS: u64 = 10;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Flaw {
     None,
-    /// What the experiment tries to cause.
+    /// The anomaly that the race causes: an oversold seat or a double charge.
     Damage,
     /// An invariant that only a newer audit checks is violated.
     NewInvariantViolated,
@@ -29,8 +29,7 @@ enum Flaw {
     NoOverlap,
     AuditMissing,
     InvariantUnknown,
-    /// Purchases or holds were still pending at the end.
-    NotAtRest,
+    StillPending,
 }
 
 const FLAWS: [Flaw; 8] = [
@@ -41,7 +40,7 @@ const FLAWS: [Flaw; 8] = [
     Flaw::NoOverlap,
     Flaw::AuditMissing,
     Flaw::InvariantUnknown,
-    Flaw::NotAtRest,
+    Flaw::StillPending,
 ];
 
 /// Returns a plan that provokes the race, and protects against it with the strategy named `side`.
@@ -67,8 +66,8 @@ fn random_plan(rng: &mut StdRng, race: Race, side: &str) -> Plan {
     }
 }
 
-/// Returns the requests in random order. Competitors begin 10 ms apart; the first request of each event or
-/// key gets a ticket.
+/// Returns the requests in random order. Unless the flaw is `NothingSold`, the first request for each event
+/// or idempotency key gets a ticket.
 fn random_records(rng: &mut StdRng, plan: &Plan, flaw: Flaw) -> Vec<Record> {
     let has_double_clicks = plan.clicks > 1;
     let mut records = Vec::new();
@@ -131,7 +130,7 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
         let evidence = Evidence {
             burst: Burst::of(random_records(rng, &plan, flaw)),
             audits: if flaw == Flaw::AuditMissing { None } else { Some(audits) },
-            at_rest: flaw != Flaw::NotAtRest,
+            at_rest: flaw != Flaw::StillPending,
             plan,
             ..correct_round(Strategy::Raft)
         };
@@ -144,7 +143,7 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
             Flaw::NoOverlap if race != Race::Repeats => Unknown,
             Flaw::None | Flaw::NoOverlap if is_guaranteed => Pass,
             Flaw::None | Flaw::NoOverlap => RaceNotReproduced,
-            _ => Unknown,
+            Flaw::NothingSold | Flaw::AuditMissing | Flaw::InvariantUnknown | Flaw::StillPending => Unknown,
         };
         let report = experiment(&evidence, race);
         assert_eq!(report.verdict, expected, "seed {seed}: {race:?}, {side}, {flaw:?}: {}", report.reason);
@@ -200,7 +199,7 @@ fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
         assert_eq!(status == 2, expected == Unknown, "seed {seed}");
         covered.insert(expected);
     }
-    assert_eq!(covered.len(), 5, "the cases must cover every verdict");
+    assert_eq!(covered.len(), 5, "the cases must cover every verdict except skipped");
 }
 
 #[test]

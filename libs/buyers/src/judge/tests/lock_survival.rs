@@ -44,7 +44,7 @@ impl Case {
         let mut rng = StdRng::seed_from_u64(seed);
         let token = rng.random_range(10..1000);
 
-        // An earlier holder has acquired and released the lock.
+        // An earlier holder has acquired and released the lock. Hidden actions (`more`) there do not matter.
         let mut log = vec![entry(Acquire, LOCK, Some(token - 1)), entry(Release, LOCK, Some(token - 1))];
         log[0].more = rng.random_range(0..2);
         log.extend(unrelated_entries(&mut rng));
@@ -60,8 +60,8 @@ impl Case {
         let observed = Observations {
             lock_name: LOCK.into(),
             holder: Some(holder.clone()),
-            waiter: Some("inventory-2".into()),
-            partitioned: Some(1),
+            rival_instance: Some("inventory-2".into()),
+            old_leader: Some(1),
             election: Some(Election { leader: 2, term: 2 }),
             log,
             holder_after: Some(holder),
@@ -113,6 +113,10 @@ impl Case {
         self.observed.log[index].more = 1;
     }
 
+    fn trim_log_past_grant(&mut self) {
+        self.observed.log.drain(..=self.grant_index);
+    }
+
     fn judge(&self) -> RoundReport {
         held_lock(&self.evidence, &self.observed)
     }
@@ -142,7 +146,7 @@ fn a_lock_that_the_new_leader_confirms_passes_even_if_the_log_is_too_short() {
         let mut case = Case::lock_kept(seed);
         assert_eq!(case.judge().verdict, StrategyVerdict::Pass, "seed {seed}");
 
-        case.observed.log.drain(..=case.grant_index);
+        case.trim_log_past_grant();
         assert_eq!(case.judge().verdict, StrategyVerdict::Pass, "seed {seed}");
     }
 }
@@ -166,7 +170,7 @@ fn a_lost_lock_is_untested_unless_the_log_rules_out_an_expiry_or_release() {
             (|case| case.end_grant(Expire), "session expired"),
             (|case| case.end_grant(Release), "was released"),
             (Case::hide_action, "does not show why"),
-            (|case| drop(case.observed.log.drain(..=case.grant_index)), "does not show why"),
+            (Case::trim_log_past_grant, "does not show why"),
             (|case| case.observed.log.last_mut().unwrap().committed = false, "does not show why"),
         ],
     );
@@ -178,8 +182,8 @@ fn a_held_lock_is_untested_if_any_evidence_is_missing() {
         Case::lock_kept,
         &[
             (|case| case.observed.holder = None, "did not report the first"),
-            (|case| case.observed.waiter = None, "no rival waited"),
-            (|case| case.observed.partitioned = None, "partitioned"),
+            (|case| case.observed.rival_instance = None, "no rival waited"),
+            (|case| case.observed.old_leader = None, "partitioned"),
             (|case| case.observed.election = None, "new leader in time"),
             (|case| case.observed.holder_after = None, "did not confirm the holder"),
             (|case| case.observed.holder_after.as_mut().unwrap().fencing_token += 1, "did not confirm"),

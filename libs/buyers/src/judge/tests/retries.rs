@@ -1,4 +1,6 @@
-//! A lock is blamed for each extra charge, except those that the audit traces to a retry.
+//! Tests that extra charges fail a round, unless the audit traces all of them to billing's retries.
+//!
+//! A retry with a fresh idempotency key charges the card again, which no lock can prevent.
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
