@@ -43,7 +43,7 @@ macro_rules! bounded {
         impl TryFrom<Value> for $name {
             type Error = Invalid;
             fn try_from(value: Value) -> Result<Self, Invalid> {
-                // No range contains 0, so it stands for every value that is not a whole number.
+                // Map anything that is not a `u64` to 0, which every range rejects with its usual message.
                 Self::try_from(value.as_u64().unwrap_or(0))
             }
         }

@@ -1,7 +1,7 @@
 //! [`Cart`]: the tickets that one purchase asks for.
 //!
 //! A cart has 1 to 10 lines (`items` in the API) and at most 10 tickets in total, so that one request cannot
-//! hold a whole event. Several lines may name the same event, and are summed before the stock is checked.
+//! reserve many seats. Several lines may name the same event, and are summed before the stock is checked.
 
 use std::collections::BTreeMap;
 

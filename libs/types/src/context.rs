@@ -1,8 +1,8 @@
 //! [`CallContext`]: the settings that a request propagates through all services.
 //!
-//! Strategy, payment key, an injected fault and the trace belong to the request, not to a service. A handler
-//! takes a `CallContext` and sends it with every call that it makes. A request without a trace gets one here,
-//! so that one purchase has one trace in all logs.
+//! Each request can choose its concurrency control strategies and inject a fault. A handler extracts these
+//! settings from the headers, and forwards them when it calls another service. A request without a trace
+//! gets one here, so that one purchase has one trace in all logs.
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;

@@ -1,7 +1,7 @@
 //! Default values for the command-line flags that several services have. Each is a string for clap to parse.
 //!
-//! The services cannot share one struct of these flags, because each flag is a public field of their
-//! `Config`.
+//! Only the values are shared: moving the flags into a common struct would change the public fields of each
+//! service's `Config`.
 #![expect(missing_docs, reason = "the help of each flag explains it")]
 
 pub const STRATEGY: &str = "raft";

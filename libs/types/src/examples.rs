@@ -98,7 +98,6 @@ pub fn shop_audit() -> Value {
     })
 }
 
-/// The result for an invariant that holds.
 fn passed(detail: &str) -> Value {
     json!({"verdict": "pass", "detail": detail})
 }

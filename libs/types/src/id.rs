@@ -1,7 +1,7 @@
 //! Validated string types: ids, buyers and event names.
 //!
-//! The services make UUIDs; a caller may choose its own ids. A purchase has the same id as its hold and its
-//! payment, so each request and each retry is recognised in every service.
+//! Ids are generated from UUIDs, or chosen by the caller. A purchase has the same id as its hold and its
+//! payment, so each service can recognize a retry.
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
@@ -110,11 +110,10 @@ fn is_single_line(text: &str, len_max: usize) -> bool {
 }
 
 impl Buyer {
-    /// Returns the name without spaces around it and with composed accents (NFC), so that one buyer has one
-    /// name.
+    /// Returns the name without spaces around it and with composed accents (NFC), so that spellings that
+    /// differ only in these respects count as one buyer.
     ///
-    /// Parsing does not do this: the services must still recognise the names of stored purchases as they were
-    /// sent.
+    /// Parsing does not do this: a stored purchase must keep matching the name that it was sent with.
     pub fn normalized(&self) -> Result<Self, Invalid> {
         match self.0.trim() {
             "" => Err(Invalid::expected("a buyer must not be blank")),

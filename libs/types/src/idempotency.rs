@@ -19,7 +19,7 @@ use crate::{Buyer, ProblemKind};
 /// The maximum length of a key, in characters.
 pub const KEY_LEN_MAX: usize = 255;
 
-/// A key: 1 to 255 visible ASCII characters, without quotes.
+/// A key: 1 to 255 visible ASCII characters, without commas, backslashes or double quotes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct IdempotencyKey(String);
 
@@ -76,6 +76,7 @@ impl IdempotencyKey {
 /// Returns the name of checkout's lock for a buyer's key. It is a hash, because the names of locks are public
 /// and the key is a secret.
 pub fn lock_name(buyer: &Buyer, key: &str) -> String {
+    // A buyer contains no control characters, so the newline separates the two unambiguously.
     let hash = Sha256::digest(format!("{buyer}\n{key}"));
     let first_half: [u8; 16] = std::array::from_fn(|index| hash[index]);
     format!("purchase/{:032x}", u128::from_be_bytes(first_half))

@@ -1,7 +1,7 @@
-//! The types that services share. They are valid by construction: a [`Quantity`] is 1 to 10, a [`Cart`]
+//! The types that services share. Inputs are valid by construction: a [`Quantity`] is 1 to 10, a [`Cart`]
 //! has 1 to 10 lines, and a [`Money`] has an ISO 4217 currency.
 //!
-//! Everything that a client sends is parsed into these types. Their derives also define the JSON between the
+//! Requests to the services are parsed into these types. Their derives also define the JSON between the
 //! services, the schemas in `/openapi.json` and the stored values. This crate has no I/O.
 //!
 //! | module | what it holds |

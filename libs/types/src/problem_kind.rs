@@ -101,7 +101,7 @@ problem_kinds! {
     ExceedsAuthorization = (UNPROCESSABLE_ENTITY, "exceeds-authorization"),
     ProcessorUnavailable = (SERVICE_UNAVAILABLE, "processor-unavailable"),
 
-    // Generic errors from `service-kit` and `service-db`, as far as the shop reads or forwards them.
+    // The generic errors of `service-kit` and `service-db` that the shop inspects or forwards.
     InvalidRequest = (BAD_REQUEST, "invalid-request"),
     FaultsDisabled = (FORBIDDEN, "faults-disabled"),
     NotFound = (NOT_FOUND, "not-found"),
@@ -127,6 +127,7 @@ impl ProblemKind {
     /// Creates a problem of this kind. The caller adds the detail.
     pub fn problem(self) -> Problem {
         let problem = Problem::new(self.status(), self.slug());
+        // The default title is derived from the slug, and would misspell the header's name.
         match self {
             Self::IdempotencyKeyMissing => problem.title("Idempotency-Key is missing"),
             Self::IdempotencyKeyInvalid => problem.title("Idempotency-Key is invalid"),

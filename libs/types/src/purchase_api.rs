@@ -46,6 +46,7 @@ pub struct PurchaseHeaders {
     /// A random key for each purchase, reused for its retries: 1 to 255 visible ASCII characters, without
     /// commas or backslashes
     #[param(rename = "Idempotency-Key", example = "example-key-1")]
+    // The character class is visible ASCII without `"`, `,` and `\`. The key may be bare or quoted.
     #[param(pattern = r#"^([!#-+\--\[\]-~]{1,255}|"[!#-+\--\[\]-~]{1,255}")$"#)]
     pub idempotency_key: String,
     /// The protection against overselling

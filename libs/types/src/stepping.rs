@@ -62,7 +62,7 @@ pub struct Report {
     /// write would use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
-    /// How long ago the step ended. The request does not serialize this field: the breakpoint adds it.
+    /// How long ago the step ended. The breakpoint adds this field to the JSON, so it is only deserialized.
     #[serde(default, skip_serializing)]
     pub waited_us: u64,
 }

@@ -1,5 +1,5 @@
 //! A purchase's three settings: the concurrency control for its seats, the one for its payment, and how the
-//! payment gateway's idempotency keys are generated.
+//! payment gateway's idempotency keys are generated. Also defines the test cards.
 //!
 //! [`Strategy::properties`] is the table that shows how the strategies differ.
 
@@ -31,7 +31,7 @@ macro_rules! names {
         crate::text_column!($name { $($variant = $text),+ });
 
         impl $name {
-            /// All of them, in the order in which they are taught.
+            /// All variants, in declaration order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             /// Returns the name in JSON, headers and databases.
@@ -331,7 +331,7 @@ mod tests {
         }
     }
 
-    /// Any buyer may choose such a strategy while others use different locks, so its own lock is not enough
+    /// Concurrent buyers may choose strategies with different locks, so a lock alone is not enough
     /// (see `docs/decisions/0013-every-write-compares-what-it-read.md`).
     #[test]
     fn a_strategy_that_never_oversells_has_its_write_checked() {

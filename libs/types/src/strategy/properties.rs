@@ -86,7 +86,7 @@ pub enum Check {
 /// When a strategy can sell a seat twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Oversells {
-    /// Any buyer may choose such a strategy, and `loadtest` fails if it oversells.
+    /// The strategy is safe, so buyers may choose it freely. `loadtest` fails if it oversells.
     Never,
     /// If a holder is paused until it has lost its lock. `loadtest` fails if it oversells in a
     /// round without a pause.
