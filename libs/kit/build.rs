@@ -1,6 +1,6 @@
 //! Finds the name of the cargo profile, for `src/observing/profile.rs`.
 //!
-//! Cargo does not tell a build script that name: its variable `PROFILE` is `debug` or `release`, also for a
+//! Cargo does not tell a build script that name: its variable `PROFILE` is `debug` or `release`, even for a
 //! profile that inherits from one of these. Our profile `demo` differs from `release` in that it optimises
 //! for size.
 

@@ -1,9 +1,8 @@
 //! [`Outgoing`]: a request to another service, over the network or inside this process.
 //!
 //! If the other service runs in this process, the request goes to its router without a socket. That saves a
-//! fifth of a purchase's CPU time. Everything else is the same as over the network: headers, faults, timeouts
-//! and the concurrency limit. A caller that gives up cancels the request, and a service that stops drains its
-//! requests.
+//! fifth of a purchase's CPU time. Headers, faults, timeouts and the concurrency limit work as they do over
+//! the network. A caller that gives up cancels the request, and a service that stops drains its requests.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -39,7 +38,7 @@ pub struct Outgoing {
 /// Why there is no response.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum NoResponse {
-    /// The connection was refused: nothing was sent.
+    /// The request did not reach the service, for example because the connection was refused.
     #[error("{0}")]
     NotSent(String),
     /// The connection was lost after the request was sent.
@@ -56,7 +55,7 @@ impl Outgoing {
         Self::new(Method::GET, target)
     }
 
-    /// A request without headers and body.
+    /// A request without headers or a body.
     pub fn new(method: Method, target: impl Into<String>) -> Self {
         Self { method, target: target.into(), headers: HeaderMap::new(), body: Bytes::new() }
     }
@@ -72,7 +71,8 @@ impl Outgoing {
         let response = async {
             match local_service {
                 Some(service) => self.send_in_process(service, base_url).await,
-                // Another program may have the port of a service that has stopped.
+                // The port belongs to an in-process service that is not running. Another program may have
+                // taken it since, and must not get the request.
                 None if reserved_port::is_reserved(base_url) => {
                     Err(NoResponse::NotSent(format!("the service at {base_url} is not running")))
                 }
@@ -101,8 +101,10 @@ impl Outgoing {
         let task = AbortOnDropHandle::new(requests.spawn_on(handling, &runtime));
         match task.await {
             Ok(Some(Some(response))) => Ok(response),
-            // The handler panicked, the service stopped, or an injected fault dropped the response.
-            _ => Err(NoResponse::Lost("the service dropped the request".to_owned())),
+            // In this order: the task panicked, the service stopped, or a fault dropped the response body.
+            Err(_) | Ok(None | Some(None)) => {
+                Err(NoResponse::Lost("the service dropped the request".to_owned()))
+            }
         }
     }
 

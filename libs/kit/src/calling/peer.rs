@@ -1,13 +1,13 @@
 //! [`Peer`]: calls from one service to another.
 //!
 //! A call over a network has three outcomes, and confusing two of them loses money: it was **done**, it was
-//! **not done**, or the outcome is **unknown** (a timeout, a reset, a 5xx). After an unknown outcome the
+//! **not done**, or the outcome is **unknown** (a timeout, a reset, a 500). After an unknown outcome the
 //! caller sends *the same request* again; the other service recognizes it by the id that the caller chose.
 //!
 //! [`Problem::failure`] says which of these an error response means.
 //!
-//! A peer has several instances over one database. [`Instances`] knows which there are, and how healthy each
-//! is. Calls go round-robin to the healthiest, and one that refuses the connection is skipped.
+//! A peer's instances share one database, so any of them can serve a call. [`Instances`] tracks their health.
+//! Calls go round-robin to the healthiest, and one that refuses the connection is skipped.
 
 use std::collections::HashMap;
 use std::panic::Location;
@@ -70,7 +70,7 @@ impl CallError {
     }
 }
 
-/// Forwards the other service's problem. Without one, the response is a 503.
+/// Forwards the other service's rejection. An unreachable service or an unknown outcome becomes a 503.
 impl From<CallError> for Problem {
     fn from(error: CallError) -> Self {
         let detail = error.to_string();
@@ -143,7 +143,7 @@ impl Peer {
     /// A peer with these instances, or with those behind one `dns+http://` URL. `timeout` limits each attempt
     /// of a call, unless the call has its own.
     ///
-    /// The instances are checked in the background. A list of one is not, because there is nothing to choose.
+    /// Health checks run in the background, unless a single fixed URL leaves nothing to choose from.
     pub fn new(
         http: &reqwest::Client,
         name: &'static str,
@@ -297,8 +297,8 @@ impl Call<'_> {
         Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(last_refusal) })
     }
 
-    /// Retries until the request succeeds or is rejected. No attempt starts after `limit`. Use it only for
-    /// idempotent requests.
+    /// Retries until the request succeeds or gets [`CallError::Refused`]. No retry is scheduled later than
+    /// `limit` from now. Use it only for idempotent requests.
     ///
     /// Once an attempt has an unknown outcome, only a success or [`CallError::Refused`] resolves it. A later
     /// attempt that was not executed says nothing about the earlier one.

@@ -1,8 +1,8 @@
 //! [`Attempts`]: retries with exponential backoff and jitter.
 //!
-//! If a thousand requests read the same version, one of them can write, and 999 have to read again. If all
-//! did so at once, the next round would be the same. So each waits for a random time below a bound that
-//! doubles with every failure ("full jitter"), until a deadline or for a number of attempts.
+//! If a thousand requests try an optimistic write on one row, one succeeds and 999 must retry. If all did so
+//! at once, they would collide again. So each waits for a random time ("full jitter") below a bound that
+//! doubles with every failure, up to a cap. Retries end at a deadline, or after a number of attempts.
 //!
 //! The caller owns the retry loop. `peer.rs` has the one for calls to other services.
 
@@ -27,9 +27,9 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// Retries until `wait` has elapsed. Suits operations that fail often, such as contended writes.
-    pub fn within(wait: Duration) -> Self {
-        Self { bounds: BACKOFF_BOUNDS.without_max_times().build(), deadline: Instant::now() + wait }
+    /// Retries until `timeout` has elapsed. Suits operations that fail often, such as contended writes.
+    pub fn within(timeout: Duration) -> Self {
+        Self { bounds: BACKOFF_BOUNDS.without_max_times().build(), deadline: Instant::now() + timeout }
     }
 
     /// Allows `attempts_max` attempts, for transient failures such as a lost connection. No attempt starts

@@ -117,7 +117,7 @@ impl Breakpoints {
     }
 
     /// Whether any unexpired settings list a breakpoint.
-    pub(crate) fn any(&self) -> bool {
+    pub(crate) fn is_any_set(&self) -> bool {
         self.states()
             .values()
             .map(watch::Sender::borrow)
@@ -144,8 +144,9 @@ pub struct Controlled {
 }
 
 impl Controlled {
-    /// Waits while the settings list this breakpoint. `pause` returns a guard that suspends the lock's
-    /// keep-alives until dropped.
+    /// Waits while the settings list this breakpoint, and makes `observed` available to the controller.
+    ///
+    /// If the settings ask for a pause, calls `pause`, whose guard suspends the lock's keep-alives.
     pub async fn wait_at<P>(
         &self,
         breakpoint: &'static str,

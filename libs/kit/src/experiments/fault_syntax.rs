@@ -38,7 +38,6 @@ pub enum Effect {
 /// The longest delay or pause.
 const FAULT_WAIT_MAX: Duration = Duration::from_secs(300);
 
-/// Parses the duration of a delay or pause.
 fn parse_wait(text: &str) -> Option<Duration> {
     crate::input::duration(text).ok().filter(|wait| *wait <= FAULT_WAIT_MAX)
 }
@@ -95,16 +94,9 @@ impl FromStr for FaultSpec {
         let syntax_error =
             || "expected <point>=<effect>[@percent], such as billing.after-capture=drop-reply@50".to_owned();
 
-        // An effect without a point gets its own message, with a point that suits the effect.
         let without_percent = text.rsplit_once('@').map_or(text, |(effect, _)| effect);
-        if let Ok(effect) = without_percent.parse() {
-            let point = match effect {
-                Effect::Duplicate => "checkout.payment-request",
-                _ => "inventory.critical-section",
-            };
-            return Err(format!(
-                "{text} needs a fault point, as in {point}={text}; GET /v1/faults lists the points"
-            ));
+        if let Ok(effect) = without_percent.parse::<Effect>() {
+            return Err(missing_point_error(text, &effect));
         }
 
         let (point, rest) = text.split_once('=').ok_or_else(syntax_error)?;
@@ -117,6 +109,15 @@ impl FromStr for FaultSpec {
         };
         Ok(Self { point: point.to_owned(), effect: effect.parse()?, percent })
     }
+}
+
+/// Returns the error for an effect without a point. Its example uses a point that supports the effect.
+fn missing_point_error(text: &str, effect: &Effect) -> String {
+    let point = match effect {
+        Effect::Duplicate => "checkout.payment-request",
+        _ => "inventory.critical-section",
+    };
+    format!("{text} needs a fault point, as in {point}={text}; GET /v1/faults lists the points")
 }
 
 fn is_point_name(text: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Fault injection: named points in a service where a test or a demonstration can cause a failure.
 //!
-//! A point is one line: `faults.at("billing.after-capture", &context).scope(id).hit().await?`. Nothing
-//! happens there unless the process was started with faults enabled *and* the point is armed: for all
+//! A point is one line: `faults.at("billing.after-capture", &context).scope(id).hit().await?`. No fault
+//! fires there unless the process was started with faults enabled *and* the point is armed: for all
 //! requests (`PUT /v1/faults/{point}`) or for one (the `Fault` header).
 //!
 //! | effect | what happens at the point |
@@ -196,15 +196,15 @@ impl Faults {
     /// Whether a request may be waiting at a breakpoint. All instances of a service get the same breakpoints,
     /// so the request can be in another instance.
     pub fn has_breakpoints(&self) -> bool {
-        self.breakpoints.any()
+        self.breakpoints.is_any_set()
     }
 
-    /// Reaches a point: `faults.at(point, &context).scope(&id).on_pause(|| …).hit().await?`.
+    /// Prepares a hit: `faults.at(point, &context).scope(&id).on_pause(|| …).hit().await?`.
     pub fn at<'a>(&'a self, point: &'static str, request: impl Into<&'a RequestFault>) -> Hit<'a> {
         Hit { faults: self, point, request: request.into(), scope: None, on_pause: None }
     }
 
-    /// Reaches a point for each of these scopes at the same time. An error is the response to send.
+    /// Hits a point concurrently, once for each scope. An error is the response to send.
     pub async fn hit_all<'a>(
         &self,
         point: &'static str,
@@ -216,12 +216,12 @@ impl Faults {
         try_join_all(hits).await.map(drop)
     }
 
-    /// Reaches a point outside of any request. Returns the effect; the caller executes it.
+    /// Hits a point outside of any request. Returns the effect; the caller executes it.
     pub fn check(&self, point: &'static str) -> Option<Effect> {
         self.decide(point, None, None)
     }
 
-    /// Arms a point, or disarms it.
+    /// Arms a point, or disarms it if `rule` is `None`. Both reset its counters.
     pub fn set(&self, point: &str, rule: Option<Rule>) -> Result<(), Problem> {
         ensure_enabled(self)?;
         let mut points = self.points();
@@ -358,7 +358,8 @@ pub fn kill_this_process() -> ! {
 fn injected_error(point: &str, status: u16) -> Problem {
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let mut problem = Problem::new(status, "injected-fault").detail(format!("fault injected at {point}"));
-    // At an `after-` point the work is already done, but the status alone would imply otherwise.
+    // By convention, a point such as `billing.after-capture` follows the work. A plain 4xx or 503 would tell
+    // the caller that nothing was done.
     if point.contains(".after-") {
         problem = problem.with_unknown_outcome();
     }

@@ -20,7 +20,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Reads the description from the operating system. A value that cannot be read is "unknown", or 0.
+    /// Asks the operating system. Without Linux's `/proc`, the CPU model is "unknown" and the memory is 0.
     pub fn describe() -> Self {
         let memory_kib = total_memory_kib().unwrap_or(0);
         let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();

@@ -13,7 +13,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// An overload counts as over after this time without a rejection.
 const OVERLOAD_ENDS_AFTER: Duration = Duration::from_secs(5);
 
-/// Measures how long an overload has lasted, which is how long a rejected client should wait.
+/// Measures how long an overload has lasted. A rejected client should wait equally long, within limits.
 ///
 /// If all clients came back after a second, their number would grow until the shop did nothing but reject
 /// them.

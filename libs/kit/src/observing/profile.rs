@@ -1,7 +1,8 @@
 //! The cargo profile that a program was built with. A benchmark result means little without it, so each
 //! report names it.
 //!
-//! `debug_assertions` cannot tell two optimised profiles apart. Each service shows its profile at `/healthz`.
+//! `build.rs` supplies the name, because `debug_assertions` cannot tell two optimised profiles apart. Each
+//! service shows its profile at `/healthz`.
 
 use std::time::Duration;
 

@@ -42,7 +42,7 @@ fn parse_token(value: &[u8]) -> Option<&[u8]> {
     scheme.eq_ignore_ascii_case(PREFIX).then_some(token.trim_ascii())
 }
 
-/// Compares the hashes, so that the time depends neither on the content nor on the length.
+/// Compares the hashes, which have equal lengths: `ct_eq` returns early if the lengths differ.
 fn constant_time_eq(given: &[u8], expected: &[u8]) -> bool {
     Sha256::digest(given).ct_eq(&Sha256::digest(expected)).into()
 }

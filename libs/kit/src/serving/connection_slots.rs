@@ -3,7 +3,7 @@
 //! Each connection costs a file descriptor and some memory, so a port has a limited number of slots. When all
 //! slots are taken, a new connection evicts **the one that has been idle for the longest time**. A connection
 //! with a request in progress is never evicted; if all have one, the new connection waits. So clients that
-//! connect and send nothing only displace each other.
+//! connect and send nothing cannot lock others out.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub struct Slot {
     evicted: CancellationToken,
 }
 
-/// A key that no idle connection has.
+/// The [`Slot::idle_key`] of a busy connection. Real keys start above it.
 const BUSY: u64 = 0;
 
 impl Slots {
@@ -86,10 +86,10 @@ impl Slots {
                 return None;
             }
             oldest.remove().evicted.cancel();
-            table.taken -= 1;
+        } else {
+            table.taken += 1;
         }
 
-        table.taken += 1;
         let evicted = CancellationToken::new();
         let key = table.add_idle(evicted.clone());
         Some(Slot { slots: self.clone(), idle_key: AtomicU64::new(key), evicted })
@@ -160,14 +160,14 @@ mod tests {
         let slots = Slots::new(3);
         let [first, second, third] = [(); 3].map(|()| slots.take().expect("a slot is free"));
         first.work();
-        let fourth = slots.take().expect("the longest idle connection is replaced");
+        let fourth = slots.take().expect("the longest-idle connection is evicted");
         assert!(is_evicted(&second));
         assert!(!is_evicted(&first));
         assert!(!is_evicted(&third));
         drop(second);
 
         first.rest();
-        let fifth = slots.take().expect("the third is replaced, because the first was busy just now");
+        let fifth = slots.take().expect("the third is evicted, because the first was busy just now");
         assert!(is_evicted(&third));
         assert!(!is_evicted(&first));
 
@@ -187,7 +187,7 @@ mod tests {
             }
         };
 
-        // The first connection stays new, however slow the machine is.
+        // A time in the future keeps the first connection below `IDLE_MIN`, however slow the machine is.
         set_idle_since(Instant::now() + Duration::from_secs(3600));
         let mut second = Box::pin(slots.wait());
         assert!(futures::poll!(&mut second).is_pending());
@@ -205,7 +205,7 @@ mod tests {
             let idle = slots.take().expect("a slot is free");
             let busy = slots.take().expect("a slot is free");
             busy.work();
-            let evicting = slots.take().expect("the idle connection is replaced");
+            let evicting = slots.take().expect("the idle connection is evicted");
 
             // These calls have no effect on an evicted connection.
             idle.work();

@@ -1,7 +1,6 @@
 //! Parses bodies, paths and queries. An error names the field: `{pointer: "/items/0/quantity", reason: "…"}`.
 //!
-//! Parsing is the validation: the types of the fields cannot hold an invalid value, so a handler needs no
-//! further checks.
+//! Parsing also validates: a field whose type cannot hold an invalid value needs no check in the handler.
 //!
 //! A body over the limit is read to its end (up to 8 MiB) before it is rejected. Otherwise the client, which
 //! is still sending, would see a reset connection instead of the 413.
@@ -35,7 +34,7 @@ const BODY_READ_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BodyLimit(pub(crate) usize);
 
-/// A JSON body. 415 for another content type, 413 over 64 KiB, 400 `invalid-request` for everything else.
+/// A JSON body. 415 for another content type, 413 over the size limit, 400 for other errors.
 #[derive(Debug, Clone, Copy)]
 pub struct ApiJson<T>(pub T);
 
@@ -61,8 +60,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for ApiJson<T> {
     }
 }
 
-/// Parses a JSON body, which must be an object. (serde would accept a list of the values without their
-/// names.)
+/// Parses a JSON body. Rejects a top-level array, which serde would accept as a struct's fields in order.
 pub fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     // Some editors begin a file with a byte order mark.
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
@@ -212,8 +210,7 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath
             }
         };
 
-        // Some errors have the position of the parameter and not its name. Without a position, it is the
-        // first one.
+        // The pointer needs the parameter's name. Look it up by position, or assume the first parameter.
         let (position, reason) = match error.into_kind() {
             ErrorKind::InvalidUtf8InPathParam { key } => {
                 return Err(Problem::invalid(format!("/{key}"), "is not valid UTF-8"));

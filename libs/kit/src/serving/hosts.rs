@@ -6,7 +6,7 @@
 //! | cross-site writes: a browser sends forms to any site | `Sec-Fetch-Site` must be `same-origin` or `none`; unless it is `same-origin`, `Origin` must be this service or its public URL |
 //!
 //! An IP address is always accepted: a rebinding page needs a name that its owner controls. Programs other
-//! than browsers send neither `Origin` nor `Sec-Fetch-Site`, and are not affected.
+//! than browsers send neither `Origin` nor `Sec-Fetch-Site`, so only the `Host` check affects them.
 
 use std::net::IpAddr;
 
@@ -44,8 +44,7 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// For a service with the flag `--public-url`. Allows the host of that URL, and writes from pages at that
-    /// URL.
+    /// Applies the `--public-url` flag: allows that URL's host, and accepts write requests from its origin.
     #[must_use]
     pub fn with_public_url(mut self, url: Option<&str>) -> Self {
         let url = url.and_then(|url| reqwest::Url::parse(url).ok());
@@ -96,7 +95,6 @@ impl Hosts {
         Ok(())
     }
 
-    /// Says how to allow an unknown name.
     fn unknown_host_advice(&self, name: &str) -> String {
         if self.offers_public_url {
             format!("The host name {name} is not allowed. {PUBLIC_URL_ADVICE}")
@@ -172,8 +170,8 @@ fn is_cross_site(headers: &HeaderMap, host: &Authority, public_origin: Option<&s
         return false;
     }
 
-    // Otherwise `Origin` decides: Safari before 16.4 sends no `Sec-Fetch-Site`, and no browser sends it over
-    // plain HTTP.
+    // Otherwise `Origin` decides: Safari before 16.4 sends no `Sec-Fetch-Site`, and browsers omit it over
+    // plain HTTP, except to localhost.
     let is_own_origin = |origin: &str| {
         Some(origin) == public_origin
             || origin.split_once("://").is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host.as_str()))

@@ -44,7 +44,7 @@ pub(crate) struct Identity {
     /// Where the instance accepted the connection. Behind a load balancer, the caller has connected to
     /// another address.
     pub(crate) address: SocketAddr,
-    /// Whether the process has received SIGTERM.
+    /// Whether the process has received SIGTERM, and keeps serving for `--stop-delay-ms`.
     pub(crate) stopping: bool,
 }
 

@@ -1,4 +1,4 @@
-//! [`Problem`]: the body of every error response (RFC 9457).
+//! [`Problem`]: the body of an error response (RFC 9457).
 //!
 //! A problem is a JSON object: `{title, detail, status, type: "/problems/<slug>", instance}`. The *slug*,
 //! such as `sold-out`, names the kind of error. Some kinds have more *members*, as the RFC calls the fields:
@@ -21,7 +21,7 @@ use serde_json::{Map, Value};
 /// The media type of a problem.
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
-/// The member that is `true` in a [`Failure::Permanent`].
+/// The name of the boolean member that marks a problem as a [`Failure::Permanent`].
 pub const PERMANENT: &str = "permanent";
 
 /// The slug of a received error that names no problem type.
@@ -200,7 +200,7 @@ impl Problem {
         }
     }
 
-    /// Returns an additional member, if it exists and can be parsed.
+    /// Returns an extension member, if it exists and can be parsed.
     pub fn member<T: serde::de::DeserializeOwned>(&self, name: &str) -> Option<T> {
         serde_json::from_value(self.0.extensions.get(name)?.clone()).ok()
     }
@@ -248,7 +248,7 @@ impl Problem {
         problem
     }
 
-    /// Returns the JSON body. A `Value` sorts its members by name, so send [`Self::to_body`].
+    /// Returns the body as a JSON value, sorted by member name. For a response, use [`Self::to_body`].
     pub fn to_json(&self) -> Value {
         Value::Object(self.members())
     }

@@ -76,7 +76,8 @@ impl Check {
         CheckOutcome { name: self.name, result, elapsed: started.elapsed() }
     }
 
-    /// Runs the check. If no earlier run is in progress, this one continues when the result is dropped.
+    /// Runs the check in a background task that outlives the returned future. If such a task is still
+    /// running, the check runs inside the future instead.
     ///
     /// A new connection to a distant database can take longer than a request waits. If each run ended with
     /// its request, that connection would never be established. This way, the next run finds it open.
@@ -174,7 +175,7 @@ mod tests {
         for _ in 0..4 {
             statuses.push(checks.run("demo").await.status().as_u16());
         }
-        // The first run connects in the background, while the third request is waiting for its own run.
+        // The first run connects after 2.5 timeouts. The third request has begun by then, so it still fails.
         assert_eq!(statuses, [503, 503, 503, 200]);
     }
 

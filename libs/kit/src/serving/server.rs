@@ -67,7 +67,6 @@ const UNREAD_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for sending a 503 to an evicted connection.
 const EVICTION_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long the server waits after it has failed to accept a connection.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A connection's remote address. Each request from the network has it as an extension.
@@ -89,7 +88,7 @@ pub fn bind_for_flag(addr: SocketAddr, flag: &str) -> anyhow::Result<TcpListener
     listener.map_err(|error| cannot_listen(addr, flag, error))
 }
 
-/// Explains why a program cannot listen on an address, and advises the flag that changes it.
+/// Explains why a program cannot listen on an address, and names the flag that changes it.
 pub fn cannot_listen(addr: SocketAddr, flag: &str, error: io::Error) -> anyhow::Error {
     let advice = match error.kind() {
         io::ErrorKind::AddrInUse => "another program is using this port. Stop it, or choose another port",
@@ -223,34 +222,15 @@ async fn serve_connection(
     let slot = Arc::new(slot);
     let has_responded = Arc::new(AtomicBool::new(false));
 
-    let service = service_fn({
-        let slot = slot.clone();
-        let has_responded = has_responded.clone();
-        move |mut request: Request<Incoming>| {
-            // A request with a body counts as in progress only once the body has been read.
-            if request.body().is_end_stream() {
-                slot.work();
-            }
-            // An upgraded connection keeps its slot.
-            request.extensions_mut().insert(slot.clone());
-            request.extensions_mut().insert(remote);
-            request.extensions_mut().insert(local);
-            let rejection = reject_if_foreign(&hosts, &request);
-
-            let router = router.clone();
-            let slot = slot.clone();
-            let has_responded = has_responded.clone();
-            async move {
-                let mut response = match rejection {
-                    Some(response) => response,
-                    None => router.oneshot(request).await?,
-                };
-                close_if_stopping(&mut response);
-                has_responded.store(true, Relaxed);
-                Ok::<_, Infallible>(response.map(|body| ResponseBody { body, slot }))
-            }
-        }
-    });
+    let handler = RequestHandler {
+        router,
+        hosts,
+        remote,
+        local,
+        slot: slot.clone(),
+        has_responded: has_responded.clone(),
+    };
+    let service = service_fn(move |request: Request<Incoming>| handler.handle(request));
 
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -260,7 +240,7 @@ async fn serve_connection(
     let result = tokio::select! {
         result = &mut connection => result,
         () = slot.lost() => {
-            // Clients expect an idle keep-alive connection to be closed, but not a new one.
+            // Evicted. Clients expect an idle keep-alive connection to close, but a new one needs a response.
             if !has_responded.load(Relaxed)
                 && let Some(parts) = connection.into_parts()
             {
@@ -279,6 +259,46 @@ async fn serve_connection(
     }
 }
 
+/// Passes one connection's requests to the router.
+struct RequestHandler {
+    router: Router,
+    hosts: Arc<Hosts>,
+    remote: Remote,
+    local: LocalAddr,
+    slot: Arc<Slot>,
+    has_responded: Arc<AtomicBool>,
+}
+
+impl RequestHandler {
+    fn handle(
+        &self,
+        mut request: Request<Incoming>,
+    ) -> impl Future<Output = Result<Response<ResponseBody>, Infallible>> + use<> {
+        // Mark the connection as busy. If there is a body, `service/layers.rs` does that after reading it.
+        if request.body().is_end_stream() {
+            self.slot.work();
+        }
+        // With this extension, an upgraded connection can keep its slot.
+        request.extensions_mut().insert(self.slot.clone());
+        request.extensions_mut().insert(self.remote);
+        request.extensions_mut().insert(self.local);
+        let rejection = reject_if_foreign(&self.hosts, &request);
+
+        let router = self.router.clone();
+        let slot = self.slot.clone();
+        let has_responded = self.has_responded.clone();
+        async move {
+            let mut response = match rejection {
+                Some(response) => response,
+                None => router.oneshot(request).await?,
+            };
+            close_if_stopping(&mut response);
+            has_responded.store(true, Relaxed);
+            Ok(response.map(|body| ResponseBody { body, slot }))
+        }
+    }
+}
+
 /// Returns an error response if the request may come from another site, or is meant for another process.
 fn reject_if_foreign(hosts: &Hosts, request: &Request<Incoming>) -> Option<Response> {
     let headers = request.headers();
@@ -288,7 +308,7 @@ fn reject_if_foreign(hosts: &Hosts, request: &Request<Incoming>) -> Option<Respo
 }
 
 /// Makes this the last response of its connection if the process is about to stop. Closing an idle connection
-/// later would lose a request that the client sends in the same moment.
+/// later would lose a request that the client sends at that moment.
 fn close_if_stopping(response: &mut Response) {
     if crate::starting::shutdown::is_announced() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));

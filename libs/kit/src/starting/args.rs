@@ -1,4 +1,4 @@
-//! Flags that several programs share. Each flag has an environment variable, a default and a unit.
+//! Flags that several programs share. Each flag has an environment variable and a default.
 //!
 //! A service has one struct for its flags and its settings. Programs fill it from the command line; tests,
 //! and the program that starts all services, begin with [`defaults`] and set the fields.
@@ -99,6 +99,7 @@ pub struct LockArgs {
     pub lock_urls: Vec<String>,
 
     /// File containing the lock cluster's client token, or env:NAME to read it from a variable
+    // Spelling out `std::option::Option` stops clap from unwrapping the type: the parser returns an `Option`.
     #[arg(
         long = "lock-client-token-file",
         env = "LOCK_CLIENT_TOKEN_FILE",
@@ -106,7 +107,7 @@ pub struct LockArgs {
         default_value = "env:LOCK_CLIENT_TOKEN",
         value_parser = OrDefault(Secret::from_flag)
     )]
-    pub lock_token: std::option::Option<Secret>, // the long path makes clap pass on the parser's own Option
+    pub lock_token: std::option::Option<Secret>,
 }
 
 impl LockArgs {

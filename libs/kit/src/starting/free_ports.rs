@@ -31,11 +31,11 @@ struct Blocks {
     unused: Range<u16>,
 }
 
-/// Returns this many different ports of 127.0.0.1 that are free now. A port is not returned again for a long
+/// Returns `count` distinct ports on 127.0.0.1 that are free now. A port is not returned again for a long
 /// time, so a server that restarts finds it still free.
 ///
 /// # Errors
-/// There are too few, or `count` is above 99.
+/// Too few ports are free, or `count` is above 99.
 pub fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     static BLOCKS_OF_PROCESS: Mutex<Blocks> = Mutex::new(Blocks { reserved: VecDeque::new(), unused: 0..0 });
     ensure!(count < BLOCK_LEN.into(), "{count} ports are too many at once");

@@ -6,9 +6,7 @@ const NOFILE_TARGET: u64 = 65_536;
 /// The lowest limit that supports a burst of a thousand buyers.
 const NOFILE_FOR_BURST: u64 = 8_192;
 
-/// The upper bound for a port's connection limit.
 const CONNECTIONS_MAX: u64 = 16_384;
-/// The lower bound for a port's connection limit.
 const CONNECTIONS_MIN: u64 = 64;
 
 /// Returns how many connections one port may have: a quarter of the open file limit, because there are other
@@ -33,7 +31,7 @@ pub fn raise_nofile() {
 
 /// Linux doubles a process's file descriptor table whenever it is full, and each time blocks the thread for
 /// 10 ms or more. The buyers of the first burst would arrive far apart (decision 0029). The table never
-/// shrinks, so one high descriptor is enough.
+/// shrinks, so briefly opening one high-numbered descriptor grows it for good.
 #[cfg(target_os = "linux")]
 fn grow_file_table() {
     let files_max =

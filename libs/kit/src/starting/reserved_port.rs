@@ -17,9 +17,10 @@ const BACKLOG: u32 = 16_384;
 /// The reservations of this process. A socket is `None` once its server has taken it.
 type Sockets = BTreeMap<SocketAddr, Option<std::net::TcpListener>>;
 
-/// A reservation. Keep it until all parts that call this address have stopped: after its server has stopped,
-/// another program may get the port, and [`Outgoing`](crate::Outgoing) sends nothing to it while the
-/// reservation exists.
+/// A reservation, which should outlive all callers of its address.
+///
+/// Once the server has stopped, another program may get the port. While the reservation exists,
+/// [`Outgoing`](crate::Outgoing) sends no request to that program.
 #[derive(Debug)]
 pub struct ReservedPort(SocketAddr);
 

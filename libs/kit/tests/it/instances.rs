@@ -49,7 +49,7 @@ impl FakeService {
         }
     }
 
-    /// Returns a peer whose view of the instances changes only when the test checks them.
+    /// Returns a peer without background health checks.
     fn peer(&self) -> Peer {
         Peer::checked_by_caller(&http_client(), "demo", &self.urls, NO_TIMEOUT).unwrap()
     }
@@ -87,14 +87,14 @@ async fn check_until(peer: &Peer, expected: &[Status]) {
     .await;
 }
 
-/// Repeats the steps if a stall made them so slow that an identity check may have timed out.
-async fn repeat_if_late<T>(steps: impl AsyncFn() -> T) -> T {
-    /// How long a peer waits for `/healthz`.
-    const IDENTITY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Runs the steps, and repeats them if they were so slow that a peer's `/healthz` request may have timed out.
+/// The peer would then not know which service is at a URL.
+async fn repeat_if_slow<T>(steps: impl AsyncFn() -> T) -> T {
+    const HEALTHZ_TIMEOUT: Duration = Duration::from_secs(1);
     testkit::repeat_until("the steps end before the timeout", async || {
         let started = Instant::now();
         let result = steps().await;
-        (started.elapsed() < IDENTITY_TIMEOUT).then_some(result)
+        (started.elapsed() < HEALTHZ_TIMEOUT).then_some(result)
     })
     .await
 }
@@ -164,7 +164,7 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
     let one_frozen = FakeService::start(&[Mode::Healthy, Mode::Frozen]);
 
     // With no instance to fail over to, the call outlasts two missed checks, and succeeds after the thaw.
-    let without_choice = async {
+    let without_failover = async {
         let peer = all_frozen.peer();
         let thaw = async {
             for _ in 0..2 {
@@ -177,8 +177,8 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
         result.unwrap();
     };
 
-    // Beside a healthy instance, the call to the frozen one is aborted.
-    let with_choice = async {
+    // If another instance is healthy, the call to the frozen one is aborted.
+    let with_failover = async {
         let peer = Peer::new(&http_client(), "demo", &one_frozen.urls, NO_TIMEOUT).unwrap();
         let error = match tokio::join!(call(&peer), call(&peer)) {
             (Ok(0), Err(error)) | (Err(error), Ok(0)) => error,
@@ -194,7 +194,7 @@ async fn a_call_stops_waiting_for_a_frozen_instance_only_if_another_one_answers(
         .await;
     };
 
-    let both = async { tokio::join!(without_choice, with_choice) };
+    let both = async { tokio::join!(without_failover, with_failover) };
     tokio::time::timeout(DEADLINE, both).await.expect("a call still waits");
 }
 
@@ -212,13 +212,13 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         let urls = [right.url.clone(), wrong_url.clone()];
         let expected_reason = format!("{wrong_url}: it is other");
 
-        let first_shares = repeat_if_late(async || shares(&new_peer(&urls)).await).await;
+        let first_shares = repeat_if_slow(async || shares(&new_peer(&urls)).await).await;
         assert_eq!(first_shares, [6, 0], "the wrong service is skipped from the first call on");
 
         // A service that calls this peer names the wrong URL in its own `/readyz`.
         let readiness =
             async |url: &str| testkit::send(http_client().get(format!("{url}/readyz"))).await.text;
-        let (peer, caller, first_readiness) = repeat_if_late(async || {
+        let (peer, caller, first_readiness) = repeat_if_slow(async || {
             let peer = new_peer(&urls);
             let caller =
                 start_with(Router::new(), HttpService::new("caller", "caller-1").calls(peer.clone()));
@@ -229,7 +229,7 @@ async fn a_url_of_another_service_gets_no_work_and_is_named_by_the_caller() {
         assert!(first_readiness.contains(&expected_reason), "before any check");
         assert_eq!(shares(&peer).await, [6, 0]);
         check_until(&peer, &[Status::Serving, Status::Unreachable]).await;
-        let later_readiness = repeat_if_late(async || readiness(&caller.url).await).await;
+        let later_readiness = repeat_if_slow(async || readiness(&caller.url).await).await;
         assert!(later_readiness.contains(&expected_reason), "after a check");
 
         // If the wrong URL is the only one, the call fails with the same reason.

@@ -1,4 +1,4 @@
-//! Integration tests for `service-kit`: a small service and its clients, over real sockets.
+//! Integration tests for `service-kit`: a small service and its clients, in-process and over sockets.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod faults;

@@ -80,13 +80,13 @@ async fn a_503_with_retry_after_is_busy_and_without_it_unknown() {
     let demo = start(
         Router::new()
             .route("/busy", get(|| async { Problem::busy("lock-wait-timeout", Duration::from_secs(1)) }))
-            .route("/odd", get(|| async { StatusCode::SERVICE_UNAVAILABLE })),
+            .route("/bare-503", get(|| async { StatusCode::SERVICE_UNAVAILABLE })),
     );
     for url in local_and_network_urls(&demo) {
         let peer = peer(&[&url]);
         let busy = peer.get("/busy").send::<()>().await.unwrap_err();
         assert!(matches!(busy, CallError::Busy { .. }), "{busy}");
-        let unknown = peer.get("/odd").send::<()>().await.unwrap_err();
+        let unknown = peer.get("/bare-503").send::<()>().await.unwrap_err();
         assert!(matches!(unknown, CallError::Unknown { .. }), "{unknown}");
     }
 }
@@ -166,7 +166,7 @@ async fn a_thousand_calls_at_once_are_all_answered() {
     let second = start_instance();
 
     for (first, second) in local_and_network_urls(&first).iter().zip(&local_and_network_urls(&second)) {
-        // This also tests the pool and the shared lookups of the usual client.
+        // This also exercises the production client's connection pool and shared DNS lookups.
         let peer = Peer::new(&http_client(), "demo", &[first.clone(), second.clone()], DEADLINE).unwrap();
         let calls = (0..1000).map(|_| async { peer.get("/").send::<u8>().await });
         let results = futures::future::join_all(calls).await;

@@ -109,7 +109,7 @@ async fn cross_site_and_dns_rebinding_requests_never_reach_the_routes() {
         (Method::POST, "origin", "http://evil.example", 403, "cross-site-request"),
         (Method::POST, "sec-fetch-site", "cross-site", 403, "cross-site-request"),
     ] {
-        // A request that reached this route would get a 500.
+        // A request that reached this route would get 500, or 405 for a POST.
         let reply = send(&demo, method, "/panic", &[(header, value)], None).await;
         assert_eq!(reply.status, status, "{header}: {value}");
         assert_eq!(reply.slug, slug, "{header}: {value}");

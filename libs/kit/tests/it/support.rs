@@ -42,8 +42,8 @@ pub(crate) fn start_with(routes: Router, service: HttpService) -> TestService {
     TestService { url: format!("http://{}", running.addr), shutdown, running: Some(running) }
 }
 
-/// Returns a client without a timeout. The usual one gives up on a new connection after a second, and a stall
-/// during the lookup of `localhost` takes longer.
+/// Returns a client without a timeout. The production client has a one-second connect timeout, which
+/// resolving `localhost` can exceed on a busy machine.
 pub(crate) fn client_without_timeout() -> reqwest::Client {
     service_kit::http_client_builder().tls_certs_only([]).build().unwrap()
 }
@@ -53,8 +53,8 @@ pub(crate) fn unreachable_url() -> String {
     format!("http://127.0.0.1:{}", testkit::free_ports(1)[0])
 }
 
-/// The URLs of a service: requests to the first one stay inside this process, those to the second one use the
-/// network.
+/// Returns two URLs of a service. `Outgoing` recognizes the first, and calls the router in-process. It does
+/// not recognize the `localhost` spelling, so requests to the second use a socket.
 pub(crate) fn local_and_network_urls(demo: &TestService) -> [String; 2] {
     [demo.url.clone(), demo.url.replace("127.0.0.1", "localhost")]
 }

@@ -20,10 +20,8 @@ use crate::input::without_password;
 use crate::serving::problem::Problem;
 use crate::serving::readiness::{CHECK_TIMEOUT, STOPPING};
 
-/// The check interval for a serving instance.
 const SERVING_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The check interval for any other instance. It is short, because an experiment that follows a fault may
-/// need both instances.
+/// Short, so that a recovered instance gets requests again before the next experiment starts.
 const UNHEALTHY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than an instance's timeout for checking its own dependencies, so that one whose database hangs
 /// counts as [`Status::Unready`] rather than [`Status::Silent`].
@@ -60,6 +58,7 @@ pub(super) async fn check_where(
     log_wrong_urls(instances);
 
     // Without a healthier instance to fail over to, a request's best chance is to keep waiting.
+    // `Status` is ordered from best to worst.
     let can_fail_over = instances.iter().any(|instance| instance.status() < Status::Unreachable);
     if can_fail_over {
         for instance in selected.iter().filter(|instance| instance.is_lost()) {
@@ -70,7 +69,7 @@ pub(super) async fn check_where(
 
 /// Checks one instance, and records its health and the service that responded.
 pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
-    let result = instance.send_unchecked(http, &Outgoing::get("/readyz"), READYZ_TIMEOUT).await;
+    let result = instance.send_even_if_wrong(http, &Outgoing::get("/readyz"), READYZ_TIMEOUT).await;
     instance.record_service(result.as_ref().ok().and_then(service_in));
 
     match result {
@@ -125,7 +124,8 @@ fn parse_readiness(response: &Response<Bytes>) -> (Status, Option<String>) {
     let reason = problem.detail.clone().filter(|detail| !detail.is_empty());
     let reason = reason.unwrap_or_else(|| format!("it returned {}", response.status()));
 
-    // The detail lists all causes, so it differs if a dependency has failed as well.
+    // `serving/readiness.rs` writes "not ready: " followed by all causes. A stopping instance with a failed
+    // dependency therefore does not match, and counts as unready.
     let is_only_stopping = reason.strip_prefix("not ready: ") == Some(STOPPING);
     let status = if is_only_stopping { Status::Stopping } else { Status::Unready };
     (status, Some(reason))

@@ -27,8 +27,8 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Probes per round to an unknown address. It may be a load balancer, so each probe can reach a different
 /// instance.
 const PROBES_PER_ADDRESS: usize = 4;
-/// An instance is forgotten if it misses this many rounds in a row. They take longer than
-/// [`DRAIN`](crate::serving::server::DRAIN), so an instance that stops can finish its requests.
+/// An instance is forgotten if it misses this many rounds in a row. That takes longer than
+/// [`DRAIN`](crate::serving::server::DRAIN), so a stopping instance can finish its requests.
 pub(super) const MISSES_MAX: u32 = 6;
 
 /// The discovery state for one service.

@@ -72,8 +72,7 @@ impl Health {
             NoResponse::Timeout if self.responded_at <= sent_at => {
                 self.mark_unhealthy(Status::Silent, "it did not respond in time");
             }
-            // Only this request is affected, for example by a slow card, a long queue for a lock, or a lost
-            // reply.
+            // Only this request is affected, for example by a long lock wait or a lost reply.
             NoResponse::Timeout | NoResponse::Lost(_) => {}
         }
     }
@@ -116,7 +115,7 @@ impl Health {
 mod tests {
     use super::*;
 
-    /// Returns a serving instance, and a function from seconds to a time.
+    /// Returns a serving instance, and a function that gives the instant some seconds after its creation.
     fn serving() -> (Health, impl Fn(u64) -> Instant) {
         let start = Instant::now();
         (Health::new(Status::Serving, start), move |seconds| start + Duration::from_secs(seconds))

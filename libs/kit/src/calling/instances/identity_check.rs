@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn only_the_name_of_another_of_our_services_makes_a_url_wrong() {
-        // (status, header name, body, whether the URL is wrong for billing)
+        // (status, name of the only header, body, whether the URL is wrong for billing)
         let cases = [
             // Our services send `served-by`.
             (200, "served-by", r#"{"service": "billing"}"#, false),

@@ -32,10 +32,9 @@ pub struct Instance {
     pub(super) identity: Option<Identity>,
     /// The service that a URL of a fixed list must lead to. Unset with DNS discovery, which verifies the
     /// service itself.
-    pub(super) expected: OnceLock<&'static str>,
+    pub(super) expected_service: OnceLock<&'static str>,
     /// The service that identified itself at the last check. A peer with a single URL may never be checked.
     actual_service: Mutex<Option<String>>,
-    /// Whether the wrong URL has been logged.
     is_wrong_url_logged: AtomicBool,
     health: Mutex<Health>,
     /// Notified to abort the in-flight requests.
@@ -60,7 +59,7 @@ impl Instance {
             url,
             caller,
             identity,
-            expected: OnceLock::new(),
+            expected_service: OnceLock::new(),
             actual_service: Mutex::default(),
             is_wrong_url_logged: AtomicBool::new(false),
             health: Health::new(status, Instant::now()).into(),
@@ -99,12 +98,12 @@ impl Instance {
 
     /// Returns why the URL is wrong, if the last check found another of our services there.
     pub fn why_wrong(&self) -> Option<String> {
-        why_wrong(self.expected.get()?, self.actual_service.lock().as_deref())
+        why_wrong(self.expected_service.get()?, self.actual_service.lock().as_deref())
     }
 
     /// Records which of our services, if any, responded at the URL.
     pub(super) fn record_service(&self, service: Option<String>) {
-        if service.as_deref() == self.expected.get().copied() {
+        if service.as_deref() == self.expected_service.get().copied() {
             self.is_wrong_url_logged.store(false, Relaxed);
         }
         *self.actual_service.lock() = service;
@@ -113,7 +112,7 @@ impl Instance {
     /// Logs a wrong URL, but only once until the URL is correct again.
     pub(super) fn log_wrong_url(&self, why_wrong: Option<&str>) {
         let Some(reason) = why_wrong else { return };
-        let Some(expected) = self.expected.get() else { return };
+        let Some(expected) = self.expected_service.get() else { return };
 
         let was_logged = self.is_wrong_url_logged.swap(true, Relaxed);
         if !was_logged {
@@ -133,7 +132,7 @@ impl Instance {
             let detail = &health.reason;
             tracing::info!(
                 service.instance = self.caller.get(),
-                upstream = self.name().or(self.expected.get().copied()),
+                upstream = self.name().or(self.expected_service.get().copied()),
                 %url,
                 ?from,
                 ?to,
@@ -173,7 +172,7 @@ impl Instance {
     ) -> Result<Response<Bytes>, NoResponse> {
         match self.why_wrong() {
             Some(reason) => Err(self.not_sent_error(&reason)),
-            None => self.send_unchecked(http, request, timeout).await,
+            None => self.send_even_if_wrong(http, request, timeout).await,
         }
     }
 
@@ -181,9 +180,9 @@ impl Instance {
         NoResponse::NotSent(format!("{}: {reason}", input::without_password(&self.url)))
     }
 
-    /// Sends a request even to a wrong URL. Health checks need this, because the right service may own the
-    /// port by now.
-    pub(super) async fn send_unchecked(
+    /// Like [`Self::send`], even if the URL is known to be wrong. Health checks need this, because the right
+    /// service may own the port by now.
+    pub(super) async fn send_even_if_wrong(
         &self,
         http: &reqwest::Client,
         request: &Outgoing,
@@ -217,7 +216,7 @@ impl Instance {
         request: &Outgoing,
         timeout: Duration,
     ) -> Result<Response<Bytes>, NoResponse> {
-        match (&self.identity, self.expected.get()) {
+        match (&self.identity, self.expected_service.get()) {
             (Some(identity), _) => {
                 let sending = self.send_to_process(http, request.clone(), identity.run_id);
                 let result = tokio::time::timeout(timeout, sending).await;

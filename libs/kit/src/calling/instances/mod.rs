@@ -1,7 +1,7 @@
 //! [`Instances`]: the instances of another service, from a fixed list or found by DNS.
 //!
 //! With a URL such as `dns+http://inventory:8201`, a background task keeps the list up to date (decision
-//! 0032). The health of an instance does not depend on how it was found.
+//! 0032). Both kinds of list use the same health checks.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -105,7 +105,7 @@ impl Instances {
         self.known.borrow().caller.get_or_init(|| caller.to_owned());
     }
 
-    /// Starts the checks in the background, unless they run already or there is no Tokio runtime yet.
+    /// Starts the checks in the background, unless they are running or there is no Tokio runtime yet.
     pub(crate) fn start_health_checks(&self, http: &reqwest::Client) {
         if let Ok(runtime) = Handle::try_current() {
             let start = || runtime.spawn(checks::run(self.known.clone(), http.clone()));
@@ -123,7 +123,7 @@ impl Instances {
     pub(crate) fn expect_service(&self, service: &'static str) {
         if self.discovery.is_none() {
             for instance in self.list() {
-                instance.expected.get_or_init(|| service);
+                instance.expected_service.get_or_init(|| service);
             }
         }
     }
@@ -133,7 +133,7 @@ impl Instances {
     pub async fn identify_once(&self, http: &reqwest::Client) {
         let identify = async || {
             let instances = self.list();
-            if instances.len() > 1 && instances[0].expected.get().is_some() {
+            if instances.len() > 1 && instances[0].expected_service.get().is_some() {
                 // Boxed to keep every request's future small.
                 Box::pin(checks::identify(&instances, http)).await;
             }
@@ -141,7 +141,7 @@ impl Instances {
         self.identified.get_or_init(identify).await;
     }
 
-    /// Succeeds if one instance says that it belongs to `service`, and no URL is wrong.
+    /// Succeeds if at least one instance responds to `/healthz`, and no URL is known to be another service's.
     pub(crate) async fn ping(&self, service: &str, http: &reqwest::Client) -> Result<(), String> {
         self.identify_once(http).await;
         let instances = self.list();

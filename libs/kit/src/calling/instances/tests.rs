@@ -1,5 +1,5 @@
-//! Tests discovery against real servers. The tests supply the DNS answers and run each round themselves, so
-//! none waits for a timer.
+//! Tests discovery against real servers. The tests supply the DNS answers and run each round themselves,
+//! instead of waiting for discovery's timers.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -106,7 +106,7 @@ impl Caller {
         self.discover_until(&format!("{statuses:?}"), statuses_match).await;
     }
 
-    /// The names of the instances that get the next calls.
+    /// Returns the name of the instance that each of `calls` consecutive calls would try first.
     fn first_choices(&self, calls: usize) -> Vec<String> {
         let first = |call_number| self.instances.round_robin(call_number)[0].name().unwrap().to_owned();
         (0..calls).map(first).collect()
@@ -138,7 +138,7 @@ async fn an_instance_stays_known_while_it_answers_whatever_dns_says() {
 
     // DNS now lists only b, which is the instance that will stop.
     caller.discovery.record_lookup(Ok(vec![b.addr()]));
-    // After a stall, the instance may have missed a round already. The count below must begin at 0.
+    // On a slow machine, b may have missed a round already. The count below must begin at 0.
     caller.instances.list()[1].reset_misses();
 
     b.stop().await;

@@ -1,7 +1,7 @@
 //! Content negotiation between the two text formats of `/metrics`.
 //!
-//! Prometheus asks for OpenMetrics, which our library writes. Browsers and `promtool` read only the older
-//! format. Both have the same series.
+//! Prometheus asks for OpenMetrics, which `prometheus_client` writes. Browsers and `promtool` read only the
+//! older format. Both have the same series.
 
 use std::collections::HashSet;
 

@@ -103,8 +103,7 @@ impl Metrics {
         Self { labels, registry, read_samples: None, requests, duration, in_flight, refused }
     }
 
-    /// Adds a service's own series: `metrics.register(|registry| registry.register("…", "…",
-    /// counter.clone()))`.
+    /// Calls `add` with the registry, so that a service can register its own metrics.
     pub fn register(&self, add: impl FnOnce(&mut Registry)) {
         add(&mut self.registry.lock());
     }
@@ -174,7 +173,7 @@ impl Collector for DroppedLines {
     }
 }
 
-/// Creates a histogram for durations in seconds, from one millisecond to the longest wait for a lock.
+/// Creates a histogram for durations in seconds, from one millisecond to 30 seconds.
 pub fn latency_histogram() -> Histogram {
     Histogram::new([0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0])
 }

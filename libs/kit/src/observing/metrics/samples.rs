@@ -1,7 +1,7 @@
 //! [`Sample`]: a number that is read for one scrape, for example from a database.
 //!
-//! A registry keeps the last value of each series. A sample is not kept, so a number that cannot be read is
-//! absent.
+//! A registry keeps the last value of each series. A sample is not kept, so if a read fails, the scrape omits
+//! the series instead of reporting a stale value.
 
 use std::fmt;
 

@@ -32,8 +32,8 @@ pub(super) fn build(value: &str, default: &str, dependencies: &str) -> LogFilter
         return LogFilter { filter: default, warning: Some(warning) };
     };
 
-    // The most specific entry wins, so we must not add one for a submodule of a named module.
-    let is_unnamed = |module: &str| !requested.iter().any(|(name, _)| module.starts_with(name));
+    // Mentioning a module covers its submodules. Otherwise our more specific entry would override the user's.
+    let is_unmentioned = |module: &str| !requested.iter().any(|(name, _)| module.starts_with(name));
     match requested.default_level() {
         Some(LevelFilter::DEBUG | LevelFilter::TRACE) => LogFilter { filter: requested, warning: None },
         // Any other general level also replaces the default, but the libraries stay quiet.
@@ -41,13 +41,13 @@ pub(super) fn build(value: &str, default: &str, dependencies: &str) -> LogFilter
             let dependencies: Targets = dependencies.parse().expect("the default filters can be read");
             let quiet_levels = dependencies
                 .iter()
-                .filter(|(module, _)| is_unnamed(module))
+                .filter(|(module, _)| is_unmentioned(module))
                 .map(|(module, level)| (module, level.min(general_level)));
             LogFilter { filter: requested.clone().with_targets(quiet_levels), warning: None }
         }
         // The value names only modules, so all others keep their default levels.
         None => {
-            let default_levels = default.iter().filter(|(module, _)| is_unnamed(module));
+            let default_levels = default.iter().filter(|(module, _)| is_unmentioned(module));
             let general_level = default.default_level().unwrap_or(LevelFilter::OFF);
             let filter = requested.clone().with_targets(default_levels).with_default(general_level);
             LogFilter { filter, warning: bare_word_warning(&entries) }

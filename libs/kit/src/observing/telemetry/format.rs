@@ -175,7 +175,8 @@ fn quote(value: &str) -> String {
     if !value.is_empty() && value.chars().all(is_simple) {
         return value.to_owned();
     }
-    // Unlike `{:?}`, this keeps combining marks, which many scripts need.
+    // Unlike `{:?}`, this keeps combining marks, which scripts such as Devanagari need. An apostrophe needs
+    // no escape inside double quotes.
     let escaped = value.escape_debug().to_string().replace("\\'", "'");
     format!("\"{escaped}\"")
 }
@@ -211,6 +212,8 @@ mod tests {
     #[test]
     fn text_is_compact_and_a_name_cannot_forge_a_field_or_a_line() {
         let lines = capture_log(LogFormat::Human, "info", || {
+            // The last name has a quote, a newline, the "clear screen" escape sequence, a Unicode line
+            // separator and a right-to-left override.
             for buyer in ["ana", "d'नमस्ते", "x read=9", "x\" y\n\u{1b}[2J\u{2028}\u{202e}"] {
                 log_purchase!(INFO, "b-2", "t", buyer, read = 1, "seats held");
             }

@@ -19,14 +19,17 @@ use self::rate_limit::RateLimiter;
 pub use self::targets::{CONTEXT, LOCK_ERRORS, PURCHASES};
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
 
-/// A service's log filter without `RUST_LOG`. openraft warns thirty times per second that a member is down;
-/// the lock node logs that once, so openraft's own messages are left out. So are those about rejected and
-/// abandoned requests, whose callers get a response. At `info`, raft_log writes a line for each flush.
+/// A service's log filter if `RUST_LOG` is not set. It hides noise from libraries, in particular:
+///
+/// - openraft's thirty warnings per second that a member is down, which the lock node logs once;
+/// - openraft's messages about rejected and abandoned requests;
+/// - raft_log's `info` line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error,openraft::raft::api::management=off,\
     openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn,goose=warn";
 /// The default filter for command-line tools. It hides goose's warnings about failed requests and missed
-/// thresholds, because the load test's result reports both.
+/// thresholds, because the load test's result reports both. Targets match by prefix, so `goose::` covers the
+/// crate's submodules, but not its root.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
 /// What the one-process shop logs in addition: purchases, cluster events and lock sessions.
 const SHOP_EVENTS: &str = "last_ticket::purchases=info,lock_node::cluster=info,lock_client::session=info";
@@ -83,7 +86,7 @@ fn init_with(args: &TelemetryArgs, default_filter: &str) {
     thread::spawn(|| limiter.report_forever());
 }
 
-/// Logs how many lines were omitted since the last count. Call it when the services have stopped.
+/// Logs how many lines were omitted since the last report. Call it when the services have stopped.
 pub fn report_omitted() {
     if let Some(limiter) = LIMITER.get() {
         limiter.report();

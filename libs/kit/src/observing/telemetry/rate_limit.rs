@@ -1,7 +1,7 @@
 //! Rate-limits per-request log lines, so that heavy traffic does not flood the log.
 //!
-//! Each instance has a token bucket for each [`Kind`] of line. Omitted lines keep the bucket empty, so
-//! sustained load causes a few lines and then only a periodic count.
+//! Each instance has a token bucket for each [`Kind`] of line. Even an omitted line restarts the refill, so
+//! under sustained load the log shows a few lines, and then only a periodic count of the omitted ones.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -60,7 +60,7 @@ impl RateLimiter {
             _ => return None,
         };
 
-        // The limiter's own reports use the same targets.
+        // The lines of `Self::report` use the same targets, and are recognized by this field.
         let is_report = line.fields().field("omitted").is_some();
         let is_debug_enabled = self.filter.would_enable(line.target(), &Level::DEBUG);
         if is_report || is_debug_enabled { None } else { Some(kind) }

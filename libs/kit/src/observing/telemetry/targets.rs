@@ -1,4 +1,4 @@
-//! The log targets that get special treatment: [`CONTEXT`] is always enabled, and the others are
+//! The log targets that get special treatment: [`CONTEXT`] is always enabled, and the others can be
 //! rate-limited (see `rate_limit.rs`).
 
 /// The target of the spans that say which request or purchase a line is about. No filter hides them, because

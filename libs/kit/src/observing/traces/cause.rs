@@ -40,7 +40,7 @@ fn describe(error: reqwest::Error) -> String {
     if is_protocol_error {
         format!("the server does not speak HTTP/1, and may expect gRPC or https:// ({details})")
     } else if details.contains("corrupt message") {
-        // rustls's error is wrapped in an `io::Error`, which does not list it as a source.
+        // This is rustls's message. We match the text because an `io::Error` hides the error from `source()`.
         format!("the server does not speak TLS, so begin the URL with http:// ({details})")
     } else {
         details

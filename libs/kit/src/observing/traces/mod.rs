@@ -1,7 +1,7 @@
-//! Exports spans as OpenTelemetry traces, if a collector is configured. Otherwise nothing here does any work.
+//! Gives each request a trace id, and exports spans as OpenTelemetry traces if a collector is configured.
 //!
 //! Each request is a span, and its parent is the span of the caller: [`HttpService`](crate::HttpService)
-//! reads the header `traceparent`, and [`Peer`](crate::Peer) sends it. Work that is caused in another way
+//! reads the header `traceparent`, and [`Peer`](crate::Peer) sends it. Work outside an HTTP request
 //! joins its trace with [`join`].
 //!
 //! OpenTelemetry expects one service per process, but ours may run several. So [`join`] puts the service's
@@ -156,7 +156,7 @@ pub(crate) fn is_exported() -> bool {
 }
 
 /// Gives a request without a valid `traceparent` a new one, so that all services log the same trace id. If
-/// traces are exported, the span of the request begins the trace.
+/// traces are exported, this does nothing, because the request's span begins the trace.
 pub(crate) fn begin_if_missing(headers: &mut HeaderMap) {
     if !is_exported() && trace_id_in(headers).is_none() {
         let value = HeaderValue::try_from(new_traceparent()).expect("hexadecimal digits and dashes");
@@ -266,29 +266,9 @@ impl Exporter {
     }
 }
 
-/// Gives each span the name that a viewer shows, and groups the spans by their service.
-fn group_by_service(spans: Vec<SpanData>) -> BTreeMap<String, Vec<SpanData>> {
-    let mut services = BTreeMap::<String, Vec<SpanData>>::new();
-    for mut span in spans {
-        let attribute = |name| {
-            let attribute = span.attributes.iter().find(|attribute| attribute.key.as_str() == name);
-            attribute.map(|attribute| attribute.value.to_string())
-        };
-        let service = attribute(SERVICE_NAME).unwrap_or_default();
-        if let (Some(method), Some(route)) = (attribute("http.method"), attribute("http.route")) {
-            let status = attribute("http.status").and_then(|status| status.parse().ok());
-            describe_request(&mut span, method, &route, status);
-        } else if let Some(step) = attribute("step") {
-            span.name = step.into();
-        }
-        services.entry(service).or_default().push(span);
-    }
-    services
-}
-
 impl SpanExporter for Exporter {
     async fn export(&self, spans: Vec<SpanData>) -> OTelSdkResult {
-        let exports: Vec<_> = group_by_service(spans)
+        let exports: Vec<_> = rename_and_group(spans)
             .into_iter()
             .map(|(service, spans)| (self.sender_for(service), spans))
             .collect();
@@ -299,7 +279,7 @@ impl SpanExporter for Exporter {
             anyhow::Ok(())
         };
 
-        // This thread has no runtime, which the HTTP client needs.
+        // The SDK exports on its own thread, but the HTTP client needs a Tokio runtime.
         let with_timeout =
             async { timeout(EXPORT_TIMEOUT, exporting).await.context("it did not respond in time")? };
         let result = self.runtime.spawn(with_timeout).await;
@@ -313,6 +293,27 @@ impl SpanExporter for Exporter {
         }
         Ok(())
     }
+}
+
+/// Gives each span the name that a viewer shows, and groups the spans by their service.
+fn rename_and_group(spans: Vec<SpanData>) -> BTreeMap<String, Vec<SpanData>> {
+    let mut services = BTreeMap::<String, Vec<SpanData>>::new();
+    for mut span in spans {
+        let attribute = |name| {
+            let attribute = span.attributes.iter().find(|attribute| attribute.key.as_str() == name);
+            attribute.map(|attribute| attribute.value.to_string())
+        };
+        let service = attribute(SERVICE_NAME).unwrap_or_default();
+        if let (Some(method), Some(route)) = (attribute("http.method"), attribute("http.route")) {
+            let status = attribute("http.status").and_then(|status| status.parse().ok());
+            describe_request(&mut span, method, &route, status);
+        } else if let Some(step) = attribute("step") {
+            // A `tracing` span has a constant name, so the name of a saga step is in a field.
+            span.name = step.into();
+        }
+        services.entry(service).or_default().push(span);
+    }
+    services
 }
 
 /// Adds what OpenTelemetry's semantic conventions define for the span of an HTTP server.

@@ -47,12 +47,12 @@ pub(super) struct Layers {
     /// The concurrency limit, which all routes share.
     pub(super) in_flight_max: usize,
     /// The routes that accept bodies of up to [`LIST_LEN_MAX`] bytes.
-    pub(super) long_bodies: &'static [&'static str],
+    pub(super) long_body_routes: &'static [&'static str],
 }
 
 impl Layers {
     pub(super) fn apply_to(self, routes: Router) -> Router {
-        let Self { service, instance, metrics, faults, in_flight_max, long_bodies } = self;
+        let Self { service, instance, metrics, faults, in_flight_max, long_body_routes } = self;
         let served_by = served_by(&instance);
         let metrics = Arc::new(metrics);
 
@@ -64,6 +64,7 @@ impl Layers {
                 future::ready(overloaded())
             }
         };
+        // `()` turns off tower-http's default log line for that event.
         let trace = TraceLayer::new_for_http()
             .make_span_with(move |request: &Request| request_span(service, &instance, request))
             .on_request(())
@@ -76,7 +77,7 @@ impl Layers {
             .layer(around(add_problem_instance))
             // Before the limit: a client that sends its body slowly must not count among the requests in
             // progress.
-            .layer(from_fn_with_state((service, long_bodies), check_and_buffer))
+            .layer(from_fn_with_state((service, long_body_routes), check_and_buffer))
             .layer(HandleErrorLayer::new(reject_overload))
             .load_shed()
             // `concurrency_limit` would limit each route separately. A permit is released when the handler
@@ -93,7 +94,7 @@ impl Layers {
     }
 }
 
-/// Adds [`SERVED_BY`]. The front door keeps the name of the service whose response it passes on.
+/// Adds [`SERVED_BY`]. An existing value stays, so a proxied response still names the upstream instance.
 pub(super) fn served_by(instance: &str) -> SetResponseHeaderLayer<HeaderValue> {
     let name = HeaderValue::from_str(instance).unwrap_or(HeaderValue::from_static("unnamed"));
     SetResponseHeaderLayer::if_not_present(SERVED_BY, name)
@@ -124,13 +125,13 @@ pub(super) fn add_problem_instance(request: &mut Request) -> impl FnOnce(Respons
 /// Rejects a request that is meant for another service. Buffers the whole body, within its size and time
 /// limits.
 async fn check_and_buffer(
-    State((service, long_bodies)): State<(&'static str, &'static [&'static str])>,
+    State((service, long_body_routes)): State<(&'static str, &'static [&'static str])>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
     identity::check_service(request.headers(), service)?;
 
-    if long_bodies.contains(&route(&request)) {
+    if long_body_routes.contains(&route(&request)) {
         request.extensions_mut().insert(BodyLimit(LIST_LEN_MAX));
     }
     if !request.body().is_end_stream() {
@@ -202,9 +203,9 @@ fn log_response(response: &Response, latency: Duration, span: &Span) {
     span.record("duration_ms", latency.as_micros() as f64 / 1000.0);
     let slug = response.extensions().get::<Problem>().map(|problem| problem.slug.as_ref());
 
-    // A busy service responds with 503. Every other 5xx is a bug.
-    let is_bug = status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE;
-    if is_bug {
+    // 503 is expected under overload, so only the other server errors deserve a warning.
+    let is_unexpected = status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE;
+    if is_unexpected {
         tracing::warn!(status = status.as_u16(), problem = slug, "answered");
     } else {
         tracing::debug!(problem = slug, "answered");

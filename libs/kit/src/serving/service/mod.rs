@@ -1,8 +1,8 @@
 //! [`HttpService`]: turns the routes of a service into a complete HTTP service.
 //!
-//! Adds what every service offers: `/healthz`, `/readyz`, `/instance`, `/metrics`, `/openapi.json`,
-//! `/v1/faults`, and problems for unknown paths and methods. Every request to the service's own routes passes
-//! the tower layers of `service/layers.rs`.
+//! Adds what every service offers: `/healthz`, `/readyz`, `/instance`, `/metrics`, `/openapi.json`, and
+//! error responses for unknown paths and methods. A service with fault points also gets `/v1/faults`.
+//! Requests to the service's own routes pass through the middleware in `layers.rs`.
 //!
 //! Health and metrics bypass the concurrency limit: an overloaded service must still be able to report its
 //! state.
@@ -36,7 +36,6 @@ use crate::{
     serving::readiness::Checks,
 };
 
-/// The concurrency limit of a service that does not call [`HttpService::in_flight_max`].
 const IN_FLIGHT_MAX_DEFAULT: usize = 4096;
 
 /// A builder for a service instance's router.
@@ -44,13 +43,12 @@ const IN_FLIGHT_MAX_DEFAULT: usize = 4096;
 pub struct HttpService {
     name: &'static str,
     instance: String,
-    /// The instance's metrics, for registering the service's own.
+    /// The registry, to which the service can add its own metrics.
     pub metrics: Metrics,
     faults: Option<Faults>,
     checks: Checks,
     in_flight_max: usize,
-    /// The routes that accept larger request bodies.
-    long_bodies: &'static [&'static str],
+    long_body_routes: &'static [&'static str],
     docs_path: &'static str,
 }
 
@@ -64,7 +62,7 @@ impl HttpService {
             faults: None,
             checks: Checks::default(),
             in_flight_max: IN_FLIGHT_MAX_DEFAULT,
-            long_bodies: &[],
+            long_body_routes: &[],
             docs_path: "/openapi.json",
         }
     }
@@ -101,8 +99,7 @@ impl HttpService {
         self
     }
 
-    /// Calls `read` for each request to `/metrics`, and adds its samples. It must limit its own time and
-    /// work.
+    /// Calls `read` for each request to `/metrics`, and adds its samples. `read` needs its own timeout.
     pub fn samples<F, Fut>(mut self, read: F) -> Self
     where
         F: Fn() -> Fut + Send + Sync + 'static,
@@ -121,7 +118,7 @@ impl HttpService {
     /// Allows bodies of [`crate::serving::extract::LIST_LEN_MAX`] bytes on these routes, which take lists of
     /// a thousand entries.
     pub fn with_long_bodies(mut self, routes: &'static [&'static str]) -> Self {
-        self.long_bodies = routes;
+        self.long_body_routes = routes;
         self
     }
 
@@ -133,14 +130,15 @@ impl HttpService {
 
     /// Builds the router: the service's own routes behind the middleware, plus the common endpoints.
     pub fn router(self, (routes, openapi): (Router, OpenApi)) -> Router {
-        let Self { name, instance, metrics, faults, checks, in_flight_max, long_bodies, docs_path } = self;
+        let Self { name, instance, metrics, faults, checks, in_flight_max, long_body_routes, docs_path } =
+            self;
         let layers = Layers {
             service: name,
             instance: instance.as_str().into(),
             metrics: metrics.clone(),
             faults: faults.clone().unwrap_or_else(Faults::disabled),
             in_flight_max,
-            long_bodies,
+            long_body_routes,
         };
 
         let healthz_body = json!({
