@@ -35,7 +35,7 @@ pub(crate) fn count(text: &[u8]) {
 /// Reports the lines that were dropped since the last report. It does not use the logger, whose filter could
 /// hide the report.
 ///
-/// Reports are rate-limited unless the queue is empty, since no later write may come to trigger one.
+/// Reports are rate-limited, except when the queue is empty: there might be no later write to trigger one.
 pub(crate) fn report(is_queue_empty: bool, write: impl FnOnce(&str) -> io::Result<()>) {
     if UNREPORTED_LINES.load(Relaxed) == 0 {
         return;

@@ -1,8 +1,8 @@
 //! [`Output`]: starts the queues for stdout and stderr, and decides how long an exiting program waits for
 //! them to empty.
 //!
-//! A command's result waits indefinitely, as in other programs, because the reader may be a pager. Other text
-//! waits only while the reader makes progress. Ctrl-C or SIGTERM interrupts either wait.
+//! The program waits indefinitely for a command's result, because the reader may be a pager. For other text,
+//! it waits only while the reader makes progress. Ctrl-C or SIGTERM interrupts either wait.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::process::ExitCode;
@@ -112,8 +112,8 @@ fn print_panic(info: &panic::PanicHookInfo<'_>) {
     }
 }
 
-/// Waits while a reader makes progress. The signal that stopped the program does not interrupt this wait, but
-/// a second one does.
+/// Waits for the queues to empty, until their readers stall or [`DRAIN_TIMEOUT`] passes. The signal that
+/// stopped the program does not interrupt this wait, but a second one does.
 fn drain() {
     SIGNAL_RECEIVED.store(false, Relaxed);
     let started_at = Instant::now();

@@ -131,11 +131,12 @@ impl Help {
                 }
             }
         }
-        // Move the flags that have their own heading behind all others.
+        // Move the flags that have their own heading after all others.
         for id in &own_heading_ids {
             command = command.mut_arg(id, |arg| arg);
         }
 
+        // `Self::usage` prints with clap's compact layout, which would omit the long description.
         if let Some(about) = command.get_long_about().cloned() {
             command = command.about(about);
         }
@@ -187,6 +188,7 @@ fn with_explained_values(arg: Arg) -> Arg {
     }
 
     let Some(help) = arg.get_help() else { return arg };
+    // The trailing space indents what clap appends, such as `[default: …]`.
     let help = format!("{help}\n{lines} ");
     arg.help(help).hide_possible_values(true)
 }

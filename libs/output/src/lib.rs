@@ -8,7 +8,7 @@
 //! |---|---|---|---|
 //! | the result of a command | [`out!`], [`outln!`] | the exit waits for the reader, or for a signal | the command fails, unless the pipe was closed |
 //! | a server's status line, such as `ready …` | [`announce!`] | the exit waits for 3 s | nothing happens |
-//! | logs, errors and progress | [`errln!`], [`stderr()`] | the same; lines beyond 8 MiB are dropped and counted | the lines are counted |
+//! | logs, errors and progress | [`errln!`], [`stderr()`] | the exit waits for 3 s; lines beyond 8 MiB are dropped and counted | the lines are counted |
 //!
 //! This is a separate crate so that the exercise grader and the k6 engine can use it without an HTTP server.
 

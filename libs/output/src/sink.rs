@@ -69,7 +69,7 @@ pub(crate) struct State {
 }
 
 impl Sinks {
-    #[expect(clippy::disallowed_methods, reason = "this is their replacement")]
+    #[expect(clippy::disallowed_methods, reason = "this crate wraps the standard streams")]
     fn open() -> Self {
         let stdout = Sink::new(io::stdout().as_fd());
         let stderr = Sink::new(io::stderr().as_fd());
@@ -147,7 +147,7 @@ impl Sink {
         }
     }
 
-    /// Writes the text, and records a failure.
+    /// Writes the text. A failure is counted for a log, saved for a result, and ignored for an announcement.
     fn deliver(&self, kind: Kind, bytes: &[u8], write_bytes_max: usize) {
         match (kind, self.write(bytes, write_bytes_max)) {
             // The log is writable and at the start of a line, so dropped lines can be reported now.

@@ -1,6 +1,6 @@
 //! Parses durations and URLs as people type them, and redacts the passwords in URLs.
 //!
-//! All programs use these parsers, so a form that works in one flag works in all.
+//! The programs share these parsers, so that their flags accept the same forms.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use url::Url;
 /// Parses a duration with its unit: `500ms`, `1.5s`, `1m30s`.
 ///
 /// # Errors
-/// Says which forms are accepted.
+/// The text is not such a duration. The message shows the accepted forms.
 pub fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(&text.trim().to_lowercase())
         .map_err(|_| "a duration is a number with a unit, such as 500ms, 1.5s or 1m30s".to_owned())
@@ -18,7 +18,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 /// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a trailing slash.
 ///
 /// # Errors
-/// Says which forms are accepted. The text contains no password.
+/// The text is not an HTTP or HTTPS URL. The message quotes it, with any password redacted.
 pub fn http_url(text: &str) -> Result<String, String> {
     let url = Url::parse(&with_scheme("http", text)).ok();
     match url.filter(|url| matches!(url.scheme(), "http" | "https")) {
@@ -144,7 +144,7 @@ mod tests {
             ("postgres://db/x?user=me&password=p:a@ss", "postgres://db/x?user=me&password=***"),
             ("postgres://me:p@db/x?password=p", "postgres://me:***@db/x?password=***"),
             ("postgres://me:mypass=word@db/x", "postgres://me:***"),
-            // `db` could be a user.
+            // This could also be the user `db` with a password that ends at the `@`.
             ("postgres://db:5432/x?user=me&password=p@ss", "postgres://db:***"),
             ("redis://:pass@cache", "redis://:***@cache"),
             ("me:pass@etcd:2379", "me:***@etcd:2379"),

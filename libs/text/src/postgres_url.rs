@@ -42,10 +42,10 @@ pub fn per_service_url(server_url: &str, service: &str) -> String {
     url
 }
 
-/// Returns the keywords of a URL with their values. If a keyword repeats, the later value wins.
+/// Returns a URL's keywords and values, in order. If a keyword repeats, the caller should use the last value.
 ///
 /// # Errors
-/// Says which part of the URL is wrong, and how to write it.
+/// The URL is malformed. The message says which part, and how to write it.
 pub fn keywords(url: &str) -> anyhow::Result<Vec<(String, String)>> {
     // A long URL in a file may have been wrapped.
     let url = url.replace(['\t', '\r', '\n'], "");
@@ -108,7 +108,8 @@ fn parse_parameter(parameter: &str) -> anyhow::Result<(String, String)> {
         .context("a parameter of the URL has no =; in a password, write ? as %3F, & as %26 and @ as %40")?;
     let key = decode(key)?;
     let value = match key.as_str() {
-        // Many libraries write a space as +.
+        // Many libraries encode a space as `+`, as in `-c+a=1+-c+b=2`. Only a `+` next to a flag is replaced,
+        // because a value may contain a real one.
         "options" => decode(&value.replace("-c+", "-c ").replace("+-", " -"))?,
         _ => decode(value)?,
     };
@@ -131,6 +132,7 @@ fn login_len(text: &str) -> usize {
 
 /// Whether a text has the form `host:5432?user=a`. An `@` after it belongs to the parameter, not to a login.
 fn ends_in_parameter_value(text: &str) -> bool {
+    /// The parameters whose values may contain an `@`.
     const FREE_TEXT_KEYS: [&str; 5] = ["user", "password", "dbname", "application_name", "options"];
 
     let Some((hosts, query)) = text.split_once('?') else { return false };

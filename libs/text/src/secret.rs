@@ -6,7 +6,7 @@
 use std::fmt;
 use std::path::Path;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 
 /// A value that must not appear in logs, in responses or in a panic message.
 #[derive(Clone, PartialEq, Eq)]
@@ -21,20 +21,14 @@ impl Secret {
         if trimmed.is_empty() { None } else { Some(Self(trimmed.to_owned())) }
     }
 
-    /// Reads the secret from the file, or from the environment variable if there is no file.
+    /// Reads the secret from the file, or from the environment variable if `file` is `None`.
     ///
     /// # Errors
     /// The file cannot be read, or is empty.
     pub fn read(file: Option<&Path>, variable: &str) -> anyhow::Result<Option<Self>> {
-        let Some(file) = file else {
-            return Ok(std::env::var(variable).ok().and_then(Self::new));
-        };
-
-        let text = std::fs::read_to_string(file)
-            .with_context(|| format!("reading the secret in {}", file.display()))?;
-        match Self::new(text) {
-            Some(secret) => Ok(Some(secret)),
-            None => bail!("the secret file {} is empty", file.display()),
+        match file {
+            Some(file) => Self::from_file(file).map(Some),
+            None => Ok(Self::from_env(variable)),
         }
     }
 
@@ -44,16 +38,25 @@ impl Secret {
     /// # Errors
     /// The file cannot be read, or is empty.
     pub fn from_flag(flag: &str) -> Result<Option<Self>, String> {
-        let secret = match flag.strip_prefix("env:") {
-            Some(variable) => Self::read(None, variable),
-            None => Self::read(Some(Path::new(flag)), ""),
-        };
-        secret.map_err(|error| format!("{error:#}"))
+        match flag.strip_prefix("env:") {
+            Some(variable) => Ok(Self::from_env(variable)),
+            None => Self::from_file(Path::new(flag)).map(Some).map_err(|error| format!("{error:#}")),
+        }
     }
 
     /// Returns the text. Do not log or show it.
     pub fn expose(&self) -> &str {
         &self.0
+    }
+
+    fn from_env(variable: &str) -> Option<Self> {
+        std::env::var(variable).ok().and_then(Self::new)
+    }
+
+    fn from_file(file: &Path) -> anyhow::Result<Self> {
+        let text = std::fs::read_to_string(file)
+            .with_context(|| format!("reading the secret in {}", file.display()))?;
+        Self::new(text).with_context(|| format!("the secret file {} is empty", file.display()))
     }
 }
 
