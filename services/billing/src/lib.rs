@@ -1,7 +1,7 @@
 //! Billing: authorizes, captures, voids and refunds payments.
 //!
-//! By default it charges once, by combining retries with deduplication. That must prevent two causes of a
-//! double charge:
+//! By default it charges once, by combining retries with deduplication. A double charge has two possible
+//! causes:
 //!
 //! 1. **Concurrent duplicates.** Two requests both read, find no payment, and charge. A lock with a fenced
 //!    write prevents that, and so does a unique constraint (`domain/begin.rs`). `Charge-Strategy: none` shows

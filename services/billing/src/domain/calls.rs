@@ -1,5 +1,5 @@
-//! Calls the payment gateway with an idempotency key, as a payment's status requires, and records the result
-//! in its row.
+//! Sends a payment's pending call (authorize, capture or void) to the payment gateway, and records the result
+//! in the payment's row.
 //!
 //! Only the idempotency key lets the gateway tell a retry from a second charge. A *stable* key is derived
 //! from the payment's id, so a retry gets the first response. A *fresh* key is new for each attempt, so a
@@ -24,7 +24,7 @@ use super::payments::{Executed, Request};
 use super::{AFTER_AUTHORIZE, AFTER_CAPTURE};
 
 impl Request {
-    /// Makes the pending call for a row whose lease (claim) this request holds.
+    /// Makes the pending call for a row whose lease this request holds.
     pub(super) async fn call_gateway(&self, row: Payment) -> Result<Executed, PaymentError> {
         let recorded = match (row.status, row.request()) {
             (Status::Authorizing, Some(request)) => self.send_authorize(row, request).await?,
@@ -44,7 +44,7 @@ impl Request {
         let attempts = AtomicU32::new(0);
         let build_body = || {
             attempts.fetch_add(1, Ordering::Relaxed);
-            Authorize { key: self.idempotency_key("authorize"), reference: self.id.clone(), card, amount }
+            Authorize { key: self.key_for("authorize"), reference: self.id.clone(), card, amount }
         };
         let response = self.post("/v1/authorizations", build_body).await;
         let injected_fault = self.fault_point(AFTER_AUTHORIZE).await;
@@ -100,18 +100,17 @@ impl Request {
     /// Asks the gateway to release any reserved money, and to reject later authorizations of this payment.
     async fn send_void(&self, row: Payment) -> Result<Payment, PaymentError> {
         let build_body =
-            || Void { key: self.idempotency_key("void"), reference: self.id.clone(), authorization_id: None };
+            || Void { key: self.key_for("void"), reference: self.id.clone(), authorization_id: None };
         let response = self.post("/v1/voids", build_body).await;
 
         match response {
             Ok(_) => self.record(row, Status::Voided).await,
             Err(GatewayError::AlreadyCaptured) => {
-                // A race condition has left several rows, and another request has captured the money. That
-                // request may have crashed before it could record the capture. The status `Capturing` makes
-                // `workers/reconciler.rs` repeat and record it. A row without an authorization has nothing to
-                // capture, so it ends as voided.
+                // After a race, another request has captured the money, and may have crashed before recording
+                // that. The status `Capturing` makes the reconciler repeat the capture and record it. A row
+                // without an authorization has nothing to capture, so it ends as voided.
                 let status = if row.authorization_id.is_some() { Status::Capturing } else { Status::Voided };
-                // Use `update`, not `record`: the result must be `Captured` even if the row has changed.
+                // `record` would fail with `InProgress` if the row has changed, and hide the error below.
                 self.payments.store.update(Payment { status, claimed_until: None, ..row }).await?;
                 Err(PaymentError::Captured)
             }
@@ -144,23 +143,22 @@ impl Request {
         self.payments.post(path, &self.terms.context, slice::from_ref(&self.id), build_body).await
     }
 
-    fn idempotency_key(&self, step: &str) -> String {
-        gateway_key(&self.id, step, self.terms.payment_key)
+    fn key_for(&self, step: &str) -> String {
+        idempotency_key(&self.id, step, self.terms.payment_key)
     }
 }
 
 /// Returns the request that captures the money of a row; `None` if the row has no authorization.
 pub(super) fn capture_body(row: &Payment, payment_key: PaymentKey) -> Option<Capture> {
     Some(Capture {
-        key: gateway_key(&row.payment_id, "capture", payment_key),
+        key: idempotency_key(&row.payment_id, "capture", payment_key),
         reference: row.payment_id.clone(),
         authorization_id: row.authorization_id.clone()?,
         amount: row.request()?.amount,
     })
 }
 
-/// Returns the idempotency key of a call to the gateway.
-fn gateway_key(payment_id: &PaymentId, step: &str, payment_key: PaymentKey) -> String {
+fn idempotency_key(payment_id: &PaymentId, step: &str, payment_key: PaymentKey) -> String {
     match payment_key {
         PaymentKey::Stable => format!("{payment_id}:{step}"),
         PaymentKey::Fresh => format!("{payment_id}:{step}:{}", Uuid::now_v7()),

@@ -14,8 +14,8 @@ use super::lease;
 use super::{AFTER_CAPTURE, CRITICAL_SECTION, Payments};
 
 impl Payments {
-    /// Captures the authorized payments among `ids`, and returns their ids. Continues if the client
-    /// disconnects, so that the gateway's response is recorded.
+    /// Captures the authorized payments among `ids`, and returns those that succeeded. Continues if the
+    /// client disconnects, so that the gateway's response is recorded.
     pub(crate) async fn capture_many(
         &self,
         context: CallContext,
@@ -32,7 +32,7 @@ impl Payments {
         payment_key: PaymentKey,
         ids: &[PaymentId],
     ) -> Result<Vec<PaymentId>, PaymentError> {
-        // An injected fault can be limited to one payment id, which is its scope.
+        // A fault that is injected for one of these payments affects the whole batch.
         let fault_scopes = || ids.iter().map(PaymentId::as_str);
 
         // 1. Claim the payments that are authorized: a lease keeps other requests from capturing them.
@@ -52,7 +52,7 @@ impl Payments {
         let injected_fault = self.faults.hit_all(AFTER_CAPTURE, context, fault_scopes()).await;
         let entries: Vec<LedgerEntry> = response.map_err(|_| PaymentError::Unknown)?;
 
-        // 3. Record the captures. Release the other leases, so that individual captures need not wait.
+        // 3. Record the captures. Expire the other leases, so that individual captures need not wait.
         let captured: Vec<_> = entries.into_iter().map(|entry| entry.reference).collect();
         let not_captured: Vec<_> = claimed.into_iter().filter(|id| !captured.contains(id)).collect();
         self.store.mark_captured(&captured).await?;

@@ -26,13 +26,13 @@ impl Request {
         }
     }
 
-    /// Cleans up after a failed critical section. Recovers if the section has certainly written no payment,
-    /// but another request has.
+    /// Cleans up after a failed critical section. If a lock or database error left nothing written, but the
+    /// payment exists anyway, returns `IdInUse` instead of the error.
     async fn handle_begin_error(&self, error: PaymentError) -> Result<BeginOutcome, PaymentError> {
         let is_lock_error = matches!(error, PaymentError::Guard(_));
         if !is_lock_error {
-            // The section's read may have added a `fence` row that no payment will use. Delete it in the
-            // background, because the database may be down and the response should not wait.
+            // The section's read may have stored a fencing token that no payment will use. Delete that row in
+            // the background, because the database may be down and the response should not wait.
             let db = self.payments.store.db.clone();
             let id = self.id.clone();
             self.payments.tasks.spawn(async move { fence::delete_unused(&db, id.as_str()).await });
@@ -44,7 +44,7 @@ impl Request {
             _ => return Err(error),
         };
 
-        // This request has written nothing. But if the payment exists, it is a retry, and needs no lock.
+        // Only creating a payment needs the lock, so a retry can continue with the existing one.
         let rows = self.payments.store.find(&self.id).await?;
         if rows.is_empty() { Err(error_if_no_payment) } else { Ok(BeginOutcome::IdInUse) }
     }

@@ -1,4 +1,4 @@
-//! Why a request failed, named for what its client can do next. `http/error.rs` turns each into a response.
+//! The reasons why a request can fail. `http/error.rs` turns each into a response.
 
 use guard::GuardError;
 use service_kit::Problem;

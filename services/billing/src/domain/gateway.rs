@@ -21,7 +21,7 @@ use super::{Payments, lease};
 
 /// The initial timeout. Tests can override it with `Payments::gateway_timeout`.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout after an attempt has timed out. If the gateway is always slower than this, nothing is sold.
+/// The timeout after an attempt has timed out. If the gateway is always slower, no call succeeds.
 const LONG_TIMEOUT: Duration = lease::ATTEMPT_TIMEOUT_MAX;
 /// How long an extended lease outlasts its attempt, so that the response can be recorded.
 const LEASE_MARGIN: Duration = Duration::from_secs(1);
@@ -86,19 +86,18 @@ impl GatewayError {
 }
 
 impl Payments {
-    /// Returns the gateway's ledger entries of a payment.
     pub(super) async fn fetch_ledger(&self, id: &PaymentId) -> Result<Vec<LedgerEntry>, GatewayError> {
         let response = self.gateway.get(format!("/v1/ledger/{id}")).timeout(LONG_TIMEOUT).send().await?;
         Ok(response.body)
     }
 
-    /// Posts with retries, and extends the leases of the `claimed` payments as needed. `build_body` runs
-    /// once per attempt, so that each attempt can have a fresh idempotency key.
+    /// Posts with retries, and extends the leases on `leased_ids` as needed. `build_body` runs once per
+    /// attempt, so that each attempt can have a fresh idempotency key.
     pub(super) async fn post<B: Serialize, R: DeserializeOwned>(
         &self,
         path: &str,
         context: &CallContext,
-        claimed: &[PaymentId],
+        leased_ids: &[PaymentId],
         build_body: impl Fn() -> B,
     ) -> Result<R, GatewayError> {
         let mut attempts = Attempts::few(ATTEMPTS_MAX);
@@ -124,7 +123,7 @@ impl Payments {
             if has_timed_out {
                 timeout = LONG_TIMEOUT;
             }
-            if self.extend_leases_for(timeout, claimed).await.is_err() {
+            if self.extend_leases_for(timeout, leased_ids).await.is_err() {
                 return Err(GatewayError::Unknown);
             }
             tracing::debug!(path, %error, "retrying the payment gateway call");
@@ -132,9 +131,9 @@ impl Payments {
     }
 
     /// Extends the leases to cover an attempt with this timeout. They already cover a short one.
-    async fn extend_leases_for(&self, timeout: Duration, claimed: &[PaymentId]) -> sqlx::Result<()> {
+    async fn extend_leases_for(&self, timeout: Duration, leased_ids: &[PaymentId]) -> sqlx::Result<()> {
         if timeout > SHORT_TIMEOUT {
-            self.store.extend_leases(claimed, Utc::now() + timeout + LEASE_MARGIN).await?;
+            self.store.extend_leases(leased_ids, Utc::now() + timeout + LEASE_MARGIN).await?;
         }
         Ok(())
     }

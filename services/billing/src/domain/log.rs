@@ -8,7 +8,8 @@ use super::payment::Operation;
 use super::payments::Request;
 
 impl Request {
-    /// Logs the payment gateway's decision. Retries are shown, because with fresh keys each one can charge.
+    /// Logs the payment gateway's decision. Retries are shown, because each one can charge the card again
+    /// if it has a new idempotency key.
     pub(super) fn log_decision(&self, payment: &AuthorizePayment, attempts: u32, message: &str) {
         let instance = self.payments.guards.instance();
         let trace_id = self.terms.context.trace_id();
@@ -22,7 +23,7 @@ impl Request {
         log_purchase!(INFO, instance, trace_id, buyer, %amount, attempts, payment_key, "{message}");
     }
 
-    /// Warns that the database rejected the insert of a payment whose write was fenced.
+    /// Warns that fencing rejected the payment's insert.
     pub(super) fn log_rejected_write(&self) {
         // Without a fencing token, a rejected write only means that a duplicate request wrote first.
         if self.terms.charge_strategy != ChargeStrategy::Raft {

@@ -38,7 +38,7 @@ use crate::store::Store;
 
 /// The places at which an experiment can inject a delay, an error or a crash.
 pub(crate) const FAULT_POINTS: [&str; 3] = [CRITICAL_SECTION, AFTER_AUTHORIZE, AFTER_CAPTURE];
-/// Between the read and the write of a request.
+/// Before a request writes the status that announces its gateway call.
 const CRITICAL_SECTION: &str = "billing.critical-section";
 /// After the gateway call, before its result is recorded. An injected error is returned only after recording.
 const AFTER_AUTHORIZE: &str = "billing.after-authorize";

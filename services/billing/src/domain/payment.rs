@@ -9,9 +9,9 @@
 //!                 └─► voided
 //! ```
 //!
-//! The diagram shows the usual paths. The gateway's response can force three more (`calls.rs`). If it has
-//! already closed the payment, `authorizing` or `capturing` becomes `voided`. If it has already taken the
-//! money, `voiding` becomes `capturing`.
+//! The diagram shows the usual paths. `calls.rs` has three more. If the gateway has already voided the
+//! payment, `authorizing` or `capturing` becomes `voided`. If it has already taken the money, `voiding` can
+//! become `capturing`.
 //!
 //! `authorizing`, `capturing` and `voiding` are written before the gateway is called, and mean that the
 //! outcome is unknown. A client's retry or the reconciler then repeats the call.
@@ -185,8 +185,8 @@ impl Operation {
             // A void during a capture is too late, because the money may already be taken. It repeats the
             // capture to find out, and is rejected with `Captured` if that succeeds.
             (Capture, Authorized | Capturing) | (Void, Capturing) => Capturing,
-            // A void may overtake an authorization that another request has claimed: the gateway
-            // closes the payment's id, so their order does not matter.
+            // A void skips the lease check below. It can safely overtake an authorization in flight, because
+            // the gateway rejects authorizations after a void.
             (Void, Authorizing | Authorized) => return Ok(Next::Write(row.clone(), Voiding)),
             // Repeat the call whose outcome is unknown.
             (Void, Voiding) | (Reconcile { .. }, Authorizing | Capturing | Voiding) => row.status,

@@ -7,7 +7,7 @@
 //! 2. Call the payment gateway (`calls.rs`). No lock or transaction is held meanwhile.
 //! 3. Record the response. If a crash prevents that, the reconciler repeats the call.
 //!
-//! Step 1 also *claims* the row by storing a lease in it, so other requests wait for the result. This file
+//! Step 1 also *claims* the row by storing a lease in it, so that duplicates wait for the result. This file
 //! has the common cases, and `resume.rs` has the rest.
 
 use std::slice;
@@ -54,8 +54,8 @@ impl Payments {
         id: PaymentId,
         operation: Operation,
     ) -> Result<Executed, PaymentError> {
-        // `client` tells the task if the caller disconnects. The task then stops only if it still waits
-        // for the payment's lock, and so has done nothing.
+        // `client` tells the task if the caller disconnects. That stops the task only while it is still
+        // waiting for the payment's lock, and so has done nothing.
         let client = ClientConnection::default();
         let request = Request { payments: self.clone(), terms, id, client: client.clone(), operation };
         let task = self.tasks.finish(async move { request.execute_with_retries().await });
@@ -99,7 +99,7 @@ impl Request {
         let mut claimed = self.payments.store.claim_captures(ids, lease::new_expiry()).await?;
         match claimed.pop() {
             Some(row) => self.call_gateway(row).await,
-            // The payment is not simply `authorized`. For example, it is already captured.
+            // The payment is missing, has another status, or has duplicate rows.
             None => self.resume().await,
         }
     }

@@ -70,10 +70,11 @@ impl Payments {
         id: &PaymentId,
         request: &RefundPayment,
     ) -> Result<RefundOutcome, PaymentError> {
+        let over_refund = |refundable_minor| PaymentError::OverRefund { refundable_minor };
+
         // 1. Check the currency. A payment has none if it was voided before any authorization arrived.
         let rows = self.store.find(id).await?;
         let payment = primary_row(&rows).ok_or(PaymentError::NotFound)?;
-        let over_refund = |refundable_minor| PaymentError::OverRefund { refundable_minor };
         let currency = payment.currency.ok_or(over_refund(0))?;
         if request.amount.is_some_and(|amount| amount.currency() != currency) {
             return Err(PaymentError::CurrencyMismatch);
@@ -104,8 +105,8 @@ impl Payments {
         }
     }
 
-    /// Sends a pending refund to the gateway. Its idempotency key is always stable, because `Payment-Key`
-    /// does not apply to refunds.
+    /// Sends a pending refund to the gateway. Every attempt has the same idempotency key, because the
+    /// `Payment-Key` header does not apply to refunds.
     pub(crate) async fn send_refund(
         &self,
         context: &CallContext,
@@ -118,6 +119,7 @@ impl Payments {
             amount: refund.amount,
         };
 
+        // A refund takes no lease, so the list of leases to extend is empty.
         match self.post::<_, LedgerEntry>("/v1/refunds", context, &[], build_body).await {
             Ok(entry) => {
                 self.store.finish_refund(&refund, Some(&entry.id)).await?;
@@ -126,13 +128,13 @@ impl Payments {
             Err(GatewayError::OverRefund) => {
                 // Billing's remainder is too high. Copy the refunds that were made directly at the gateway,
                 // which are those without billing's key prefix.
-                let mut entries =
+                let mut direct_refunds =
                     self.fetch_ledger(&refund.payment_id).await.map_err(|_| PaymentError::Unknown)?;
-                entries
+                direct_refunds
                     .retain(|entry| entry.kind == EntryKind::Refund && !entry.key.starts_with(&key_prefix));
 
                 self.store.finish_refund(&refund, None).await?;
-                let refundable_minor = self.store.copy_refunds(&refund.attempt_id, &entries).await?;
+                let refundable_minor = self.store.copy_refunds(&refund.attempt_id, &direct_refunds).await?;
                 Err(PaymentError::OverRefund { refundable_minor })
             }
             Err(GatewayError::KeyReused) => Err(PaymentError::RefundMismatch),

@@ -1,4 +1,4 @@
-//! Continues a payment from its saved status. A purchase that succeeds on its first attempt never needs this.
+//! Continues a payment from its saved status. The first authorization and capture normally bypass this.
 //!
 //! Retries, voids and the reconciler do not know the payment's status. So they read it, and
 //! [`Operation::next`] decides what to do.
@@ -12,8 +12,8 @@ use super::payment::{Next, Operation, Payment, Status};
 use super::payments::{Executed, Request};
 
 impl Request {
-    /// Executes any operation on a payment in any status. Fails with `InProgress` if another request
-    /// writes first; the caller then tries again.
+    /// Executes any operation on a payment in any status. Fails with `InProgress` if another request holds
+    /// the lease or writes first; the caller then tries again.
     pub(super) async fn resume(&self) -> Result<Executed, PaymentError> {
         // 1. Read the payment. It has one row, unless a race without a lock has inserted several.
         let rows = self.payments.store.find(&self.id).await?;

@@ -31,7 +31,7 @@ impl From<PaymentError> for Problem {
                 return problem.detail(detail).with("refundable", refundable_minor);
             }
             PaymentError::InProgress => ProblemKind::PaymentInProgress,
-            // A gateway rejection is not final either, because the reconciler retries the call.
+            // A gateway rejection also counts as unknown, because a later attempt may succeed.
             PaymentError::Unknown | PaymentError::GatewayRefused(_) => ProblemKind::PaymentUnknown,
             PaymentError::Guard(error) => return error.into(),
             PaymentError::Database(error) => return service_db::problem_after_effect(&error),

@@ -15,11 +15,11 @@ use ticketing_types::billing::{
 };
 use ticketing_types::{Buyer, PaymentId};
 
-use super::payments::push_ids;
+use super::payments::push_id_filter;
 use super::{Refund, RefundStatus, Store};
 use crate::domain::payment::Payment;
 
-/// Selects [`PaymentRow`]s. It ends in `where true`, so that [`push_ids`] can append its condition.
+/// Selects [`PaymentRow`]s. It ends in `where true`, so that a filter can be appended.
 ///
 /// It uses a subquery, because with a join PostgreSQL would scan `fence` from its start for each lookup.
 const PAYMENTS: &str = "
@@ -28,8 +28,8 @@ const PAYMENTS: &str = "
     from payment p where true";
 /// Selects the payment ids of all three tables.
 ///
-/// Omits payments that were voided before any authorization arrived. They moved no money, and their carts may
-/// name unknown events.
+/// Omits payments that were voided before any authorization arrived. They moved no money, and their purchases
+/// may name unknown events.
 const PAYMENT_IDS: &str = "
     select payment_id from payment where buyer is not null or captured_minor > 0
     union select payment_id from refund
@@ -51,21 +51,21 @@ struct RefundRow {
 }
 
 impl Store {
-    /// Returns the ids of all payments.
+    /// Returns the ids that [`PAYMENT_IDS`] selects. A payment has the same id as its purchase.
     pub(crate) async fn stored_ids(&self) -> sqlx::Result<StoredIds> {
         let purchase_ids = with_reader!(self.db, c => sqlx::query_scalar(PAYMENT_IDS).fetch_all(c).await)?;
         Ok(StoredIds { purchase_ids, ..StoredIds::default() })
     }
 
-    /// Returns every row of these payments.
+    /// Returns the audit records of these payments, and their conflicts.
     pub(crate) async fn audit(&self, payment_ids: &[PaymentId]) -> sqlx::Result<BillingRecords> {
         let (payment_rows, refund_rows) = with_snapshot!(self.db, c => {
             let mut query = QueryBuilder::new(PAYMENTS);
-            push_ids(&mut query, payment_ids);
+            push_id_filter(&mut query, payment_ids);
             let payments: Vec<Checked<PaymentRow>> = query.build_query_as().fetch_all(&mut *c).await?;
 
             let mut query = QueryBuilder::new("select * from refund where true");
-            push_ids(&mut query, payment_ids);
+            push_id_filter(&mut query, payment_ids);
             let refunds: Vec<Checked<RefundRow>> = query.build_query_as().fetch_all(&mut *c).await?;
             Ok((payments, refunds))
         })?;
@@ -125,7 +125,7 @@ impl PaymentRow {
     }
 }
 
-/// Returns a payment's first conflict, worded to follow "the payment ID".
+/// Returns a payment's first conflict, as a sentence without its subject.
 fn find_conflict(payment: &Payment, refunds: &[RefundRow]) -> Option<String> {
     if payment.buyer.is_some() && valid_request(payment).is_none() {
         return Some("has no valid buyer or amount".to_owned());
@@ -174,8 +174,8 @@ fn build_record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
     }
 }
 
-/// Returns a payment's authorization request, unless its buyer is invalid. The front door could not parse
-/// such a record.
+/// Returns a payment's authorization request, unless its buyer is invalid. The audit's client could not
+/// deserialize such a record.
 fn valid_request(payment: &Payment) -> Option<AuthorizePayment> {
     payment.request().filter(|request| Buyer::parse(request.buyer.as_str()).is_ok())
 }

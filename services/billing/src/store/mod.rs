@@ -29,7 +29,7 @@ impl Store {
     pub(crate) fn new(db: Db) -> Self {
         Self {
             updates: Batch::start(db.clone(), |db, rows| Box::pin(payments::update(db, rows))),
-            extensions: Batch::start(db.clone(), |db, rows| Box::pin(payments::extend(db, rows))),
+            extensions: Batch::start(db.clone(), |db, leases| Box::pin(payments::extend(db, leases))),
             db,
         }
     }

@@ -23,7 +23,7 @@ impl Store {
         with_reader!(self.db, c => sqlx::query_as(SQL).bind(payment_id).fetch_all(c).await)
     }
 
-    /// Inserts a payment's first row, unless the `rule` check on its `fence` row rejects the write.
+    /// Inserts a payment's first row, unless it fails the check of `rule`, such as a fencing token's.
     pub(crate) async fn insert(&self, rule: WriteRule, payment: &Payment) -> sqlx::Result<fence::Write> {
         let id = payment.payment_id.as_str();
         let attempt_id = payment.attempt_id.as_str();
@@ -55,7 +55,7 @@ impl Store {
                 " where status = 'authorized' and not exists (select 1 from payment as other \
                  where other.payment_id = payment.payment_id and other.attempt_id <> payment.attempt_id)",
             );
-            push_ids(&mut sql, payment_ids);
+            push_id_filter(&mut sql, payment_ids);
             sql.push(" returning *").build_query_as().fetch_all(c).await
         })
     }
@@ -87,7 +87,7 @@ impl Store {
                 claimed_until = null, version = version + 1, updated_at = ",
             );
             sql.push_bind(Utc::now()).push(" where status = 'capturing'");
-            push_ids(&mut sql, payment_ids);
+            push_id_filter(&mut sql, payment_ids);
             sql.build().execute(c).await.map(|_| ())
         })
     }
@@ -127,7 +127,7 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
         where attempt_id = change.id and version = version_read";
     let now = &Utc::now();
 
-    // If two requests have read the same version of a row, the first one changes it.
+    // If several requests have read the same version of a row, only the first one's update is sent.
     let mut seen = BTreeSet::new();
     let distinct_rows: Vec<_> =
         rows.iter().filter(|row| seen.insert((&row.attempt_id, row.version))).collect();
@@ -166,7 +166,7 @@ pub(super) async fn update(db: &Db, rows: &[Payment]) -> sqlx::Result<Vec<Option
 }
 
 /// Adds the condition that a row belongs to one of these payments.
-pub(super) fn push_ids<'a, D: Database>(sql: &mut QueryBuilder<D>, payment_ids: &'a [PaymentId])
+pub(super) fn push_id_filter<'a, D: Database>(sql: &mut QueryBuilder<D>, payment_ids: &'a [PaymentId])
 where
     &'a PaymentId: Encode<'a, D> + Type<D>,
 {
@@ -178,7 +178,6 @@ where
     sql.push(")");
 }
 
-/// One request's leases, and their new expiry.
 #[derive(Debug)]
 pub(super) struct LeaseExtension {
     payment_ids: Vec<PaymentId>,
@@ -186,6 +185,7 @@ pub(super) struct LeaseExtension {
 }
 
 /// Extends every lease in the batch to the latest requested expiry. The expiries are nearly identical.
+/// Returns one `()` per request, because `Batch` needs a result for each.
 pub(super) async fn extend(db: &Db, extensions: &[LeaseExtension]) -> sqlx::Result<Vec<()>> {
     let payment_ids: Vec<_> =
         extensions.iter().flat_map(|extension| &extension.payment_ids).cloned().collect();
@@ -201,7 +201,7 @@ async fn set_lease_expiry(db: &Db, payment_ids: &[PaymentId], until: DateTime<Ut
     with_writer!(db, c => {
         let mut sql = QueryBuilder::new("update payment set claimed_until = ");
         sql.push_bind(until).push(" where claimed_until is not null");
-        push_ids(&mut sql, payment_ids);
+        push_id_filter(&mut sql, payment_ids);
         sql.build().execute(c).await.map(|_| ())
     })
 }
@@ -265,6 +265,7 @@ mod tests {
 
         assert_eq!(update(&db, &rows).await.unwrap().iter().flatten().count(), 20);
 
+        // Explain the cached plan of `update`'s statement, which is identified by its first words.
         let plan: Vec<String> = with_writer!(db, c => {
             let explain: String =
                 sqlx::query_scalar(EXPLAIN_PREPARED).bind("with change").fetch_one(&mut *c).await?;

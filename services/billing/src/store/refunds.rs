@@ -1,7 +1,7 @@
 //! The statements for the table `refund`.
 //!
-//! The sum of all refunds must not exceed the captured amount. A refund's transaction first updates the
-//! payment's row, which locks it. So a concurrent refund waits, and then sees the reduced remainder.
+//! The sum of all refunds must not exceed the captured amount. So a transaction that adds a refund first
+//! locks the payment's row. A concurrent refund waits, and then sees the reduced remainder.
 
 use std::ops::Range;
 
@@ -52,8 +52,10 @@ pub(crate) enum NotReserved {
 }
 
 impl Store {
-    /// Saves a pending refund, which reserves its amount (by default, the whole remainder). Returns an
-    /// existing refund with this id unchanged, unless the gateway rejected it and this request has no amount.
+    /// Saves a pending refund, which reserves its amount. A request without an amount gets the remainder.
+    ///
+    /// An existing refund with this id is returned instead. But a rejected one is replaced if this request
+    /// asks for the remainder.
     pub(crate) async fn reserve_refund(
         &self,
         payment: &Payment,
@@ -73,8 +75,7 @@ impl Store {
                 sqlx::query_as(FIND).bind(&payment.payment_id).bind(&request.id).fetch_optional(c).await
             })?;
             match existing {
-                // The gateway stored no entry for the rejected key, so the id can be reused for the
-                // remainder.
+                // The gateway does not store the key of a rejected refund, so the id can be reused.
                 Some(refund) if refund.status == RefundStatus::Refused && request.amount.is_none() => {
                     with_tx!(tx, c => {
                         let delete = sqlx::query(DELETE).bind(&payment.payment_id).bind(&request.id);
@@ -135,8 +136,8 @@ impl Store {
             let mut refundable_minor = payment.refundable_minor();
             for entry in entries.iter().filter(|entry| !known_entry_ids.contains(&entry.id)) {
                 let Ok(refund_id) = RefundId::parse(format!("gateway-{}", entry.id)) else { continue };
-                // The entry may exceed the remainder while other refunds are pending. The gateway will reject
-                // one of those, which runs this again.
+                // Skip an entry that does not fit, because pending refunds have reserved the money. The
+                // gateway will reject one of those, and the entry is copied then.
                 if (1..=refundable_minor).contains(&entry.amount.amount_minor()) {
                     refundable_minor -= entry.amount.amount_minor();
                     let refund = Refund {

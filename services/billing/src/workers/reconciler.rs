@@ -1,8 +1,8 @@
 //! The reconciler: repeats the gateway call for payments and refunds whose outcome has been unknown for too
 //! long.
 //!
-//! It always uses the stable idempotency key. If the request used fresh keys, the gateway has not seen that
-//! key, so the reconciler can charge the card once more.
+//! It always derives the idempotency key from the id. If the original request used random keys (the unsafe
+//! `Payment-Key: fresh`), the gateway cannot recognize the repeat, and may charge the card again.
 //!
 //! A failing call must not starve the others. A payment moves to the back of the queue, because each attempt
 //! updates its row. A refund is rescheduled with exponential backoff.
@@ -36,13 +36,12 @@ impl Reconciler {
     /// Runs until `shutdown` is cancelled.
     pub(crate) async fn run(self, shutdown: CancellationToken) {
         let reconciler = &self;
-        repeat(self.scan_interval, shutdown, move || reconciler.reconcile()).await;
+        repeat(self.scan_interval, shutdown, move || reconciler.scan()).await;
     }
 
-    /// Runs one scan.
-    async fn reconcile(&self) -> Result<(), PaymentError> {
-        // Rows that were written in this range are left to their requests. A row dated after it was written
-        // before the clock was set back, so it counts as stale.
+    async fn scan(&self) -> Result<(), PaymentError> {
+        // Skip recently written rows, whose requests may still be running. The range has an upper bound
+        // because a timestamp far in the future means that the clock was set back. Such a row is stale too.
         let recent = (Utc::now() - self.stale_after)..(Utc::now() + self.stale_after);
 
         let payments_result = self.reconcile_payments(&recent).await;
@@ -52,8 +51,6 @@ impl Reconciler {
     }
 
     /// Repeats the pending call of each stale payment.
-    ///
-    /// Stops early if the gateway does not respond, because the next payment would wait just as long.
     async fn reconcile_payments(&self, recent: &Range<DateTime<Utc>>) -> Result<(), PaymentError> {
         for row in self.payments.store.unfinished_payments(recent, BATCH_MAX).await? {
             // The row exists, so no lock is needed.
@@ -64,7 +61,7 @@ impl Reconciler {
             };
             let operation = Operation::Reconcile { attempt_id: row.attempt_id };
             let result = self.payments.run(terms, row.payment_id, operation).await;
-            // Only these errors end the scan. Any other result concerns only this payment.
+            // An outage of the gateway or the database would fail the remaining payments too.
             if let Err(error @ (PaymentError::Unknown | PaymentError::Database(_))) = result {
                 return Err(error);
             }

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
+use reqwest::{Method, RequestBuilder};
 use testkit::TestDb;
 
 use crate::support::{CHARGED_ONCE, Fixture, RequestExt, Totals};
@@ -19,10 +21,10 @@ testkit::for_each_engine! {
 
         let cards = ["card_ok", "card_slow", "card_lost_reply", "card_flaky"];
         let cases = STRATEGIES.into_iter().flat_map(|strategy| cards.map(|card| (strategy, card)));
-        futures::future::join_all(cases.map(async |(strategy, card)| {
+        join_all(cases.map(async |(strategy, card)| {
             let id = format!("{strategy}-{}", card.replace('_', "-"));
             let with_headers =
-                |request: reqwest::RequestBuilder| request.strategy(strategy).header("payment-key", "stable");
+                |request: RequestBuilder| request.strategy(strategy).header("payment-key", "stable");
 
             let authorized = with_headers(fixture.authorize(&id, card)).reply().await;
             assert_eq!(authorized.status, 201, "{id}: {authorized:?}");
@@ -60,13 +62,13 @@ testkit::for_each_engine! {
     }
 
     async fn a_lost_reply_with_fresh_keys_charges_twice_whatever_the_guard(db: TestDb) {
-        // A call that times out on a busy machine would charge a third time.
+        // Use a long timeout: on a busy machine, a call that timed out would charge a third time.
         let fixture =
             Fixture::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
         for strategy in STRATEGIES {
             let id = format!("{strategy}-fresh");
             let with_headers =
-                |request: reqwest::RequestBuilder| request.strategy(strategy).header("payment-key", "fresh");
+                |request: RequestBuilder| request.strategy(strategy).header("payment-key", "fresh");
 
             assert_eq!(with_headers(fixture.authorize(&id, "card_lost_reply")).reply().await.status, 201);
             assert_eq!(with_headers(fixture.capture(&id)).reply().await.status, 200);
@@ -89,11 +91,11 @@ testkit::for_each_engine! {
         let authorized_count = 400;
         for chunk in ids[..authorized_count].chunks(50) {
             let authorizations = chunk.iter().map(|id| fixture.authorize(id, "card_ok").reply_retrying());
-            futures::future::join_all(authorizations).await;
+            join_all(authorizations).await;
         }
 
         let body = serde_json::json!({ "payment_ids": ids });
-        let captured = fixture.request(reqwest::Method::POST, "/v1/captures").json(&body).reply().await;
+        let captured = fixture.request(Method::POST, "/v1/captures").json(&body).reply().await;
         assert_eq!(
             captured.body["payment_ids"].as_array().map(Vec::len),
             Some(authorized_count),

@@ -1,5 +1,5 @@
 //! A payment's lifecycle without concurrency: what authorize (reserve the money), capture (take it) and void
-//! (release it) do in each status. The gateway's ledger shows what was really charged.
+//! (release it) do, and how retries behave. The gateway's ledger shows what was really charged.
 
 use reqwest::Method;
 use serde_json::json;
@@ -140,6 +140,7 @@ testkit::for_each_engine! {
         let voided = fixture.void("p-1").strategy("atomic").reply().await;
         assert_eq!(voided.outcome(), (409, "payment-captured"));
 
+        // An unknown payment cannot be captured.
         assert_eq!(fixture.capture("p-2").strategy("atomic").reply().await.status, 404);
         fixture.stop().await;
     }

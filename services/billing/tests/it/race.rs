@@ -14,11 +14,16 @@ const SECTION: &str = "billing.critical-section";
 /// How many copies of a request are sent at once.
 const DUPLICATES: usize = 30;
 
+/// Keeps a gateway call from timing out on a busy machine. With a fresh key, its retry would charge again.
+fn use_long_gateway_timeout(config: &mut billing::Config) {
+    config.gateway_timeout = Some(Duration::from_secs(5));
+}
+
 /// Sends concurrent authorizations of one payment to both instances, then concurrent captures. Every caller
 /// retries while the payment is in progress.
 ///
-/// The idempotency keys are *fresh*. With stable ones, the gateway would deduplicate the charges, and a
-/// broken guard would pass. The race window between read and write is widened for the same reason.
+/// Each gateway call gets a fresh idempotency key. Otherwise the gateway would deduplicate the charges, and a
+/// broken guard would pass. For the same reason, a delay widens the race window between read and write.
 async fn assert_duplicates_charge_once(fixture: &Fixture, id: &str, strategies: &[&str]) {
     let send = |index: usize, request: RequestBuilder| {
         let strategy = strategies[index % strategies.len()];
@@ -38,9 +43,7 @@ async fn assert_duplicates_charge_once(fixture: &Fixture, id: &str, strategies: 
 
 testkit::for_each_engine! {
     async fn concurrent_duplicates_charge_once_under_every_guarded_strategy(db: TestDb) {
-        // With fresh keys, a call that times out on a busy machine would charge again.
-        let fixture =
-            Fixture::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
+        let fixture = Fixture::start_with(&db, use_long_gateway_timeout).await;
         for strategy in ["raft", "raft-unfenced", "atomic", "optimistic"] {
             assert_duplicates_charge_once(&fixture, &format!("p-{strategy}"), &[strategy]).await;
         }
@@ -55,21 +58,20 @@ testkit::for_each_engine! {
     }
 
     async fn concurrent_duplicates_authorize_more_than_once_without_a_guard(db: TestDb) {
-        let fixture =
-            Fixture::start_with(&db, |config| config.gateway_timeout = Some(Duration::from_secs(5))).await;
+        let fixture = Fixture::start_with(&db, use_long_gateway_timeout).await;
         for strategy in ["none", "process"] {
-            // Fresh keys, so that the gateway does not recognise the second charge.
+            let id = strategy;
+            // Fresh keys, so that the gateway does not recognize the second charge.
             let with_headers =
                 |request: RequestBuilder| request.strategy(strategy).header("payment-key", "fresh");
 
             let replies =
-                send_racing_duplicates(&fixture, || with_headers(fixture.authorize(strategy, "card_ok")))
-                    .await;
+                send_racing_duplicates(&fixture, || with_headers(fixture.authorize(id, "card_ok"))).await;
             assert!(replies.iter().all(|reply| reply.is_success()), "{replies:?}");
-            let captures = send_racing_duplicates(&fixture, || with_headers(fixture.capture(strategy))).await;
+            let captures = send_racing_duplicates(&fixture, || with_headers(fixture.capture(id))).await;
             assert!(captures.iter().all(|reply| reply.is_success()), "{captures:?}");
 
-            let totals = fixture.ledger(strategy).await;
+            let totals = fixture.ledger(id).await;
             assert!(totals.authorizations > 1, "{strategy}: {totals:?}");
             assert_eq!(totals.captures, 1, "{strategy}: {totals:?}");
         }
@@ -113,7 +115,7 @@ testkit::for_each_engine! {
         let authorized = fixture.authorize("p-1", "card_ok").strategy("atomic").reply().await;
         assert_eq!(authorized.status, 201, "{authorized:?}");
 
-        // The void reads first and writes while the capture is at the gateway.
+        // The void reads first. It writes after the capture's gateway call, before that call is recorded.
         let void_breakpoint = Breakpoint::at(&fixture.urls, SECTION).await;
         let void = tokio::spawn(void_breakpoint.holds(fixture.void("p-1").strategy("raft")).reply());
         void_breakpoint.reached_by(1).await;
@@ -136,14 +138,14 @@ testkit::for_each_engine! {
     }
 }
 
-/// Sends concurrent copies of a request. The first two wait for each other between their read and write.
+/// Sends concurrent copies of a request. They pause before their write until two have got that far.
 async fn send_racing_duplicates(fixture: &Fixture, request: impl Fn() -> RequestBuilder) -> Vec<Reply> {
     let breakpoint = Breakpoint::at(&fixture.urls, SECTION).await;
     let requests: Vec<_> = (0..DUPLICATES).map(|_| breakpoint.holds(request()).reply_retrying()).collect();
-    let release_after_two_reads = async {
+    let release_when_two_wait = async {
         breakpoint.reached_by(2).await;
         breakpoint.release().await;
     };
-    let (replies, ()) = futures::join!(join_all(requests), release_after_two_reads);
+    let (replies, ()) = futures::join!(join_all(requests), release_when_two_wait);
     replies
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use reqwest::RequestBuilder;
 use testkit::{Breakpoint, DEADLINE, TestDb, break_commits, mend_commits};
 
-use crate::support::{CHARGED_ONCE, Fixture, RequestExt, is_busy};
+use crate::support::{CHARGED_ONCE, Fixture, RequestExt, is_retryable_503};
 
 /// Makes the reconciler take over an unfinished call almost at once.
 fn reconcile_quickly(config: &mut billing::Config) {
@@ -143,10 +143,13 @@ testkit::for_each_engine! {
         })
         .await;
         fixture.authorize_and_capture("p-ref").await;
+
+        // Leave a payment and a refund unfinished. Then the gateway recovers, but only for the refund.
         fixture.inject_gateway_fault("gateway.before-charge", "error=503").await;
         assert_eq!(fixture.authorize("p-stuck", "card_ok").strategy("atomic").reply().await.status, 503);
         assert_eq!(fixture.refund("p-ref", "r-1", 200).reply().await.status, 503);
         fixture.fail_gateway_for("p-stuck").await;
+
         wait_for_refunded_total(&fixture, "p-ref", 200).await;
         assert_eq!(fixture.get("p-stuck").await.state(), "authorizing");
         fixture.stop().await;
@@ -198,11 +201,11 @@ testkit::for_each_engine! {
 
         fixture.inject_gateway_fault("gateway.after-charge", "drop-reply").await;
         // More payments than the reconciler reads in one scan, which is 64.
-        let payments = (0..66).map(|n| {
+        let authorizations = (0..66).map(|n| {
             let request = fixture.authorize(&format!("p-{n}"), "card_ok").strategy("raft");
             async move { request.reply().await.status }
         });
-        let statuses = futures::future::join_all(payments).await;
+        let statuses = futures::future::join_all(authorizations).await;
         assert!(statuses.iter().all(|status| *status == 503), "{statuses:?}");
         fixture.inject_gateway_fault("gateway.before-charge", "error=503").await;
         assert_eq!(fixture.refund("p-ref", "r-1", 200).reply().await.status, 503);
@@ -254,7 +257,7 @@ async fn an_unacknowledged_commit_is_an_unknown_outcome_that_a_retry_resolves() 
     {
         let unknown = request.reply().await;
         assert_eq!(unknown.outcome(), (503, "outcome-unknown"), "{unknown:?}");
-        assert!(is_busy(&unknown));
+        assert!(is_retryable_503(&unknown));
     }
     mend_commits(&url, "payment").await;
     assert_eq!(fixture.authorize("p-1", "card_ok").strategy("atomic").reply().await.status, 201);

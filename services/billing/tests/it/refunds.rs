@@ -1,6 +1,6 @@
 //! Refunds are idempotent, and never exceed the captured amount.
 //!
-//! `authorize_and_capture` charges 500 cents. A *direct* refund is made at the gateway, without billing.
+//! `authorize_and_capture` charges 500 cents. `refund` takes a payment id, a refund id and cents.
 
 use futures::future::join_all;
 use reqwest::Method;
@@ -8,6 +8,13 @@ use serde_json::json;
 use testkit::{Breakpoint, TestDb};
 
 use crate::support::{Fixture, RequestExt, eur};
+
+/// Refunds directly at the gateway, as support staff would. Billing is not told.
+async fn refund_at_gateway(fixture: &Fixture, payment_id: &str, key: &str, amount_minor: i64) {
+    let body = json!({"key": key, "reference": payment_id, "amount": eur(amount_minor)});
+    let url = format!("{}/v1/refunds", fixture.gateway_url);
+    fixture.http.post(url).json(&body).reply().await.is(201);
+}
 
 testkit::for_each_engine! {
     async fn a_refund_is_done_once_however_often_it_is_asked_for(db: TestDb) {
@@ -52,9 +59,7 @@ testkit::for_each_engine! {
 
         // The second rejection makes billing read both refunds from the ledger. It already knows the first.
         for (key, refundable) in [("support-1", 400), ("support-2", 300)] {
-            let direct_refund = json!({"key": key, "reference": "p-1", "amount": eur(100)});
-            let url = format!("{}/v1/refunds", fixture.gateway_url);
-            fixture.http.post(url).json(&direct_refund).reply().await.is(201);
+            refund_at_gateway(&fixture, "p-1", key, 100).await;
 
             // This amount fits billing's records, so only the gateway can reject it.
             let reply = fixture.refund("p-1", &format!("after-{key}"), refundable + 100).reply().await;
@@ -70,9 +75,7 @@ testkit::for_each_engine! {
         fixture.authorize_and_capture("p-1").await;
 
         fixture.refund("p-1", "r-1", 200).reply_retrying().await;
-        let direct_refund = json!({"key": "support", "reference": "p-1", "amount": eur(250)});
-        let url = format!("{}/v1/refunds", fixture.gateway_url);
-        fixture.http.post(url).json(&direct_refund).reply().await.is(201);
+        refund_at_gateway(&fixture, "p-1", "support", 250).await;
 
         // Both attempts find the refund pending before the gateway rejects it.
         let breakpoint =
@@ -136,7 +139,7 @@ testkit::for_each_engine! {
         let unanswered = fixture.refund("p-1", "r-1", 200).header("fault", "gateway.before-charge=error=503");
         assert_eq!(unanswered.reply().await.outcome(), (503, "payment-unknown"));
 
-        // The remainder is known only if the reconciler has already finished the first refund.
+        // The remainder is unknown while the first refund is pending.
         let too_early = refund_remainder("r-2").reply().await;
         let refunded = fixture.ledger("p-1").await.refunded_minor;
         assert!(too_early.outcome() == (503, "payment-in-progress") || refunded == 500, "{too_early:?}");

@@ -123,7 +123,6 @@ impl Fixture {
         assert!(response.status().is_success(), "{response:?}");
     }
 
-    /// Removes the gateway's fault at `point`.
     pub(crate) async fn clear_gateway_fault(&self, point: &str) {
         let url = format!("{}/v1/faults/{point}", self.gateway_url);
         let response = self.http.delete(url).send().await.expect("an answer");
@@ -152,8 +151,7 @@ pub(crate) struct Totals {
 pub(crate) const CHARGED_ONCE: Totals =
     Totals { authorizations: 1, captures: 1, captured_minor: 500, refunded_minor: 0 };
 
-/// Whether this is a 503 with `Retry-After`.
-pub(crate) fn is_busy(reply: &Reply) -> bool {
+pub(crate) fn is_retryable_503(reply: &Reply) -> bool {
     reply.status == 503 && reply.headers.contains_key("retry-after")
 }
 
@@ -163,8 +161,8 @@ pub(crate) trait RequestExt {
     fn strategy(self, name: &str) -> Self;
     /// Sends the request once, and panics unless it gets a JSON response.
     async fn reply(self) -> Reply;
-    /// Retries while another request works on the payment. Any other 503 is retried only if the test
-    /// machine has stalled.
+    /// Retries while another request works on the payment. Other retryable 503s are retried only if the
+    /// test machine has stalled.
     async fn reply_retrying(self) -> Reply;
 }
 
@@ -178,11 +176,13 @@ impl RequestExt for RequestBuilder {
     }
 
     async fn reply_retrying(self) -> Reply {
-        let mut retries = testkit::Retries::start();
+        let mut stall_retries = testkit::Retries::start();
         loop {
             let request = self.try_clone().expect("a body that can be sent again");
             let reply = testkit::retry_provoked(request, is_in_progress).await.has_json();
-            if !is_busy(&reply) || !retries.excuses(&format!("billing said {}", reply.slug())).await {
+            if !is_retryable_503(&reply)
+                || !stall_retries.excuses(&format!("billing said {}", reply.slug())).await
+            {
                 return reply;
             }
         }
@@ -191,7 +191,7 @@ impl RequestExt for RequestBuilder {
 
 /// Whether another request is working on the payment, which tests provoke by sending duplicates.
 fn is_in_progress(reply: &Reply) -> bool {
-    is_busy(reply) && reply.slug() == "payment-in-progress"
+    is_retryable_503(reply) && reply.slug() == "payment-in-progress"
 }
 
 pub(crate) fn eur(amount_minor: i64) -> Value {
