@@ -12,9 +12,8 @@
 //!
 //! `http/` has the request handlers, `domain/` the business logic, and `store/` the SQL.
 //!
-//! An instance that cannot acquire locks fails its readiness check. The front door prefers ready instances,
-//! but falls back to the others, which can still show events, confirm holds, and sell with strategies that
-//! take no lock.
+//! An instance that cannot acquire locks fails its readiness check. It can still show events, confirm holds,
+//! and sell with strategies that take no lock, so the edge service uses it if no instance is ready.
 
 mod config;
 mod domain;

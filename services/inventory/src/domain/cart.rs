@@ -27,7 +27,7 @@ pub(crate) struct Stock {
     /// Whether seats may become free again, from a placed hold or a cancelled purchase. Always
     /// `false` if enough are free.
     pub(crate) may_return: bool,
-    /// Whether the id of the hold is in use.
+    /// Whether an earlier request has used the id of the requested hold.
     pub(crate) hold_exists: bool,
 }
 

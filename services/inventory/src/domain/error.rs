@@ -1,4 +1,4 @@
-//! Why a request failed, named for what its client can do next. `http/error.rs` turns each into a response.
+//! The reasons why a request can fail. `http/error.rs` turns each into a response.
 
 use guard::GuardError;
 use service_kit::Problem;
@@ -32,7 +32,7 @@ pub(crate) enum InventoryError {
     HoldMismatch,
     #[error("the lock was lost, and another request has written since; no seats were held")]
     StaleToken(EventId),
-    /// Concurrent writes made every attempt fail until the deadline.
+    /// Every attempt before the deadline conflicted with a concurrent write.
     #[error("too many concurrent buyers; no seats were held")]
     Contended,
 

@@ -1,8 +1,8 @@
 //! Ends holds, the temporary reservations of seats. Each ends once: it is confirmed, is released, or expires.
 //!
-//! None of this takes a lock. Confirming does not change `available`, because the hold has already taken the
-//! seats. Releasing adds to `available` and increments the version, in the transaction that ends the hold. So
-//! a version-checked write cannot overwrite the returned seats: it is rejected, and its request reads again.
+//! None of this takes the strategy's lock. Confirming leaves the free seats unchanged, because the hold has
+//! already taken its seats. Releasing returns them, and increments the stock's version. So a concurrent
+//! version-checked write cannot overwrite the returned seats: it is rejected, and its request reads again.
 
 use ticketing_types::inventory::{ConfirmedHold, HoldStatus};
 use ticketing_types::{CallContext, HoldId, Strategy};

@@ -14,7 +14,6 @@ use super::cart::{self, CartEvent};
 use super::error::NotPlaced;
 use super::request::HoldRequest;
 
-/// Returns the name of an event's lock.
 pub(crate) fn lock_name(id: &EventId) -> String {
     format!("event/{id}")
 }
@@ -24,14 +23,14 @@ impl Inventory {
     pub(super) async fn lock(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, NotPlaced> {
         if !request.strategy.takes_lock() {
             // A strategy without a lock has no queue, so this returns at once.
-            return Ok(self.enter(request, deadline).await?);
+            return Ok(self.acquire(request, deadline).await?);
         }
 
-        // This loop repeats only if the lock cluster has lost its data. Its tokens then restart below those
-        // in our database, which would reject the write. `learn_token` detects that, and raises the token for
-        // the next acquire.
+        // Acquire again if the lock's fencing token is below the one in our database, which would reject the
+        // write. That happens after the lock cluster has lost its data. `learn_token` detects it, and makes
+        // the next grant's token high enough.
         loop {
-            let (mut entry, cart) = self.enter_unless_sold_out(request, deadline).await?;
+            let (mut entry, cart) = self.acquire_unless_sold_out(request, deadline).await?;
             let is_token_too_low = entry.learn_token(highest_stored_token(&cart));
             if !is_token_too_low {
                 return Ok(entry);
@@ -43,7 +42,7 @@ impl Inventory {
     }
 
     /// Waits for the locks while seats remain. Also returns the stock as it was before the wait.
-    async fn enter_unless_sold_out<'a>(
+    async fn acquire_unless_sold_out<'a>(
         &self,
         request: &'a HoldRequest,
         deadline: Instant,
@@ -62,14 +61,14 @@ impl Inventory {
             let entry = tokio::select! {
                 biased;
                 () = sold_out => continue,
-                entry = self.enter(request, deadline) => entry?,
+                entry = self.acquire(request, deadline) => entry?,
             };
             return Ok((entry, cart));
         }
     }
 
     /// Waits for the lock of each event in the cart.
-    async fn enter(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, GuardError> {
+    async fn acquire(&self, request: &HoldRequest, deadline: Instant) -> Result<Entry, GuardError> {
         let names: Vec<_> = request.body.items.by_event().into_keys().map(lock_name).collect();
         let timeout = deadline.saturating_duration_since(Instant::now());
         tokio::select! {
@@ -81,7 +80,6 @@ impl Inventory {
     }
 }
 
-/// Returns the highest fencing token that has written one of these events.
 fn highest_stored_token(cart: &[CartEvent<'_>]) -> i64 {
     cart.iter().map(|event| event.stock.fencing_token).max().unwrap_or(0)
 }

@@ -1,8 +1,8 @@
-//! Instruments inventory's critical section for the presenter, the log, the metrics and the audit.
+//! Instruments inventory's critical section for live demonstrations, the log, the metrics and the audit.
 //!
-//! The presenter can run a request step by step. It then stops at a *breakpoint* after each step, and reports
-//! what it has done. It keeps its lock meanwhile, possibly for minutes, so it may retry for longer, and
-//! other carts with several events stop waiting for their locks.
+//! A presenter can run a request step by step. The request then stops at a *breakpoint* after each step, and
+//! can keep its lock for minutes. [`attempts_until`] and [`Inventory::abort_wait_for_breakpoints`] allow for
+//! such pauses.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -75,7 +75,7 @@ impl Inventory {
         InventoryError::StaleToken(event_id.clone()).into()
     }
 
-    /// Completes when a request must stop waiting for these locks. Without breakpoints, it never does.
+    /// Completes if a breakpoint is set while an ordinary request is waiting for several locks.
     ///
     /// A cart with the events A and B waits in the queues of both. If the presenter holds the lock of A,
     /// that cart would also block all later buyers of B.

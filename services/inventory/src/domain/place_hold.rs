@@ -37,8 +37,8 @@ impl Inventory {
         }
     }
 
-    /// Returns the hold that has this request's id. Fails unless it is still valid and the request
-    /// is its retry.
+    /// Returns the hold that has this request's id. Fails if that hold was released or has expired, or if it
+    /// was placed with a different request body.
     async fn find_earlier_hold(&self, request: &HoldRequest) -> Result<HoldView, InventoryError> {
         let hold = self.store.find_hold(&request.id).await?.ok_or(sqlx::Error::RowNotFound)?;
         match hold.status {

@@ -70,7 +70,7 @@ impl Inventory {
         match self.store.read_stock(event_id, quantity, &request.body.buyer, &request.id, tx).await? {
             Some(stock) if stock.hold_exists => Err(NotPlaced::IdInUse),
             Some(stock) => Ok(stock),
-            // An unknown event has no row, so this read says nothing about the hold's id.
+            // An unknown event yields no row, and thus no `hold_exists`. Look up the hold separately.
             None => match self.store.find_hold(&request.id).await? {
                 Some(_) => Err(NotPlaced::IdInUse),
                 None => Err(InventoryError::UnknownEvent(event_id.clone()).into()),

@@ -19,17 +19,16 @@ pub(crate) struct HoldRequest {
 }
 
 impl HoldRequest {
-    /// Returns the event with the lowest id, which represents the cart in fault scopes, logs and counts.
+    /// Returns the event with the lowest id, which represents the cart wherever only one event fits,
+    /// as in a log line.
     pub(super) fn first_event(&self) -> &EventId {
         self.body.items.by_event().into_keys().next().expect("a cart has at least one line")
     }
 
-    /// Returns the requested TTL, if any.
     pub(super) fn ttl(&self) -> Option<Duration> {
         self.body.ttl_ms.map(|ttl| Duration::from_millis(ttl.get().into()))
     }
 
-    /// Builds this request's hold, with the given price and expiry.
     pub(super) fn hold(&self, amount: Money, expires_at: DateTime<Utc>) -> HoldView {
         HoldView {
             id: self.id.clone(),

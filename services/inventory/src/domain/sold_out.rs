@@ -25,8 +25,8 @@ impl SoldOutNotifier {
         self.senders.lock().remove(event_id);
     }
 
-    /// Completes when one of the cart's events sells out after this call, even before the future is first
-    /// polled.
+    /// Completes at the next notification for any of the cart's events. It subscribes immediately, so a
+    /// notification before the first poll is not missed.
     pub(super) fn sold_out(&self, cart: &Cart) -> impl Future<Output = ()> + use<> {
         let mut receivers: Vec<_> = cart.lines().iter().map(|line| self.subscribe(&line.event_id)).collect();
         async move {

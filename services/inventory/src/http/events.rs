@@ -32,7 +32,7 @@ pub(super) struct ListQuery {
     prefix: Option<EventId>,
 }
 
-/// Postman sends each documented parameter, so an empty one must mean "not set".
+/// Treats an empty parameter as absent, because Postman sends every documented parameter, filled in or not.
 fn id_unless_empty<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<EventId>, D::Error> {
     let text = String::deserialize(deserializer)?;
     if text.is_empty() {
@@ -113,7 +113,7 @@ pub(super) async fn list(
     let store = &state.inventory.store;
     let after = query.after.as_ref();
     if let Some(id) = after
-        && store.row(id).await.map_err(InventoryError::from)?.is_none()
+        && store.stock_row(id).await.map_err(InventoryError::from)?.is_none()
     {
         return Err(Problem::invalid(
             "/after",

@@ -1,4 +1,4 @@
-//! Exposes the critical section to the web page: the available strategies, and the row that it writes.
+//! The handlers with which the web page illustrates the critical section: its strategies and its row.
 //!
 //! That section reads and updates an event's stock (`domain/last_ticket_race.rs`). A *strategy* is a way to
 //! protect it from concurrent buyers.
@@ -36,7 +36,7 @@ pub(super) async fn row(
     State(state): State<AppState>,
     ApiPath(id): ApiPath<EventId>,
 ) -> Result<Json<GuardedRow>, Problem> {
-    let row = state.inventory.store.row(&id).await.map_err(InventoryError::from)?;
+    let row = state.inventory.store.stock_row(&id).await.map_err(InventoryError::from)?;
     let Some(row) = row else { return Err(InventoryError::EventNotFound(id).into()) };
     Ok(Json(GuardedRow { lock: lock_name(&id), row }))
 }

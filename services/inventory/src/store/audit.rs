@@ -93,7 +93,7 @@ impl Store {
         })
     }
 
-    /// Returns everything that is stored about an event.
+    /// Returns an event with its holds, fencing tokens and conflicts.
     pub(crate) async fn records(&self, id: &EventId) -> sqlx::Result<Option<InventoryRecords>> {
         let mut conflicts = Vec::new();
         with_snapshot!(self.db, c => {
@@ -103,7 +103,7 @@ impl Store {
             let Some(event) = event else { return Ok(None) };
             let event = match event.or_note("event", &mut conflicts) {
                 Some(event) => event,
-                None => sqlx::query_as(event_counts_sql()).bind(id).bind(now()).fetch_one(&mut *c).await?,
+                None => sqlx::query_as(corrupt_event_sql()).bind(id).bind(now()).fetch_one(&mut *c).await?,
             };
 
             // 2. Check it against its history of fenced writes.
@@ -132,15 +132,15 @@ impl Store {
 
 /// Returns [`EVENT`] with placeholders for the currency and creation time, so that the audit still gets the
 /// counts if those columns are corrupt.
-fn event_counts_sql() -> AssertSqlSafe<String> {
+fn corrupt_event_sql() -> AssertSqlSafe<String> {
     AssertSqlSafe(format!(
         "select event_id, name, capacity, amount_minor, 'XXX' as currency, max_per_buyer, resell_cancelled, available, held,
             sold, returned, oversold, availability, $2 as created_at from ({EVENT}) as damaged"
     ))
 }
 
-/// Reports an event row that is behind `accepted_token`. With a lower token, it would accept a paused
-/// holder's write. With a lower version, no fenced write could be saved.
+/// Reports an event whose row is older than one of its accepted writes. A token that is too low would let a
+/// stale lock holder write. A version that is too low would collide with the history in `accepted_token`.
 fn find_event_conflict(version: i64, token: i64, accepted: &[AcceptedWrite]) -> Option<String> {
     let AcceptedWrite { version: newer_version, fencing_token: newer_token } =
         accepted.iter().find(|write| write.version > version || write.fencing_token > token)?;
@@ -150,17 +150,17 @@ fn find_event_conflict(version: i64, token: i64, accepted: &[AcceptedWrite]) -> 
     ))
 }
 
-/// Converts the readable rows, and adds the conflicts of all rows. `accepted` has the accepted tokens.
+/// Converts the readable rows, and adds the conflicts of all rows.
 fn build_hold_records(
     rows: Vec<Checked<HoldRow>>,
-    accepted: &[i64],
+    accepted_tokens: &[i64],
     conflicts: &mut Vec<String>,
 ) -> Vec<HoldRecord> {
-    let accepted: HashSet<i64> = accepted.iter().copied().collect();
+    let accepted_tokens: HashSet<i64> = accepted_tokens.iter().copied().collect();
     let mut holds = Vec::with_capacity(rows.len());
     for row in rows {
         let Some(row) = row.or_note("hold", conflicts) else { continue };
-        if let Some(conflict) = row.find_conflict(&accepted) {
+        if let Some(conflict) = row.find_conflict(&accepted_tokens) {
             conflicts.push(format!("the hold {} {conflict}", row.hold_id));
         }
         holds.push(row.into_record());
@@ -169,8 +169,8 @@ fn build_hold_records(
 }
 
 impl HoldRow {
-    /// Returns the first conflict of this hold, worded to follow "the hold ID".
-    fn find_conflict(&self, accepted: &HashSet<i64>) -> Option<String> {
+    /// Returns the first conflict of this hold, as a sentence without its subject.
+    fn find_conflict(&self, accepted_tokens: &HashSet<i64>) -> Option<String> {
         // Version 0.2 stored a token with `raft-global` holds.
         let is_legacy_fenced = self.strategy == Strategy::RaftGlobal && self.fencing_token.is_some();
         let is_fenced = self.strategy.properties().check == Check::Token || is_legacy_fenced;
@@ -179,7 +179,7 @@ impl HoldRow {
             Some("was closed before it was placed, but has seats".to_owned())
         } else if self.price_minor != Some(self.amount.amount_minor()) {
             Some(format!("costs {}, which is not the price that its events have", self.amount))
-        } else if is_fenced && !self.fencing_token.is_some_and(|token| accepted.contains(&token)) {
+        } else if is_fenced && !self.fencing_token.is_some_and(|token| accepted_tokens.contains(&token)) {
             Some("was written with a fencing token that accepted_token does not have".to_owned())
         } else {
             None

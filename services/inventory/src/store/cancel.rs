@@ -1,7 +1,6 @@
-//! Cancels a hold's tickets, and frees their seats for events with `resell_cancelled` (decision 0010).
+//! Cancels a hold's tickets, and frees their seats for events with `resell_cancelled`.
 //!
-//! Only one transaction can set `cancelled_at`, and the same one returns the seats. So they return exactly
-//! once.
+//! Only the transaction that sets `cancelled_at` frees the seats, so a retry cannot free them twice.
 
 use chrono::{DateTime, Utc};
 use service_db::with_tx;
@@ -23,8 +22,8 @@ const SEATS_TO_RETURN: &str = "
 impl Store {
     /// Cancels a confirmed hold's tickets, idempotently. Returns `false` if there is no such confirmed hold.
     pub(crate) async fn cancel_tickets(&self, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
-        // Check the status first. A confirmed hold stays confirmed, so the update can then miss only a hold
-        // that is already cancelled.
+        // Check the status first. A confirmed hold stays confirmed, so if `CANCEL` then changes no row, the
+        // hold was already cancelled.
         let is_confirmed = self.find_hold(id).await?.is_some_and(|hold| hold.status == HoldStatus::Confirmed);
         if !is_confirmed {
             return Ok(false);

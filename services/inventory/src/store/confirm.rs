@@ -1,5 +1,5 @@
 //! Confirms holds (reservations of seats): sets each hold's status to `confirmed`, and inserts one ticket per
-//! seat. This is the pivot of checkout's saga: the step that decides the sale.
+//! seat. This step decides the sale.
 //!
 //! A conditional update lets a hold leave the status `placed` only once. So if a confirmation races with a
 //! release or an expiry, the second transaction changes nothing. The stock does not change here, because the
@@ -54,7 +54,7 @@ const CONFIRM: PerEngine = PerEngine {
 };
 
 /// Confirms a batch of holds, and returns each one's tickets in the order of `ids`. A hold that has already
-/// ended or expired gets none.
+/// ended or expired gets none, and neither does the second occurrence of an id.
 pub(super) async fn confirm(db: &Db, ids: &[HoldId]) -> sqlx::Result<Vec<Vec<Ticket>>> {
     let ticket_prefixes: &BTreeMap<_, _> = &ids.iter().map(|id| (id, Uuid::now_v7())).collect();
     let mut rows: Vec<(HoldId, TicketId, EventId)> = with_writer!(db, c => {

@@ -21,7 +21,7 @@ const SOLD_BY_STRATEGY: &str = "
        or (select h.cancelled_at from hold h where h.hold_id = t.hold_id) is null
     group by 1";
 
-/// The strategies with which the holds of event `$1` were placed.
+/// The locking strategies that were used to reserve seats of event `$1`.
 const STRATEGIES_OF_EVENT: &str = "
     select distinct (select h.strategy from hold h where h.hold_id = i.hold_id) from hold_item i where i.event_id = $1";
 

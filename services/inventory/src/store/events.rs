@@ -11,8 +11,8 @@ use super::Store;
 
 /// Selects events with their seat counts. One statement keeps the counts consistent with `available`.
 ///
-/// `$filter` chooses among the events `e`. `held` counts the seats of placed holds, and `returned` the
-/// cancelled tickets whose seats went back on sale. This is a macro because `concat!` takes only literals.
+/// `$filter` holds the clauses after `from event e`. `held` counts the seats of placed holds, and `returned`
+/// the cancelled tickets whose seats went back on sale. It is a macro because `concat!` needs literals.
 macro_rules! select_event {
     ($filter:literal) => {
         concat!(
@@ -66,7 +66,7 @@ impl Store {
     }
 
     /// Returns the columns that the critical section writes.
-    pub(crate) async fn row(&self, id: &EventId) -> sqlx::Result<Option<Row>> {
+    pub(crate) async fn stock_row(&self, id: &EventId) -> sqlx::Result<Option<Row>> {
         const SQL: &str = "select available, version, fencing_token from event where event_id = $1";
         let row: Option<(i64, i64, i64)> =
             with_reader!(self.db, c => sqlx::query_as(SQL).bind(id).fetch_optional(c).await)?;
@@ -86,6 +86,7 @@ impl Store {
         after: Option<&EventId>,
         limit: u32,
     ) -> sqlx::Result<Vec<EventView>> {
+        // The inner `order by` selects the page. SQL does not preserve a subquery's order, so it is repeated.
         const FIRST_PAGE: &str = concat!(
             select_event!(
                 "where substr(e.event_id, 1, length($1)) = $1

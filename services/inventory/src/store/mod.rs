@@ -63,12 +63,12 @@ impl Store {
         Ok(Self { db, confirms })
     }
 
-    /// Turns a placed hold into tickets. Returns none if the hold is missing, has ended or has expired.
+    /// Turns a placed hold into tickets. Returns no tickets if the hold is missing, ended or expired.
     pub(crate) async fn confirm(&self, id: &HoldId) -> sqlx::Result<Vec<Ticket>> {
         self.confirms.write(id.clone()).await
     }
 
-    /// Returns the highest fencing token, or 0. A lock cluster with lower ones has lost its data.
+    /// Returns the highest fencing token of any event, or 0. New locks must get a higher one.
     pub(crate) async fn highest_token(&self) -> sqlx::Result<u64> {
         const HIGHEST: &str = "select coalesce(max(fencing_token), 0) from event";
         let highest: i64 = with_reader!(self.db, c => sqlx::query_scalar(HIGHEST).fetch_one(c).await)?;
@@ -97,7 +97,7 @@ impl Store {
     }
 }
 
-/// A statement for each engine: PostgreSQL gets one, SQLite several that are sent together.
+/// The same write in both SQL dialects. SQLite needs several statements, which are sent together.
 #[derive(Clone, Copy)]
 struct PerEngine {
     sqlite: &'static str,

@@ -3,8 +3,8 @@
 //! Only a hold that is `placed` can end, and the same transaction returns its seats. So if two transactions
 //! end the same hold, the second one finds another status, and the seats return exactly once.
 //!
-//! Returning seats takes no lock. It adds to `available` and increments the version, so a version-checked
-//! write that is based on an earlier read is rejected and retried (decision 0005).
+//! Returning seats does not take the strategy's lock. It increments the stock's version instead, so a
+//! version-checked write that is based on an earlier read is rejected and retried (`docs/decisions`, 0005).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,7 +68,7 @@ const INSERT_TOMBSTONE: &str = "
     values ($1, 'closed', $2, $3, $3, $3)
     on conflict (hold_id) do nothing";
 
-/// Returns `$2` seats to the event `$1`.
+/// Adds `$2` free seats to the event `$1`.
 pub(super) const RETURN_SEATS: &str =
     "update event set available = available + $2, version = version + 1 where event_id = $1";
 
@@ -119,7 +119,8 @@ impl Store {
         Ok(!lines.is_empty())
     }
 
-    /// Restarts the TTL of holds that were placed after `now`, which happens if the clock was set back.
+    /// Restarts the TTL of up to `limit` holds whose creation time is more than [`CLOCK_SKEW_MAX`] in the
+    /// future. That happens if the clock was set back.
     pub(crate) async fn restart_holds_from_the_future(
         &self,
         now: DateTime<Utc>,
@@ -176,7 +177,6 @@ impl Store {
     }
 }
 
-/// Returns the seats of these lines to their events.
 async fn return_seats(tx: &mut Tx, lines: &[EndedLine]) -> sqlx::Result<()> {
     // Lock the events in id order, as the critical section does, to avoid deadlocks.
     let mut seats_by_event = BTreeMap::new();

@@ -5,7 +5,7 @@
 //! preceding read.
 //!
 //! Every write increments the row's `version`. So the correct strategies detect each other's writes, and can
-//! sell the same event concurrently (decision 0013).
+//! sell the same event concurrently (`docs/decisions`, 0013).
 //!
 //! The rare writes that need several statements are in `section/transaction.rs`.
 
@@ -51,7 +51,7 @@ const CONDITIONAL: &str = "
 pub(crate) enum HoldWrite {
     /// The seats are held.
     Written,
-    /// The hold's id is in use: the same request was sent twice at the same time.
+    /// The hold's id was taken since the read, usually by a duplicate of this request.
     IdInUse,
     /// A later lock holder has written this event, so its row has a newer fencing token.
     StaleToken(EventId),
@@ -71,7 +71,7 @@ struct NewHold<'a> {
 /// The result of a cart's `update` statements.
 enum Seats<'a> {
     Taken,
-    /// This event's `update` changed no row, so nothing was written.
+    /// This event's `update` changed no row, or exceeded the buyer's limit. Nothing was written.
     Rejected(&'a EventId),
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn statement(rule: WriteRule) -> &'static str {
 
 /// Returns the write that takes the seats of one event.
 fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
-    // The audit checks that the accepted tokens never decrease.
+    // Record the token of a fenced write, so that the audit can check that tokens never decrease.
     let accepted_token = rule.fencing_token().map(|token| {
         NewRow::of("accepted_token")
             .set("event_id", event.id.as_str())

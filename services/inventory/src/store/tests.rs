@@ -121,7 +121,7 @@ testkit::for_each_engine! {
         };
 
         for rule in [WriteRule::Fenced(5), WriteRule::CompareVersion] {
-            // A holder with an older token can still write until a newer token has written.
+            // Token 4 stays valid throughout, because every write with token 5 is rejected.
             for other_rule in
                 [WriteRule::Fenced(4), WriteRule::CompareVersion, WriteRule::Conditional, WriteRule::Plain]
             {
@@ -131,6 +131,7 @@ testkit::for_each_engine! {
                 let write = fixture.place_with_stock(&next_id(), rule, stock).await;
                 assert_eq!(write, HoldWrite::StockChanged, "{rule:?} after {other_rule:?}");
 
+                // A release also counts as a write.
                 let stock = fixture.read_stock().await;
                 let other_id = HoldId::parse(other_id).expect("an id");
                 assert!(fixture.store.release(&other_id, Strategy::Atomic, now()).await.expect("a release"));
@@ -240,7 +241,7 @@ testkit::for_each_engine! {
 
         let id = HoldId::parse("h").expect("an id");
         // The release starts while the hold is inserted but not yet committed.
-        let placed = fixture.store.db.write(|mut tx| async {
+        let place = fixture.store.db.write(|mut tx| async {
             for insert in [
                 "insert into hold (hold_id, status, buyer, amount_minor, currency, strategy, created_at, expires_at)
                  values ('h', 'placed', 'ann', 1, 'EUR', 'atomic', $1, $1)",
@@ -257,7 +258,7 @@ testkit::for_each_engine! {
             }
             Ok(tx.commit(release_task))
         });
-        let release_task = placed.await.expect("a commit");
+        let release_task = place.await.expect("a commit");
 
         let is_released = release_task.await.expect("no panic").expect("an answer");
         assert!(is_released);
@@ -276,8 +277,11 @@ async fn sqlite_does_not_read_all_rows_of_an_event_for_each_hold() {
         let plan: Vec<(i64, i64, i64, String)> =
             with_reader!(store.db, c => sqlx::query_as(explain).fetch_all(c).await).expect("a plan");
 
-        let lookups: Vec<_> =
-            plan.iter().map(|(_, _, _, detail)| detail).filter(|step| step.contains(table_alias)).collect();
+        let lookups: Vec<_> = plan
+            .iter()
+            .map(|(_id, _parent, _unused, detail)| detail)
+            .filter(|step| step.contains(table_alias))
+            .collect();
         assert!(!lookups.is_empty(), "{plan:?}");
         assert!(lookups.iter().all(|step| step.contains("hold_id=?")), "{plan:?}");
     }

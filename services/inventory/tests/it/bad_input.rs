@@ -8,23 +8,21 @@ use crate::shop::{Shop, cart};
 
 const HOLD_PATH: &str = "/v1/holds/bad";
 
-/// A cart of one line with this text as its quantity.
-fn with_quantity(quantity: &str) -> String {
+fn cart_with_quantity(quantity: &str) -> String {
     format!(r#"{{"buyer": "b", "items": [{{"event_id": "e", "quantity": {quantity}}}]}}"#)
 }
 
-/// A cart with this text as its TTL.
-fn with_ttl(ttl: &str) -> String {
+fn cart_with_ttl(ttl: &str) -> String {
     format!(r#"{{"buyer": "b", "items": [{{"event_id": "e", "quantity": 1}}], "ttl_ms": {ttl}}}"#)
 }
 
 /// A cart with one seat of each event.
-fn with_events(first: &str, second: &str) -> String {
+fn cart_with_events(first: &str, second: &str) -> String {
     cart("b", &[(first, 1), (second, 1)]).to_string()
 }
 
 /// A cart with this many identical lines.
-fn with_lines(lines: usize) -> String {
+fn cart_with_lines(lines: usize) -> String {
     let lines = vec![r#"{"event_id": "e", "quantity": 1}"#; lines].join(",");
     format!(r#"{{"buyer": "b", "items": [{lines}]}}"#)
 }
@@ -75,34 +73,35 @@ impl RawRequest {
 
 fn hold_cases() -> Vec<Case> {
     let hold = |body: String| RawRequest::json(Method::PUT, HOLD_PATH, body);
-    let valid_cart_to = |method, path| RawRequest::json(method, path, with_lines(1));
+    let valid_cart_to = |method, path| RawRequest::json(method, path, cart_with_lines(1));
     let above_i32 = (1_u64 << 31).to_string();
     let above_i64 = (1_u64 << 63).to_string();
     let above_u64 = format!("1{}", "0".repeat(30));
     let megabyte = format!(r#"{{"buyer": "{}", "items": []}}"#, "b".repeat(1024 * 1024));
-    let plain_text = RawRequest { content_type: "text/plain", ..hold(with_lines(1)) };
+    let plain_text = RawRequest { content_type: "text/plain", ..hold(cart_with_lines(1)) };
 
+    // A cart has at most 10 lines of 10 seats each, and a TTL of at most 600,000 ms.
     let mut cases = Vec::new();
     for quantity in ["0", "-1", "11", "1.5", "\"1\"", "null", &above_i32, &above_i64, &above_u64] {
-        cases.push(hold(with_quantity(quantity)).invalid_at("/items/0/quantity"));
+        cases.push(hold(cart_with_quantity(quantity)).invalid_at("/items/0/quantity"));
     }
     for ttl in ["0", "-1", "600001", "\"1\"", &above_i64] {
-        cases.push(hold(with_ttl(ttl)).invalid_at("/ttl_ms"));
+        cases.push(hold(cart_with_ttl(ttl)).invalid_at("/ttl_ms"));
     }
     cases.extend([
-        hold(with_lines(0)).invalid_at("/items"),
-        hold(with_lines(11)).invalid_at("/items"),
+        hold(cart_with_lines(0)).invalid_at("/items"),
+        hold(cart_with_lines(11)).invalid_at("/items"),
         hold(r#"{"items": []}"#.into()).fails_with(400, "invalid-request"),
         hold(r#"{"buyer": "", "items": []}"#.into()).invalid_at("/buyer"),
         hold("{".into()).invalid_at(""),
         hold(String::new()).invalid_at(""),
         plain_text.fails_with(415, "unsupported-media-type"),
         hold(megabyte).fails_with(413, "body-too-large"),
-        hold(with_events("e", "nowhere")).fails_with(422, "unknown-event"),
-        hold(with_events("e", "usd")).fails_with(422, "mixed-currencies"),
-        // The prices of these two carts overflow.
-        hold(with_events("dear", "dear")).invalid_at("/items"),
-        hold(with_events("dear", "e")).invalid_at("/items"),
+        hold(cart_with_events("e", "nowhere")).fails_with(422, "unknown-event"),
+        hold(cart_with_events("e", "usd")).fails_with(422, "mixed-currencies"),
+        // A seat of the event `dear` costs `i64::MAX`, so these totals overflow.
+        hold(cart_with_events("dear", "dear")).invalid_at("/items"),
+        hold(cart_with_events("dear", "e")).invalid_at("/items"),
         valid_cart_to(Method::PUT, "/v1/holds/BAD").invalid_at("/id"),
         valid_cart_to(Method::PUT, "/v1/holds/a%20b").invalid_at("/id"),
         valid_cart_to(Method::POST, HOLD_PATH).fails_with(405, "method-not-allowed"),
@@ -178,10 +177,11 @@ testkit::for_each_engine! {
         let unknown = unknown.problem(400, "unknown-strategy");
         assert!(unknown.body["known"].as_array().is_some_and(|known| known.contains(&json!("raft"))));
 
+        // `raft` is known, but this shop has no lock cluster.
         let headers = [("lock-strategy", "raft")];
         let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h", &headers, Some(&order)).await;
         let reply = reply.problem(503, "strategy-unavailable");
-        assert!(reply.headers.contains_key("retry-after"), "no lock cluster is configured");
+        assert!(reply.headers.contains_key("retry-after"), "{reply:?}");
         assert_eq!(shop.stock("e").await.available, 10);
         shop.close().await;
     }

@@ -2,10 +2,26 @@
 //! `shop.post_event` selects the inventory instance.
 
 use futures::future::join_all;
-use serde_json::json;
+use serde_json::{Value, json};
 use testkit::TestDb;
 
 use crate::shop::Shop;
+
+/// Collects the events of all pages, and creates a new event after each page. `filter` extends the query.
+async fn page_while_creating_events(shop: &Shop, limit: usize, filter: &str) -> Vec<Value> {
+    let mut seen = Vec::new();
+    let mut after = String::new();
+    loop {
+        let page = shop.get(1, &format!("/v1/events?limit={limit}{filter}{after}")).await.is(200).body;
+        let events = page["events"].as_array().expect("a list");
+        assert!((1..=limit).contains(&events.len()), "{page}");
+        seen.extend_from_slice(events);
+
+        shop.create_event(&format!("new-{limit}-{}", seen.len()), 1).await;
+        let Some(next) = page["next"].as_str() else { return seen };
+        after = format!("&after={next}");
+    }
+}
 
 testkit::for_each_engine! {
     on_postgres: #[thorough::only];
@@ -29,7 +45,7 @@ testkit::for_each_engine! {
         let retry = shop.post_event(1, &body).await;
         assert_eq!(retry.is(200).body, event);
 
-        // The same id with any other setting is a conflict, and changes nothing.
+        // The same id with a different setting is a conflict, and changes nothing.
         for (field, value) in [
             ("name", json!("Ball")),
             ("capacity", json!(4)),
@@ -95,22 +111,12 @@ testkit::for_each_engine! {
             (1, "&prefix=old-10", Some(3)), // old-10, old-100 and old-102
             (50, "", None),
         ];
-        for (limit, prefix, expected_count) in cases {
-            let all = list(&format!("limit=500{prefix}")).await.is(200).body;
-            let mut seen = Vec::new();
-            let mut after = String::new();
-            loop {
-                let page = list(&format!("limit={limit}{prefix}{after}")).await.is(200).body;
-                let events = page["events"].as_array().expect("a list");
-                assert!((1..=limit).contains(&events.len()), "{page}");
-                seen.extend_from_slice(events);
-                shop.create_event(&format!("new-{limit}-{}", seen.len()), 1).await;
-                let Some(next) = page["next"].as_str() else { break };
-                after = format!("&after={next}");
-            }
+        for (limit, filter, expected_count) in cases {
+            let all = list(&format!("limit=500{filter}")).await.is(200).body;
+            let seen = page_while_creating_events(&shop, limit, filter).await;
 
             if let Some(expected_count) = expected_count {
-                assert_eq!(seen.len(), expected_count, "{prefix}");
+                assert_eq!(seen.len(), expected_count, "{filter}");
             }
             assert_eq!(json!({ "events": seen }), all);
         }
@@ -129,7 +135,7 @@ testkit::for_each_engine! {
         for id in ["first", "second", "third"] {
             shop.create_event(id, 1).await;
         }
-        let ids = |body: &serde_json::Value| -> Vec<String> {
+        let ids = |body: &Value| -> Vec<String> {
             let events = body["events"].as_array().expect("a list");
             events.iter().map(|event| event["id"].as_str().expect("an id").to_owned()).collect()
         };

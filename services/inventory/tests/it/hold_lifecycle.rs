@@ -58,7 +58,7 @@ testkit::for_each_engine! {
         let shop = Shop::open(&db, 1).await;
         shop.create_event_with(json!({ "id": "a", "capacity": 5, "resell_cancelled": true })).await;
 
-        // With the second sale, even a double return of the seats would not exceed the capacity.
+        // Keep a second sale, so that seats that are returned twice would still fit within the capacity.
         for id in ["cancelled", "kept"] {
             shop.place(0, id, &cart("ann", &[("a", 2)]), Strategy::Atomic).await.is(201);
             shop.confirm(0, id).await.is(200);
@@ -209,7 +209,8 @@ async fn an_unacknowledged_commit_is_an_unknown_outcome_that_a_retry_resolves() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_release_whose_read_contradicts_its_write_is_not_reported_as_done() {
-    /// The write finds nothing to do, as for a sold hold. The read finds no hold, as on an old primary.
+    /// Drops the release's tombstone, so the write concludes that the hold exists. The following read then
+    /// finds no hold, like a read from an outdated server during a failover.
     const IGNORE_INSERTS: &str =
         "create trigger hidden before insert on hold begin select raise(ignore); end";
     let db = testkit::sqlite();

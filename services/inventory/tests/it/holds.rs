@@ -52,7 +52,7 @@ testkit::for_each_engine! {
                 shop.stock(event).await.assert_consistent();
             }
             let shown = shop.get(0, &format!("/v1/events/{b}")).await;
-            assert_eq!(shown.body["availability"], "reserved", "a hold may still return it");
+            assert_eq!(shown.body["availability"], "reserved", "the seat is held, not sold");
         }
         shop.close().await;
     }
@@ -199,11 +199,13 @@ testkit::for_each_engine! {
         shop.create_event("e", 5).await;
         let order = cart("ann", &[("e", 1)]);
 
+        // A fault before the write holds no seat.
         let fault_in_section = [("fault", "inventory.critical-section=error=503")];
         let reply = shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &fault_in_section, Some(&order)).await;
         reply.problem(503, "injected-fault");
         assert_eq!(shop.stock("e").await.available, 5);
 
+        // After the write, the hold or the sale stays, and a retry finds it.
         let fault_after_hold = [("fault", "inventory.after-hold=error=500")];
         shop.send_retrying(0, Method::PUT, "/v1/holds/h1", &fault_after_hold, Some(&order))
             .await
@@ -224,7 +226,7 @@ testkit::for_each_engine! {
     }
 }
 
-/// The page and `loadtest` draw the race from these values.
+/// The web page and the load test use these timings to visualize the race.
 #[tokio::test]
 async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took() {
     let db = testkit::sqlite();
@@ -243,7 +245,7 @@ async fn a_hold_says_what_its_section_has_read_and_how_many_milliseconds_it_took
     let section_ms = timings["section_ms"].as_f64().expect("a number");
     assert!((20.0..=request_ms).contains(&section_ms), "{timings}");
 
-    // The metrics report the same wait in seconds. The response rounds it to a microsecond.
+    // The metrics report the lock wait in seconds. The response rounds it to a microsecond.
     let counter = shop.metric::<f64>(&shop.urls[0], |line| line.contains("phase=\"waiting\"")).await;
     let seconds = counter.expect("a counter");
     let lock_wait_ms = timings["lock_wait_ms"].as_f64().expect("a number");

@@ -88,6 +88,8 @@ async fn a_breakpoint_may_outlast_the_transaction_and_retry_timeouts() {
 /// Serialization failures at a read or commit need rare interleavings, so a SQL function raises them here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serializable_retries_after_a_failed_read_or_commit() {
+    // Sequences count the calls, because a rollback does not reset them. A deferred trigger intercepts the
+    // commit, and a view in place of the table `event` intercepts the read.
     const FAIL_FIRST_READ_AND_COMMIT: &str = "
         create sequence reads; create sequence commits;
         create function refuse_first(calls regclass) returns boolean language plpgsql as $$ begin
@@ -111,8 +113,8 @@ async fn serializable_retries_after_a_failed_read_or_commit() {
     shop.place(0, "ana", &cart("ana", &[("gala", 1)]), Serializable).await.is(201);
 
     // The first commit failed, and the second succeeded.
-    let commits = sqlx::query_scalar::<_, i64>("select last_value from commits").fetch_one(&mut connection);
-    assert_eq!(commits.await.expect("a number"), 2);
+    let attempts = sqlx::query_scalar::<_, i64>("select last_value from commits").fetch_one(&mut connection);
+    assert_eq!(attempts.await.expect("a number"), 2);
     shop.close().await;
 }
 

@@ -1,5 +1,5 @@
-//! A lock holder is paused until its lock expires, while another instance sells the last ticket. Only a
-//! checked write keeps the ticket from being sold twice.
+//! A lock holder is paused until its lock expires, while another instance sells the last ticket. The
+//! ticket is sold twice unless the write is *checked* against a fencing token or the stock's version.
 
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use crate::shop::{SECTION, Shop, cart};
 
 const EVENT_COUNT: u64 = 5;
 
-/// The result of [`sell_while_holders_are_paused`].
 struct Outcome {
     /// The responses to the paused holders.
     replies: Vec<Reply>,
@@ -64,7 +63,8 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_str
     let Some(etcd) = LockServer::start("etcd").await else { return };
     let cluster = LockCluster::start(1).await;
     let db = testkit::sqlite();
-    let rivals = RivalArgs { redis_url: Some(redis.url()), etcd_urls: vec![etcd.url()], consul_url: None };
+    let lock_servers =
+        RivalArgs { redis_url: Some(redis.url()), etcd_urls: vec![etcd.url()], consul_url: None };
 
     // Each strategy has its own instances, so that the pauses run concurrently.
     let open_shop = || {
@@ -73,7 +73,7 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_str
             // Only the sessions of the paused instance must expire.
             let is_paused = config.service.instance == "inventory-1";
             config.guard.session_ttl = Duration::from_secs(if is_paused { 2 } else { 60 });
-            config.guard.rivals = rivals.clone();
+            config.guard.rivals = lock_servers.clone();
         })
     };
 

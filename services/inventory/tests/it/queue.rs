@@ -1,4 +1,5 @@
-//! Buyers wait for a PostgreSQL lock inside their instance, so they do not exhaust its connection pool.
+//! Buyers who want the same PostgreSQL lock queue in their instance's memory, and only the first waits in
+//! the database. So they do not exhaust the connection pool.
 
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ async fn another_event_sells_while_more_buyers_than_connections_wait_for_a_lock_
 
         // Another instance holds the lock of the gala. PostgreSQL must not end its idle transaction.
         let mut holder =
-            other_instance.enter(strategy, &[format!("event/{gala}")], LOCK_WAIT).await.expect("free");
+            other_instance.enter(strategy, &[format!("event/{gala}")], LOCK_WAIT).await.expect("a free lock");
         let mut tx = holder.transaction().await.expect("a lock").expect("the lock's transaction");
         let no_timeout = "set local idle_in_transaction_session_timeout = 0";
         with_tx!(tx, c => sqlx::query(no_timeout).execute(c).await.map(drop)).expect("a setting");

@@ -1,8 +1,7 @@
 //! Inventory with a real, in-process lock cluster.
 //!
-//! A fencing token grows with each grant of a lock. The audit's invariant I8 says that the tokens of an
-//! event's accepted writes never decrease. The first argument of a request helper, such as `shop.place`,
-//! selects the inventory instance.
+//! A fencing token grows with each grant of a lock. So the tokens of an event's accepted writes must never
+//! decrease. The first argument of a request helper, such as `shop.place`, selects the inventory instance.
 
 use std::time::Duration;
 
@@ -13,14 +12,14 @@ use ticketing_types::Strategy;
 
 use crate::shop::{SECTION, Shop, cart, cart_with_ttl, count_outcomes};
 
-/// Outlasts a stall of the machine and the election after it.
+/// Long enough for a session to survive a stalled test machine, and the election that follows.
 const SESSION_TTL: Duration = Duration::from_secs(60);
 /// For tests that pause a holder, so that its session expires quickly.
 const SESSION_TTL_SHORT: Duration = Duration::from_secs(1);
 /// How long to wait for holds to end. It is below the default TTL of 60 seconds, which would end any hold.
 const HOLD_END_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// Makes the cluster grant tokens that no new cluster reaches during a test.
+/// Raises the cluster's fencing tokens so high that it cannot catch up by chance after a data loss.
 async fn raise_tokens(cluster: &LockCluster) {
     let session_url = format!("{}/v1/sessions/{}", cluster.url(0), uuid::Uuid::new_v4());
     let body = json!({ "ttl_ms": 500, "token_floor": 1_000_000 });
@@ -43,10 +42,10 @@ async fn wait_until_ready(shop: &Shop, instance: usize) {
 
 /// Opens two instances that use this cluster.
 async fn open_shop(cluster: &LockCluster, db: &TestDb) -> Shop {
-    open_shop_with(cluster, db, SESSION_TTL).await
+    open_shop_with_ttl(cluster, db, SESSION_TTL).await
 }
 
-async fn open_shop_with(cluster: &LockCluster, db: &TestDb, session_ttl: Duration) -> Shop {
+async fn open_shop_with_ttl(cluster: &LockCluster, db: &TestDb, session_ttl: Duration) -> Shop {
     Shop::open_with(db, 2, |config| {
         config.guard.strategy = Strategy::Raft;
         config.guard.cluster.lock_urls = cluster.urls();
@@ -102,7 +101,7 @@ testkit::for_each_engine! {
         restart_without_data(&mut cluster).await;
         let shop = open_shop(&cluster, &db).await;
         shop.place(0, "eve", &order("eve"), Strategy::Raft).await.is(201);
-        assert!(accepted_tokens(&shop.records("e").await).is_sorted(), "I8");
+        assert!(accepted_tokens(&shop.records("e").await).is_sorted(), "a token decreased");
         shop.close().await;
         cluster.stop_all().await;
     }
@@ -119,7 +118,7 @@ testkit::for_each_engine! {
         restart_without_data(&mut cluster).await;
 
         assert_eq!(count_outcomes(&survivor.burst("e", 9, Strategy::Raft).await).get("201"), Some(&9));
-        assert!(accepted_tokens(&survivor.records("e").await).is_sorted(), "I8");
+        assert!(accepted_tokens(&survivor.records("e").await).is_sorted(), "a token decreased");
         survivor.close().await;
         cluster.stop_all().await;
     }
@@ -133,20 +132,20 @@ testkit::for_each_engine! {
         let order = cart("ann", &[("e", 1)]);
 
         // Ann holds the lock, while 60 other buyers and her own retry queue up.
-        let first = shop.place_paused(&breakpoint, 0, "ann", &order, Strategy::Raft);
+        let ann = shop.place_paused(&breakpoint, 0, "ann", &order, Strategy::Raft);
         breakpoint.reached_by(1).await;
         let waiters = join(shop.burst("e", 60, Strategy::Raft), shop.place(0, "ann", &order, Strategy::Raft));
-        let resume_first = async {
+        let resume_ann = async {
             eventually(DEADLINE, "all requests to wait", async || {
                 (shop.requests_in_flight().await >= 60 + 2).then_some(())
             })
             .await;
             breakpoint.release().await;
-            first.await.expect("no panic")
+            ann.await.expect("no panic")
         };
-        let (first, (burst_replies, retry)) = join(resume_first, waiters).await;
+        let (anns_reply, (burst_replies, retry)) = join(resume_ann, waiters).await;
 
-        assert_eq!(first.status, 201);
+        assert_eq!(anns_reply.status, 201);
         assert_eq!(retry.status, 200);
         assert_eq!(count_outcomes(&burst_replies).get("409 sold-out"), Some(&60));
 
@@ -159,7 +158,7 @@ testkit::for_each_engine! {
         }
         assert!(
             matches!(section_counts[..], [1..=4, 0..=4]),
-            "{section_counts:?} of 30 waiters each took the lock"
+            "critical sections per instance, each with 30 waiters: {section_counts:?}"
         );
         shop.close().await;
         cluster.stop_all().await;
@@ -205,14 +204,14 @@ testkit::for_each_engine! {
 
         let tokens = accepted_tokens(&shop.records("e-raft").await);
         assert_eq!(tokens.len(), 20);
-        assert!(tokens.is_sorted(), "I8: {tokens:?}");
+        assert!(tokens.is_sorted(), "a token decreased: {tokens:?}");
         shop.close().await;
         cluster.stop_all().await;
     }
 
     async fn a_paused_holder_oversells_unless_its_write_is_fenced(db: TestDb) {
         let mut cluster = LockCluster::start(3).await;
-        let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
+        let shop = open_shop_with_ttl(&cluster, &db, SESSION_TTL_SHORT).await;
 
         sell_while_holder_is_paused(&shop, "fenced", Strategy::Raft)
             .await
@@ -236,21 +235,22 @@ testkit::for_each_engine! {
 
     async fn a_holder_whose_read_is_outdated_by_an_older_one_reads_again(db: TestDb) {
         let mut cluster = LockCluster::start(3).await;
-        let shop = open_shop_with(&cluster, &db, SESSION_TTL_SHORT).await;
+        let shop = open_shop_with_ttl(&cluster, &db, SESSION_TTL_SHORT).await;
         let long_ttl_shop = open_shop(&cluster, &db).await;
         shop.create_event("e", 1).await;
 
-        // Ann reads 1 and is paused until her session has expired.
+        // Ann sees one free seat, and is paused until her session has expired.
         let anns_breakpoint = Breakpoint::pausing_at(&shop.urls[..1], SECTION).await;
         let ann = shop.place_paused(&anns_breakpoint, 0, "ann", &cart("ann", &[("e", 1)]), Strategy::Raft);
         anns_breakpoint.reached_by(1).await;
 
-        // Bob gets the lock and reads 1. He is slow, but his session stays alive. Ann writes before he does.
+        // Bob gets the lock, and sees the same seat. He also waits, but his session stays alive.
         let bobs_breakpoint = Breakpoint::at(&long_ttl_shop.urls[..1], SECTION).await;
         let bob =
             long_ttl_shop.place_paused(&bobs_breakpoint, 0, "bob", &cart("bob", &[("e", 1)]), Strategy::Raft);
         bobs_breakpoint.reached_by(1).await;
 
+        // Ann writes first, so her old token still passes. The version check makes Bob read again.
         anns_breakpoint.release().await;
         ann.await.expect("no panic").is(201);
         bobs_breakpoint.release().await;
@@ -271,7 +271,7 @@ testkit::for_each_engine! {
         let rounds = if thorough::enabled!() { 3 } else { 1 };
 
         for round in 0..rounds {
-            // Every fourth hold is released, and every buyer sends three requests against a limit of two.
+            // Each buyer sends three requests against a limit of two. Every fourth request releases its hold.
             let event = format!("e{round}");
             shop.create_event_with(json!({ "id": event, "capacity": 90, "max_per_buyer": 2 })).await;
 
@@ -375,7 +375,7 @@ testkit::for_each_engine! {
         stock.assert_consistent();
         assert_eq!(stock.sold, i64::try_from(confirmed).expect("small"));
         let records = shop.records("e").await;
-        assert!(accepted_tokens(&records).is_sorted(), "I8");
+        assert!(accepted_tokens(&records).is_sorted(), "a token decreased");
         shop.close().await;
         cluster.stop_all().await;
     }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 /// The fault point between the read and the write.
 pub(crate) const SECTION: &str = "inventory.critical-section";
 
-/// Running instances of inventory.
+/// Running instances of inventory. A method's `instance` argument is an index into them, and wraps around.
 pub(crate) struct Shop {
     pub(crate) urls: Vec<String>,
     pub(crate) client: Client,
@@ -65,7 +65,7 @@ impl Shop {
         }
     }
 
-    /// Sends a request to `instance` (modulo the instance count), with [`send_retrying`].
+    /// Sends a request to `instance` with [`testkit::send_retrying`].
     pub(crate) async fn send_retrying(
         &self,
         instance: usize,
@@ -140,7 +140,6 @@ impl Shop {
         self.send_retrying(instance, Method::DELETE, &format!("/v1/holds/{id}"), &[], None).await
     }
 
-    /// Returns the event's current seat counts.
     pub(crate) async fn stock(&self, event: &str) -> Stock {
         let reply = self.get(0, &format!("/v1/events/{event}")).await;
         let body = reply.is(200).body;
@@ -206,7 +205,7 @@ pub(crate) struct Stock {
 }
 
 impl Stock {
-    /// Asserts that the counts add up to the capacity (invariant I1), and that nothing is oversold.
+    /// Asserts that the counts add up to the capacity, and that nothing is oversold.
     #[track_caller]
     pub(crate) fn assert_consistent(&self) {
         assert_eq!(self.capacity, self.available + self.held + self.sold, "{self:?}");

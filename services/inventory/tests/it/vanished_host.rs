@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::shop::{Shop, cart};
 
 const POSTGRES_DEFAULT_PORT: u16 = 5432;
-/// A fragment of the SQL that begins a locking transaction.
+/// Matches `… read committed; set local …`, with which `row` and `advisory` begin their locking transaction.
 const TRANSACTION_START: &str = "committed; set local";
 
 /// Starts a proxy for the database, and returns its URL. In a locking transaction, the proxy stops forwarding
@@ -33,7 +33,7 @@ async fn start_vanishing_proxy(trigger: &'static str, url: &str) -> io::Result<S
     Ok(url.into())
 }
 
-/// Forwards one connection in both directions, until the client sends `trigger` in a locking transaction.
+/// Forwards one connection in both directions, until the client sends `trigger` after [`TRANSACTION_START`].
 async fn relay(mut client: TcpStream, mut server: TcpStream, trigger: &str) -> io::Result<u64> {
     let (mut from_client, mut to_client) = client.split();
     let (mut from_server, mut to_server) = server.split();

@@ -52,7 +52,8 @@ impl Store {
         Ok(tx.commit(Seats::Taken))
     }
 
-    /// Counts the buyer's seats again. The write has locked the event's row, so this count stays true.
+    /// Rechecks the buyer's limit if the strategy needs that. The write has locked the event's row, so no
+    /// concurrent hold can raise the count.
     async fn exceeds_limit(
         &self,
         new_hold: NewHold<'_>,
@@ -61,10 +62,11 @@ impl Store {
     ) -> sqlx::Result<bool> {
         let Some(limit) = limit_to_recheck(new_hold.rule, event) else { return Ok(false) };
 
-        // The count already includes the new hold, so the read asks for no further seats.
-        let quantity = 0;
+        // The count already includes the new hold.
+        let extra_seats = 0;
         let request = new_hold.request;
-        let stock = self.read_stock(event.id, quantity, &request.body.buyer, &request.id, Some(tx)).await?;
+        let stock =
+            self.read_stock(event.id, extra_seats, &request.body.buyer, &request.id, Some(tx)).await?;
         Ok(stock.is_some_and(|stock| stock.held_or_owned > limit))
     }
 }
