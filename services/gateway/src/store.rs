@@ -1,6 +1,6 @@
-//! The gateway's database: the table `entry`, with one row for each ledger line.
+//! The gateway's database: the table `entry`, which stores the ledger.
 //!
-//! The table is append-only. Unique constraints reject a duplicate idempotency key, or a duplicate line
+//! The table is append-only. Unique constraints reject a duplicate idempotency key, or a duplicate entry
 //! number within a reference (the merchant's payment id). The business logic is in `domain/ledger.rs`.
 
 mod audit;
@@ -16,51 +16,51 @@ use ticketing_types::billing::Card;
 use ticketing_types::gateway::EntryKind;
 use ticketing_types::{Currency, Money, PaymentId};
 
-use crate::domain::history::{History, Line};
+use crate::domain::history::{Entry, History};
 
 /// The migrations of this service's database.
 pub const MIGRATIONS: Migrations = ticketing_migrations::GATEWAY;
 
-/// Reads and appends ledger lines. Clones share the database.
+/// Reads and appends ledger entries. Clones share the database.
 #[derive(Debug, Clone)]
 pub(crate) struct Store {
     db: Db,
     /// Combines concurrent appends into one statement (group commit).
-    append_batch: Arc<Batch<NumberedLine, Append>>,
+    append_batch: Arc<Batch<NumberedEntry, Append>>,
 }
 
-/// The stored lines that decide a call's result.
+/// The stored entries that decide a call's result.
 #[derive(Debug, Default)]
-pub(crate) struct RelatedLines {
-    /// The lines of the call's reference.
+pub(crate) struct RelatedEntries {
+    /// The entries of the call's reference.
     pub(crate) history: History,
-    /// The line with the call's key. It may belong to another reference.
-    pub(crate) line_with_key: Option<Line>,
+    /// The entry with the call's key. It may belong to another reference.
+    pub(crate) entry_with_key: Option<Entry>,
 }
 
-/// A line, and its position among the lines of its reference. The first number is 0.
+/// An entry, and its position among the entries of its reference. The first number is 0.
 #[derive(Debug, Clone, sqlx::FromRow)]
-pub(crate) struct NumberedLine {
+pub(crate) struct NumberedEntry {
     pub(crate) number: i64,
-    #[sqlx(flatten, try_from = "LineRow")]
-    pub(crate) line: Line,
+    #[sqlx(flatten, try_from = "EntryRow")]
+    pub(crate) entry: Entry,
 }
 
-/// The result of appending a line.
+/// The result of appending an entry.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Append {
     Written,
-    /// Another line has this number or this key. Nothing was written.
+    /// Another entry has this number or this key. Nothing was written.
     Conflict,
 }
 
 impl Store {
     pub(crate) fn new(db: Db) -> Self {
-        Self { append_batch: Batch::start(db.clone(), |db, lines| Box::pin(insert(db, lines))), db }
+        Self { append_batch: Batch::start(db.clone(), |db, entries| Box::pin(insert(db, entries))), db }
     }
 
-    /// Reads a reference's lines and the line with `key`. One statement gives a consistent snapshot of both.
-    pub(crate) async fn find(&self, reference: &PaymentId, key: &str) -> sqlx::Result<RelatedLines> {
+    /// Reads a reference's entries and the entry with `key` in one statement, for a consistent snapshot.
+    pub(crate) async fn find(&self, reference: &PaymentId, key: &str) -> sqlx::Result<RelatedEntries> {
         const SQL: &str = "
             select entry_id, merchant_key, reference, kind, card, authorization_id, amount_minor, currency, at
             from entry where reference = $1 or merchant_key = $2 order by number";
@@ -68,14 +68,14 @@ impl Store {
             sqlx::query_as(SQL).bind(reference.as_str()).bind(key).fetch_all(c).await
         })?;
 
-        let mut lines = parse_rows(rows)?;
-        let line_with_key = lines.iter().find(|line| line.key == key).cloned();
-        lines.retain(|line| line.reference == *reference);
-        Ok(RelatedLines { history: History { lines }, line_with_key })
+        let mut entries = parse_rows(rows)?;
+        let entry_with_key = entries.iter().find(|entry| entry.key == key).cloned();
+        entries.retain(|entry| entry.reference == *reference);
+        Ok(RelatedEntries { history: History { entries }, entry_with_key })
     }
 
-    /// Returns every line of a reference, oldest first.
-    pub(crate) async fn lines(&self, reference: &PaymentId) -> sqlx::Result<Vec<Line>> {
+    /// Returns every entry of a reference, oldest first.
+    pub(crate) async fn entries(&self, reference: &PaymentId) -> sqlx::Result<Vec<Entry>> {
         const SQL: &str = "
             select entry_id, merchant_key, reference, kind, card, authorization_id, amount_minor, currency, at
             from entry where reference = $1 order by number";
@@ -85,7 +85,7 @@ impl Store {
         parse_rows(rows)
     }
 
-    /// Returns the lines of these references. Leaves out references that have none.
+    /// Returns the entries of these references. Leaves out references that have none.
     pub(crate) async fn histories(
         &self,
         references: &[PaymentId],
@@ -103,57 +103,57 @@ impl Store {
         })?;
 
         let mut histories: BTreeMap<_, History> = BTreeMap::new();
-        for line in parse_rows(rows)? {
-            histories.entry(line.reference.clone()).or_default().lines.push(line);
+        for entry in parse_rows(rows)? {
+            histories.entry(entry.reference.clone()).or_default().entries.push(entry);
         }
         Ok(histories)
     }
 
-    /// Appends a line. It shares one commit with the lines that other calls append at the same moment.
-    pub(crate) async fn append(&self, line: NumberedLine) -> sqlx::Result<Append> {
-        self.append_batch.write(line).await
+    /// Appends an entry. It shares one commit with the entries that other calls append at the same moment.
+    pub(crate) async fn append(&self, entry: NumberedEntry) -> sqlx::Result<Append> {
+        self.append_batch.write(entry).await
     }
 
-    /// Appends lines with one statement. Returns the result of each.
-    pub(crate) async fn append_all(&self, lines: &[NumberedLine]) -> sqlx::Result<Vec<Append>> {
-        if lines.is_empty() { Ok(Vec::new()) } else { insert(&self.db, lines).await }
+    /// Appends entries with one statement. Returns the result of each.
+    pub(crate) async fn append_all(&self, entries: &[NumberedEntry]) -> sqlx::Result<Vec<Append>> {
+        if entries.is_empty() { Ok(Vec::new()) } else { insert(&self.db, entries).await }
     }
 }
 
-/// Inserts one line or more. `on conflict do nothing` skips a line whose number or key is in use, and inserts
-/// the others.
-async fn insert(db: &Db, lines: &[NumberedLine]) -> sqlx::Result<Vec<Append>> {
+/// Inserts `entries`, which must not be empty. `on conflict do nothing` skips an entry whose number or key is
+/// in use, and inserts the others.
+async fn insert(db: &Db, entries: &[NumberedEntry]) -> sqlx::Result<Vec<Append>> {
     const SQL: &str = "
         insert into entry (reference, number, entry_id, merchant_key, kind, card, authorization_id, amount_minor, currency, at) ";
     let inserted_ids: Vec<String> = with_writer!(db, c => {
         let mut sql = QueryBuilder::new(SQL);
-        sql.push_values(lines, |mut row, NumberedLine { number, line }| {
-            row.push_bind(line.reference.as_str())
+        sql.push_values(entries, |mut row, NumberedEntry { number, entry }| {
+            row.push_bind(entry.reference.as_str())
                 .push_bind(number)
-                .push_bind(&line.id)
-                .push_bind(&line.key)
-                .push_bind(kind_name(line.kind))
-                .push_bind(line.card.map(|card| card.name()))
-                .push_bind(&line.authorization_id)
-                .push_bind(line.amount.amount_minor())
-                .push_bind(line.amount.currency().code())
-                .push_bind(line.at);
+                .push_bind(&entry.id)
+                .push_bind(&entry.key)
+                .push_bind(kind_name(entry.kind))
+                .push_bind(entry.card.map(|card| card.name()))
+                .push_bind(&entry.authorization_id)
+                .push_bind(entry.amount.amount_minor())
+                .push_bind(entry.amount.currency().code())
+                .push_bind(entry.at);
         });
         sql.push(" on conflict do nothing returning entry_id").build_query_scalar().fetch_all(c).await
     })?;
 
     let result_of =
-        |line: &Line| if inserted_ids.contains(&line.id) { Append::Written } else { Append::Conflict };
-    Ok(lines.iter().map(|numbered| result_of(&numbered.line)).collect())
+        |entry: &Entry| if inserted_ids.contains(&entry.id) { Append::Written } else { Append::Conflict };
+    Ok(entries.iter().map(|numbered| result_of(&numbered.entry)).collect())
 }
 
-fn parse_rows(rows: Vec<LineRow>) -> sqlx::Result<Vec<Line>> {
-    rows.into_iter().map(Line::try_from).collect()
+fn parse_rows(rows: Vec<EntryRow>) -> sqlx::Result<Vec<Entry>> {
+    rows.into_iter().map(Entry::try_from).collect()
 }
 
-/// A line as it is stored.
+/// An entry's raw columns, before validation.
 #[derive(sqlx::FromRow)]
-struct LineRow {
+struct EntryRow {
     entry_id: String,
     merchant_key: String,
     reference: String,
@@ -187,10 +187,10 @@ fn kind_name(kind: EntryKind) -> &'static str {
     }
 }
 
-impl TryFrom<LineRow> for Line {
+impl TryFrom<EntryRow> for Entry {
     type Error = sqlx::Error;
 
-    fn try_from(row: LineRow) -> sqlx::Result<Self> {
+    fn try_from(row: EntryRow) -> sqlx::Result<Self> {
         let kind = KINDS.into_iter().find(|kind| kind_name(*kind) == row.kind);
         let card = row.card.map(|name| Card::try_from(name).map_err(|_| decode_error("card")));
         let amount =

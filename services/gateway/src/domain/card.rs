@@ -27,12 +27,12 @@ pub(crate) enum AuthorizeOutcome {
 
 /// Decides on an authorization, given the reference's earlier `failures` and successful `authorizations`.
 pub(crate) fn on_authorize(card: Card, failures: usize, authorizations: usize) -> AuthorizeOutcome {
-    let is_first_charge = authorizations == 0;
+    let is_first_authorization = authorizations == 0;
     match card {
         Card::CardDeclined => AuthorizeOutcome::Decline,
-        Card::CardFlaky if failures == 0 && is_first_charge => AuthorizeOutcome::Fail,
-        Card::CardSlow if is_first_charge => AuthorizeOutcome::Approve(ResponseMode::Late),
-        Card::CardLostReply if is_first_charge => AuthorizeOutcome::Approve(ResponseMode::Lost),
+        Card::CardFlaky if failures == 0 && is_first_authorization => AuthorizeOutcome::Fail,
+        Card::CardSlow if is_first_authorization => AuthorizeOutcome::Approve(ResponseMode::Late),
+        Card::CardLostReply if is_first_authorization => AuthorizeOutcome::Approve(ResponseMode::Lost),
         Card::CardOk | Card::CardExpiring | Card::CardFlaky | Card::CardSlow | Card::CardLostReply => {
             AuthorizeOutcome::Approve(ResponseMode::Immediate)
         }

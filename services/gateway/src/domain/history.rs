@@ -1,14 +1,13 @@
-//! The ledger lines of one *reference* (the merchant's payment id), and the state that follows from them. A
-//! line records one executed call. The API and the database call it an *entry*.
+//! The ledger entries of one *reference* (the merchant's payment id), and the state that follows from them.
 
 use chrono::{DateTime, Utc};
 use ticketing_types::billing::Card;
 use ticketing_types::gateway::{EntryKind, EntryRecord, LedgerEntry, LedgerTotals};
 use ticketing_types::{Money, PaymentId};
 
-/// One line of the ledger. Lines are never changed.
+/// The ledger's record of one executed call. Entries are never changed.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Line {
+pub(crate) struct Entry {
     pub(crate) id: String,
     /// The call's idempotency key. A failure has its own id here, so that the key stays free for a retry.
     pub(crate) key: String,
@@ -21,78 +20,78 @@ pub(crate) struct Line {
     pub(crate) at: DateTime<Utc>,
 }
 
-impl From<Line> for LedgerEntry {
-    fn from(line: Line) -> Self {
+impl From<Entry> for LedgerEntry {
+    fn from(entry: Entry) -> Self {
         Self {
-            id: line.id,
-            key: line.key,
-            reference: line.reference,
-            kind: line.kind,
-            amount: line.amount,
-            at: line.at,
+            id: entry.id,
+            key: entry.key,
+            reference: entry.reference,
+            kind: entry.kind,
+            amount: entry.amount,
+            at: entry.at,
         }
     }
 }
 
-impl From<&Line> for EntryRecord {
-    fn from(line: &Line) -> Self {
-        let &Line { kind, amount, card, .. } = line;
-        Self { id: line.id.clone(), kind, amount, card, authorization_id: line.authorization_id.clone() }
+impl From<&Entry> for EntryRecord {
+    fn from(entry: &Entry) -> Self {
+        let &Entry { kind, amount, card, .. } = entry;
+        Self { id: entry.id.clone(), kind, amount, card, authorization_id: entry.authorization_id.clone() }
     }
 }
 
-/// All ledger lines of one reference.
+/// All ledger entries of one reference.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct History {
     /// Oldest first.
-    pub(crate) lines: Vec<Line>,
+    pub(crate) entries: Vec<Entry>,
 }
 
 impl History {
     /// Whether the whole reference was voided: it accepts no more authorizations.
     pub(crate) fn is_closed(&self) -> bool {
-        self.of_kind(EntryKind::Void).any(|line| line.authorization_id.is_none())
+        self.of_kind(EntryKind::Void).any(|entry| entry.authorization_id.is_none())
     }
 
-    pub(crate) fn of_kind(&self, kind: EntryKind) -> impl Iterator<Item = &Line> {
-        self.lines.iter().filter(move |line| line.kind == kind)
+    pub(crate) fn of_kind(&self, kind: EntryKind) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(move |entry| entry.kind == kind)
     }
 
     pub(crate) fn count(&self, kind: EntryKind) -> usize {
         self.of_kind(kind).count()
     }
 
-    /// Returns the total amount of the lines of a kind, in minor units such as cents.
+    /// Returns the total amount of the entries of a kind, in minor units such as cents.
     pub(crate) fn sum_minor(&self, kind: EntryKind) -> i64 {
-        self.of_kind(kind).fold(0, |sum, line| sum.saturating_add(line.amount.amount_minor()))
+        self.of_kind(kind).fold(0, |sum, entry| sum.saturating_add(entry.amount.amount_minor()))
     }
 
-    pub(crate) fn authorization(&self, id: &str) -> Option<&Line> {
-        self.of_kind(EntryKind::Authorize).find(|line| line.id == id)
+    pub(crate) fn authorization(&self, id: &str) -> Option<&Entry> {
+        self.of_kind(EntryKind::Authorize).find(|entry| entry.id == id)
     }
 
     pub(crate) fn is_captured(&self, authorization_id: &str) -> bool {
-        self.has_line_for(EntryKind::Capture, authorization_id)
+        self.has_entry_for(EntryKind::Capture, authorization_id)
     }
 
     /// Whether the authorization was voided, alone or with the whole reference, or has expired.
     pub(crate) fn is_voided(&self, authorization_id: &str) -> bool {
-        let card = self.authorization(authorization_id).and_then(|line| line.card);
+        let card = self.authorization(authorization_id).and_then(|entry| entry.card);
         // This test card's authorizations expire immediately.
         let has_expired = card == Some(Card::CardExpiring);
-        has_expired || self.is_closed() || self.has_line_for(EntryKind::Void, authorization_id)
+        has_expired || self.is_closed() || self.has_entry_for(EntryKind::Void, authorization_id)
     }
 
     /// Returns the authorizations that still reserve money.
-    pub(crate) fn open_authorizations(&self) -> impl Iterator<Item = &Line> {
+    pub(crate) fn open_authorizations(&self) -> impl Iterator<Item = &Entry> {
         self.of_kind(EntryKind::Authorize)
-            .filter(|line| !self.is_captured(&line.id) && !self.is_voided(&line.id))
+            .filter(|entry| !self.is_captured(&entry.id) && !self.is_voided(&entry.id))
     }
 
     /// Summarizes the history for a ledger lookup.
     pub(crate) fn totals(&self, reference: PaymentId) -> LedgerTotals {
         let to_i64 = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        let voided = self.of_kind(EntryKind::Authorize).filter(|line| self.is_voided(&line.id));
+        let voided = self.of_kind(EntryKind::Authorize).filter(|entry| self.is_voided(&entry.id));
         LedgerTotals {
             reference,
             authorizations: to_i64(self.count(EntryKind::Authorize)),
@@ -100,12 +99,12 @@ impl History {
             captures: to_i64(self.count(EntryKind::Capture)),
             captured_minor: self.sum_minor(EntryKind::Capture),
             refunded_minor: self.sum_minor(EntryKind::Refund),
-            entries: self.lines.iter().map(EntryRecord::from).collect(),
+            entries: self.entries.iter().map(EntryRecord::from).collect(),
         }
     }
 
-    /// Whether a line of this kind refers to the authorization.
-    fn has_line_for(&self, kind: EntryKind, authorization_id: &str) -> bool {
-        self.of_kind(kind).any(|line| line.authorization_id.as_deref() == Some(authorization_id))
+    /// Whether an entry of this kind refers to the authorization.
+    fn has_entry_for(&self, kind: EntryKind, authorization_id: &str) -> bool {
+        self.of_kind(kind).any(|entry| entry.authorization_id.as_deref() == Some(authorization_id))
     }
 }

@@ -1,22 +1,23 @@
-//! Executes a call: reads the ledger lines of its reference, decides (`rules.rs`), and appends a line.
+//! Executes a call: reads the ledger entries of its reference, decides (`rules.rs`), and appends an entry.
 //!
-//! The *ledger* is the gateway's record of the calls that it has executed.
-//! A *reference* is billing's id of a payment.
+//! The *ledger* is the gateway's record of the calls that it has executed. A *reference* is the merchant's
+//! payment id.
 //!
-//! This uses optimistic concurrency instead of a lock. A reference's lines are numbered, and a new line gets
-//! the next number. If another call has appended a line since the read, the database rejects the duplicate
-//! number, and the call reads again. The idempotency key is part of the line, so a retry always finds it.
+//! This uses optimistic concurrency instead of a lock. A reference's entries are numbered, and a new entry
+//! gets the next number. If another call has appended an entry since the read, the database rejects the
+//! duplicate number, and the call reads again. The idempotency key is part of the entry, so a retry always
+//! finds it.
 
 use chrono::Utc;
 use ticketing_types::gateway::{Capture, EntryKind};
 use uuid::Uuid;
 
 use super::card::ResponseMode;
-use super::history::{History, Line};
-use super::rules::{self, Call, Decision, NewLine, Rejection};
-use crate::store::{Append, NumberedLine, RelatedLines, Store};
+use super::history::{Entry, History};
+use super::rules::{self, Call, Decision, NewEntry, Rejection};
+use crate::store::{Append, NumberedEntry, RelatedEntries, Store};
 
-/// The most attempts to append a line. Each conflict means that another call has succeeded.
+/// The most attempts to append an entry. Each conflict means that another call has succeeded.
 const ATTEMPTS_MAX: u32 = 100;
 
 /// The payment gateway's ledger. Clones share it.
@@ -25,11 +26,11 @@ pub(crate) struct Ledger {
     pub(crate) store: Store,
 }
 
-/// A call's ledger line, and how to respond.
+/// A call's ledger entry, and how to respond.
 #[derive(Debug)]
 pub(crate) struct Executed {
-    pub(crate) line: Line,
-    /// The call is a retry: the line existed.
+    pub(crate) entry: Entry,
+    /// Whether the call is a retry, whose entry already existed.
     pub(crate) replayed: bool,
     pub(crate) response_mode: ResponseMode,
 }
@@ -47,32 +48,32 @@ pub(crate) enum LedgerError {
 }
 
 impl Ledger {
-    /// Executes a call, or finds its line if it is a retry.
+    /// Executes a call, or finds its entry if it is a retry.
     pub(crate) async fn execute(&self, call: &Call) -> Result<Executed, LedgerError> {
-        // 1. Read. An authorization is usually its reference's first call, so it skips the read. If lines do
-        //    exist, step 3 gets a conflict.
+        // 1. Read. An authorization is usually its reference's first call, so it skips the read. If entries
+        //    do exist, step 3 gets a conflict.
         let mut related = match call {
-            Call::Authorize(_) => RelatedLines::default(),
+            Call::Authorize(_) => RelatedEntries::default(),
             _ => self.store.find(call.reference(), call.key()).await?,
         };
         for _ in 0..ATTEMPTS_MAX {
             // 2. Decide.
-            let new_line = match rules::decide(call, related.line_with_key.as_ref(), &related.history)? {
-                Decision::Replay(line) => {
-                    return Ok(Executed { line, replayed: true, response_mode: ResponseMode::Immediate });
+            let new_entry = match rules::decide(call, related.entry_with_key.as_ref(), &related.history)? {
+                Decision::Replay(entry) => {
+                    return Ok(Executed { entry, replayed: true, response_mode: ResponseMode::Immediate });
                 }
-                Decision::Append(new_line) => new_line,
+                Decision::Append(new_entry) => new_entry,
             };
 
-            // 3. Append. A failure gets a line, too, so that `card_flaky` fails only once.
-            let response_mode = new_line.response_mode;
-            let numbered = next_line(call, new_line, &related.history);
+            // 3. Append. A failure gets an entry, too, so that the test card `card_flaky` fails only once.
+            let response_mode = new_entry.response_mode;
+            let numbered = next_entry(call, new_entry, &related.history);
             match self.store.append(numbered.clone()).await? {
-                Append::Written if numbered.line.kind == EntryKind::Failure => {
+                Append::Written if numbered.entry.kind == EntryKind::Failure => {
                     return Err(Rejection::FailedBeforeCharging.into());
                 }
                 Append::Written => {
-                    return Ok(Executed { line: numbered.line, replayed: false, response_mode });
+                    return Ok(Executed { entry: numbered.entry, replayed: false, response_mode });
                 }
                 Append::Conflict => related = self.store.find(call.reference(), call.key()).await?,
             }
@@ -80,9 +81,9 @@ impl Ledger {
         Err(LedgerError::Contended)
     }
 
-    /// Executes captures with one read and one write, and returns their lines. Omits a capture if it is
-    /// rejected, its test card delays or drops the response, or its line has a conflict.
-    pub(crate) async fn capture_many(&self, captures: Vec<Capture>) -> sqlx::Result<Vec<Line>> {
+    /// Executes captures with one read and one write, and returns their entries. Omits a capture if it is
+    /// rejected, its test card delays or drops the response, or its entry has a conflict.
+    pub(crate) async fn capture_many(&self, captures: Vec<Capture>) -> sqlx::Result<Vec<Entry>> {
         // 1. Read.
         let references: Vec<_> = captures.iter().map(|capture| capture.reference.clone()).collect();
         let mut histories = self.store.histories(&references).await?;
@@ -91,15 +92,16 @@ impl Ledger {
         let mut captured = Vec::new();
         let mut to_append = Vec::new();
         for capture in captures {
-            // `remove` skips a second capture of the same reference, which would get the same line number.
+            // `remove` skips a second capture of the same reference, which would get the same entry number.
             let Some(history) = histories.remove(&capture.reference) else { continue };
-            let line_with_key = history.lines.iter().find(|line| line.key == capture.key);
+            let entry_with_key = history.entries.iter().find(|entry| entry.key == capture.key);
             let call = Call::Capture(capture);
-            match rules::decide(&call, line_with_key, &history) {
-                Ok(Decision::Replay(line)) => captured.push(line),
-                Ok(Decision::Append(new_line)) if new_line.response_mode == ResponseMode::Immediate => {
-                    to_append.push(next_line(&call, new_line, &history));
+            match rules::decide(&call, entry_with_key, &history) {
+                Ok(Decision::Replay(entry)) => captured.push(entry),
+                Ok(Decision::Append(new_entry)) if new_entry.response_mode == ResponseMode::Immediate => {
+                    to_append.push(next_entry(&call, new_entry, &history));
                 }
+                // The merchant can send these individually.
                 Ok(Decision::Append(_)) | Err(_) => {}
             }
         }
@@ -108,27 +110,27 @@ impl Ledger {
         let results = self.store.append_all(&to_append).await?;
         for (numbered, result) in to_append.into_iter().zip(results) {
             if result == Append::Written {
-                captured.push(numbered.line);
+                captured.push(numbered.entry);
             }
         }
         Ok(captured)
     }
 }
 
-/// Returns the line that a call adds to this history, with the next number.
-fn next_line(call: &Call, new_line: NewLine, history: &History) -> NumberedLine {
+/// Returns the entry that a call adds to this history, with the next number.
+fn next_entry(call: &Call, new_entry: NewEntry, history: &History) -> NumberedEntry {
     let id = Uuid::now_v7().to_string();
     // A failure must not use up the call's key: a retry with that key has to be executed.
-    let key = if new_line.kind == EntryKind::Failure { id.clone() } else { call.key().to_owned() };
-    let line = Line {
+    let key = if new_entry.kind == EntryKind::Failure { id.clone() } else { call.key().to_owned() };
+    let entry = Entry {
         id,
         key,
         reference: call.reference().clone(),
-        kind: new_line.kind,
-        card: new_line.card,
-        authorization_id: new_line.authorization_id,
-        amount: new_line.amount,
+        kind: new_entry.kind,
+        card: new_entry.card,
+        authorization_id: new_entry.authorization_id,
+        amount: new_entry.amount,
         at: Utc::now(),
     };
-    NumberedLine { number: i64::try_from(history.lines.len()).unwrap_or(i64::MAX), line }
+    NumberedEntry { number: i64::try_from(history.entries.len()).unwrap_or(i64::MAX), entry }
 }

@@ -3,9 +3,9 @@
 //! | module | what it contains |
 //! |---|---|
 //! | [`card`] | the behaviour of each test card |
-//! | [`history`] | the ledger lines of one reference, and their sums |
+//! | [`history`] | the ledger entries of one reference, and their sums |
 //! | [`ledger`] | executes a call: reads, decides, appends |
-//! | [`rules`] | turns a call into a new ledger line, a replay or a rejection |
+//! | [`rules`] | turns a call into a new ledger entry, a replay or a rejection |
 
 pub(crate) mod card;
 pub(crate) mod history;

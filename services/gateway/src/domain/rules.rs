@@ -1,7 +1,7 @@
 //! The payment gateway's rules, including deduplication by idempotency key. They are pure functions that turn
-//! a call into a new ledger line, a replay or a rejection.
+//! a call into a new ledger entry, a replay or a rejection.
 //!
-//! A gateway knows keys, not purchases. A call with a known key is a retry, and gets the existing line. A
+//! A gateway knows keys, not purchases. A call with a known key is a retry, and gets the existing entry. A
 //! call with a new key moves money again, even if everything else is the same. So capturing one authorization
 //! with two keys charges the buyer twice. Many real gateways allow that, and the audit counts it as a double
 //! charge.
@@ -11,7 +11,7 @@ use ticketing_types::gateway::{Authorize, Capture, EntryKind, Refund, Void};
 use ticketing_types::{Currency, Money, PaymentId};
 
 use super::card::{self, AuthorizeOutcome, ResponseMode};
-use super::history::{History, Line};
+use super::history::{Entry, History};
 
 /// A merchant's call. Its *key* is the idempotency key, and its *reference* is the merchant's payment id.
 #[derive(Debug, Clone)]
@@ -41,21 +41,21 @@ impl Call {
         }
     }
 
-    /// Whether `line` is the result of an earlier attempt of this call. A void's amount is computed, so it is
-    /// not compared.
-    fn is_retry_of(&self, line: &Line) -> bool {
-        if self.reference() != &line.reference {
+    /// Whether `entry` is the result of an earlier attempt of this call. A void's amount is computed, so it
+    /// is not compared.
+    fn is_retry_of(&self, entry: &Entry) -> bool {
+        if self.reference() != &entry.reference {
             return false;
         }
-        match (self, line.kind) {
+        match (self, entry.kind) {
             (Self::Authorize(call), EntryKind::Authorize | EntryKind::Decline) => {
-                call.amount == line.amount && Some(call.card) == line.card
+                call.amount == entry.amount && Some(call.card) == entry.card
             }
             (Self::Capture(call), EntryKind::Capture) => {
-                call.amount == line.amount && line.authorization_id.as_ref() == Some(&call.authorization_id)
+                call.amount == entry.amount && entry.authorization_id.as_ref() == Some(&call.authorization_id)
             }
-            (Self::Void(call), EntryKind::Void) => call.authorization_id == line.authorization_id,
-            (Self::Refund(call), EntryKind::Refund) => call.amount == line.amount,
+            (Self::Void(call), EntryKind::Void) => call.authorization_id == entry.authorization_id,
+            (Self::Refund(call), EntryKind::Refund) => call.amount == entry.amount,
             _ => false,
         }
     }
@@ -84,9 +84,9 @@ pub(crate) enum Rejection {
     FailedBeforeCharging,
 }
 
-/// A line to append.
+/// The fields of a new entry that the rules decide, and how to respond. The ledger adds the other fields.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct NewLine {
+pub(crate) struct NewEntry {
     pub(crate) kind: EntryKind,
     pub(crate) card: Option<Card>,
     pub(crate) authorization_id: Option<String>,
@@ -94,7 +94,7 @@ pub(crate) struct NewLine {
     pub(crate) response_mode: ResponseMode,
 }
 
-impl NewLine {
+impl NewEntry {
     fn new(kind: EntryKind, amount: Money) -> Self {
         Self { kind, card: None, authorization_id: None, amount, response_mode: ResponseMode::Immediate }
     }
@@ -103,37 +103,36 @@ impl NewLine {
 /// The result of a call.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Decision {
-    /// A retry: the line exists already.
-    Replay(Line),
-    /// A new line.
-    Append(NewLine),
+    /// A retry: the entry exists already.
+    Replay(Entry),
+    Append(NewEntry),
 }
 
-/// Decides on a call. `line_with_key` is an earlier line with the call's key, if the ledger has found one.
+/// Decides on a call. `entry_with_key` is an earlier entry with the call's key, if the ledger has found one.
 pub(crate) fn decide(
     call: &Call,
-    line_with_key: Option<&Line>,
+    entry_with_key: Option<&Entry>,
     history: &History,
 ) -> Result<Decision, Rejection> {
-    if let Some(line) = line_with_key {
-        return if call.is_retry_of(line) {
-            Ok(Decision::Replay(line.clone()))
+    if let Some(entry) = entry_with_key {
+        return if call.is_retry_of(entry) {
+            Ok(Decision::Replay(entry.clone()))
         } else {
             Err(Rejection::KeyReused)
         };
     }
 
-    let new_line = match call {
+    let new_entry = match call {
         Call::Authorize(call) => authorize(call, history),
         Call::Capture(call) => capture(call, history),
         Call::Void(call) => void(call, history),
         Call::Refund(call) => refund(call, history),
     };
-    new_line.map(Decision::Append)
+    new_entry.map(Decision::Append)
 }
 
 /// Reserves money, unless the test card declines or fails.
-fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Rejection> {
+fn authorize(call: &Authorize, history: &History) -> Result<NewEntry, Rejection> {
     if history.is_closed() {
         return Err(Rejection::ReferenceClosed);
     }
@@ -145,13 +144,13 @@ fn authorize(call: &Authorize, history: &History) -> Result<NewLine, Rejection> 
         AuthorizeOutcome::Decline => (EntryKind::Decline, ResponseMode::Immediate),
         AuthorizeOutcome::Fail => (EntryKind::Failure, ResponseMode::Immediate),
     };
-    Ok(NewLine { card: Some(call.card), response_mode, ..NewLine::new(kind, call.amount) })
+    Ok(NewEntry { card: Some(call.card), response_mode, ..NewEntry::new(kind, call.amount) })
 }
 
 /// Takes money that an authorization has reserved.
-fn capture(call: &Capture, history: &History) -> Result<NewLine, Rejection> {
-    // Check this first, so that voiding a whole reference also ends an authorization that the gateway has
-    // lost.
+fn capture(call: &Capture, history: &History) -> Result<NewEntry, Rejection> {
+    // Check this before the lookup. Once the whole reference is voided, even an unknown authorization must be
+    // reported as voided, not as missing.
     if history.is_voided(&call.authorization_id) {
         return Err(Rejection::AuthorizationVoided);
     }
@@ -168,16 +167,16 @@ fn capture(call: &Capture, history: &History) -> Result<NewLine, Rejection> {
         Some(card) => card::on_capture(card, history.count(EntryKind::Capture)),
         None => ResponseMode::Immediate,
     };
-    Ok(NewLine {
+    Ok(NewEntry {
         card: authorization.card,
         authorization_id: Some(authorization.id.clone()),
         response_mode,
-        ..NewLine::new(EntryKind::Capture, call.amount)
+        ..NewEntry::new(EntryKind::Capture, call.amount)
     })
 }
 
 /// Releases one authorization, or all of the reference's if the call names none.
-fn void(call: &Void, history: &History) -> Result<NewLine, Rejection> {
+fn void(call: &Void, history: &History) -> Result<NewEntry, Rejection> {
     let amount = match &call.authorization_id {
         Some(id) => {
             let authorization = history.authorization(id).ok_or(Rejection::AuthorizationNotFound)?;
@@ -189,12 +188,12 @@ fn void(call: &Void, history: &History) -> Result<NewLine, Rejection> {
         None if history.count(EntryKind::Capture) > 0 => return Err(Rejection::AlreadyCaptured),
         None => reserved_amount(history),
     };
-    Ok(NewLine { authorization_id: call.authorization_id.clone(), ..NewLine::new(EntryKind::Void, amount) })
+    Ok(NewEntry { authorization_id: call.authorization_id.clone(), ..NewEntry::new(EntryKind::Void, amount) })
 }
 
 /// Pays back captured money, up to the amount that has not been refunded yet.
-fn refund(call: &Refund, history: &History) -> Result<NewLine, Rejection> {
-    if history.of_kind(EntryKind::Capture).any(|line| line.amount.currency() != call.amount.currency()) {
+fn refund(call: &Refund, history: &History) -> Result<NewEntry, Rejection> {
+    if history.of_kind(EntryKind::Capture).any(|entry| entry.amount.currency() != call.amount.currency()) {
         return Err(Rejection::CurrencyMismatch);
     }
 
@@ -203,17 +202,17 @@ fn refund(call: &Refund, history: &History) -> Result<NewLine, Rejection> {
     if call.amount.amount_minor() > refundable_minor {
         return Err(Rejection::OverRefund { refundable_minor });
     }
-    Ok(NewLine::new(EntryKind::Refund, call.amount))
+    Ok(NewEntry::new(EntryKind::Refund, call.amount))
 }
 
-/// Returns the sum of the open authorizations. Skips an amount that cannot be added to the sum so far.
+/// Returns the sum of the open authorizations. Skips amounts that overflow or differ in currency.
 fn reserved_amount(history: &History) -> Money {
-    let amounts = history.open_authorizations().map(|line| line.amount);
+    let amounts = history.open_authorizations().map(|entry| entry.amount);
     let total = amounts.reduce(|sum, amount| sum.plus(amount).unwrap_or(sum));
     total.unwrap_or_else(zero_amount)
 }
 
-/// The amount of a void that found no reserved money. XXX is "no currency" in ISO 4217.
+/// The amount of a void that found no reserved money, and so has no currency.
 fn zero_amount() -> Money {
     Money::zero(Currency::parse("XXX").expect("ISO 4217 lists XXX, \"no currency\""))
 }
@@ -253,20 +252,20 @@ mod tests {
         Call::Refund(Refund { key: key.into(), reference: reference(), amount: eur(amount_minor) })
     }
 
-    /// Does what the ledger does: finds the key, and appends the line. The line's id is the call's key, so
+    /// Does what the ledger does: finds the key, and appends the entry. The entry's id is the call's key, so
     /// a test can refer to an authorization by its key.
     fn apply(history: &mut History, call: &Call) -> Result<Decision, Rejection> {
-        let line_with_key = history.lines.iter().find(|line| line.key == call.key()).cloned();
-        let decision = decide(call, line_with_key.as_ref(), history)?;
-        if let Decision::Append(line) = &decision {
-            history.lines.push(Line {
+        let entry_with_key = history.entries.iter().find(|entry| entry.key == call.key()).cloned();
+        let decision = decide(call, entry_with_key.as_ref(), history)?;
+        if let Decision::Append(entry) = &decision {
+            history.entries.push(Entry {
                 id: call.key().into(),
                 key: call.key().into(),
                 reference: call.reference().clone(),
-                kind: line.kind,
-                card: line.card,
-                authorization_id: line.authorization_id.clone(),
-                amount: line.amount,
+                kind: entry.kind,
+                card: entry.card,
+                authorization_id: entry.authorization_id.clone(),
+                amount: entry.amount,
                 at: DateTime::UNIX_EPOCH,
             });
         }
@@ -294,7 +293,7 @@ mod tests {
         apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
         assert_eq!(apply(&mut history, &authorize("a", Card::CardSlow)), Err(Rejection::KeyReused));
         assert_eq!(apply(&mut history, &capture("a", "a", 500)), Err(Rejection::KeyReused));
-        assert_eq!(history.lines.len(), 1);
+        assert_eq!(history.entries.len(), 1);
     }
 
     #[test]
@@ -313,7 +312,7 @@ mod tests {
         let mut history = History::default();
         apply(&mut history, &authorize("a", Card::CardOk)).expect("authorized");
         apply(&mut history, &void("v")).expect("voided");
-        assert_eq!(history.lines[1].amount, eur(500));
+        assert_eq!(history.entries[1].amount, eur(500));
 
         assert_eq!(apply(&mut history, &authorize("late", Card::CardOk)), Err(Rejection::ReferenceClosed));
         assert_eq!(apply(&mut history, &capture("c", "a", 500)), Err(Rejection::AuthorizationVoided));
@@ -342,8 +341,8 @@ mod tests {
     fn a_retry_of_a_declined_call_is_declined() {
         let mut history = History::default();
         let call = authorize("a", Card::CardDeclined);
-        let Ok(Decision::Append(line)) = apply(&mut history, &call) else { panic!("a line") };
-        assert_eq!(line.kind, EntryKind::Decline);
+        let Ok(Decision::Append(entry)) = apply(&mut history, &call) else { panic!("an entry") };
+        assert_eq!(entry.kind, EntryKind::Decline);
         assert!(matches!(apply(&mut history, &call), Ok(Decision::Replay(_))));
         assert_eq!(history.totals(reference()).authorizations, 0);
     }
@@ -352,7 +351,7 @@ mod tests {
     fn a_void_of_an_unknown_reference_closes_it() {
         let mut history = History::default();
         apply(&mut history, &void("v")).expect("voided");
-        assert_eq!(history.lines[0].amount.to_string(), "0 XXX");
+        assert_eq!(history.entries[0].amount.to_string(), "0 XXX");
         assert_eq!(apply(&mut history, &authorize("a", Card::CardOk)), Err(Rejection::ReferenceClosed));
     }
 }

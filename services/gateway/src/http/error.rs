@@ -44,12 +44,11 @@ fn rejection_to_problem(rejection: &Rejection) -> Problem {
     }
 }
 
-/// Returns the response for a failed query.
 pub(super) fn database_error(error: sqlx::Error) -> Problem {
     service_db::problem(&error)
 }
 
-/// Returns the 402 for a declined card. A decline has a ledger line, so a retry is declined again.
+/// Returns the 402 for a declined card. A decline has a ledger entry, so a retry is declined again.
 pub(super) fn declined() -> Problem {
     ProblemKind::CardDeclined.problem().detail("the card was declined")
 }

@@ -35,19 +35,15 @@ pub(crate) const FAULT_POINTS: [&str; 2] = [BEFORE_CHARGE, AFTER_CHARGE];
 const BEFORE_CHARGE: &str = "gateway.before-charge";
 const AFTER_CHARGE: &str = "gateway.after-charge";
 
-/// Longest idempotency key, in characters.
 const KEY_LEN_MAX: usize = 255;
-/// The most captures in one batch.
-const CAPTURES_MAX: usize = 1000;
-/// The most references in one lookup.
-const REFERENCES_MAX: usize = 1000;
+const BATCH_CAPTURES_MAX: usize = 1000;
+const LOOKUP_REFERENCES_MAX: usize = 1000;
 
 /// What the handlers share.
 #[derive(Debug, Clone)]
 pub(crate) struct AppState {
     pub(crate) ledger: Ledger,
     pub(crate) faults: Faults,
-    /// The response delay for `card_slow`.
     pub(crate) slow_card_delay: Duration,
 }
 
@@ -136,19 +132,20 @@ async fn capture_many(
     context: CallContext,
     ApiJson(Captures { captures: calls }): ApiJson<Captures>,
 ) -> Result<Json<Vec<LedgerEntry>>, Problem> {
-    if calls.len() > CAPTURES_MAX {
+    if calls.len() > BATCH_CAPTURES_MAX {
         return Err(Problem::invalid("/captures", "up to 1000 captures can be requested at once"));
     }
     for call in &calls {
-        check_key(&call.key)?;
+        validate_idempotency_key(&call.key)?;
     }
 
+    // An injected fault can be scoped to one reference, so pass all of them to the fault points.
     let references: Vec<_> = calls.iter().map(|call| call.reference.clone()).collect();
     let scopes = || references.iter().map(|id| id.as_str());
     state.faults.hit_all(BEFORE_CHARGE, &context, scopes()).await?;
-    let lines = state.ledger.capture_many(calls).await.map_err(database_error)?;
+    let entries = state.ledger.capture_many(calls).await.map_err(database_error)?;
     state.faults.hit_all(AFTER_CHARGE, &context, scopes()).await?;
-    Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
+    Ok(Json(entries.into_iter().map(LedgerEntry::from).collect()))
 }
 
 /// Void an authorization.
@@ -199,12 +196,12 @@ async fn refund(
 
 /// Executes a call, and responds as its test card specifies: immediately, late or never.
 async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<Response, Problem> {
-    check_key(call.key())?;
+    validate_idempotency_key(call.key())?;
 
     let reference = call.reference().as_str();
     state.faults.at(BEFORE_CHARGE, context).scope(reference).hit().await?;
     let executed = state.ledger.execute(&call).await?;
-    // The line is committed. If the response is lost now, the merchant does not know the outcome.
+    // The entry is committed. If the response is lost now, the merchant does not know the outcome.
     state.faults.at(AFTER_CHARGE, context).scope(reference).hit().await?;
 
     match executed.response_mode {
@@ -213,10 +210,10 @@ async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<
         ResponseMode::Lost => context.fault.drop_reply(),
     }
 
-    if executed.line.kind == EntryKind::Decline {
+    if executed.entry.kind == EntryKind::Decline {
         return Err(declined());
     }
-    let entry = Json(LedgerEntry::from(executed.line));
+    let entry = Json(LedgerEntry::from(executed.entry));
     if executed.replayed {
         Ok(([(IDEMPOTENT_REPLAYED, "true")], entry).into_response())
     } else {
@@ -224,8 +221,7 @@ async fn execute(state: &AppState, context: &CallContext, call: Call) -> Result<
     }
 }
 
-/// Validates an idempotency key.
-fn check_key(key: &str) -> Result<(), Problem> {
+fn validate_idempotency_key(key: &str) -> Result<(), Problem> {
     let has_valid_length = (1..=KEY_LEN_MAX).contains(&key.len());
     if has_valid_length && key.bytes().all(|byte| byte.is_ascii_graphic()) {
         Ok(())
@@ -246,7 +242,7 @@ async fn lookup(
     State(state): State<AppState>,
     ApiJson(lookup): ApiJson<LedgerLookup>,
 ) -> Result<Json<LedgerView>, Problem> {
-    if lookup.references.len() > REFERENCES_MAX {
+    if lookup.references.len() > LOOKUP_REFERENCES_MAX {
         return Err(Problem::invalid("/references", "up to 1000 references can be looked up at once"));
     }
     state.ledger.store.lookup(&lookup.references).await.map(Json).map_err(database_error)
@@ -268,6 +264,6 @@ async fn lines(
     State(state): State<AppState>,
     ApiPath(reference): ApiPath<PaymentId>,
 ) -> Result<Json<Vec<LedgerEntry>>, Problem> {
-    let lines = state.ledger.store.lines(&reference).await.map_err(database_error)?;
-    Ok(Json(lines.into_iter().map(LedgerEntry::from).collect()))
+    let entries = state.ledger.store.entries(&reference).await.map_err(database_error)?;
+    Ok(Json(entries.into_iter().map(LedgerEntry::from).collect()))
 }

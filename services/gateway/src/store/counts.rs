@@ -5,8 +5,8 @@ use ticketing_types::PaymentId;
 
 use super::Store;
 
-/// An ordinary sale has its authorization at number 0 and its capture at number 1, so the subquery runs only
-/// for the others.
+/// A reference's entries are numbered from 0. An ordinary sale has its authorization at 0 and its capture
+/// at 1. The first condition excludes those entries, so the subquery rarely runs.
 const SELECT_REPEATED: &str = "
     select distinct e.reference from entry e
     where (e.kind = 'authorize' and e.number > 0 or e.kind = 'capture' and e.number > 1)

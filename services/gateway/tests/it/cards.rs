@@ -1,4 +1,4 @@
-//! Tests each of the payment gateway's test cards, as a merchant sees it. `k-1` is an idempotency key, and
+//! Tests the payment gateway's test cards, as a merchant sees them. `k-1` is an idempotency key, and
 //! `p-1` a reference (payment id).
 
 use std::time::{Duration, Instant};
@@ -34,8 +34,8 @@ testkit::for_each_engine! {
         let gateway = Gateway::start(&db).await;
         let call = authorize_body("k-1", "p-1", "card_lost_reply");
         let lost = gateway.try_call("/v1/authorizations", call.clone()).await;
-        assert!(lost.is_err(), "no answer, not even a status: {lost:?}");
-        assert_eq!(gateway.totals("p-1").await, Some(AUTHORIZED_ONCE), "the card is still charged");
+        assert!(lost.is_err(), "expected a closed connection: {lost:?}");
+        assert_eq!(gateway.totals("p-1").await, Some(AUTHORIZED_ONCE), "the money is reserved anyway");
 
         // A retry with the same key gets the stored result.
         let authorized = gateway.call("/v1/authorizations", call).await;
@@ -93,7 +93,7 @@ testkit::for_each_engine! {
         });
 
         tokio::select! {
-            first = gateway.authorize("k-1", "p-1", "card_slow") => panic!("it was not late: {first:?}"),
+            first = gateway.authorize("k-1", "p-1", "card_slow") => panic!("not delayed: {first:?}"),
             replay = retry => assert_eq!(replay.status, 200),
         }
     }

@@ -1,5 +1,5 @@
-//! Tests the payment gateway's ledger: idempotency, voids, refunds and lookups. Each call takes an
-//! idempotency key, such as `k-1`, and a reference (payment id), such as `p-1`.
+//! Tests the payment gateway's ledger: idempotency, voids, refunds and lookups. A call that moves money takes
+//! an idempotency key, such as `k-1`, and a reference (payment id), such as `p-1`.
 
 use futures::future::join_all;
 use serde_json::json;
@@ -130,11 +130,11 @@ testkit::for_each_engine! {
         gateway.refund("k-3", "p-1", 200).await;
 
         let url = format!("{}/v1/ledger/p-1", gateway.url);
-        let lines = send(gateway.http.get(url)).await.body;
-        let lines = lines.as_array().expect("a list");
-        let kinds: Vec<_> = lines.iter().map(|line| line["kind"].as_str().expect("a kind")).collect();
+        let entries = send(gateway.http.get(url)).await.body;
+        let entries = entries.as_array().expect("a list");
+        let kinds: Vec<_> = entries.iter().map(|entry| entry["kind"].as_str().expect("a kind")).collect();
         assert_eq!(kinds, ["authorize", "capture", "refund"]);
-        assert_eq!(lines[2]["amount"], json!({"amount_minor": 200, "currency": "EUR"}));
+        assert_eq!(entries[2]["amount"], json!({"amount_minor": 200, "currency": "EUR"}));
 
         let lookup = gateway.call("/v1/ledger/lookup", json!({"references": ["p-0", "p-1", "p-9"]})).await;
         assert_eq!(lookup.body["totals"].as_array().map(Vec::len), Some(1), "unknown references are omitted");
