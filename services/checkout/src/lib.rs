@@ -55,13 +55,11 @@ use crate::workers::recovery::Recovery;
 
 /// How long a call may take beyond its wait for a lock.
 const CALL_WORK_MAX: Duration = Duration::from_secs(5);
-/// How often the database's write connections are opened. This is shorter than the pool's idle timeout.
+/// Shorter than the pool's idle timeout, so that the database's write connections stay open.
 const OPEN_WRITERS_INTERVAL: Duration = Duration::from_secs(20);
-/// How often a purchase's lease is renewed within its TTL.
-const RENEWALS_PER_LEASE: u32 = 3;
+const RENEWALS_PER_LEASE_TTL: u32 = 3;
 /// The steps of a sale: place the hold, authorize the payment, confirm the hold and capture the payment.
 const SALE_STEPS: u32 = 4;
-/// How long the readiness check waits for inventory's list of strategies.
 const STRATEGY_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connects to the database and builds a [`Checkout`], without starting the HTTP server or the workers.
@@ -180,11 +178,11 @@ async fn renew_leases(store: Store, lease_ttl: Duration, shutdown: CancellationT
         let shortened = store.shorten_leases().await;
         renewed.and(shortened)
     };
-    repeat(lease_ttl / RENEWALS_PER_LEASE, shutdown, renew).await;
+    repeat(lease_ttl / RENEWALS_PER_LEASE_TTL, shutdown, renew).await;
 }
 
 /// Keeps the write connections open. Opening them on demand would serialize a burst's buyers, and hide the
-/// race (decision 0029).
+/// race condition that the shop demonstrates (decision 0029).
 async fn keep_writers_open(db: Db, shutdown: CancellationToken) {
     repeat(OPEN_WRITERS_INTERVAL, shutdown, || db.open_writers()).await;
 }

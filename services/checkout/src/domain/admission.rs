@@ -3,8 +3,8 @@
 //! A running purchase has rows, locks and timeouts, so thousands slow each other down. A queued one has only
 //! its connection. To start, a purchase needs two permits, and gets each in FIFO order:
 //!
-//! 1. An *event permit* (`admission/queue.rs`), which it keeps until inventory has responded to its hold. So
-//!    a slow lock delays only the buyers of its event, and a slow card delays no other buyer.
+//! 1. An *event permit* (`admission/queue.rs`), which it keeps until its call to hold the seats ends. So
+//!    a slow lock delays only the buyers of its event, and a slow card does not block that queue.
 //! 2. An *instance permit* (`admission/concurrency.rs`), which it keeps until its response is ready.
 //!
 //! If the queue is full, the request is rejected at once, which is load shedding. A queue whose clients time
@@ -51,7 +51,6 @@ struct Shared {
     shutdown: CancellationToken,
 }
 
-/// The result of a successful admission.
 #[derive(Debug)]
 pub(super) struct Admitted {
     /// Held by the purchase's task, which outlives a disconnect.
@@ -115,7 +114,8 @@ impl AdmissionControl {
             Permits { event: Some(event), _instance: Some(instance) }
         };
 
-        // 1. Take the permits if they are free. Without `unconstrained`, tokio may make a busy task wait.
+        // 1. Take the permits if they are free. Without `unconstrained`, tokio's cooperative
+        //    scheduling could return `Pending` even then.
         let mut acquire_both = std::pin::pin!(unconstrained(acquire_both));
         if let Some(permits) = acquire_both.as_mut().now_or_never() {
             return Ok(permits);

@@ -89,7 +89,7 @@ impl Checkout {
             return AdmissionDecision::StepByStep;
         }
 
-        // Sold-out requests skip the queue, so that they never wait for a lock or a card.
+        // If the event is known to be sold out, reject the request without queueing it.
         if let Some(rejection) = self.sold_out.cached_rejection(purchase) {
             return match self.store.is_key_in_use(&purchase.order, Batching::Immediate).await {
                 Some(false) => AdmissionDecision::Rejected(CheckoutError::SoldOut(rejection)),
@@ -102,7 +102,7 @@ impl Checkout {
         // waiting. A request that is admitted at once skips this lookup.
         let is_retry =
             || async { self.store.is_key_in_use(&purchase.order, Batching::Delayed).await == Some(true) };
-        // If inventory was busy, the earlier purchase may be deleted before this request reads it.
+        // The error applies if the earlier purchase is deleted (inventory was busy) before it is replayed.
         let retry = || AdmissionDecision::Retry(key_is_busy());
         let admitted = tokio::select! {
             biased;
@@ -140,9 +140,9 @@ impl Checkout {
         let mut checkout = self.clone();
         let _keep_alive = context.is_step_by_step().then(|| stepping::extend_timeouts(&mut checkout, &id));
 
-        // The budget excludes the time in the queue. Otherwise the request could end before inventory's lock
-        // wait does. The buyer would get 202 with the purchase's id, after which the purchase must never be
-        // deleted. A lock wait timeout could then no longer delete it to free the key.
+        // The budget excludes the time in the queue. So the request outlasts inventory's lock wait, and a
+        // lock wait timeout can still delete the purchase to free its key. That is forbidden once a 202 has
+        // given the buyer the purchase's id.
         let deadline = Instant::now() + checkout.settings.budget;
 
         // `client` signals a disconnect to the task. The task then stops only if it is still waiting for its
@@ -188,7 +188,7 @@ impl Checkout {
         Ok(Bought::Ended { purchase: Box::new(purchase), replayed: false })
     }
 
-    /// Saves the new purchase, or returns the earlier one with its key.
+    /// Saves the new purchase and returns `None`, or returns the earlier one with its key.
     async fn begin_or_find(
         &self,
         purchase: &Purchase,
@@ -265,8 +265,7 @@ impl Checkout {
         });
     }
 
-    /// Handles a request that begins no purchase: returns `rejection`, unless an earlier purchase has its
-    /// key.
+    /// Replays the purchase with this order's key, or returns `rejection` if there is none.
     async fn replay_or(&self, rejection: CheckoutError, order: &Order) -> Result<Bought, CheckoutError> {
         let earlier = self.store.find(order).await?.ok_or(rejection)?;
         self.replay(earlier, order).await

@@ -1,8 +1,7 @@
 //! Executes a request to cancel a purchase.
 //!
 //! The request records the cancellation in the row, and takes over the purchase's lease. A purchase without
-//! tickets is compensated, and a completed one is refunded. Each event has a setting for whether cancelled
-//! seats are resold (decision 0010).
+//! tickets is compensated, and a completed one is refunded. A [`Driver`] runs those steps.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Earlier names, kept for backward compatibility.
+//! Deprecated methods, which forward to the saga orchestrator ([`Driver`]) and its steps.
 
 use std::time::Instant;
 
@@ -11,7 +11,7 @@ use super::{Checkout, deferred_capture, steps};
 use crate::store::PurchaseWrite;
 
 impl Checkout {
-    /// Returns `false` if another driver must continue the purchase.
+    /// Runs the purchase's saga. Returns `false` if another driver must continue it.
     #[deprecated(since = "0.6.0", note = "use `Driver::run`")]
     pub async fn drive(&self, purchase: &mut Purchase, context: CallContext, deadline: Instant) -> bool {
         let mut driver = Driver::new(self, purchase.clone(), context, deadline);

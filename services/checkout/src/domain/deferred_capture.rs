@@ -7,7 +7,7 @@ use ticketing_types::billing::Card;
 
 use super::driver::{Driver, Stop};
 
-/// Runs the driver. Leaves the capture to the worker, if it is an ordinary one and the queue has room.
+/// Runs the saga until it ends, the driver gives up, or the capture is queued for the worker.
 pub(crate) async fn drive(driver: &mut Driver<'_>) -> Stop {
     loop {
         let stop = driver.run().await;
@@ -23,7 +23,7 @@ fn try_defer_capture(driver: &Driver<'_>) -> bool {
     let Driver { checkout, purchase, context, .. } = driver;
 
     // An injected fault, or a test card that makes the gateway slow or unreliable, must affect only this
-    // purchase. So it does not share a call with others.
+    // purchase. A cancelled purchase needs its driver for the refund. So neither joins a batch.
     let has_reliable_card = matches!(purchase.order.card, Card::CardOk | Card::CardExpiring);
     let has_fault = context.fault.spec.is_some();
     if !has_reliable_card || has_fault || purchase.cancel_requested {

@@ -97,7 +97,7 @@ impl<'a> Driver<'a> {
                 self.checkout.log_status(&self.purchase, &self.context);
             }
 
-            // 3. Stop if the purchase now has a response.
+            // 3. Stop at the sale, or when no steps remain.
             match self.purchase.saga.state() {
                 State::Capturing => return Stop::Sold,
                 // The payment had to be captured before the cancellation. The next pass refunds it.
@@ -110,7 +110,7 @@ impl<'a> Driver<'a> {
 
     /// Runs the steps that the saga selects.
     async fn run_steps(&mut self) -> PauseReason {
-        let mut attempts = self.attempts();
+        let mut attempts = self.new_retry_schedule();
         while !self.purchase.saga.is_over() {
             let before = self.purchase.saga.state();
             let outcome = self.try_step().await;
@@ -120,7 +120,7 @@ impl<'a> Driver<'a> {
             if self.purchase.saga.must_be_saved(before) {
                 break;
             } else if is_decided {
-                attempts = self.attempts();
+                attempts = self.new_retry_schedule();
             } else if self.checkout.shutdown.is_cancelled() || !attempts.again().await {
                 tracing::info!(
                     purchase.id = %self.purchase.id,
@@ -135,7 +135,7 @@ impl<'a> Driver<'a> {
 
     /// Executes the next step once.
     async fn try_step(&mut self) -> Outcome {
-        let outcome = steps::try_next(self.checkout, &mut self.purchase, &self.context).await;
+        let outcome = steps::execute_next(self.checkout, &mut self.purchase, &self.context).await;
         // The first step is the hold. After it, admit the event's next buyer.
         self.event_permit = None;
         match steps::pass_fault_point(self.checkout, &self.purchase, &self.context, outcome).await {
@@ -144,7 +144,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Saves the purchase, and keeps the lease.
+    /// Saves the purchase, or deletes it if it ended as [`State::Busy`]. Keeps the lease while steps remain.
     ///
     /// One statement writes both the saga's state and the resulting response. So a purchase is never sold or
     /// finished without a stored response.
@@ -176,8 +176,7 @@ impl<'a> Driver<'a> {
         Stop::Unfinished
     }
 
-    /// Starts the retry schedule for one step, which ends at the deadline.
-    fn attempts(&self) -> Attempts {
+    fn new_retry_schedule(&self) -> Attempts {
         Attempts::within(self.deadline.saturating_duration_since(Instant::now()))
     }
 

@@ -28,7 +28,7 @@ pub enum CheckoutError {
     /// Fault injection has failed the request on purpose.
     #[error("{0}")]
     Injected(Problem),
-    /// A database error with no side effects: the request is read-only, or its key is still unused.
+    /// A database error after which nothing was bought: the request is a lookup, or its key is still unused.
     #[error(transparent)]
     Database(sqlx::Error),
     /// The outcome is unknown: see [`Self::database_after_effect`] and [`Self::purchase_missing`].

@@ -10,7 +10,8 @@ use super::purchase::Purchase;
 use super::saga::State;
 
 impl Checkout {
-    /// Logs a status that a driver has just saved. The buyer's request may have ended by then.
+    /// Logs the status that a purchase was just saved with, unless it is pending. The buyer's request may
+    /// have ended by then.
     pub(super) fn log_status(&self, purchase: &Purchase, context: &CallContext) {
         let instance = self.guards.instance();
         let trace_id = context.trace_id();
@@ -42,7 +43,7 @@ impl Checkout {
         log_purchase!(INFO, self.guards.instance(), trace_id, buyer, status, "purchase replayed");
     }
 
-    /// Logs a request that was rejected without a stored purchase.
+    /// Logs a request that was rejected as busy, as sold out or for reusing a key. Ignores other errors.
     pub(crate) fn log_error(&self, error: &CheckoutError, buyer: &Buyer, trace_id: Option<&str>) {
         let reason = match error {
             CheckoutError::Busy(rejection) | CheckoutError::SoldOut(rejection) => rejection.slug.as_str(),

@@ -50,8 +50,7 @@ pub struct Order {
     pub card: Card,
 }
 
-/// The strategies and trace of the original request. They are stored so that the recovery worker uses them
-/// too.
+/// The strategies and trace of the original request. They are stored for the recovery worker.
 #[derive(Debug, Clone, PartialEq, Eq, sqlx::FromRow)]
 pub struct Terms {
     /// How inventory protects the seats.
@@ -80,7 +79,7 @@ impl Order {
         self.fingerprint == fingerprint(&request)
     }
 
-    /// Returns the name of the buyer's key in the table `fence`.
+    /// Returns the name of the row in the table `fence` that stores this key's highest fencing token.
     pub(crate) fn fence_name(&self) -> String {
         format!("{}\n{}", self.buyer, self.idempotency_key)
     }
@@ -176,8 +175,7 @@ impl Purchase {
 
     /// Returns the purchase as the API shows it.
     pub fn view(&self) -> PurchaseView {
-        // A purchase that is cancelled during its confirmation stores its response before the refund starts,
-        // so the saga's state alone is not enough.
+        // Tickets are invalid as soon as the buyer cancels, even if the saga has not started the refund yet.
         let invalid = self.cancel_requested || self.saga.has_invalid_tickets();
         let tickets = self.saga.tickets().iter().map(|ticket| Ticket { invalid, ..ticket.clone() }).collect();
 
@@ -206,10 +204,9 @@ fn fingerprint(request: &BuyTickets) -> String {
     sha256_hex(&serde_json::to_vec(request).expect("a request is plain data with string keys"))
 }
 
-/// Returns the SHA-256 hash in hexadecimal digits.
 fn sha256_hex(bytes: &[u8]) -> String {
-    let digits = Sha256::digest(bytes).into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+    let nibbles = Sha256::digest(bytes).into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
 }
 
 /// Returns the current time, truncated to milliseconds so that both databases store it exactly.

@@ -21,7 +21,7 @@ const SHOWN_TO_BUYERS: [ProblemKind; 8] = [
     ProblemKind::LimitReached,
     ProblemKind::UnknownEvent,
     ProblemKind::MixedCurrencies,
-    // The price does not fit 63 bits.
+    // Inventory returns this if the cart's total price overflows.
     ProblemKind::InvalidRequest,
 ];
 
@@ -42,8 +42,8 @@ pub(crate) fn build_response(purchase: &Purchase) -> Option<(u16, String)> {
         )),
     };
 
-    // The first request and each retry get the same bytes, so the note must be true for both. It starts with
-    // the cause, or a reader of the first response would blame the key.
+    // The first request and each retry get the same bytes, so the note must be true for both. The advice
+    // comes first, so that the key does not look like the cause of the rejection.
     let advice = advice_for(&problem);
     let created_at = purchase.created_at.format("%F %T UTC");
     let note = format!("{advice}. The same key replays this response from {created_at}.");
@@ -78,7 +78,6 @@ pub(crate) fn problem_for_buyer(rejection: &Rejection) -> Problem {
     rejection.add_details_to(kind.problem())
 }
 
-/// Returns a purchase's URL path.
 pub(crate) fn purchase_path(id: &PurchaseId) -> String {
     format!("/v1/purchases/{id}")
 }

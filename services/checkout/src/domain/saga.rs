@@ -73,8 +73,8 @@ pub struct Saga {
     /// reserved. Voiding a payment that does not exist is harmless.
     #[serde(rename = "authorized")]
     must_void: bool,
-    /// Why a service rejects the next step, which must succeed. Retries continue, but an operator must
-    /// intervene.
+    /// Describes an unexpected rejection of the next step, which the saga can neither skip nor compensate.
+    /// Retries continue, but an operator must intervene.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     obstacle: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! A purchase that the presenter runs step by step.
+//! A purchase that a presenter runs step by step, as in a debugger, to demonstrate the race.
 //!
 //! It runs the same code as any other purchase, but waits at breakpoints for minutes. With the
 //! usual limits, its hold would expire, its call to inventory would be repeated, and the recovery
@@ -34,7 +34,8 @@ pub(super) fn extend_timeouts(checkout: &mut Checkout, id: &PurchaseId) -> Abort
     AbortOnDropHandle::new(tokio::spawn(keep_alive))
 }
 
-/// Waits before the card is charged, if the request has breakpoints.
+/// Waits at the breakpoint between the hold and the payment, if the request has breakpoints. Inventory has
+/// left its critical section by then, hence `Step::Unlocked`.
 pub(super) async fn breakpoint_before_charge(context: &CallContext) {
     if let Some(request) = &context.fault.controlled {
         Box::pin(request.wait_at(Step::Unlocked.breakpoint(), Step::Unlocked, || ())).await;

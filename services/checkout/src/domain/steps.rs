@@ -18,7 +18,7 @@ use super::saga::{Outcome, Rejection, State};
 use super::stepping::breakpoint_before_charge;
 use crate::upstream::{RejectionKind, Upstream};
 
-/// The fault points after a step has succeeded, but before its result is saved.
+/// The fault injection hooks (*fault points*) after a step has succeeded, but before its result is saved.
 pub const AFTER_HOLD: &str = "checkout.after-hold";
 pub const AFTER_AUTHORIZE: &str = "checkout.after-authorize";
 pub const AFTER_CONFIRM: &str = "checkout.after-confirm";
@@ -33,8 +33,12 @@ const LOST_LOCK_RETRIES_MAX: u32 = 2;
 /// A step's result, before [`classify_error`] has turned a failed call into an outcome.
 type StepResult = Result<Outcome, CallError>;
 
-/// Executes the next step once, with its breakpoint and its span.
-pub(super) async fn try_next(checkout: &Checkout, purchase: &mut Purchase, context: &CallContext) -> Outcome {
+/// Executes the next step once, in a tracing span. A step-by-step demo pauses before the authorization.
+pub(super) async fn execute_next(
+    checkout: &Checkout,
+    purchase: &mut Purchase,
+    context: &CallContext,
+) -> Outcome {
     let state = purchase.saga.state();
     if state == State::Authorizing {
         breakpoint_before_charge(context).await;
@@ -180,9 +184,9 @@ fn classify_error(purchase: &mut Purchase, error: CallError) -> Outcome {
     tracing::debug!(%error, "a step failed");
     match (purchase.saga.state(), RejectionKind::from_error(&error)) {
         (_, None) if matches!(error, CallError::Unknown { .. }) => Outcome::Unknown,
-        // The call was not executed.
+        // The service was busy or unreachable, so the call was not executed.
         (_, None) => Outcome::Busy(into_rejection(error)),
-        // Nothing was done, and the same request can succeed. So the buyer gets "busy", not a rejection.
+        // The write was fenced off, and a retry can succeed. So the buyer gets "busy", not a rejection.
         (_, Some(RejectionKind::LockLost)) => Outcome::Busy(Rejection::transient(
             ProblemKind::LockUnavailable,
             "the lock was lost during every attempt; no seats were held",

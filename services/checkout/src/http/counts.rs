@@ -12,8 +12,7 @@ use ticketing_types::counts::{ChargeTerms, PendingCounts};
 
 use crate::domain::Checkout;
 
-/// The most payment ids in one lookup.
-const IDS_MAX: usize = 1000;
+const LOOKUP_IDS_MAX: usize = 1000;
 
 /// Count pending purchases.
 #[utoipa::path(
@@ -46,7 +45,7 @@ pub(super) async fn terms(
     State(checkout): State<Checkout>,
     ApiJson(lookup): ApiJson<PaymentIds>,
 ) -> Result<Json<Vec<ChargeTerms>>, Problem> {
-    if lookup.payment_ids.len() > IDS_MAX {
+    if lookup.payment_ids.len() > LOOKUP_IDS_MAX {
         return Err(Problem::invalid("/payment_ids", "up to 1000 payments can be looked up at once"));
     }
     checkout.store.charge_terms(&lookup.payment_ids).await.map(Json).map_err(|error| problem(&error))

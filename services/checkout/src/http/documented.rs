@@ -10,7 +10,7 @@ use crate::domain::response::problem_for_buyer;
 use crate::domain::saga::Rejection;
 
 /// Returns an example of each error that checkout builds itself.
-fn problems() -> Vec<Problem> {
+fn own_problems() -> Vec<Problem> {
     let rejection_slugs = [
         "sold-out",
         "limit-reached",
@@ -49,5 +49,5 @@ fn every_error_is_documented_and_nothing_else_is() {
     let header_errors =
         [(400, "unknown-strategy"), (400, "idempotency-key-missing"), (400, "idempotency-key-invalid")];
 
-    check_documented(&openapi, problems(), unavailable.chain(header_errors));
+    check_documented(&openapi, own_problems(), unavailable.chain(header_errors));
 }

@@ -36,6 +36,7 @@ pub(super) async fn row(
     let order = Order::new(request, &key);
     let (token, owner) =
         fence::show(&checkout.store.db, &order.fence_name()).await.map_err(CheckoutError::Database)?;
+    // Redact the purchase's id, because anyone who knows it can cancel the purchase.
     let row = Row::Fence { owner: owner.as_deref().map(shorten_uuids), token };
     Ok(Json(GuardedRow { lock: order.lock_name(), row }))
 }

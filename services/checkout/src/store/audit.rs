@@ -23,8 +23,7 @@ use super::Store;
 use crate::domain::purchase::Purchase;
 use crate::domain::saga::State;
 
-/// Selects a [`Row`] for the purchase `p`. `$2` is the newline that separates buyer and key in a `fence`
-/// name.
+/// Selects a [`Row`] for the purchase `p`. `$2` is the newline between buyer and key in a `fence` name.
 macro_rules! select_row {
     ($first_columns:literal, $($from:literal),+) => {
         concat!(
@@ -63,9 +62,9 @@ const UNLISTED_ON_POSTGRES: &str =
 const UNLISTED_ON_SQLITE: &str =
     select_unlisted!(r#"instr(replace(p.items, ' ', ''), ':"' || $1 || '"') > 0"#);
 
-/// A purchase gets its price when inventory holds its seats. One without a price may name an event that never
-/// existed, so no event's audit would read it. It is therefore also selected if its stored response or its
-/// saga shows a sale.
+/// Selects the purchases that have a price, which they get when inventory holds their seats. Others may name
+/// events that never existed. In case a damaged row has lost its price, a stored 201 or a saga with tickets
+/// also counts.
 const PURCHASES_WITH_SEATS: &str = r#"
     select purchase_id from purchase
     where amount_minor is not null or answer_status = 201 or replace(cast(saga as text), ' ', '') like '%"tickets":[{%'"#;
@@ -73,7 +72,7 @@ const EVENTS_WITH_SEATS: &str = "
     select distinct e.event_id from purchase_of_event e
     where (select p.amount_minor from purchase p where p.purchase_id = e.purchase_id) is not null";
 
-/// The chunk size. On SQLite, chunks of a thousand rows made the audit use more CPU time, and fetching single
+/// A compromise: on SQLite, chunks of a thousand rows use more CPU time, and fetching single
 /// rows can wake the database thread each time.
 const CHUNK_ROWS: usize = 64;
 /// Chunks that are decoded while the next one is fetched.
@@ -103,7 +102,6 @@ struct Row {
     is_listed: bool,
 }
 
-/// The stored response of a rejected purchase.
 #[derive(Deserialize)]
 struct StoredRejection {
     r#type: String,

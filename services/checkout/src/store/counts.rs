@@ -10,8 +10,8 @@ use ticketing_types::counts::{ChargeTerms, PendingCounts};
 use super::Store;
 
 /// Selects the number of pending purchases, the oldest time of last progress among them, and how many have
-/// the reason `$1`. The first condition matches the partial index `purchase_unfinished`, so finished
-/// purchases are not read.
+/// the reason `$1`. The first condition looks redundant, but matches the partial index `purchase_unfinished`,
+/// so finished purchases are not read.
 const PENDING: &str = "
     select count(*), min(coalesce(changed_at, created_at)), count(*) filter (where reason = $1) from purchase
     where (status = 'pending' or cancel_requested) and status = 'pending'";

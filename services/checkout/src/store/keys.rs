@@ -20,7 +20,7 @@ const BATCH_MAX: usize = 1024;
 /// How long a request waits for others that can share its statement.
 const BATCHING_DELAY: Duration = Duration::from_millis(50);
 
-/// Selects the keys that are in use. The parameter is a JSON list of keys.
+/// Selects the keys that are in use. `$1` is a JSON list of `[buyer, idempotency_key]` pairs.
 const ON_SQLITE: &str = "select buyer, idempotency_key from json_each($1) as asked \
     cross join purchase where buyer = asked.value ->> 0 and idempotency_key = asked.value ->> 1";
 /// With `limit`, each key is looked up in the index, whatever size the planner expects the table to have.
@@ -74,7 +74,7 @@ impl KeyReader {
 /// The lookup task: reads one batch of keys at a time.
 async fn serve_lookups(db: Db, mut receiver: mpsc::Receiver<KeyLookup>) {
     while let Some(mut batch) = next_batch(&mut receiver).await {
-        // A request that was admitted meanwhile reads its key itself.
+        // Skip callers that no longer wait, such as requests that have left the admission queue.
         batch.retain(|lookup| !lookup.reply_tx.is_closed());
         if batch.is_empty() {
             continue;

@@ -26,8 +26,7 @@ macro_rules! claim_sql {
 }
 
 impl Store {
-    /// Takes over an unfinished purchase whose lease has expired. Returns `None` if there is no such
-    /// purchase.
+    /// Takes over an unfinished purchase whose lease has expired. Returns `None` for any other.
     pub async fn claim(&self, id: &PurchaseId) -> sqlx::Result<Option<Purchase>> {
         const CLAIM: &str =
             claim_sql!("", "(status = 'pending' or cancel_requested) and claimed_until <= $4");
@@ -75,9 +74,9 @@ impl Store {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
             from purchase where claimed_by = $2 and (status = 'pending' or cancel_requested) \
             and updated_at > $3";
-        let skip_locked = self.skip_locked_suffix();
+        let subquery_end = self.subquery_end();
         let now = now();
-        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{skip_locked}")))
+        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{subquery_end}")))
             .bind(now + self.lease_settings.claim_ttl)
             .bind(&self.lease_settings.claimed_by)
             .bind(now - self.lease_settings.silence_max)
@@ -93,14 +92,14 @@ impl Store {
         const SQL: &str = "update purchase set claimed_until = $1 where purchase_id in (select purchase_id \
             from purchase where (status = 'pending' or cancel_requested) and claimed_until > $2 \
             and (claimed_by is not null or claimed_until > $3)";
-        let skip_locked = self.skip_locked_suffix();
+        let subquery_end = self.subquery_end();
         let ttl = self.lease_settings.claim_ttl;
         let new_expiry = now() + ttl;
-        // Each threshold allows a margin of one TTL.
+        // The latest plausible ends, plus a margin of one TTL. A row without `claimed_by` is in its backoff.
         let lease_end_max = new_expiry + ttl;
         let backoff_end_max = new_expiry + BACKOFF_MAX;
 
-        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{skip_locked}")))
+        with_writer!(self.db, c => sqlx::query(AssertSqlSafe(format!("{SQL}{subquery_end}")))
             .bind(new_expiry)
             .bind(lease_end_max)
             .bind(backoff_end_max)
@@ -110,9 +109,9 @@ impl Store {
         )
     }
 
-    /// Returns the SQL that closes a subquery and skips locked rows. A locked row is being saved, which
-    /// renews its lease anyway, and waiting for it could deadlock with a batch.
-    fn skip_locked_suffix(&self) -> &'static str {
+    /// Returns the SQL that closes an open subquery. On PostgreSQL, it also skips locked rows. A locked row
+    /// is being saved, which renews its lease anyway, and waiting for it could deadlock with a batch.
+    fn subquery_end(&self) -> &'static str {
         match self.db.engine() {
             Engine::Sqlite => ")",
             Engine::Postgres => " for update skip locked)",

@@ -1,9 +1,9 @@
-//! Checkout's database. Every write is one statement, and a driver's writes are fenced by its lease's
-//! `claim_no`.
+//! Checkout's database. A *driver* runs one purchase's saga under a lease, whose `claim_no` is the fencing
+//! token for saving that saga.
 //!
 //! This file finds and inserts purchases. `progress.rs` has the driver's writes, `leases.rs` claims, cancels
 //! and lists purchases, and `audit.rs` reads the audit's records. `keys.rs` finds the retries among queued
-//! requests.
+//! requests, and `counts.rs` supplies the metrics.
 
 mod audit;
 mod compat;
@@ -34,8 +34,7 @@ const ONE_PURCHASE_PER_ID: UniqueIndex =
 /// The longest backoff before an unfinished purchase is retried.
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
-/// The settings for this process's leases. A driver holds a lease on the purchase whose steps it runs. The
-/// columns and these fields call it a *claim*.
+/// The settings for this process's leases. The columns and these fields call a lease a *claim*.
 #[derive(Debug, Clone)]
 pub struct Driving {
     /// The lease owner's id, which is unique to each process start.

@@ -20,7 +20,6 @@ use crate::domain::{Checkout, steps};
 /// The queue's capacity. If the queue is full, each request captures its own payment.
 pub const QUEUE_MAX: usize = 1000;
 
-/// The most purchases in one batch.
 const BATCH_MAX: usize = 100;
 
 /// The most concurrent calls. With only one, overload would fill the queue, and single captures cost far
@@ -30,8 +29,8 @@ const CALLS_MAX: usize = 4;
 /// The minimum wait for more purchases when a batch is not full.
 const BATCHING_DELAY: Duration = Duration::from_millis(20);
 
-/// The interval between calls, unless the next batch is full. A call costs five SQL statements, however small
-/// its batch.
+/// The minimum interval between batches, unless the next one is full. A call costs five SQL statements,
+/// however small its batch.
 const CALL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs until shutdown, and then drains the queue.
@@ -67,9 +66,9 @@ pub async fn run(checkout: Checkout, mut queue: mpsc::Receiver<Purchase>) {
 
         // 3. Call billing. If the next batch is already full, this worker is falling behind, so it lets
         //    calls overlap.
-        let in_flight_max = if queue.len() >= BATCH_MAX { CALLS_MAX - 1 } else { 0 };
+        let overlapping_max = if queue.len() >= BATCH_MAX { CALLS_MAX - 1 } else { 0 };
         calls.spawn(capture_batch(checkout.clone(), std::mem::take(&mut batch)));
-        while calls.len() > in_flight_max {
+        while calls.len() > overlapping_max {
             if let Some(Err(error)) = calls.join_next().await
                 && let Ok(panic) = error.try_into_panic()
             {
@@ -113,6 +112,7 @@ async fn save_result(checkout: &Checkout, purchase: Purchase, captured_ids: &[Pa
     let mut driver = Driver::new(checkout, purchase, CallContext::default(), Instant::now().into());
     if captured_ids.contains(&driver.purchase.id.payment()) {
         driver.purchase.saga.record(steps::done(None));
+        // No step is left, so this only saves the purchase.
         driver.run().await;
     } else {
         driver.give_up().await;

@@ -27,7 +27,6 @@ const SCAN_LIMIT: u32 = 256;
 pub struct Recovery {
     checkout: Checkout,
     scan_interval: Duration,
-    /// The most concurrent drivers.
     drivers_max: usize,
     drivers: JoinSet<()>,
 }
@@ -78,7 +77,7 @@ impl Recovery {
         // Other instances read the same list, so shuffle it to reduce contention.
         ids.shuffle(&mut rand::rng());
 
-        let mut resumed = 0;
+        let mut claimed = 0;
         for id in ids {
             if self.drivers.len() >= self.drivers_max {
                 self.drivers.join_next().await;
@@ -90,9 +89,9 @@ impl Recovery {
                 "continues an unfinished purchase"
             );
             self.spawn_driver(purchase);
-            resumed += 1;
+            claimed += 1;
         }
-        Ok(resumed)
+        Ok(claimed)
     }
 
     fn spawn_driver(&mut self, purchase: Purchase) {

@@ -18,7 +18,7 @@ const SHORTENED_QUEUE_MAX: usize = 32;
 /// The most buyers who connect at once. The listen backlog on macOS holds only 128 connections.
 const CONNECTING_MAX: usize = 100;
 /// A fault that keeps a purchase in its critical section, with its permits, for the rest of the test.
-const LONG_DELAY: &str = "checkout.critical-section=delay=300s";
+const PAUSE_FAULT: &str = "checkout.critical-section=delay=300s";
 
 async fn shop_with_long_timeouts(db: TestDb, seats: i64) -> Shop {
     testkit::allow_many_files();
@@ -92,7 +92,8 @@ fn assert_overloaded(reply: Reply) {
 for_each_engine! {
     async fn a_full_queue_rejects_new_buyers_but_serves_retries_and_waiters(db: TestDb) {
         let shop = shop_with_long_timeouts(db, 5).await;
-        // The keys are read through JSON, which escapes this name.
+        // The batched key lookup passes names and keys as JSON. This name needs escaping, and the key "007"
+        // must not be confused with "7".
         let early_order = order(r#"Zoë "O'Neil" \ 1"#, 1);
         let bought = shop.buy_retrying("007", &early_order).await.is(201);
         let _stuck = start_stuck_purchases(&shop, Call::PlaceHold, EVENT_PERMITS).await;
@@ -223,7 +224,7 @@ async fn a_shutdown_tells_those_who_wait_to_retry() {
     });
 }
 
-/// Sleeps past admission control's `LONG_WAIT`. Oversleeping does no harm.
+/// Sleeps past admission control's `LONG_WAIT` of one second, after which disconnects can shorten a queue.
 async fn sleep_past_long_wait() {
     tokio::time::sleep(Duration::from_millis(1100)).await;
 }
@@ -237,7 +238,7 @@ async fn buyers_who_disconnect_after_their_admission_shorten_the_queue() {
     let mut leaving = JoinSet::new();
     for index in 0..EVENT_PERMITS {
         let request = shop.buy_request(&format!("k-{index}"), &order("leaver", 1));
-        leaving.spawn(request.header("fault", LONG_DELAY).send());
+        leaving.spawn(request.header("fault", PAUSE_FAULT).send());
     }
     wait_for_queue_length(&shop, EVENT_PERMITS).await;
     sleep_past_long_wait().await;
@@ -281,10 +282,10 @@ async fn a_purchase_reports_its_time_in_the_admission_queue_apart_from_its_lock_
 
     let timings = &waiter.await.unwrap().is(201).body["timings"];
     assert!(timings["admission_wait_ms"].as_f64() >= Some(QUEUED_MS as f64), "{timings}");
-    assert_eq!(timings["lock_wait_ms"], 2.0, "the lock wait comes from inventory");
+    assert_eq!(timings["lock_wait_ms"], 2.0, "the mock inventory reports 2 ms");
 }
 
-/// Waits until every event permit is held by a purchase that [`LONG_DELAY`] has stopped.
+/// Waits until every event permit is held by a purchase that [`PAUSE_FAULT`] has stopped.
 async fn wait_for_delayed_purchases(shop: &Shop) {
     eventually(DEADLINE, "purchases in their critical section", async || {
         let faults = shop.get("/v1/faults").await.body;
@@ -303,7 +304,7 @@ async fn shop_without_permits(budget: Duration) -> Shop {
     // These purchases outlive their requests, and keep their permits.
     for index in 0..EVENT_PERMITS {
         let request = shop.buy_request(&format!("k-{index}"), &order("stuck", 1));
-        tokio::spawn(request.header("fault", LONG_DELAY).send());
+        tokio::spawn(request.header("fault", PAUSE_FAULT).send());
     }
     wait_for_delayed_purchases(&shop).await;
     shop

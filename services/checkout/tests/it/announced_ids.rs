@@ -41,7 +41,7 @@ for_each_engine! {
         shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy).inject(Call::PlaceHold, Fault::Stuck);
         tokio::spawn(shop.buy_request("k-1", &order("ann", 1)).send());
         let is_waiting = async || (shop.mock.calls(Call::PlaceHold) > 0).then_some(());
-        eventually(DEADLINE, "a hold that waits", is_waiting).await;
+        eventually(DEADLINE, "the stuck hold", is_waiting).await;
 
         let retry = shop.buy_retrying("k-1", &order("ann", 1)).await;
         assert_eq!(retry.outcome(), (409, "purchase-in-progress"));
@@ -53,11 +53,11 @@ for_each_engine! {
         let shop = open_shop(db, Duration::from_millis(100)).await;
 
         // On a busy machine, the budget may run out before the purchase is saved. That response has no id.
-        let mut key = 0;
-        let pending = eventually(DEADLINE, "the answer 202", async || {
-            key += 1;
+        let mut attempt = 0;
+        let pending = eventually(DEADLINE, "a 202 response", async || {
+            attempt += 1;
             shop.mock.inject(Call::PlaceHold, Fault::StuckThenBusy);
-            let reply = shop.buy_retrying(&key.to_string(), &order("ann", 1)).await;
+            let reply = shop.buy_retrying(&attempt.to_string(), &order("ann", 1)).await;
             (reply.status == 202).then_some(reply)
         })
         .await;

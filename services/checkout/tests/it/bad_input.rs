@@ -14,10 +14,11 @@ const KEY: (&str, &[u8]) = ("idempotency-key", b"k-1");
 
 /// Invalid bodies, each with the JSON pointer that its error must have.
 fn invalid_bodies() -> Vec<(String, &'static str)> {
+    // A quantity must be an integer from 1 to 10. The long numbers overflow `i32` and `i64`.
     let quantities = ["0", "-1", "11", "1.5", "\"1\"", "null", "2147483648", "9223372036854775808", "1e30"];
-    let huge = format!("1{}", "0".repeat(30));
+    let thirty_one_digits = format!("1{}", "0".repeat(30));
     let mut cases = Vec::new();
-    for quantity in quantities.into_iter().chain([huge.as_str()]) {
+    for quantity in quantities.into_iter().chain([thirty_one_digits.as_str()]) {
         let body = VALID_BODY.replace(r#""quantity":1"#, &format!(r#""quantity":{quantity}"#));
         cases.push((body, "/items/0/quantity"));
     }
@@ -113,7 +114,7 @@ for_each_engine! {
         assert_eq!(shop.mock.recorded_calls(), [], "no service was called");
         let list = shop.get("/v1/purchases").await.body;
         assert_eq!(list["purchases"], json!([]));
-        // None of that used the key up.
+        // The rejected requests have left the key unused.
         assert_eq!(post(&shop, VALID_BODY, &[JSON, KEY]).await.status, 201);
     }
 

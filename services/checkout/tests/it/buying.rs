@@ -27,13 +27,13 @@ for_each_engine! {
         assert_eq!(body["status"], "completed");
         assert_eq!(body["tickets"].as_array().unwrap().len(), 2);
         assert_eq!(body["amount"], json!({ "amount_minor": 2 * PRICE_MINOR, "currency": "EUR" }));
-        assert_eq!(body["timings"]["lock_wait_ms"], 2.0, "the lock wait comes from inventory: {body}");
+        assert_eq!(body["timings"]["lock_wait_ms"], 2.0, "the mock inventory reports 2 ms: {body}");
         assert!(body["timings"]["payment_ms"].as_f64().unwrap() > 0.0);
         assert!(body["timings"]["total_ms"].as_f64().unwrap() > 0.0);
 
         let mut fetched = shop.get(&format!("/v1/purchases/{id}")).await.body;
         let created_at = fetched.as_object_mut().unwrap().remove("created_at").expect("a time");
-        assert_eq!(fetched, body, "the stored response has no time, and is otherwise the same");
+        assert_eq!(fetched, body, "only `created_at` may differ from the stored response");
         let records = shop.get("/v1/audit-records/gala").await.body;
         assert_eq!(created_at, records["purchases"][0]["created_at"]);
 
@@ -63,7 +63,7 @@ for_each_engine! {
 
     async fn a_payment_that_its_batch_has_not_captured_does_not_count_as_captured(db: TestDb) {
         let shop = Shop::open_with(db, 10, 1, |config| config.call_timeout = LONG_TIMEOUT).await;
-        // While the first batch is stuck, the next two purchases wait for the same one.
+        // While the first batch is stuck, the next two purchases queue up for the second batch.
         shop.mock.inject(Call::Capture, Fault::Stuck);
         shop.buy_retrying("first", &order("ann", 1)).await.is(201);
         shop.mock.wait_for_first_call(Call::Capture).await;
@@ -79,10 +79,11 @@ for_each_engine! {
     }
 
     async fn an_insert_without_a_response_is_reported_as_unknown_and_its_retry_buys_once(db: TestDb) {
-        // The first insert commits without a response, and its retry fails.
+        // The faults are popped from the end: the first insert commits without a response, and its retry
+        // fails before it begins.
         let faults = Mutex::new(vec![WriteFault::Before, WriteFault::After]);
+        // `writer` is the writing function's path. Purchases are inserted by `service_db::ConditionalWrite`.
         let is_insert = |writer: &str| writer.contains("ConditionalWrite");
-        // The faults are taken from the end of the list.
         let decide: Arc<Decide> =
             Arc::new(move |writer| if is_insert(writer) { faults.lock().pop() } else { None });
         intercept_writes(db.url(), &decide);
@@ -173,7 +174,7 @@ for_each_engine! {
         let shop = Shop::open_two_instances(db, 10).await;
         shop.mock.inject(Call::PlaceHold, Fault::Busy);
         let busy = shop.buy_retrying("k-1", &order("ann", 1)).await;
-        assert_eq!(busy.outcome(), (503, "lock-wait-timeout"), "as inventory says");
+        assert_eq!(busy.outcome(), (503, "lock-wait-timeout"), "inventory's error is passed on");
         assert!(busy.header("retry-after").is_some());
 
         let bought = shop.buy_retrying("k-1", &order("ann", 1)).await;

@@ -156,11 +156,10 @@ fn cart(buyer: &str, event: &str, card: &str) -> Value {
     body
 }
 
-/// Counts the replies by `"<status> <slug>"`. The slug of a sale is empty.
-fn outcomes(replies: &[Reply]) -> BTreeMap<String, usize> {
+fn count_by_status_and_slug(replies: &[Reply]) -> BTreeMap<(u16, &str), usize> {
     let mut outcomes = BTreeMap::new();
     for reply in replies {
-        *outcomes.entry(format!("{} {}", reply.status, reply.slug())).or_insert(0) += 1;
+        *outcomes.entry(reply.outcome()).or_insert(0) += 1;
     }
     outcomes
 }
@@ -212,8 +211,9 @@ for_each_engine! {
             });
             let replies = join_all(burst).await;
 
-            let outcomes = outcomes(&replies);
-            assert_eq!(outcomes.get("201 "), Some(&1), "{strategy}: {outcomes:?}");
+            let outcomes = count_by_status_and_slug(&replies);
+            let sale = (201, "");
+            assert_eq!(outcomes.get(&sale), Some(&1), "{strategy}: {outcomes:?}");
             assert!(replies.iter().all(|reply| matches!(reply.status, 201 | 409 | 503)), "{outcomes:?}");
             assert_eq!(shop.sold(strategy).await, 1);
         }
@@ -286,12 +286,11 @@ for_each_engine! {
         shop.create_event("free", 2, free).await;
         shop.create_event("gala", 2, json!({ "max_per_buyer": 1 })).await;
 
-        // `refunded` is a partial refund that precedes the cancellation.
-        for (event, price, refunded) in [("free", 0, 0), ("gala", PRICE_MINOR, 400)] {
+        for (event, price, earlier_refund) in [("free", 0, 0), ("gala", PRICE_MINOR, 400)] {
             let id = shop.buy(0, event, "raft", &cart("ann", event, "card_ok")).await.id();
             assert_eq!(shop.charged(&id).await, Charges { captures: 1, net_minor: price });
-            if refunded > 0 {
-                let amount = json!({ "amount_minor": refunded, "currency": "EUR" });
+            if earlier_refund > 0 {
+                let amount = json!({ "amount_minor": earlier_refund, "currency": "EUR" });
                 let refund = http_client().post(format!("{}/v1/payments/{id}/refunds", shop.billing_url));
                 let refund = send(refund.json(&json!({ "id": "part", "amount": amount }))).await;
                 assert_eq!(refund.status, 201, "{}", refund.text);

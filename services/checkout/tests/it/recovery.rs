@@ -146,15 +146,16 @@ for_each_engine! {
         })
         .await;
 
-        // On a slow machine, a backoff may already have ended. They last 400, 800 and 1600 ms.
+        // The backoffs last 400, 800 and 1600 ms, so they end after 400, 1200 and 2800 ms. On a slow machine,
+        // some have already ended, and each allows one more attempt.
         let attempts = mock.calls(Call::Authorize);
         let elapsed = started.elapsed();
-        let attempts_each = match elapsed.as_millis() {
+        let attempts_each_max = match elapsed.as_millis() {
             0..1200 => 2,
             1200..2800 => 3,
             _ => 4,
         };
-        assert!(attempts <= 10 * attempts_each, "{attempts} tries for 10 purchases in {elapsed:?}");
+        assert!(attempts <= 10 * attempts_each_max, "{attempts} attempts for 10 purchases in {elapsed:?}");
 
         testkit::eventually(DEADLINE, "all purchases to finish", async || {
             worker.run_once().await.unwrap();

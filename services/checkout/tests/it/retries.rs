@@ -10,8 +10,8 @@ use testkit::{TestDb, break_commits, for_each_engine, mend_commits, send};
 use crate::mock::{Call, Fault};
 use crate::shop::{Shop, order};
 
-/// Limits the wait for a purchase that must have a driver. Given enough time, the recovery worker would also
-/// complete one without a driver.
+/// How long a purchase may take after its client disconnects. With a longer wait, the recovery worker could
+/// complete a dropped purchase, and hide the bug.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn declined_order(buyer: &str) -> Value {
@@ -145,6 +145,7 @@ for_each_engine! {
     async fn concurrent_requests_with_one_key_make_one_purchase(db: TestDb) {
         let shop = Shop::open_two_instances(db, 100).await;
         for strategy in ["atomic", "optimistic", "raft"] {
+            // Keys are scoped to the buyer, so name the buyer after the strategy.
             let body = order(strategy, 1);
             let requests =
                 (0..30).map(|_| send(shop.buy_request("k-1", &body).header("lock-strategy", strategy)));

@@ -17,8 +17,7 @@ use crate::mock::{Call, MockServices};
 /// A timeout that no test reaches. It is the maximum for `--call-timeout-ms`.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Checkout's connect timeout.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const CHECKOUT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Running checkout instances, and the mock services that they call.
 pub(crate) struct Shop {
@@ -60,7 +59,7 @@ impl Shop {
         Self::open_with(db, stock, 2, |_| {}).await
     }
 
-    /// Starts several instances, with settings changed by `adjust`.
+    /// Starts this many `instances` with `stock` seats, after `adjust` has changed their settings.
     pub(crate) async fn open_with(
         db: TestDb,
         stock: i64,
@@ -114,7 +113,7 @@ impl Shop {
         let reply = send(self.buy_request(key, order)).await;
 
         let connect_timed_out = reply.outcome() == (503, "inventory-unavailable")
-            && sent_at.elapsed() >= CONNECT_TIMEOUT
+            && sent_at.elapsed() >= CHECKOUT_CONNECT_TIMEOUT
             && self.mock.calls(Call::PlaceHold) == holds_before;
         if connect_timed_out && stall_watch.excuses("checkout could not connect to inventory") {
             return send(self.buy_request(key, order)).await;
@@ -140,7 +139,7 @@ impl Shop {
         testkit::eventually(DEADLINE, status, async || (self.status(id).await == status).then_some(())).await;
     }
 
-    /// Waits until no purchase of the gala is pending. A payment is captured only after the buyer's response.
+    /// Waits until no purchase of the gala is pending. A sale stays pending until its capture.
     pub(crate) async fn wait_until_idle(&self) {
         testkit::eventually(DEADLINE, "the end of all purchases", async || {
             let records = self.get("/v1/audit-records/gala").await.body;

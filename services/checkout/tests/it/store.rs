@@ -29,7 +29,7 @@ pub(crate) async fn open(db: &TestDb) -> Store {
     Store::open(db.url(), lease_settings).await.unwrap()
 }
 
-/// A purchase that has not begun.
+/// Builds an unsaved purchase of one ticket.
 pub(crate) fn purchase(buyer: &str, key: &str, strategy: Strategy) -> Purchase {
     let request = serde_json::from_value(shop::order(buyer, 1)).unwrap();
     let order = Order::new(request, &IdempotencyKey::parse(key).unwrap());
@@ -139,15 +139,14 @@ for_each_engine! {
         // A lease is not renewed if its driver has not written for `silence_max`.
         lease_settings.silence_max = Duration::ZERO;
         let silent_owner = Store::open(db.url(), lease_settings).await.unwrap();
-        testkit::eventually(DEADLINE, "the idle driver's lease to expire", async || {
+        testkit::eventually(DEADLINE, "the renewals to stop", async || {
             (silent_owner.renew().await.unwrap() == 0).then_some(())
         })
         .await;
     }
 }
 
-/// Otherwise a batch of saves and the renewal, which lock the same rows in different orders, could end in a
-/// deadlock.
+/// A batch of saves and the renewal lock the same rows in different orders, so waiting could deadlock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewing_claims_does_not_wait_for_a_purchase_that_is_being_saved() {
     let Some(db) = testkit::postgres().await else { return };
@@ -194,6 +193,7 @@ async fn a_batch_update_uses_the_index_even_if_planned_for_a_small_table() {
         join_all(purchases.iter().map(async |purchase| store.update(purchase, now()).await.unwrap())).await;
     assert_eq!(saved, [Done; 20]);
 
+    // Get the plan of that prepared statement, whose SQL starts with "with saved".
     let plan: Vec<String> = with_writer!(store.db, c => {
         let explain: String =
             sqlx::query_scalar(EXPLAIN_PREPARED).bind("with saved").fetch_one(&mut *c).await?;

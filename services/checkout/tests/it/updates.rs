@@ -1,6 +1,6 @@
 //! The columns that an update of a purchase writes.
 //!
-//! Most of them are only for queries, so a purchase that is read back does not show a wrong value.
+//! Most of them are not fields of `Purchase`, so these tests read them with SQL.
 
 use std::time::Duration;
 

@@ -17,8 +17,8 @@ use super::queue::QueueName;
 
 /// A disconnect counts as abandonment only after a longer wait than this.
 pub(super) const LONG_WAIT: Duration = Duration::from_secs(1);
-/// A queue is shortened when this many of its last 128 purchases were abandoned. That is more than 2 % of a
-/// full queue, and fewer than the purchases that run at once.
+/// A queue is shortened when this many of its last 128 purchases were abandoned. The threshold is not reached
+/// if 2 % of a full queue (20 buyers) leave together, but it is if the holders of all 32 event permits do.
 pub(super) const ABANDONED_MIN: u32 = 24;
 /// The most waiters in a shortened queue.
 pub(super) const SHORTENED_QUEUE_MAX: usize = 32;

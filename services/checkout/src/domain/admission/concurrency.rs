@@ -20,7 +20,7 @@ pub(super) const RUNNING_MAX_UNDER_LAG: usize = 36;
 
 /// The pause between two measurements (*probes*) of the scheduler lag.
 pub(super) const PROBE_INTERVAL: Duration = Duration::from_millis(50);
-/// A probe runs this many timers of a millisecond in a row, because a single one may be on time by luck.
+/// A probe runs this many 1 ms timers in a row, because a single one may be on time by luck.
 const PROBE_TIMERS: u32 = 4;
 /// The scheduler lags if a probe takes longer.
 const PROBE_TIME_MAX: Duration = Duration::from_millis(60);
@@ -39,7 +39,8 @@ struct Size {
     limit: usize,
 }
 
-/// Allows one purchase to run. When dropped, it returns to the semaphore, unless too many permits exist.
+/// Allows one purchase to run. When dropped, it returns to the semaphore, or is discarded if more permits
+/// exist than the limit now allows.
 #[derive(Debug)]
 pub(super) struct InstancePermit {
     /// Always `Some` until `drop` takes it.

@@ -17,7 +17,7 @@ use crate::domain::purchase::Purchase;
 /// The length of a queue under sustained overload.
 pub(super) const QUEUE_MAX: usize = 512;
 /// A queue accepts this many more waiters once, so that a burst of 1,000 is served however slowly it arrives.
-/// The allowance is renewed when the queue is half empty.
+/// The allowance is renewed when the queue shrinks to half of [`QUEUE_MAX`].
 pub(super) const BURST_ALLOWANCE: usize = 512;
 /// The limit on waiters across all queues.
 pub(super) const WAITING_MAX: i64 = 1280;
@@ -26,7 +26,8 @@ const WAITING_MAX_FOR_LONG_QUEUES: i64 = 1024;
 /// A queue with at least this many waiters counts as long.
 pub(super) const LONG_QUEUE_MIN: usize = 64;
 
-/// Each strategy has its own queue for an event. So `atomic` still sells while the lock cluster is down.
+/// Identifies a queue. An event has one per combination of locking strategies, so that `atomic` still sells
+/// while the lock cluster is down.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct QueueName {
     pub(super) event_id: EventId,
@@ -56,7 +57,6 @@ pub(super) struct Queues {
 #[derive(Debug)]
 pub(super) struct Queue {
     permits: Arc<Semaphore>,
-    /// The number of [`QueueGuard`]s for this queue.
     guard_count: usize,
     waiting: usize,
     /// What is left of [`BURST_ALLOWANCE`].

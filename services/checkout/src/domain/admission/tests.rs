@@ -242,7 +242,7 @@ async fn a_burst_on_many_events_is_admitted_in_steps() {
     assert_eq!(running.len(), RUNNING_MAX_UNDER_LAG);
 }
 
-/// Returns buyers of the gala who have waited for this time, and can now be admitted one by one.
+/// Queues buyers for the event "gala", lets `wait` pass, and then frees the permits that they wait for.
 async fn queue_and_wait(control: &AdmissionControl, buyers: usize, wait: Duration) -> VecDeque<Buyer> {
     let _running = take_event_permits(control, "gala").await;
     let queue = queue_up(control, "gala", buyers);
@@ -250,7 +250,7 @@ async fn queue_and_wait(control: &AdmissionControl, buyers: usize, wait: Duratio
     queue
 }
 
-/// Lets just enough buyers disconnect after their admission. Leaves the queue empty.
+/// Queues [`ABANDONED_MIN`] buyers for `wait`, and disconnects each once admitted. Leaves the queue empty.
 async fn abandon_after(control: &AdmissionControl, wait: Duration) {
     for buyer in queue_and_wait(control, ABANDONED_MIN as usize, wait).await {
         drop(expect_admitted(buyer));

@@ -204,7 +204,7 @@ impl Model {
             Payment::Captured | Payment::Refunded => {}
             Payment::Expired => return rejected("payment-voided"),
             Payment::Absent | Payment::Declined | Payment::Voided => {
-                panic!("a capture of what is not reserved: {self:?}")
+                panic!("captured without an authorization: {self:?}")
             }
         }
         done(Some(price()))
@@ -221,11 +221,11 @@ impl Model {
 
     fn void(&mut self) -> Outcome {
         let has_seats = matches!(self.hold, Hold::Placed | Hold::Confirmed);
-        assert!(!has_seats, "a void while the seats can be sold: {self:?}");
+        assert!(!has_seats, "voided before the hold ended: {self:?}");
         match self.payment {
             Payment::Absent | Payment::Authorized | Payment::Declined => self.payment = Payment::Voided,
             Payment::Voided | Payment::Expired => {}
-            Payment::Captured | Payment::Refunded => panic!("a void of taken money: {self:?}"),
+            Payment::Captured | Payment::Refunded => panic!("voided after the capture: {self:?}"),
         }
         done(None)
     }
@@ -237,7 +237,7 @@ impl Model {
                 self.refunded_minor = self.captured_minor;
             }
             Payment::Refunded => {}
-            _ => panic!("a refund of what was not taken: {self:?}"),
+            _ => panic!("refunded without a capture: {self:?}"),
         }
         done(None)
     }

@@ -1,5 +1,5 @@
 //! Tests the saga against a model of the services: a failure, a duplicate or a crash at every step, and
-//! concurrent drivers. A property test combines them.
+//! concurrent drivers (the tasks that execute a saga's steps). A property test combines them.
 
 use proptest::prelude::*;
 use ticketing_types::Money;
@@ -51,7 +51,6 @@ enum Next {
     Stop,
 }
 
-/// The result of driving a purchase to its end.
 struct Finished {
     saga: Saga,
     model: Model,
@@ -68,14 +67,16 @@ fn take_step(saga: &mut Saga, model: &mut Model, fault: CallFault) -> Next {
     if saga.must_be_saved(before) { Next::Save } else { Next::Continue }
 }
 
-/// Lets each replaced driver take one step. Removes those that have ended or must save, which they cannot.
+/// Lets each replaced driver take one step. A driver stops at its next save, because it has lost its lease.
 fn step_old_drivers(old_drivers: &mut Vec<Saga>, model: &mut Model, fault: CallFault) {
     old_drivers.retain_mut(|saga| take_step(saga, model, fault) == Next::Continue);
 }
 
-/// Drives a purchase to its end, and checks the invariants. `fault_at(n)` is injected into the n-th step.
-/// `cancel_before` cancels before that step, which replaces the driver. A replaced driver takes
-/// `old_steps(n)` steps before its successor's n-th step.
+/// Drives a purchase to its end, and checks the invariants.
+///
+/// - `fault_at(n)` is injected into step n.
+/// - `cancel_before` cancels before that step, which replaces the driver.
+/// - `old_steps(n)` is how many steps each replaced driver takes before step n.
 fn drive_concurrently(
     fault_at: impl Fn(usize) -> CallFault,
     crash: Crash,
@@ -133,7 +134,7 @@ fn drive_concurrently(
             }
         }
     }
-    panic!("goes round in circles: {saga:?}");
+    panic!("the saga does not terminate: {saga:?}");
 }
 
 /// Like [`drive_concurrently`], but a replaced driver continues only after its successor has finished.

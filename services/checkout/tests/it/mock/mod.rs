@@ -1,5 +1,5 @@
-//! A mock of inventory and billing in one HTTP server. It follows the real services' rules, records the
-//! calls, and injects scripted faults.
+//! A mock of inventory and billing in one HTTP server. It follows the rules that checkout relies on, records
+//! the calls, and injects scripted faults.
 
 mod services;
 
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 /// What one ticket costs, in cents.
 pub(crate) const PRICE_MINOR: i64 = 1250;
 
-/// A kind of call.
+/// The calls that the mock records, and that a test can inject a fault into.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Call {
     PlaceHold,
@@ -55,7 +55,6 @@ pub(crate) enum Fault {
     StuckThenBusy,
 }
 
-/// A call that the mock received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RecordedCall {
     pub(crate) call: Call,
@@ -102,7 +101,6 @@ struct Records {
     stock: i64,
     holds: BTreeMap<String, Hold>,
     payments: BTreeMap<String, Payment>,
-    /// The number of batch capture calls.
     batch_capture_calls: u128,
     recorded_calls: Vec<RecordedCall>,
     pending_faults: Vec<(Call, Fault)>,
@@ -162,7 +160,6 @@ impl MockServices {
         eventually(DEADLINE, &format!("the first {call:?} call"), has_arrived).await;
     }
 
-    /// All calls so far.
     pub(crate) fn recorded_calls(&self) -> Vec<RecordedCall> {
         self.records().recorded_calls.clone()
     }
@@ -180,7 +177,7 @@ impl MockServices {
         self.records().payments.get_mut(id).expect("a payment").state = PaymentState::Voided;
     }
 
-    /// What the buyer of this purchase has paid.
+    /// Returns the purchase's captured amount minus its refunds, in cents.
     pub(crate) fn paid_minor(&self, id: &str) -> i64 {
         self.records()
             .payments

@@ -1,5 +1,5 @@
-//! The mock's handlers. As in the real services, requests are idempotent, and a released or voided id cannot
-//! be used again.
+//! The handlers of the mock inventory (holds) and mock billing (payments). As in the real services, requests
+//! are idempotent, and a released or voided id cannot be used again.
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -36,8 +36,7 @@ pub(super) async fn place_hold(
         }
         None => {
             records.stock -= quantity;
-            let state = HoldState::Placed;
-            records.holds.insert(id.clone(), Hold { state, quantity });
+            records.holds.insert(id.clone(), Hold { state: HoldState::Placed, quantity });
         }
     }
 
