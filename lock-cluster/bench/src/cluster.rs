@@ -76,7 +76,7 @@ impl Cluster {
             let server = cluster.spawn(index)?;
             cluster.servers.push(server);
         }
-        cluster.leader().await?;
+        cluster.wait_for_leader().await?;
         eprintln!("first leader of {name}: {} ms", started_at.elapsed().as_millis());
         Ok(cluster)
     }
@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     /// Waits until all servers know a leader, and returns the leader's index.
-    pub(crate) async fn leader(&mut self) -> anyhow::Result<usize> {
+    pub(crate) async fn wait_for_leader(&mut self) -> anyhow::Result<usize> {
         let deadline = Instant::now() + READY_TIMEOUT;
         while Instant::now() < deadline {
             for server in &mut self.servers {
@@ -131,7 +131,8 @@ impl Cluster {
         bail!("the {} cluster has no leader after {READY_TIMEOUT:?}", self.name)
     }
 
-    /// Reads `has_leader` and `is_leader` from the metrics, which both programs export in the same format.
+    /// Returns the leader's index if, by their metrics, all servers know a leader and exactly one claims the
+    /// role.
     async fn find_leader(&self) -> Option<usize> {
         let prefix = if self.kind == Kind::Etcd { "etcd_server" } else { "raft" };
         let mut leader = None;
@@ -161,7 +162,6 @@ impl Cluster {
         self.servers[index].kill().await.context("killing a server")
     }
 
-    /// Starts a killed server again.
     pub(crate) fn restart(&mut self, index: usize) -> anyhow::Result<()> {
         self.servers[index] = self.spawn(index)?;
         Ok(())

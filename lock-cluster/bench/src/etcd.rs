@@ -1,8 +1,7 @@
 //! The part of etcd's gRPC client that the benchmark needs: a lease, etcd's own lock service, and the term.
 //!
-//! The messages are written by hand, because generating them needs `protoc`. Only the fields that are used
-//! are there: Protobuf skips unknown fields, and the numbers never change (`rpc.proto` and `v3lock.proto` of
-//! etcd 3.5).
+//! The messages are written by hand, because generating them needs `protoc`. Protobuf skips unknown fields,
+//! so unused ones are omitted. The tags come from `rpc.proto` and `v3lock.proto` of etcd 3.5.
 
 use http::uri::PathAndQuery;
 use prost::Message;
@@ -13,7 +12,6 @@ use tonic_prost::ProstCodec;
 
 /// Longer than any measurement, so that no lease has to be kept alive.
 const LEASE_TTL_S: i64 = 3_600;
-/// The lease id of a client that has not been granted one.
 const NO_LEASE: i64 = 0;
 
 #[derive(Clone, PartialEq, Message)]

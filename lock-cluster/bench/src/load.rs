@@ -18,7 +18,7 @@ use tokio::time::{Instant, interval, sleep, sleep_until, timeout};
 use crate::cluster::{Cluster, Kind};
 use crate::etcd::EtcdClient;
 
-/// Longer than any cycle takes, with all waiters and an election.
+/// Leaves time for a long lock queue and an election.
 const CYCLE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The most clients that an open workload uses, round-robin. Each can have many cycles in flight.
@@ -87,7 +87,7 @@ impl Client {
 
     /// Retries until any lock is granted. Each attempt has its own lock, so it never waits for an earlier
     /// attempt.
-    async fn next_grant(&self) {
+    async fn acquire_any_lock(&self) {
         let new_name = || format!("next/{}", rand::random::<u64>());
         match self {
             Self::LockNode(client) => {
@@ -96,7 +96,7 @@ impl Client {
                 }
             }
             // etcd's client does not retry by itself, and a request to a killed leader fails only after
-            // seconds. The attempts overlap, because a timeout for each would add to etcd's time.
+            // seconds. The attempts overlap, because waiting for timeouts would inflate etcd's failover time.
             Self::Etcd(client) => {
                 let mut attempts = JoinSet::new();
                 let mut ticks = interval(RETRY_INTERVAL);
@@ -146,28 +146,35 @@ pub(crate) async fn run(
         Workload::OneLock { .. } => run_closed(&clients, |_| "same".to_owned(), end).await,
         Workload::Open { per_s } => run_open(&clients, per_s, seed, end).await,
     };
-    let mut cycles = cycles.with_context(|| format!("a cycle of {name} failed"))?;
+    let cycles = cycles.with_context(|| format!("a cycle of {name} failed"))?;
     let elections = cluster.term().await?.saturating_sub(first_term);
     clients.into_iter().map(Client::close).collect::<JoinSet<()>>().join_all().await;
 
-    // Drop the warm-up. Cycles that finish after `end` do not count for throughput, but do for latency: they
-    // may be the slowest.
-    cycles.retain(|cycle| cycle.end >= warm_up_end);
-    anyhow::ensure!(!cycles.is_empty(), "{name} completed no cycle in {duration:?}");
+    summarize(cycles, warm_up_end..end, elections)
+        .with_context(|| format!("{name} completed no cycle in {duration:?}"))
+}
+
+/// Calculates throughput and latency for the `measured` period. Cycles that end after it count only for
+/// latency, since they may be the slowest. Returns `None` if no cycle remains once the warm-up is dropped.
+fn summarize(mut cycles: Vec<Cycle>, measured: Range<Instant>, elections: u64) -> Option<Sample> {
+    cycles.retain(|cycle| cycle.end >= measured.start);
+    if cycles.is_empty() {
+        return None;
+    }
 
     let mut latencies_ms: Vec<f64> =
         cycles.iter().map(|cycle| (cycle.end - cycle.start).as_secs_f64() * 1e3).collect();
     latencies_ms.sort_by(f64::total_cmp);
-    let finished_in_time = cycles.iter().filter(|cycle| cycle.end < end).count();
-    Ok(Sample {
-        cycles_per_s: finished_in_time as f64 / duration.as_secs_f64(),
+    let finished_in_time = cycles.iter().filter(|cycle| cycle.end < measured.end).count();
+    Some(Sample {
+        cycles_per_s: finished_in_time as f64 / (measured.end - measured.start).as_secs_f64(),
         p50_ms: latencies_ms[latencies_ms.len() / 2],
         p99_ms: latencies_ms[latencies_ms.len() * 99 / 100],
         elections,
     })
 }
 
-/// Returns how long a new client needs to find the leader, open a session and complete a cycle.
+/// Returns how long it takes to find the leader, connect a new client and complete its first cycle.
 pub(crate) async fn first_cycle(cluster: &mut Cluster) -> anyhow::Result<Duration> {
     let started_at = Instant::now();
     connect_all(cluster, 1).await?;
@@ -177,14 +184,14 @@ pub(crate) async fn first_cycle(cluster: &mut Cluster) -> anyhow::Result<Duratio
 /// Kills the leader and returns how long it takes until a client that had a session is granted a lock.
 pub(crate) async fn failover(cluster: &mut Cluster) -> anyhow::Result<Duration> {
     // Wait for the member that the previous failover restarted.
-    cluster.leader().await?;
+    cluster.wait_for_leader().await?;
     let client = Client::connect(cluster.kind(), &cluster.urls()).await?;
     client.cycle("failover").await?;
 
-    let leader = cluster.leader().await?;
+    let leader = cluster.wait_for_leader().await?;
     let started_at = Instant::now();
     cluster.kill(leader).await?;
-    timeout(CYCLE_TIMEOUT, client.next_grant())
+    timeout(CYCLE_TIMEOUT, client.acquire_any_lock())
         .await
         .context("no lock was granted after the leader was killed")?;
     let failover_time = started_at.elapsed();
@@ -193,10 +200,10 @@ pub(crate) async fn failover(cluster: &mut Cluster) -> anyhow::Result<Duration> 
     Ok(failover_time)
 }
 
-/// Returns clients that have a session and a connection to the leader.
+/// Connects `count` clients, and runs one cycle on each.
 async fn connect_all(cluster: &mut Cluster, count: u32) -> anyhow::Result<Vec<Client>> {
     let kind = cluster.kind();
-    let leader = cluster.leader().await?;
+    let leader = cluster.wait_for_leader().await?;
     let urls = match kind {
         Kind::LockNode => cluster.urls(),
         // Connect directly to the leader, which is fastest: etcd's followers would forward each request.

@@ -1,14 +1,14 @@
 //! `lock-bench`: compares the lock cluster with etcd on the same machine and disk.
 //!
-//! Starts three `lock-node` processes and three `etcd` processes with default settings. The same number of
+//! Starts three `lock-node` processes and three `etcd` processes with default timings. The same number of
 //! clients then acquires and releases locks on each cluster in turn. One acquire with its release is a
 //! *cycle*. At the end the leader of each cluster is killed several times, to measure how long it takes until
 //! a lock is granted again. With `--round-trip`, the members of each cluster talk through a [`relay`] that
 //! delays their messages.
 //!
-//! The comparison is fair to etcd: it is used through gRPC and its own lock service, each client has a
-//! connection to etcd's leader and a lease that needs no keep-alive. The clusters take turns, and ratios are
-//! calculated within a round, so that a busy minute affects both.
+//! To be fair to etcd, its clients use gRPC, etcd's own lock service and leases that need no keep-alive.
+//! Except in the failover test, they connect directly to the leader. Ratios are calculated within a round, so
+//! that background load on the machine affects both clusters alike.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a tool for developers")]
 
 mod cluster;
@@ -134,7 +134,7 @@ struct Args {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let args = Args::try_parse().unwrap_or_else(|error| removed::explain(error).exit());
-    // Each client needs a connection on both sides.
+    // Each client needs a socket here, and another in a server, which inherits this limit.
     rlimit::increase_nofile_limit(u64::MAX).context("raising the open file limit")?;
 
     // Ctrl-C drops `run`, which kills the servers and deletes their data.
@@ -221,18 +221,20 @@ async fn run_rounds(args: &Args, clusters: &mut [Cluster]) -> anyhow::Result<()>
     // Indexed by workload, then cluster, then round.
     let mut samples = vec![vec![Vec::new(); clusters.len()]; workloads.len()];
     for round in 0..args.rounds as usize {
-        for (workload, samples) in workloads.iter().zip(&mut samples) {
+        // Within a round, both clusters get the same random arrival times.
+        let seed = round as u64;
+        for (workload, samples_by_cluster) in workloads.iter().zip(&mut samples) {
             // Alternate which cluster goes first, to avoid an ordering bias.
             for offset in 0..clusters.len() {
                 let index = (round + offset) % clusters.len();
-                let sample = load::run(&mut clusters[index], *workload, args.measure, round as u64).await?;
+                let sample = load::run(&mut clusters[index], *workload, args.measure, seed).await?;
                 eprintln!(
                     "round {}: {workload}  {:<9} {:>6.0} cycles/s",
                     round + 1,
                     names[index],
                     sample.cycles_per_s
                 );
-                samples[index].push(sample);
+                samples_by_cluster[index].push(sample);
             }
         }
     }

@@ -8,6 +8,7 @@ const OTHER_CLUSTER: usize = 1;
 
 /// Renders the results table. `samples` is indexed by workload, then cluster, then round.
 pub(crate) fn table(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<Sample>>]) -> String {
+    // The header has two lines. Only a cluster's first column uses the upper one, for the cluster's name.
     let p50 = "\np50 ms";
     let p99 = "\np99 ms";
     let other_throughput = format!("{}\ncycles/s", names.get(OTHER_CLUSTER).unwrap_or(&"etcd"));
@@ -58,6 +59,7 @@ pub(crate) fn notes(names: &[&str], workloads: &[Workload], samples: &[Vec<Vec<S
             ));
         };
 
+        // A single client meets no other load, so this ratio shows how much the load adds to the latency.
         if let Some(single_client_row) = single_client_row {
             for (cluster, base) in samples[single_client_row].iter().enumerate() {
                 add_comparison(cluster, "its single client", base);
@@ -94,7 +96,6 @@ fn ratio(rounds: &[Sample], base: &[Sample], metric: fn(&Sample) -> f64) -> Stri
     format!("{:.2}x ({lowest:.2}x to {highest:.2}x)", median(ratios))
 }
 
-/// The middle value, or the mean of the two in the middle.
 fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     let half = values.len() / 2;

@@ -7,7 +7,7 @@ use testkit::{DEADLINE, Program, binary, eventually};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-/// Serializes the tests, because concurrent clusters would slow each other down.
+/// Serializes the tests that start clusters, which would otherwise slow each other down.
 static SERIAL: Mutex<()> = Mutex::const_new(());
 
 fn lock_bench(dir: &Path) -> Command {
@@ -44,6 +44,7 @@ async fn a_small_comparison_measures_every_workload_on_both_clusters() {
     let workloads = 3;
     let ratios = if has_etcd { workloads } else { 0 };
     assert_eq!(count("round 1: "), workloads * clusters, "{text}");
+    // A ratio is printed as "2.00x (1.50x to 4.00x)".
     assert_eq!(count("x to "), ratios, "{text}");
     assert_eq!(count("1 kills: "), clusters, "{text}");
 
