@@ -26,10 +26,9 @@ use crate::plan::{self, Plant};
 use crate::runtime::SimRt;
 use crate::trace::Trace;
 
-/// Flush latencies: normal, the slowest 1 %, and during a slow-disk fault.
 const FLUSH_US: Range<u64> = 300..6_000;
-const SLOW_FLUSH_US: Range<u64> = 50_000..300_000;
-const SLOW_FLUSH_PER_MILLE: u32 = 10;
+const OUTLIER_FLUSH_US: Range<u64> = 50_000..300_000;
+const OUTLIERS_PER_MILLE: u32 = 10;
 const SLOW_DISK_FLUSH_US: Range<u64> = 100_000..500_000;
 
 // Arbitrary numbers that distinguish the disk's events in the trace hash.
@@ -51,17 +50,14 @@ struct Inner {
     /// Latency added to every flush for the whole run.
     base_latency: Duration,
     /// What remains after a crash.
-    durable: Contents,
+    durable: LogContents,
     snapshot: Option<Snapshot>,
-    /// Unflushed writes, in order.
-    dirty: VecDeque<Write>,
-    /// Writes that were lost in crashes.
+    unflushed: VecDeque<Write>,
     writes_lost: u64,
 }
 
-/// The contents of the log.
 #[derive(Clone, Default)]
-struct Contents {
+struct LogContents {
     vote: Option<Vote>,
     entries: BTreeMap<u64, LogEntry>,
     committed: Option<Position>,
@@ -80,7 +76,7 @@ enum Write {
     Committed(Position),
 }
 
-impl Contents {
+impl LogContents {
     fn apply(&mut self, write: Write) {
         match write {
             Write::Vote(vote) => self.vote = Some(vote),
@@ -120,9 +116,9 @@ impl Disk {
             plant,
             is_slow: false,
             base_latency,
-            durable: Contents::default(),
+            durable: LogContents::default(),
             snapshot: None,
-            dirty: VecDeque::new(),
+            unflushed: VecDeque::new(),
             writes_lost: 0,
         })))
     }
@@ -142,9 +138,9 @@ impl Disk {
     /// Simulates a crash: keeps a random prefix of the unflushed writes, and loses the rest.
     pub(crate) fn crash(&self) {
         let mut inner = self.inner();
-        let unflushed = inner.dirty.len();
+        let unflushed = inner.unflushed.len();
         let kept = inner.rng.random_range(0..=unflushed);
-        for write in inner.dirty.drain(..).take(kept).collect::<Vec<_>>() {
+        for write in inner.unflushed.drain(..).take(kept).collect::<Vec<_>>() {
             inner.durable.apply(write);
         }
 
@@ -177,8 +173,8 @@ impl Inner {
     fn random_flush_latency(&mut self) -> Duration {
         let range = if self.is_slow {
             SLOW_DISK_FLUSH_US
-        } else if self.rng.random_range(0..1_000) < SLOW_FLUSH_PER_MILLE {
-            SLOW_FLUSH_US
+        } else if self.rng.random_range(0..1_000) < OUTLIERS_PER_MILLE {
+            OUTLIER_FLUSH_US
         } else {
             FLUSH_US
         };
@@ -220,7 +216,7 @@ async fn write_back(disk: Disk, flushes: Arc<Flushes>) {
         {
             let mut inner = disk.inner();
             for _ in flushed_writes..covered_writes {
-                let write = inner.dirty.pop_front().expect("a flush covers earlier writes");
+                let write = inner.unflushed.pop_front().expect("a flush covers earlier writes");
                 inner.durable.apply(write);
             }
             flushed_writes = covered_writes;
@@ -238,7 +234,7 @@ async fn write_back(disk: Disk, flushes: Arc<Flushes>) {
 /// The log as a running node sees it, with all its writes.
 struct SimLog {
     disk: Disk,
-    cache: Contents,
+    cache: LogContents,
     /// Writes since the node started.
     written: u64,
     flushes: Arc<Flushes>,
@@ -248,7 +244,7 @@ impl SimLog {
     /// Makes a write visible to the node, but not yet durable.
     fn buffer_write(&mut self, write: Write) -> io::Result<()> {
         self.cache.apply(write.clone());
-        self.disk.inner().dirty.push_back(write);
+        self.disk.inner().unflushed.push_back(write);
         self.written += 1;
         Ok(())
     }

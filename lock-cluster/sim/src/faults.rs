@@ -1,8 +1,8 @@
 //! Injects random faults into the simulated cluster, and repairs some of them along the way.
 //!
 //! Each seed uses a random subset of the fault kinds (swarm testing). A run in which everything fails all the
-//! time tests less than one that, for example, only pauses leaders and slows disks. Half of the node faults
-//! target the leader.
+//! time tests less than one that, for example, only pauses leaders and slows disks. A node fault targets
+//! the leader half of the time, and a random node otherwise.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ enum Fault {
     PowerCut,
     /// A node with a slow disk crashes during a flush.
     CrashInFlush,
-    /// A node stops, and continues later as if nothing had happened.
+    /// A node freezes, and continues later as if nothing had happened.
     Pause,
     /// A node is disconnected from all others and from the clients.
     Isolate,
@@ -48,7 +48,7 @@ enum Fault {
     Split,
     /// One direction of the connection between two nodes fails.
     CutOneWay,
-    /// A node receives no messages, or sends none.
+    /// A node's links to all other nodes fail in one direction.
     CutHalf,
     /// The connection between a client and a node fails.
     CutClient,
@@ -62,19 +62,20 @@ enum Fault {
     CrashClient,
     /// A client freezes, possibly for longer than its session lives.
     PauseClient,
-    /// An administrator breaks a lock.
+    /// An administrator reads a lock, and may break it.
     Break,
     /// The leader hands over to another node.
     HandOver,
     /// A member is removed or added.
     ChangeMembers,
-    /// A firewall forgets the open connections of a node, and passes new ones.
+    /// A firewall drops the traffic on a random subset of a node's open connections, but allows new ones.
     ForgetConnections,
-    /// The messages between a node and the others are lost if they are large. Heartbeats and votes pass.
+    /// Large messages between a node and its peers are lost. Heartbeats and votes pass.
     LoseLargeMessages,
 }
 
-/// Injects faults until `end`, and leaves them unrepaired. Fails if a healthy majority makes no progress.
+/// Injects and repairs faults until `end`, when some may still be active. Fails if a healthy majority makes
+/// no progress.
 pub(crate) async fn inject(world: &mut World, seed: u64, mut end: Duration) -> Result<(), String> {
     let mut rng = SmallRng::seed_from_u64(seed);
     let enabled_faults: Vec<Fault> =
@@ -134,22 +135,16 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
         Fault::CrashInFlush => crash_in_flush(world, node, rng).await,
         Fault::Pause => world.pause(node),
         Fault::Isolate => {
-            let others: Vec<Endpoint> = world.ids().chain(world.clients()).collect();
+            let others: Vec<Endpoint> = world.node_ids().chain(world.clients()).collect();
             world.network.partition(&[node], &others);
         }
         Fault::Split => {
             let (others, group): (Vec<Endpoint>, Vec<Endpoint>) =
-                world.ids().partition(|_| rng.random_bool(0.5));
+                world.node_ids().partition(|_| rng.random_bool(0.5));
             world.network.partition(&group, &others);
         }
         Fault::CutOneWay => world.network.cut(node, other),
-        Fault::CutHalf => {
-            let cuts_outbound = rng.random_bool(0.5);
-            for other in 1..=world.node_count() {
-                let (from, to) = if cuts_outbound { (node, other) } else { (other, node) };
-                world.network.cut(from, to);
-            }
-        }
+        Fault::CutHalf => cut_inbound_or_outbound(world, node, rng),
         Fault::CutClient => {
             world.network.cut(node, client);
             if rng.random_bool(0.5) {
@@ -167,19 +162,13 @@ async fn inject_one(world: &mut World, fault: Fault, rng: &mut SmallRng) {
         Fault::Snapshot => trigger_snapshot(world, node),
         Fault::CrashClient => world.replace_client(client),
         Fault::PauseClient => world.pause_client(client),
-        Fault::Break => world.break_some_lock(rng),
+        Fault::Break => world.read_and_maybe_break_lock(rng),
         Fault::HandOver => transfer_leadership(world, other),
         Fault::ChangeMembers => world.change_members(rng),
-        Fault::ForgetConnections => {
-            for other in world.ids().chain(world.clients()) {
-                if rng.random_bool(0.7) {
-                    world.network.forget(node, other);
-                }
-            }
-        }
+        Fault::ForgetConnections => forget_some_connections(world, node, rng),
         Fault::LoseLargeMessages => {
             let bytes = rng.random_range(SIZE_LIMIT_BYTES);
-            for other in world.ids() {
+            for other in world.node_ids() {
                 world.network.limit_size(node, other, bytes);
             }
         }
@@ -203,6 +192,22 @@ async fn crash_in_flush(world: &mut World, node: Endpoint, rng: &mut SmallRng) {
     SimRt::sleep(Duration::from_millis(rng.random_range(50..700))).await;
     world.crash(node).await;
     world.disk(node).set_slow(false);
+}
+
+fn cut_inbound_or_outbound(world: &World, node: Endpoint, rng: &mut SmallRng) {
+    let cuts_outbound = rng.random_bool(0.5);
+    for other in 1..=world.node_count() {
+        let (from, to) = if cuts_outbound { (node, other) } else { (other, node) };
+        world.network.cut(from, to);
+    }
+}
+
+fn forget_some_connections(world: &World, node: Endpoint, rng: &mut SmallRng) {
+    for other in world.node_ids().chain(world.clients()) {
+        if rng.random_bool(0.7) {
+            world.network.forget(node, other);
+        }
+    }
 }
 
 fn trigger_snapshot(world: &World, node: Endpoint) {

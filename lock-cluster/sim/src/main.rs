@@ -11,8 +11,7 @@ use anyhow::{Context as _, ensure};
 use clap::{Args, Parser, Subcommand};
 use lock_sim::{Counts, Plan, Plant, Report, run};
 
-/// The most violations that are printed for one seed.
-const PRINTED_VIOLATIONS_MAX: usize = 5;
+const VIOLATIONS_PRINTED_PER_SEED: usize = 5;
 
 /// Test the lock cluster in a deterministic simulation with fault injection.
 ///
@@ -57,7 +56,7 @@ enum Command {
         #[arg(long, env = "LOCK_SIM_THREADS")]
         threads: Option<usize>,
         #[command(flatten)]
-        size: Size,
+        plan_args: PlanArgs,
     },
     /// Run one seed twice, and check that the runs are identical
     Replay {
@@ -68,12 +67,12 @@ enum Command {
         #[arg(long, env = "LOCK_SIM_TRACE", value_parser = clap::builder::FalseyValueParser::new())]
         trace: bool,
         #[command(flatten)]
-        size: Size,
+        plan_args: PlanArgs,
     },
 }
 
 #[derive(Clone, Debug, Args)]
-struct Size {
+struct PlanArgs {
     /// Number of cluster members (1 to 7)
     #[arg(
         long,
@@ -104,7 +103,7 @@ struct Size {
     plant: Option<Plant>,
 }
 
-impl Size {
+impl PlanArgs {
     fn plan(&self, seed: u64) -> Plan {
         let Self { nodes, clients, virtual_seconds, plant } = *self;
         Plan { nodes, clients, virtual_seconds, plant, ..Plan::new(seed) }
@@ -140,15 +139,14 @@ impl Totals {
 }
 
 fn main() -> ExitCode {
-    let has_failed = match Cli::parse().command {
-        Command::Run { seeds, threads, size } => run_all(seeds, threads, &size),
-        Command::Replay { seed, trace, size } => replay(seed, trace, &size),
-    };
-    if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    match Cli::parse().command {
+        Command::Run { seeds, threads, plan_args } => run_all(seeds, threads, &plan_args),
+        Command::Replay { seed, trace, plan_args } => replay(seed, trace, &plan_args),
+    }
 }
 
-/// Runs all seeds. Returns whether any had a violation.
-fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> bool {
+/// Runs the seeds in parallel. Fails if any has a violation.
+fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, plan_args: &PlanArgs) -> ExitCode {
     let started_at = Instant::now();
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     let next_seed = AtomicU64::new(*seeds.start());
@@ -162,7 +160,7 @@ fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> b
                     if !seeds.contains(&seed) {
                         return;
                     }
-                    let plan = size.plan(seed);
+                    let plan = plan_args.plan(seed);
                     let report = run(&plan);
                     print_violations(&plan, &report);
                     totals.lock().expect("no thread panics while it counts").add(report);
@@ -176,18 +174,18 @@ fn run_all(seeds: RangeInclusive<u64>, threads: Option<usize>, size: &Size) -> b
     let seconds = started_at.elapsed().as_secs_f64();
     println!("{runs} seeds in {seconds:.1} s, {failed_seeds} with violations");
     println!("{}", format_counts(&counts));
-    failed_seeds > 0
+    if failed_seeds == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Runs one seed twice. Returns whether the runs differ or had a violation.
-fn replay(seed: u64, trace: bool, size: &Size) -> bool {
-    let plan = Plan { readable: trace, ..size.plan(seed) };
+/// Runs one seed twice. Fails if the runs differ or have a violation.
+fn replay(seed: u64, trace: bool, plan_args: &PlanArgs) -> ExitCode {
+    let plan = Plan { readable: trace, ..plan_args.plan(seed) };
     let report = run(&plan);
     for line in &report.lines {
         println!("{line}");
     }
 
-    let rerun = run(&size.plan(seed));
+    let rerun = run(&plan_args.plan(seed));
     let is_repeatable = report.hash == rerun.hash && report.events == rerun.events;
     println!("seed {seed}: {} events, hash {:016x}", report.events, report.hash);
     println!("{}", format_counts(&report.counts));
@@ -195,7 +193,7 @@ fn replay(seed: u64, trace: bool, size: &Size) -> bool {
         println!("NOT REPEATABLE: the second run had {} events, hash {:016x}", rerun.events, rerun.hash);
     }
     print_violations(&plan, &report);
-    !is_repeatable || !report.violations.is_empty()
+    if is_repeatable && report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn format_counts(counts: &Counts) -> String {
@@ -207,7 +205,7 @@ fn print_violations(plan: &Plan, report: &Report) {
         return;
     }
     println!("seed {}: {} violations", report.seed, report.violations.len());
-    for violation in report.violations.iter().take(PRINTED_VIOLATIONS_MAX) {
+    for violation in report.violations.iter().take(VIOLATIONS_PRINTED_PER_SEED) {
         println!("  {violation}");
     }
     println!("  replay with: {}", plan.replay_command());

@@ -98,7 +98,7 @@ impl Network {
     pub(crate) fn new(seed: u64, site: Site, trace: Trace) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self(Arc::new(Mutex::new(Inner {
-            // With added latency, unpipelined requests would be much slower than real nodes.
+            // Always stream if the site adds latency: unpipelined requests would be unrealistically slow.
             has_streams: !site.is_one_rack() || rng.random_bool(0.3),
             site,
             rng,
@@ -199,8 +199,8 @@ impl Network {
         self.inner().site.request_delay()
     }
 
-    /// Whether nodes use streams, as real ones do, or single requests that can overtake each other. Random
-    /// for each run.
+    /// Whether nodes use streams, as real ones do, or single requests that can overtake each other. Fixed
+    /// for the whole run.
     pub(crate) fn has_streams(&self) -> bool {
         self.inner().has_streams
     }
@@ -234,7 +234,6 @@ impl Network {
         }
     }
 
-    /// Flips a fair coin.
     pub(crate) fn flip_coin(&self) -> bool {
         self.inner().rng.random_bool(0.5)
     }
@@ -262,6 +261,7 @@ impl Network {
         if is_lost {
             inner.messages_lost += 1;
         }
+        // The trace hashes numbers, so the length of `kind` stands in for its text.
         let traced_delay_us = if is_lost { 0 } else { delay_us };
         inner.trace.record(&[from, to, step as u64, kind.len() as u64, traced_delay_us], || {
             let lost = if is_lost { ": lost" } else { "" };
@@ -340,6 +340,7 @@ impl Call {
                         let _ = response_tx.send(response);
                     }
                 };
+                // Without a scope, the response still arrives if the member now crashes.
                 drop(Scope::spawn(None, send_response));
             }
         };

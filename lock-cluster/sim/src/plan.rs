@@ -68,6 +68,7 @@ pub(crate) fn without_answers(snapshot: &Bytes) -> Bytes {
     let sessions = value.pointer_mut("/V1/sessions").and_then(Value::as_object_mut);
     for session in sessions.expect("a snapshot has sessions").values_mut() {
         let acquisitions = session["acquisitions"].as_object_mut().expect("a session has acquisitions");
+        // serde encodes an enum as an object whose key is the variant's name.
         acquisitions.retain(|_, acquisition| acquisition.get("Active").is_some());
     }
 

@@ -13,7 +13,7 @@ use crate::runtime::{Scope, SimRt};
 use crate::site::Endpoint;
 use crate::world::World;
 
-/// Time for messages that are still delayed, for new connections, and for two elections.
+/// Leaves time for delayed messages to arrive, for reconnecting, and for two elections.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 const PROPOSE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -47,9 +47,10 @@ impl World {
         let started_at = self.elapsed();
         let (committed_tx, mut committed_rx) = mpsc::unbounded_channel();
         while self.elapsed() - started_at < COMMIT_TIMEOUT {
-            for member in self.ids().filter_map(|id| self.network.member(id)) {
+            for member in self.node_ids().filter_map(|id| self.network.member(id)) {
                 let service = member.service().clone();
                 let committed_tx = committed_tx.clone();
+                // Any command would do, and `Expire` needs no session.
                 let propose =
                     async move { service.propose(Command::Expire).await.map(|_| committed_tx.send(())) };
                 drop(Scope::spawn(Some(member.scope().clone()), propose));
@@ -64,11 +65,12 @@ impl World {
     /// Returns healthy, fully connected nodes that form a majority of every voter set known to a running
     /// node. At least one of them must have a membership configuration.
     fn healthy_majority(&self) -> Option<BTreeSet<Endpoint>> {
-        let known_voter_sets: Vec<_> = self.ids().flat_map(|id| self.voter_sets(id)).collect();
+        let known_voter_sets: Vec<_> = self.node_ids().flat_map(|id| self.voter_sets(id)).collect();
 
         // Try every non-empty subset of the nodes. Bit 0 of the mask stands for node 1.
         for mask in 1..(1_u64 << self.node_count()) {
-            let nodes: BTreeSet<Endpoint> = self.ids().filter(|id| (mask >> (id - 1)) & 1 == 1).collect();
+            let nodes: BTreeSet<Endpoint> =
+                self.node_ids().filter(|id| (mask >> (id - 1)) & 1 == 1).collect();
             let reaches_all = |from| nodes.iter().all(|&to| from == to || self.network.is_open(from, to));
             if !nodes.iter().all(|&id| self.is_healthy(id) && reaches_all(id)) {
                 continue;

@@ -22,7 +22,7 @@ use crate::world::{Counts, World};
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(8);
 /// How late a session may expire, because cluster time stops during an election.
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(2);
-/// The client that acquires every lock at the end.
+/// The client that acquires every lock at the end. Its number is outside the range of ordinary clients.
 const LAST_CLIENT: Endpoint = client_endpoint(98);
 /// How long that client waits for one node before it also asks the next.
 const HEDGE_AFTER: Duration = Duration::from_secs(15);
@@ -33,7 +33,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Report {
     /// The seed of the plan.
     pub seed: u64,
-    /// Two runs with the same hash had the same events.
+    /// A hash of the run's events, for checking that a replay is identical.
     pub hash: u64,
     /// The number of events in the hash.
     pub events: u64,
@@ -93,8 +93,8 @@ async fn simulate(plan: &Plan, trace: Trace) -> (Vec<String>, Counts) {
     (violations, counts)
 }
 
-/// Checks that the repaired cluster recovers: clients finish, every lock can be acquired, and nothing
-/// remains. Returns the violations.
+/// Checks that the repaired cluster recovers: clients finish, every lock can be acquired, no session or
+/// request is left over, and all nodes catch up. Returns the violations.
 async fn check_recovery(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
     let mut violations = Vec::new();
     if !eventually(RECOVERY_TIMEOUT, || world.leader().is_some()).await {
@@ -138,7 +138,7 @@ async fn check_recovery(world: &mut World, rng: &mut SmallRng) -> Vec<String> {
     violations
 }
 
-/// A new client acquires every lock, as soon as the sessions of dead clients have expired.
+/// Acquires every lock with a new client, waiting long enough for the sessions of dead clients to expire.
 async fn acquire_all(world: &World, rng: &mut SmallRng) -> Result<(), String> {
     let caller = Caller::new(world.network.clone(), LAST_CLIENT, world.node_count(), rng.random());
     let session = SessionId::new(Uuid::from_u128(rng.random()));
@@ -169,6 +169,7 @@ async fn acquire_all(world: &World, rng: &mut SmallRng) -> Result<(), String> {
         }
     }
 
+    // The history must show that the client stopped relying on its locks before closing frees them.
     world.recorder.record(LAST_CLIENT, Observation::Lost(session));
     call(Call::Close(session)).await.map(drop)
 }

@@ -43,7 +43,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// Chooses delays within the limits that nodes support by default. Half of the seeds have none,
+    /// Draws latencies within the limits that nodes support by default. About half of the seeds have none,
     /// because a fast cluster grants more locks between two faults.
     pub(crate) fn random(plan: &Plan) -> Self {
         // Rotated, so that these random numbers differ from the others that the run draws from its seed.
@@ -81,7 +81,7 @@ impl Site {
         self.flushes.get(&node).copied().unwrap_or_default()
     }
 
-    /// The most that these delays add to a client's request: two round trips (client to leader, leader to
+    /// The most that these latencies add to a client's request: two round trips (client to leader, leader to
     /// follower) and two flushes (the one in progress, then the one with the request's entry).
     pub(crate) fn request_delay(&self) -> Duration {
         let longest_round_trip = self.round_trips.values().max().copied().unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Records all events of a simulation run: always as one hash, and as text if the plan asks for it.
 //!
-//! Equal hashes prove that two runs were equal. Text costs ten times as much as the rest of the simulation,
-//! so it is only formatted when it is kept.
+//! Comparing hashes shows whether two runs diverged. Text costs ten times as much as the rest of the
+//! simulation, so frequent events are formatted only if the text is kept.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -46,7 +46,6 @@ impl Trace {
         self.record(&[hash_bytes(line.as_bytes())], || line);
     }
 
-    /// Returns the hash of all events so far.
     pub(crate) fn hash(&self) -> u64 {
         self.inner().hash
     }
@@ -67,7 +66,7 @@ impl Trace {
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0000_0100_0000_01b3;
 
-/// FNV-1a over words: fast, and the same on every machine.
+/// A variant of FNV-1a over words, with a rotation: fast, and the same on every machine.
 fn mix(hash: u64, word: u64) -> u64 {
     (hash ^ word).wrapping_mul(FNV_PRIME).rotate_left(23)
 }

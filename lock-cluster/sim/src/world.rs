@@ -23,7 +23,6 @@ use crate::trace::Trace;
 /// The maximum clock drift in either direction, in parts per million. Quartz clocks drift by about 100, and a
 /// clock being slewed by up to 500.
 pub(crate) const DRIFT_PPM_MAX: i64 = 250;
-/// The locks that clients use.
 const LOCK_NAMES: [&str; 4] = ["gate", "yard", "event/rock", "event/jazz"];
 /// The number of log entries between two snapshots. Each run draws one value.
 const SNAPSHOT_EVERY: std::ops::Range<u64> = 15..120;
@@ -115,7 +114,7 @@ impl World {
     }
 
     /// Returns the ids of all nodes, including crashed ones.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = Endpoint> {
+    pub(crate) fn node_ids(&self) -> impl Iterator<Item = Endpoint> {
         self.machines.keys().copied()
     }
 
@@ -139,14 +138,13 @@ impl World {
         running.map(|member| member.service().status()).collect()
     }
 
-    /// Whether a node runs, and no fault slows it down.
+    /// Whether a node is running, is not paused, and has no slow-disk fault. Ignores the network.
     pub(crate) fn is_healthy(&self, id: Endpoint) -> bool {
         self.scopes.contains_key(&id) && !self.paused.contains(&id) && !self.disk(id).is_slow()
     }
 
-    /// Returns the nodes that do not run.
     pub(crate) fn crashed_nodes(&self) -> Vec<Endpoint> {
-        self.ids().filter(|id| !self.scopes.contains_key(id)).collect()
+        self.node_ids().filter(|id| !self.scopes.contains_key(id)).collect()
     }
 
     /// Starts or restarts a node from the contents of its disk.
@@ -223,7 +221,7 @@ impl World {
         self.clients.insert(id, Client::start(caller, self.rng.random(), scope, recorder, lock_names));
     }
 
-    /// Ends all faults and starts all dead nodes.
+    /// Repairs the network and the disks, resumes what is paused, and restarts crashed nodes.
     pub(crate) async fn repair(&mut self) {
         self.trace.record_text("everything is repaired");
         self.network.heal_paths();

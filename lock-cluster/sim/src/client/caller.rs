@@ -23,17 +23,16 @@ use crate::world::{member_config, node_id};
 
 /// How long a call waits for an overdue reply before it asks the other nodes once more.
 const OVERDUE_WAIT: Duration = Duration::from_millis(250);
-/// How often the client checks a connection that is silent.
+/// How often the client checks whether a firewall has silently dropped its connection.
 const CONNECTION_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A request that is awaiting its reply.
 struct InFlight<'a, T> {
     node: NodeUrl,
     sent_at: Duration,
     reply: BoxFuture<'a, Result<T, Problem>>,
 }
 
-/// The connection of one client to all nodes.
+/// Routes one client's requests to the nodes.
 pub(crate) struct Caller {
     network: Network,
     endpoint: Endpoint,
@@ -102,11 +101,7 @@ impl Caller {
 
         while !give_up() {
             // Send the request to the next node, unless one to that node is still in flight.
-            let node = {
-                let mut inner = self.inner();
-                let Inner { nodes, rng } = &mut *inner;
-                route.node(nodes, rng)
-            };
+            let node = self.next_node(&mut route);
             in_flight.retain(|request| local_time() - request.sent_at < request_age_max);
             let is_in_flight = in_flight.iter().any(|request| request.node == node);
             if !is_in_flight {
@@ -148,6 +143,12 @@ impl Caller {
         None
     }
 
+    fn next_node(&self, route: &mut Route) -> NodeUrl {
+        let mut inner = self.inner();
+        let Inner { nodes, rng } = &mut *inner;
+        route.node(nodes, rng)
+    }
+
     /// Sends a request to one node, and resends it if the connection goes silent.
     async fn send<T: Send + 'static>(
         &self,
@@ -163,6 +164,7 @@ impl Caller {
                 while !self.network.is_forgotten(flow) {
                     SimRt::sleep(CONNECTION_CHECK_INTERVAL).await;
                 }
+                // A client notices the silence only after a delay.
                 SimRt::sleep(CONNECTION_CHECK_INTERVAL).await;
             };
             match SimRt::select2(self.network.call(path, kind, serve.clone()), connection_lost).await {

@@ -1,8 +1,8 @@
 //! Simulated clients. They follow the real client's rules, but behave like careless programs.
 //!
 //! A client opens a session and keeps it alive. Two workers acquire, hold and release locks, resend acquires
-//! that already got a response, and stop waiting at any moment. Everything that a client sees is recorded in
-//! the history.
+//! that already got a response, and stop waiting at any moment. The results of acquires and releases, and
+//! the loss of sessions, are recorded in the history.
 
 mod caller;
 mod session;
@@ -34,7 +34,7 @@ pub(crate) const TTL_MAX: Duration = Duration::from_millis(*TTL_MS.end());
 
 /// The share of sessions whose keep-alives acknowledge finished attempts.
 const ACKNOWLEDGE_PERCENT: u32 = 50;
-/// The share of sessions that are closed. The others are left to expire.
+/// The share of sessions that are closed. The others are left to expire, unless the client is stopping.
 const CLOSE_PERCENT: u32 = 85;
 /// How long opening or closing a session waits for one node before it also asks the next.
 const SESSION_HEDGE_AFTER: Duration = Duration::from_secs(1);
@@ -110,7 +110,6 @@ impl Client {
         self.state.has_finished.load(Ordering::Relaxed)
     }
 
-    /// Kills the process.
     pub(crate) fn kill(&self) {
         self.scope.kill();
         let session = self.state.session.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -145,10 +144,11 @@ impl ClientState {
 
             let keep_alive = SimRt::spawn(session.clone().keep_alive());
             let workers: Vec<_> =
-                (0..WORKERS).map(|_| SimRt::spawn(worker::work(self.clone(), session.clone()))).collect();
+                (0..WORKERS).map(|_| SimRt::spawn(worker::run(self.clone(), session.clone()))).collect();
             for worker in workers {
                 let _ = worker.await;
             }
+            // This also ends the keep-alive task.
             session.mark_lost();
             let _ = keep_alive.await;
 
@@ -163,7 +163,6 @@ impl ClientState {
         self.is_stopping.load(Ordering::Relaxed)
     }
 
-    /// Returns true with a probability of `percent`.
     fn chance(&self, percent: u32) -> bool {
         self.rng().random_range(0..100) < percent
     }

@@ -23,10 +23,9 @@ pub(crate) struct Session {
     pub(crate) id: SessionId,
     caller: Arc<Caller>,
     recorder: Recorder,
-    /// Whether keep-alives acknowledge finished ids. A client that never does can fetch any old result again.
+    /// Whether keep-alives acknowledge finished attempts, which lets the cluster discard their results.
     acknowledges: bool,
     inner: Mutex<Inner>,
-    /// Wakes the tasks that wait in [`Self::lost`].
     loss_signal: Notify,
 }
 
@@ -57,8 +56,8 @@ impl Session {
         let loss_signal = Notify::new();
         let session = Arc::new(Self { id, caller, recorder, acknowledges, inner, loss_signal });
 
-        // Spawn outside the client's scope, so the loss is also recorded during a pause. A resumed client
-        // checks its clock before doing anything else.
+        // Spawn outside the client's scope, so the loss is also recorded during a pause. That is sound,
+        // because a resumed client checks its clock before it relies on a lock again.
         drop(Scope::spawn(None, session.clone().watch_deadline()));
         Some(session)
     }
@@ -142,7 +141,8 @@ impl Session {
 
             match &outcome.response {
                 Ok(_) => {}
-                // A delayed request can open an empty session under this id, after the first one has expired.
+                // `NeverAnswered` also means expiry: a delayed open request has since recreated the session,
+                // without the attempts that this keep-alive acknowledges.
                 Err(problem) if matches!(problem.reason, Reason::SessionExpired | Reason::NeverAnswered) => {
                     self.mark_expired();
                 }

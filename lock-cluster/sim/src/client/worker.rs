@@ -1,4 +1,6 @@
 //! A simulated client's workload: random acquires, holds, releases and duplicate requests.
+//!
+//! An *attempt* is one acquire with its retries and its release.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,8 +36,8 @@ const LONG_HOLD_PERCENT: u32 = 10;
 const LOCK_COUNTS: [usize; 10] = [1, 1, 1, 1, 1, 1, 1, 2, 2, 3];
 const WAITS_MS: [u64; 10] = [0, 0, 400, 400, 400, 3_000, 3_000, 3_000, 3_000, 3_000];
 
-/// Makes attempts until the session is lost or the client stops.
-pub(super) async fn work(client: Arc<ClientState>, session: Arc<Session>) {
+/// Makes a random number of attempts. Ends early if the session is lost or the client stops.
+pub(super) async fn run(client: Arc<ClientState>, session: Arc<Session>) {
     let mut past_acquires: Vec<(AcquireId, Call)> = Vec::new();
     // Limit the attempts, so that sessions also close while other clients are waiting.
     let attempts = client.rng().random_range(3..40);
@@ -45,26 +47,26 @@ pub(super) async fn work(client: Arc<ClientState>, session: Arc<Session>) {
             break;
         }
 
-        let worker = Worker { client: &client, session: &session, id };
-        let acquire = worker.run().await;
+        let attempt = AttemptRunner { client: &client, session: &session, id };
+        let acquire = attempt.run().await;
         past_acquires.push((id, acquire));
 
         SimRt::sleep(client.random_millis(0..150)).await;
         if client.chance(DUPLICATE_PERCENT) {
             let (id, acquire) = past_acquires[client.rng().random_range(0..past_acquires.len())].clone();
-            Worker { id, ..worker }.send_acquire(&acquire, HEDGE_AFTER).await;
+            AttemptRunner { id, ..attempt }.send_acquire(&acquire, HEDGE_AFTER).await;
         }
     }
 }
 
 /// Sends the requests of one attempt, which all carry the same acquire id.
-struct Worker<'a> {
+struct AttemptRunner<'a> {
     client: &'a ClientState,
     session: &'a Session,
     id: AcquireId,
 }
 
-impl Worker<'_> {
+impl AttemptRunner<'_> {
     /// Acquires, holds and releases locks. Returns the acquire request, so that it can be resent later.
     async fn run(&self) -> Call {
         let names = self.random_names();
@@ -96,7 +98,7 @@ impl Worker<'_> {
         acquire
     }
 
-    /// Holds the locks for some time, or until they are lost.
+    /// Holds the locks for a random time, or until they are broken or the session is lost.
     async fn hold(&self, acquire: &Call) {
         let hold_ms = if self.client.chance(LONG_HOLD_PERCENT) { 500..3_000 } else { 1..250 };
         let mut remaining = self.client.random_millis(hold_ms);

@@ -2,8 +2,8 @@
 //! entry.
 //!
 //! The first node that applies an entry defines its result. Every later result is compared with it, including
-//! replays after a restart and installed snapshots. An entry that was applied and then lost shows up as two
-//! different results.
+//! replays after a restart and installed snapshots. If an applied entry is lost and another takes its index,
+//! that index has two different results.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,7 +17,7 @@ use crate::trace::{Trace, hash_bytes};
 /// An arbitrary number that marks an installed snapshot in the trace hash.
 const SNAPSHOT_TAG: u64 = 0x5a;
 
-/// The results of all log entries. Clones share them.
+/// The expected results of the applied entries, and the violations found so far. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Agreement(Arc<Mutex<Inner>>);
 

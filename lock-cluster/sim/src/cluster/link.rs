@@ -1,6 +1,6 @@
 //! openraft's connections to other nodes, on the simulated network.
 //!
-//! Log entries are sent either over a stream, as between real nodes, or (in about a third of the runs) as
+//! Log entries are sent either over a stream, as between real nodes, or (in some of the runs) as
 //! single requests. Those can be late, duplicated or reordered. That never happens within a TCP connection,
 //! but safety must not depend on it. In both cases, a request without a response ends its connection, so the
 //! next one needs another.
@@ -33,14 +33,14 @@ use crate::site::Endpoint;
 /// openraft's type configuration, on the simulated runtime.
 type C = Cfg<SimRt>;
 
-/// Short, so that a retry often overtakes the delayed original.
+/// For appends without a stream. Short, so that a retry often overtakes the delayed original.
 const SINGLE_REQUEST_DEADLINE: Duration = Duration::from_millis(75);
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(2);
-/// The deadlines of [`Plant::LoopbackDeadlines`].
+/// The deliberately short deadlines of the planted bug [`Plant::LoopbackDeadlines`].
 const PLANTED_VOTE_DEADLINE: Duration = Duration::from_millis(225);
 const PLANTED_HEARTBEAT_DEADLINE: Duration = Duration::from_millis(100);
 
-/// Creates the connections of one node.
+/// Creates a node's [`Link`] to each peer.
 pub(super) struct Links {
     /// The connection pool for each peer.
     pub(super) spares: BTreeMap<Endpoint, Spares>,
@@ -51,18 +51,17 @@ impl RaftNetworkFactory<C> for Links {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, _: &PeerNode) -> Link {
-        let has_loopback_deadlines = self.plant == Some(Plant::LoopbackDeadlines);
-        Link { spares: self.spares[&target].clone(), idle: None, has_loopback_deadlines }
+        let has_planted_deadlines = self.plant == Some(Plant::LoopbackDeadlines);
+        Link { spares: self.spares[&target].clone(), idle: None, has_planted_deadlines }
     }
 }
 
-/// A connection to one node.
+/// openraft's client for one peer.
 pub(super) struct Link {
     spares: Spares,
     /// The last append connection, kept for reuse if all its requests got responses.
     idle: Option<Connection>,
-    /// Whether the bug [`Plant::LoopbackDeadlines`] is planted.
-    has_loopback_deadlines: bool,
+    has_planted_deadlines: bool,
 }
 
 impl Link {
@@ -83,7 +82,8 @@ impl Link {
         &self,
         call: impl Future<Output = Result<T, RPCError<C>>> + Send,
     ) -> Result<T, RPCError<C>> {
-        if self.has_loopback_deadlines {
+        // The planted bug bypasses the pool, so its deadline must also cover a handshake.
+        if self.has_planted_deadlines {
             let response = SimRt::timeout(PLANTED_VOTE_DEADLINE, self.with_new_connection(call)).await;
             return response.map_err(|_| unreachable("too late"))?;
         }
@@ -141,11 +141,11 @@ impl RaftNetworkV2<C> for Link {
         Box::pin(async move {
             let connection = self.append_connection().await?;
             // Recognize heartbeats by their size hint: only their stream has a known length.
-            let has_planted_deadline = self.has_loopback_deadlines && input.size_hint() == (1, Some(1));
+            let use_planted_deadline = self.has_planted_deadlines && input.size_hint() == (1, Some(1));
             let Spares { network, path, .. } = &self.spares;
             let stream = AppendStream::new(network.clone(), *path, input, connection, &mut self.idle);
             let responses = futures::stream::unfold(stream, move |mut stream| async move {
-                let response = if has_planted_deadline {
+                let response = if use_planted_deadline {
                     SimRt::timeout(PLANTED_HEARTBEAT_DEADLINE, stream.next()).await.ok().flatten()?
                 } else {
                     stream.next().await?
@@ -231,6 +231,7 @@ impl RaftNetworkV2<C> for Link {
         };
 
         let transfer = self.with_new_connection(async {
+            // The network silently drops a message above its size limit.
             if !fits {
                 SimRt::sleep(SNAPSHOT_DEADLINE).await;
                 return Err(unreachable("no answer"));

@@ -34,7 +34,6 @@ impl Member {
         self.id
     }
 
-    /// The scope of the node's tasks.
     pub(crate) fn scope(&self) -> &Arc<Scope> {
         &self.scope
     }
@@ -72,7 +71,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Starts the node. It may be killed before it has started.
+    /// Boots the node and attaches it to the network, unless `scope` is killed first.
     pub(crate) async fn start(&self, scope: Arc<Scope>) {
         let machine = self.clone();
         let boot_task = Scope::spawn(Some(scope.clone()), async move { machine.boot(scope).await });
@@ -81,7 +80,7 @@ impl Machine {
         }
     }
 
-    /// Does the same as `Node::start`, with simulated devices.
+    /// Assembles the node like `Node::start`, but with simulated devices and no HTTP server.
     async fn boot(self, scope: Arc<Scope>) -> Arc<Member> {
         let log = LogStore::<SimRt>::new(self.disk.open_log());
         let observer = ReplicaObserver::new(self.agreement, self.id);
@@ -110,6 +109,7 @@ impl Machine {
             founded.expect("no other task founds the cluster");
         }
 
+        // The simulation injects its faults from outside, so the node's own fault injection stays off.
         let faults_enabled = false;
         let faults = NodeFaults::new(faults_enabled, &self.members);
         let service = LockService::start(consensus.clone(), replica, clock, faults);

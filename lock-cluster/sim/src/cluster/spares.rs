@@ -43,7 +43,6 @@ impl Connection {
     }
 }
 
-/// An idle connection in the pool.
 struct Spare {
     purpose: Purpose,
     connection: Connection,
@@ -74,10 +73,12 @@ impl Spares {
             }
 
             // Wait for the new connection, or for any other that enters the pool first.
-            let task = connect_task.get_or_insert_with(|| Box::pin(SimRt::spawn(self.clone().add(purpose))));
+            let task =
+                connect_task.get_or_insert_with(|| Box::pin(SimRt::spawn(self.clone().open_spare(purpose))));
             if let Select2::First(result) = SimRt::select2(task, self.added.notified()).await {
                 // Give up if the task was killed, or could not connect.
                 result.ok().flatten()?;
+                // If another caller takes the new spare first, connect again.
                 connect_task = None;
             }
         }
@@ -88,7 +89,7 @@ impl Spares {
         self.added.notify_waiters();
     }
 
-    /// Opens a new connection.
+    /// Returns `None` if the handshake times out or the peer has crashed.
     pub(super) async fn connect(&self) -> Option<Connection> {
         let handshake = async {
             for step in HANDSHAKE {
@@ -100,15 +101,15 @@ impl Spares {
         Some(Connection { member, flow: self.network.flow(self.path) })
     }
 
-    /// Returns a working connection for an RPC. As in a real node, a silently dead spare costs a timeout,
-    /// after which all spares are discarded.
+    /// Returns a working connection for an RPC. As in a real node, a spare that the firewall has forgotten
+    /// costs a timeout, after which all spares are discarded.
     pub(super) async fn take_for_call(&self) -> Option<Connection> {
         let spare = self.take(Purpose::Call).await?;
-        if self.network.is_forgotten(spare.flow) { self.replace_silent().await } else { Some(spare) }
+        if self.network.is_forgotten(spare.flow) { self.replace_dead_spares().await } else { Some(spare) }
     }
 
     /// Waits as long as it takes to notice a dead connection, then opens a new one and discards all spares.
-    async fn replace_silent(&self) -> Option<Connection> {
+    async fn replace_dead_spares(&self) -> Option<Connection> {
         SimRt::sleep(CALL_OVERDUE).await;
         let connection = self.connect().await?;
         self.live_spares().clear();
@@ -119,7 +120,7 @@ impl Spares {
     pub(super) async fn maintain(self, consensus: Consensus<SimRt>) {
         loop {
             if self.live_spares().iter().any(|spare| self.network.is_forgotten(spare.connection.flow)) {
-                self.replace_silent().await;
+                self.replace_dead_spares().await;
             }
 
             let sent_at = SimRt::now();
@@ -140,14 +141,14 @@ impl Spares {
         for purpose in [Purpose::Call, Purpose::Append] {
             let available = self.live_spares().iter().filter(|spare| spare.purpose == purpose).count();
             for _ in available..SPARES {
-                handshakes.push(self.clone().add(purpose));
+                handshakes.push(self.clone().open_spare(purpose));
             }
         }
         join_all(handshakes).await;
     }
 
     /// Opens a connection and puts it into the pool. Returns `None` if connecting fails.
-    async fn add(self, purpose: Purpose) -> Option<()> {
+    async fn open_spare(self, purpose: Purpose) -> Option<()> {
         self.connect().await.map(|connection| self.put(purpose, connection))
     }
 

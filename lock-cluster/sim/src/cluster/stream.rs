@@ -1,7 +1,7 @@
 //! Simulates the stream over which a leader replicates log entries to another node.
 //!
 //! Requests are pipelined and arrive in order. A lost message breaks the connection, which the sender detects
-//! only by a timeout.
+//! by a hang-up or a timeout.
 
 use std::time::Duration;
 
@@ -46,8 +46,8 @@ pub(super) struct AppendStream<'s, S> {
     arriving: Option<InTransit<AppendResult<C>>>,
     /// The number of requests that have no response yet.
     outstanding: usize,
-    /// Holds back commit-only requests, which a later request may supersede.
-    held: CommitHold<SimRt, <SimRt as AsyncRuntime>::Instant>,
+    /// Holds back requests that only advance the commit index, because a later request may supersede them.
+    commit_hold: CommitHold<SimRt, <SimRt as AsyncRuntime>::Instant>,
     /// The start of the stall timeout: the last response, or the first request after an idle period.
     progress_at: <SimRt as AsyncRuntime>::Instant,
 }
@@ -92,13 +92,14 @@ where
             response_rx,
             arriving: None,
             outstanding: 0,
-            held: CommitHold::default(),
+            commit_hold: CommitHold::default(),
             progress_at: SimRt::now(),
         }
     }
 
     /// Returns the next response; `None` after the last one or an error.
     pub(super) async fn next(&mut self) -> Option<Reply> {
+        // Only a successful response puts the connection back, so any other exit ends the stream.
         let connection = self.connection.take()?;
         loop {
             if self.input.is_none() && self.outstanding == 0 {
@@ -120,15 +121,15 @@ where
                 }
                 Event::Request(None) => {
                     self.input = None;
-                    let held = self.held.release();
+                    let held = self.commit_hold.release();
                     self.send(held);
                 }
                 Event::Request(Some(request)) => {
-                    let ready = self.held.pass(SimRt::now(), *request);
+                    let ready = self.commit_hold.pass(SimRt::now(), *request);
                     self.send(ready);
                 }
                 Event::HoldExpired => {
-                    let held = self.held.release();
+                    let held = self.commit_hold.release();
                     self.send(held);
                 }
                 Event::Broken => {
@@ -159,7 +160,9 @@ where
 
     /// Waits for the next event. Responses take priority over requests, as on real connections.
     async fn next_event(&mut self) -> Event {
-        let Self { input, network, path, response_rx, arriving, outstanding, held, progress_at, .. } = self;
+        let Self {
+            input, network, path, response_rx, arriving, outstanding, commit_hold, progress_at, ..
+        } = self;
         let response = receive(response_rx, arriving);
         let window_has_room = *outstanding < WINDOW;
         let request = async {
@@ -177,7 +180,7 @@ where
             }
         };
         let hold_expired = async {
-            match held.due() {
+            match commit_hold.due() {
                 Some(due) => SimRt::sleep_until(due).await,
                 None => std::future::pending().await,
             }
@@ -185,11 +188,11 @@ where
 
         match SimRt::select4(response, request, hold_expired, stalled).await {
             Select4::First(Some(response)) => Event::Response(response),
-            // The peer stopped. Its OS may close the connection, or the whole machine may be gone.
+            // The receiving end has stopped. Either its hang-up arrives, or the sender waits for a timeout.
             Select4::First(None) => {
-                let is_closed =
+                let got_hang_up =
                     network.flip_coin() && network.send(path.reversed(), "append", Step::HangUp).is_some();
-                if !is_closed {
+                if !got_hang_up {
                     SimRt::sleep(STALL_DEADLINE).await;
                 }
                 Event::Broken

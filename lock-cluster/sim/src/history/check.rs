@@ -1,9 +1,11 @@
 //! Checks the lock service's safety properties in one pass over a history: all that the clients observed.
 //!
+//! A client *relies on* a lock from the grant until it starts the release or considers its session lost.
+//!
 //! | rule | violated when |
 //! |---|---|
 //! | a lock has one holder | a client is granted a lock while another one relies on it |
-//! | fencing tokens increase | a client gets a token that is not higher than one that was received before it asked |
+//! | fencing tokens increase | a grant's token does not exceed all tokens received before its request |
 //! | one grant has one token | two attempts get the same token, or one attempt gets two |
 //! | retries are idempotent | a retry gets a response that contradicts an earlier one |
 //! | a session lives for its time to live | a session expires while its client relies on it |
@@ -13,14 +15,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lock_core::{LockName, LockNames, SessionId};
 
-use super::{Attempt, Observation, Verdict};
+use super::{Attempt, Observation, ReadId, Token, Verdict};
 
 /// Returns the violations in a history, each with its time.
 pub(crate) fn check(history: &[(u64, Observation)]) -> Vec<String> {
     let mut checker = Checker::default();
     let mut violations = Vec::new();
     for (at_ns, observation) in history {
-        checker.step += 1;
+        checker.position += 1;
         if let Err(violation) = checker.observe(observation) {
             violations.push(format!("{:.6} s: {violation}", *at_ns as f64 / 1e9));
         }
@@ -32,26 +34,25 @@ pub(crate) fn check(history: &[(u64, Observation)]) -> Vec<String> {
 #[derive(Default)]
 struct Checker {
     /// The position of the current observation in the history, counted from 1.
-    step: usize,
+    position: usize,
     attempts: BTreeMap<Attempt, AttemptState>,
     /// The attempt that was granted each token.
-    tokens: BTreeMap<u64, Attempt>,
+    tokens: BTreeMap<Token, Attempt>,
     /// The locks on which clients rely, with their tokens.
-    held: BTreeMap<LockName, u64>,
+    held: BTreeMap<LockName, Token>,
     /// The sessions on which their clients no longer rely.
     lost_sessions: BTreeSet<SessionId>,
-    /// Tokens that an administrator wanted to break. Their holders may learn of it late.
-    broken: BTreeSet<u64>,
-    /// Tokens whose release was confirmed, and the step of the confirmation.
-    released: BTreeMap<u64, usize>,
-    /// The reads that have no result yet, by id.
-    pending_reads: BTreeMap<u64, PendingRead>,
+    /// Tokens that an administrator tried to break. Their holders may learn of it late.
+    broken: BTreeSet<Token>,
+    /// Tokens whose release was confirmed, and the position of the confirmation.
+    released: BTreeMap<Token, usize>,
+    pending_reads: BTreeMap<ReadId, PendingRead>,
 }
 
 struct AttemptState {
     names: LockNames,
     /// The highest token that any client knew before this attempt began.
-    token_floor: Option<u64>,
+    token_floor: Option<Token>,
     last_verdict: Option<Verdict>,
     release_started: bool,
     release_confirmed: bool,
@@ -60,26 +61,15 @@ struct AttemptState {
 struct PendingRead {
     name: LockName,
     /// The token of the client that relied on the lock when the read began.
-    held: Option<u64>,
-    start_step: usize,
+    held: Option<Token>,
+    started_at: usize,
 }
 
 impl Checker {
     /// Applies the next observation. Fails if it violates a rule.
     fn observe(&mut self, observation: &Observation) -> Result<(), String> {
         match observation {
-            Observation::Acquires(attempt, names) => {
-                let token_floor = self.tokens.last_key_value().map(|(token, _)| *token);
-                let names = names.clone();
-                let state = AttemptState {
-                    names,
-                    token_floor,
-                    last_verdict: None,
-                    release_started: false,
-                    release_confirmed: false,
-                };
-                self.attempts.insert(*attempt, state);
-            }
+            Observation::Acquires(attempt, names) => self.begin_attempt(*attempt, names),
             Observation::Answered(attempt, verdict) => self.check_response(*attempt, *verdict)?,
             Observation::Releases(attempt) => {
                 let state = self.attempt(*attempt);
@@ -92,7 +82,7 @@ impl Checker {
                 let state = self.attempt(*attempt);
                 state.release_confirmed = true;
                 if let Some(Verdict::Granted(token)) = state.last_verdict {
-                    self.released.entry(token).or_insert(self.step);
+                    self.released.entry(token).or_insert(self.position);
                 }
             }
             Observation::NotHeld(attempt) => {
@@ -119,11 +109,22 @@ impl Checker {
             Observation::Looks(read_id, name) => {
                 let held = self.held.get(name).copied();
                 self.pending_reads
-                    .insert(*read_id, PendingRead { name: name.clone(), held, start_step: self.step });
+                    .insert(*read_id, PendingRead { name: name.clone(), held, started_at: self.position });
             }
             Observation::Saw(read_id, seen) => self.check_read(*read_id, *seen)?,
         }
         Ok(())
+    }
+
+    fn begin_attempt(&mut self, attempt: Attempt, names: &LockNames) {
+        let state = AttemptState {
+            names: names.clone(),
+            token_floor: self.tokens.last_key_value().map(|(token, _)| *token),
+            last_verdict: None,
+            release_started: false,
+            release_confirmed: false,
+        };
+        self.attempts.insert(attempt, state);
     }
 
     /// Checks that the response to an acquire is consistent with the attempt's earlier responses.
@@ -154,7 +155,7 @@ impl Checker {
     }
 
     /// Checks that a grant's token is unique and high enough, and that its locks have no other holder.
-    fn check_grant(&mut self, attempt: Attempt, token: u64) -> Result<(), String> {
+    fn check_grant(&mut self, attempt: Attempt, token: Token) -> Result<(), String> {
         let state = self.attempt(attempt);
         let AttemptState { token_floor, release_started, .. } = *state;
         let names = state.names.clone();
@@ -187,13 +188,13 @@ impl Checker {
     }
 
     /// Checks that a read is not stale. `seen` is the holder's token, or `None` if the lock was seen free.
-    fn check_read(&mut self, read_id: u64, seen: Option<u64>) -> Result<(), String> {
-        let PendingRead { name, held, start_step } =
+    fn check_read(&mut self, read_id: ReadId, seen: Option<Token>) -> Result<(), String> {
+        let PendingRead { name, held, started_at } =
             self.pending_reads.remove(&read_id).expect("the start of the read was recorded");
 
         if let Some(token) = seen
-            && let Some(&release_step) = self.released.get(&token)
-            && release_step < start_step
+            && let Some(&released_at) = self.released.get(&token)
+            && released_at < started_at
         {
             return Err(format!("{name} was seen held under {token}, which had been released before"));
         }

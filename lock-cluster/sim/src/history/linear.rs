@@ -21,12 +21,11 @@ use super::Observation;
 use super::lock::{Lock, Outcome};
 use super::operation::{Operation, operations};
 
-/// The most operations with a known outcome in one window.
+/// The most operations that return within one window.
 pub(super) const KNOWN_MAX: usize = 24;
-/// The most operations with an unknown outcome in one window.
+/// The most operations that may still be in flight at the end of a searched window.
 pub(super) const UNKNOWN_MAX: usize = 16;
 
-/// The result of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Findings {
     /// One message per window that is not linearizable.
@@ -63,7 +62,7 @@ fn check_lock(name: &LockName, operations: &[Operation], findings: &mut Findings
     let mut previous_end = None;
     for chunk in returns.chunks(KNOWN_MAX) {
         let end = chunk[chunk.len() - 1];
-        let window = window(operations, previous_end, end);
+        let window = select_window(operations, previous_end, end);
         previous_end = Some(end);
 
         let unknown_outcomes = window.iter().filter(|operation| operation.returned.is_none()).count();
@@ -78,10 +77,10 @@ fn check_lock(name: &LockName, operations: &[Operation], findings: &mut Findings
     }
 }
 
-/// Returns the operations that return after position `after`, up to `end`. Writes still in flight at `end`
-/// are included with an unknown outcome.
-fn window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Operation> {
-    let is_before_window = |step: usize| after.is_some_and(|after| step <= after);
+/// Selects the operations to check between the history positions `after` (exclusive) and `end`. Writes still
+/// in flight at `end` are included with an unknown outcome.
+fn select_window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Operation> {
+    let is_before_window = |position: usize| after.is_some_and(|after| position <= after);
     // The highest token that was known before the window. All holders with lower tokens had ended when it was
     // granted.
     let earlier = operations.iter().filter(|operation| operation.returned.is_some_and(is_before_window));
@@ -112,7 +111,7 @@ fn window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Ope
             _ if is_obsolete && (began_earlier || operation.is_uncertain()) => {}
             // A read that began before the window may show the state of that time.
             Some(_) if began_earlier && operation.is_read() => {}
-            Some(returned) if returned > end => window.extend(operation.before_return()),
+            Some(returned) if returned > end => window.extend(operation.as_in_flight()),
             _ => window.push(operation.clone()),
         }
     }
@@ -121,14 +120,14 @@ fn window(operations: &[Operation], after: Option<usize>, end: usize) -> Vec<Ope
 
 fn is_linearizable(window: &[Operation]) -> bool {
     // Each operation gets its own process in the checker. One that never returned is made to return last.
-    let mut steps = Vec::new();
+    let mut events = Vec::new();
     for (process, operation) in window.iter().enumerate() {
-        steps.push((operation.called, process, Action::Call(operation.outcome)));
-        steps.push((operation.returned.unwrap_or(usize::MAX), process, Action::Response(operation.outcome)));
+        events.push((operation.called, process, Action::Call(operation.outcome)));
+        events.push((operation.returned.unwrap_or(usize::MAX), process, Action::Response(operation.outcome)));
     }
-    steps.sort_by_key(|(step, ..)| *step);
+    events.sort_by_key(|(position, ..)| *position);
 
-    let actions = steps.into_iter().map(|(_, process, action)| (process, action));
+    let actions = events.into_iter().map(|(_, process, action)| (process, action));
     WGLChecker::<Lock>::is_linearizable(History::from_actions(actions.collect()))
 }
 

@@ -1,39 +1,39 @@
 //! The sequential specification of one lock with fencing tokens.
 //!
 //! The search in [`linear`](super::linear) applies operations to this model one by one, and checks that each
-//! observed response is possible.
+//! observed response is possible. It checks one *window* of the history at a time, so the holder is initially
+//! unknown.
 
 use std::collections::BTreeSet;
 
 use todc_utils::specifications::Specification;
 
-use super::Attempt;
+use super::{Attempt, Token};
 
 /// An operation on the lock, with its observed response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// The attempt got the lock, under this token.
-    Acquired(Attempt, u64),
-    /// The attempt may have got the lock; the token is known if the response came later.
-    MayHaveAcquired(Attempt, Option<u64>),
+    Acquired(Attempt, Token),
+    /// The attempt may have got the lock. The token is known if the grant arrived after the checked window.
+    MayHaveAcquired(Attempt, Option<Token>),
     /// The attempt did not get the lock, because another one held it.
     FoundHeld,
     /// The holder released the lock, and that was confirmed.
-    Released(Attempt, u64),
+    Released(Attempt, Token),
     /// The cluster confirmed the release of an attempt with an unknown outcome, which now can never hold the
     /// lock.
     Closed(Attempt),
     /// The attempt may have lost the lock, for example with its session.
-    MayHaveEnded(Attempt, Option<u64>),
+    MayHaveEnded(Attempt, Option<Token>),
     /// An administrator may have broken the lock that was held under this token.
-    MayHaveBroken(u64),
-    /// A read showed the holder's token. The attempt is known if the token was granted to a client that
-    /// received it.
-    SeenHeld(Option<Attempt>, u64),
+    MayHaveBroken(Token),
+    /// A read showed the holder's token. The attempt is known if a client received that token in a grant.
+    SeenHeld(Option<Attempt>, Token),
     /// A read showed that the lock is free.
     SeenFree,
-    /// Not a real operation: this token was granted before the checked part of the history began.
-    KnownToken(u64),
+    /// Not a real operation: this token was granted before the checked window.
+    KnownToken(Token),
 }
 
 /// The specification that the linearizability checker runs.
@@ -44,7 +44,7 @@ pub(super) struct Lock;
 pub(super) struct State {
     holder: Holder,
     /// The highest token that is known to have been granted.
-    highest_token: u64,
+    highest_token: Token,
     /// Attempts that can no longer get the lock.
     closed: BTreeSet<Attempt>,
 }
@@ -53,15 +53,15 @@ pub(super) struct State {
 enum Holder {
     /// The lock may be free or held by anyone.
     Unknown,
-    /// The lock is free.
+    /// The lock is known to be free.
     Nobody,
     /// The holder, known by its attempt, its token or both.
-    Known { attempt: Option<Attempt>, token: Option<u64> },
+    Known { attempt: Option<Attempt>, token: Option<Token> },
 }
 
 impl Holder {
     /// Whether this attempt holds the lock; `None` if that is not known.
-    fn is_attempt(self, attempt: Attempt, token: Option<u64>) -> Option<bool> {
+    fn is_attempt(self, attempt: Attempt, token: Option<Token>) -> Option<bool> {
         match (self, token) {
             (Self::Unknown, _) => None,
             (Self::Nobody, _) => Some(false),
@@ -72,7 +72,7 @@ impl Holder {
     }
 
     /// The holder after this attempt has ended.
-    fn without(self, attempt: Attempt, token: Option<u64>) -> Self {
+    fn without(self, attempt: Attempt, token: Option<Token>) -> Self {
         match self.is_attempt(attempt, token) {
             Some(true) => Self::Nobody,
             Some(false) => self,
@@ -93,7 +93,8 @@ impl Specification for Lock {
         State { holder: Holder::Unknown, highest_token: 0, closed: BTreeSet::new() }
     }
 
-    /// Returns whether `outcome` is possible in `state`, and the next state.
+    /// Returns whether `outcome` is possible in `state`, and the next state. The `MayHave…` outcomes are
+    /// always possible: where they cannot take effect, they count as never having happened.
     fn apply(outcome: &Outcome, state: &State) -> (bool, State) {
         let holder = state.holder;
         let mut next = state.clone();

@@ -1,8 +1,8 @@
 //! Records what a run's clients observed, and checks that a correct lock service could have produced it.
 //!
 //! The clients write the [`History`] themselves: their requests, the responses, and when they stopped relying
-//! on a lock. The nodes add nothing, so the checks need not trust them. A missing response means an unknown
-//! outcome, from which no check concludes anything.
+//! on a lock. The nodes add nothing, so the checks need not trust them. A request without a response has an
+//! unknown outcome: it may or may not have taken effect.
 //!
 //! | check | method |
 //! |---|---|
@@ -23,6 +23,11 @@ use lock_core::{AcquireId, LockName, LockNames, SessionId};
 
 pub(crate) use check::check;
 
+/// The value of a fencing token.
+pub(crate) type Token = u64;
+/// Pairs the start of a read with its result.
+pub(crate) type ReadId = u64;
+
 /// One attempt of one session to acquire locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Attempt {
@@ -42,8 +47,8 @@ impl fmt::Display for Attempt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// The attempt holds its locks under this fencing token.
-    Granted(u64),
-    /// Another session holds one of the locks.
+    Granted(Token),
+    /// Refused without waiting: another attempt holds one of the locks, or is queued for it.
     Held,
     /// The locks were not granted within the wait.
     TimedOut,
@@ -64,19 +69,19 @@ pub(crate) enum Observation {
     Releases(Attempt),
     /// The cluster has confirmed the release.
     Released(Attempt),
-    /// The cluster responded to a release that the attempt never held its locks.
+    /// The cluster rejected the release, because the attempt never held its locks.
     NotHeld(Attempt),
     /// A client stops relying on its session: the deadline passed, it is closing the session, or it was
     /// killed.
     Lost(SessionId),
     /// The cluster reported the session as expired.
     Expired(SessionId),
-    /// An administrator breaks the lock that is held under this token.
-    Breaks(u64),
-    /// An administrator starts to read a lock. The number identifies the read.
-    Looks(u64, LockName),
+    /// An administrator tries to break the lock that is held under this token.
+    Breaks(Token),
+    /// An administrator starts to read a lock.
+    Looks(ReadId, LockName),
     /// The result of that read: the holder's token, or `None` if the lock is free.
-    Saw(u64, Option<u64>),
+    Saw(ReadId, Option<Token>),
 }
 
 /// All observations, each with the simulation's time in nanoseconds, in chronological order.

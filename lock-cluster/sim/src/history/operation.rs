@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use lock_core::{LockName, SessionId};
 
 use super::lock::Outcome;
-use super::{Attempt, Observation, Verdict};
+use super::{Attempt, Observation, ReadId, Token, Verdict};
 
 /// An operation on a lock, between two positions of the history.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     pub(super) called: usize,
-    /// `None`: it may have happened at any time after the call, or never.
+    /// `None` without a response: the operation may have taken effect at any time after the call, or never.
     pub(super) returned: Option<usize>,
     pub(super) outcome: Outcome,
 }
@@ -24,7 +24,7 @@ impl Operation {
     }
 
     /// The token of the holder that this operation is about, if known.
-    pub(super) fn token(&self) -> Option<u64> {
+    pub(super) fn token(&self) -> Option<Token> {
         match self.outcome {
             Outcome::Acquired(_, token) | Outcome::Released(_, token) | Outcome::MayHaveBroken(token) => {
                 Some(token)
@@ -46,7 +46,7 @@ impl Operation {
 
     /// Returns this operation as if it were still in flight, with an unknown outcome. Returns `None` for a
     /// read.
-    pub(super) fn before_return(&self) -> Option<Self> {
+    pub(super) fn as_in_flight(&self) -> Option<Self> {
         let outcome = match self.outcome {
             Outcome::Acquired(attempt, token) => Outcome::MayHaveAcquired(attempt, Some(token)),
             Outcome::Released(attempt, token) => Outcome::MayHaveEnded(attempt, Some(token)),
@@ -65,8 +65,8 @@ struct Timeline {
     answered: Option<(usize, Verdict)>,
     release_sent: Option<usize>,
     release_confirmed: Option<usize>,
-    /// Whether the cluster responded to the release that the attempt never held its locks.
-    not_held: bool,
+    /// Whether the cluster rejected the release, because the attempt never held its locks.
+    never_held: bool,
 }
 
 /// A completed read of the lock.
@@ -74,7 +74,7 @@ struct Read {
     called: usize,
     returned: usize,
     /// The holder's token, or `None` if the lock was free.
-    token: Option<u64>,
+    token: Option<Token>,
 }
 
 /// The observations that concern one lock, grouped by attempt and by read.
@@ -83,12 +83,12 @@ struct LockHistory {
     attempts: BTreeMap<Attempt, Timeline>,
     /// The position at which each session was lost.
     lost_sessions: BTreeMap<SessionId, usize>,
-    /// The administrator's attempts to break any lock, because the history records only their tokens.
+    /// The attempts to break a lock. Includes other locks, because the history records no name for a break.
     breaks: Vec<Operation>,
     /// The tokens in `breaks`.
-    broken_tokens: BTreeSet<u64>,
-    /// The position at which each unfinished read began, by the read's id.
-    pending_reads: BTreeMap<u64, usize>,
+    broken_tokens: BTreeSet<Token>,
+    /// The position at which each unfinished read began.
+    pending_reads: BTreeMap<ReadId, usize>,
     reads: Vec<Read>,
     /// A multi-lock request can queue for this lock while it is free, so [`Verdict::Held`] then does not
     /// prove that it had a holder.
@@ -147,7 +147,7 @@ impl LockHistory {
             }
             Observation::NotHeld(attempt) => {
                 if let Some(timeline) = self.attempts.get_mut(attempt) {
-                    timeline.not_held = true;
+                    timeline.never_held = true;
                 }
             }
             Observation::Lost(session) => {
@@ -172,7 +172,7 @@ impl LockHistory {
 
     /// Returns the operation that ended a grant, or may have. Returns `None` if the client neither began a
     /// release nor lost its session.
-    fn end_of_grant(&self, attempt: Attempt, token: u64, timeline: &Timeline) -> Option<Operation> {
+    fn end_of_grant(&self, attempt: Attempt, token: Token, timeline: &Timeline) -> Option<Operation> {
         let lost_at = self.lost_sessions.get(&attempt.session).copied();
         let ends_only_by_release = lost_at.is_none() && !self.broken_tokens.contains(&token);
         if ends_only_by_release
@@ -203,7 +203,7 @@ impl LockHistory {
             }
             // The attempt never held the lock, and tells us nothing about when another did.
             Some((_, Verdict::Held | Verdict::TimedOut)) => Vec::new(),
-            _ if timeline.not_held => Vec::new(),
+            _ if timeline.never_held => Vec::new(),
             // It may have held the lock without knowing, until its release was confirmed.
             Some((_, Verdict::Over | Verdict::Acknowledged)) | None => {
                 let end = match timeline.release_confirmed {

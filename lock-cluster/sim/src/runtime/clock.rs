@@ -1,7 +1,7 @@
 //! The clocks of the simulated machines.
 //!
-//! There is one true time, the virtual nanoseconds of the runtime. Nodes and clients cannot read it. Each of
-//! them has its own clock, which runs a little faster or slower, and its timers follow that clock.
+//! There is one true time, the virtual nanoseconds of the runtime. The code under test cannot read it. Each
+//! node and client has its own clock, which runs a little faster or slower, and its timers follow that clock.
 
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
@@ -10,9 +10,9 @@ use super::executor;
 use super::scope::Scope;
 
 /// Clocks start at one day, so that code can subtract from them.
-const UPTIME_NS: u64 = 86_400_000_000_000;
-/// The rate of a clock without drift.
-const MILLION: u128 = 1_000_000;
+const UPTIME_NS: u64 = 24 * 60 * 60 * 1_000_000_000;
+/// The [`clock_rate`] of a clock without drift.
+const NOMINAL_RATE: u128 = 1_000_000;
 
 /// True time since the simulation began, in nanoseconds.
 pub(crate) fn true_ns() -> u64 {
@@ -26,7 +26,7 @@ pub(crate) struct LocalInstant(u64);
 impl LocalInstant {
     /// Reads the clock of the machine whose task is running.
     pub(super) fn read() -> Self {
-        let elapsed_ns = u128::from(true_ns()) * clock_rate() / MILLION;
+        let elapsed_ns = u128::from(true_ns()) * clock_rate() / NOMINAL_RATE;
         Self(UPTIME_NS + u64::try_from(elapsed_ns).expect("a simulation is short"))
     }
 }
@@ -35,10 +35,11 @@ impl LocalInstant {
 /// fire early.
 pub(super) fn true_duration(duration: Duration) -> Duration {
     let clock_rate = clock_rate();
-    if clock_rate == MILLION {
+    if clock_rate == NOMINAL_RATE {
         return duration;
     }
-    let ns = (duration.as_nanos() * MILLION).div_ceil(clock_rate) + 1;
+    // The extra nanosecond is a margin for `LocalInstant::read`, which rounds down.
+    let ns = (duration.as_nanos() * NOMINAL_RATE).div_ceil(clock_rate) + 1;
     Duration::from_nanos(u64::try_from(ns).expect("a simulation is short"))
 }
 
@@ -55,7 +56,7 @@ pub(crate) fn true_ns_at(local: Duration) -> u64 {
 /// The speed of the current machine's clock, in local microseconds per true second.
 fn clock_rate() -> u128 {
     let drift_ppm = Scope::current().map_or(0, |scope| scope.drift_ppm());
-    MILLION.checked_add_signed(i128::from(drift_ppm)).expect("clocks run forward")
+    NOMINAL_RATE.checked_add_signed(i128::from(drift_ppm)).expect("clocks run forward")
 }
 
 fn nanos(duration: Duration) -> u64 {

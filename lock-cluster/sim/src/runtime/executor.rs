@@ -63,7 +63,7 @@ pub(super) fn run<T>(seed: u64, main: impl Future<Output = T>) -> T {
     }
 }
 
-/// Whether the main task can continue.
+/// The main task's waker: a flag that tells [`run`] to poll it again.
 struct Woken(AtomicBool);
 
 impl Wake for Woken {
@@ -128,7 +128,7 @@ impl Drop for Sleep {
     }
 }
 
-/// A future with a deadline.
+/// A future with a deadline. If both are ready, the future's result wins.
 pub(crate) struct Timeout<F> {
     pub(super) future: Pin<Box<F>>,
     pub(super) timer: Sleep,

@@ -24,7 +24,7 @@ use self::watch::OrderedWatch;
 pub(crate) use clock::{LocalInstant, local_time, true_ns, true_ns_at};
 pub(crate) use scope::{JoinHandle, Scope, take_panics};
 
-/// The simulated runtime.
+/// Implements openraft's runtime interface on the deterministic executor.
 #[derive(Debug)]
 pub(crate) struct SimRt {
     seed: u64,
@@ -47,6 +47,7 @@ impl AsyncRuntime for SimRt {
     type TimeoutError = &'static str;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = Timeout<T>;
     type ThreadLocalRng = SmallRng;
+    // Tokio's synchronization primitives need no tokio runtime. Only its watch channel is replaced.
     type Mpsc = TokioMpsc;
     type Watch = OrderedWatch;
     type Oneshot = TokioOneshot;

@@ -1,4 +1,4 @@
-//! Assigns every task to a machine.
+//! Groups tasks by the simulated machine that runs them.
 //!
 //! The runtime knows only tasks, but crashes, pauses and clocks belong to machines. So each task is wrapped
 //! in one that knows its scope, and sets it as the current scope while it runs. New tasks inherit it. In a
@@ -36,7 +36,7 @@ struct Inner {
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Scope>>> = const { RefCell::new(None) };
-    /// Panics of tasks, which the runtime does not report.
+    /// The messages of the panics caught in tasks, until [`take_panics`] collects them.
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -45,7 +45,7 @@ impl Scope {
         Arc::new(Self { name: name.into(), drift_ppm, inner: Mutex::default() })
     }
 
-    /// The scope of the running task. `None`: the task belongs to the network, the faults or the checks.
+    /// The scope of the running task. `None` for the simulation's own tasks, such as message delivery.
     pub(crate) fn current() -> Option<Arc<Self>> {
         CURRENT.with_borrow(Clone::clone)
     }
@@ -62,13 +62,13 @@ impl Scope {
         self.inner().wakers.len()
     }
 
-    /// Ends all tasks. They are dropped before time continues.
+    /// Ends all tasks. They are dropped before virtual time advances.
     pub(crate) fn kill(&self) {
         self.inner().is_killed = true;
         self.wake_all();
     }
 
-    /// Stops all tasks, but not the clock.
+    /// Freezes the scope's tasks. Its clock keeps running.
     pub(crate) fn pause(&self) {
         self.inner().is_paused = true;
     }

@@ -1,5 +1,5 @@
-//! A watch channel that wakes its receivers in a fixed order. tokio's wakes them in random order, which would
-//! break determinism.
+//! A watch channel that wakes its receivers in a fixed order. Tokio's channel wakes them in random order,
+//! which would break determinism.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(crate) struct End<E> {
     signal: ChangeSignal,
 }
 
-/// Wakes the receivers. It also does so when an end is dropped, which may have been the last sender.
+/// Wakes the receivers after a change. Also wakes them on drop, so they notice when the last sender is gone.
 #[derive(Clone, Default)]
 struct ChangeSignal(Arc<Notify>);
 

@@ -32,6 +32,7 @@ pub fn hand_overs(seed: u64, count: u64) -> u64 {
         let start_index = last_log_index(service);
         for _ in 0..count {
             let acquire_task = SimRt::spawn(acquire(service.clone(), waiter));
+            // Let the acquire reach the leader's batcher just before the release.
             SimRt::sleep(Duration::from_micros(500)).await;
             let Attempt { session: session_id, id: acquire_id } = holder;
             service.propose(Command::Release { session_id, acquire_id }).await.expect("there is a leader");
@@ -84,7 +85,7 @@ pub fn keep_alives(seed: u64) -> (u64, Duration) {
         }
         let entries = last_log_index(service) - start_index;
 
-        // Measure whether a pending keep-alive delays another command.
+        // Measure whether a pending keep-alive delays another command. `Expire` needs no session.
         let mut latencies = Vec::new();
         for _ in 0..LATENCY_SAMPLES {
             let keep_alive_task = keep_alive(sessions[0]);

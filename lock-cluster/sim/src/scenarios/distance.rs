@@ -7,7 +7,8 @@ use lock_core::Command;
 use openraft::AsyncRuntime;
 
 use super::{POLL_INTERVAL, start_nodes_at};
-use crate::runtime::{Scope, SimRt, true_ns};
+use crate::cluster::Member;
+use crate::runtime::{JoinHandle, Scope, SimRt, true_ns};
 use crate::site::{Endpoint, Site};
 
 const NODES: u64 = 3;
@@ -60,33 +61,11 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
 
     SimRt::with_seed(seed).block_on(async {
         let (mut world, leader) = start_nodes_at(site, seed, NODES).await;
-        let spawn_timed_command = || {
-            let service = leader.service().clone();
-            let sent_at_ns = true_ns();
-            Scope::spawn(Some(leader.scope().clone()), async move {
-                service.propose(Command::Expire).await.ok()?;
-                Some(Duration::from_nanos(true_ns() - sent_at_ns))
-            })
-        };
 
-        // Measure the latency of an idle cluster.
         let first_term = leader.service().status().term;
         SimRt::sleep(IDLE_TIME).await;
-        let idle = spawn_timed_command().await.expect("no panic");
-
-        // Measure the latency under load.
-        let mut commands = Vec::new();
-        for _ in 0..LOAD_COMMANDS {
-            commands.push(spawn_timed_command());
-            SimRt::sleep(LOAD_INTERVAL).await;
-        }
-        let mut latencies = Vec::new();
-        for command in commands {
-            latencies.extend(command.await.expect("no panic"));
-        }
-        latencies.sort();
-        // The median of all commands, where failed ones count as the slowest.
-        let busy = latencies.get(LOAD_COMMANDS / 2).copied();
+        let idle = spawn_timed_command(&leader).await.expect("no panic");
+        let busy = median_latency_under_load(&leader).await;
         let had_election = world.statuses().iter().any(|status| status.term > first_term);
 
         // Inject the fault, and measure the failover.
@@ -100,12 +79,12 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
                 world.crash(id).await;
             }
             Loss::Deaf => {
-                for other in world.ids() {
+                for other in world.node_ids() {
                     world.network.cut(other, id);
                 }
             }
             Loss::LargeMessages => {
-                for other in world.ids() {
+                for other in world.node_ids() {
                     world.network.limit_size(id, other, SIZE_LIMIT_BYTES);
                 }
             }
@@ -115,7 +94,7 @@ pub fn distance(seed: u64, round_trips_ms: [u64; 3], flushes_ms: [u64; 3], loss:
                 }
             }
             Loss::Far(round_trip) => {
-                for other in world.ids() {
+                for other in world.node_ids() {
                     world.network.set_round_trip(other, id, round_trip);
                 }
                 // Wait, because the old leader can still accept commands for this long.
@@ -146,5 +125,30 @@ pub fn unanswered_leader(seed: u64) -> Option<Duration> {
             SimRt::sleep(POLL_INTERVAL).await;
         }
         Some(world.elapsed() - crashed_at)
+    })
+}
+
+/// Failed commands count as the slowest, so this returns `None` unless more than half succeed.
+async fn median_latency_under_load(leader: &Member) -> Option<Duration> {
+    let mut commands = Vec::new();
+    for _ in 0..LOAD_COMMANDS {
+        commands.push(spawn_timed_command(leader));
+        SimRt::sleep(LOAD_INTERVAL).await;
+    }
+    let mut latencies = Vec::new();
+    for command in commands {
+        latencies.extend(command.await.expect("no panic"));
+    }
+    latencies.sort();
+    latencies.get(LOAD_COMMANDS / 2).copied()
+}
+
+/// Proposes a command that needs no session. The task returns its latency, or `None` if it failed.
+fn spawn_timed_command(leader: &Member) -> JoinHandle<Option<Duration>> {
+    let service = leader.service().clone();
+    let sent_at_ns = true_ns();
+    Scope::spawn(Some(leader.scope().clone()), async move {
+        service.propose(Command::Expire).await.ok()?;
+        Some(Duration::from_nanos(true_ns() - sent_at_ns))
     })
 }

@@ -1,7 +1,7 @@
 //! Tests session expiry under frequent elections: one every half TTL, for ten TTLs.
 //!
 //! Each leader is killed, disconnected or paused. Cluster time stops while there is no leader, so a dead
-//! session could live too long. Keep-alives are late, so a live session could expire.
+//! session could live too long. Elections also delay keep-alives, so a live session could expire.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const DEAD_CLIENT: Endpoint = client_endpoint(50);
 /// A dead client's session must expire within this time, counted while there is a leader.
 const EXPIRY_MAX: Duration = Duration::from_secs(7);
 /// The most cluster time that an election can lose. The new leader resumes from the last timestamped entry,
-/// and one is written at least every half second.
+/// and one is written about every half second. The rest is a margin.
 const TIME_LOST_MAX: Duration = Duration::from_millis(700);
 
 /// The result of the scenario.
@@ -77,18 +77,18 @@ async fn simulate(seed: u64, nodes: u64) -> Elections {
         remove_leader(&mut world, &mut rng).await;
 
         // For half a TTL, watch for a new leader and for the dead session's expiry.
-        let mut is_elected = false;
+        let mut has_new_leader = false;
         while world.elapsed() - round_started_at < TTL / 2 {
             SimRt::sleep(POLL_INTERVAL).await;
             let new_leader = world.leader().filter(|leader| Some(leader.service().status().term) > old_term);
-            if new_leader.is_some() && !is_elected {
-                is_elected = true;
+            if new_leader.is_some() && !has_new_leader {
+                has_new_leader = true;
                 result.elections += 1;
             }
 
             if result.dead_gone_after.is_none() {
                 // Time without a leader does not count towards the expiry limit.
-                if !is_elected {
+                if !has_new_leader {
                     result.dead_gone_within += POLL_INTERVAL;
                 }
                 let sessions = new_leader.map(|leader| leader.service().status().sessions);
@@ -115,7 +115,7 @@ async fn remove_leader(world: &mut World, rng: &mut SmallRng) {
         0 => world.crash(id).await,
         1 => world.pause(id),
         _ => {
-            let others: Vec<Endpoint> = world.ids().filter(|other| *other != id).collect();
+            let others: Vec<Endpoint> = world.node_ids().filter(|other| *other != id).collect();
             world.network.partition(&[id], &others);
         }
     }

@@ -1,4 +1,4 @@
-//! Scripted simulations without random faults, each of which checks one guarantee.
+//! Scripted simulations. Each stages one situation and returns measurements, which the tests check.
 
 mod batching;
 mod distance;

@@ -12,7 +12,7 @@ use crate::runtime::{Scope, SimRt};
 /// The follower fault to inject. The number is the follower's zero-based index.
 #[derive(Debug, Clone, Copy)]
 pub enum Mishap {
-    /// All followers run.
+    /// No follower fails.
     Nothing,
     /// This follower is killed.
     Crash(usize),
@@ -27,7 +27,7 @@ pub enum Mishap {
 pub struct Stop {
     /// How long the leadership transfer delayed the shutdown.
     pub took: Duration,
-    /// Whether another node leads after that time.
+    /// Whether another node is the leader when the old one exits.
     pub has_successor: bool,
 }
 
@@ -41,7 +41,7 @@ pub fn stop_leader(seed: u64, nodes: u64, mishap: Mishap) -> Stop {
 
         let leader = world.leader().expect("there were no faults");
         let leader_id = leader.id();
-        let followers: Vec<_> = world.ids().filter(|other| *other != leader_id).collect();
+        let followers: Vec<_> = world.node_ids().filter(|other| *other != leader_id).collect();
         for &follower in &followers {
             world.network.member(follower).expect("the follower is running").stop_campaigning();
         }

@@ -39,7 +39,7 @@ fn assert_fails_over(
 #[thorough::only]
 #[test]
 fn a_killed_leader_is_replaced_within_three_seconds_at_any_supported_distance() {
-    for round_trips in [[2; 3], [80; 3], [150; 3], [300; 3], [2, 80, 2], [2, 2, 300]] {
+    for round_trips in [NEAR, [80; 3], [150; 3], FAR, [2, 80, 2], [2, 2, 300]] {
         assert_fails_over(round_trips, FAST_DISKS, Loss::Crash, 3_000);
     }
 }
@@ -61,14 +61,15 @@ fn a_command_does_not_wait_for_the_round_trips_of_other_commands() {
     }
 }
 
-/// An election after a crash would take more than 2.2 seconds.
+/// Only a leadership transfer meets this limit: an election after a crash takes more than 2.2 seconds.
 #[thorough::only]
 #[test]
 fn a_distant_leader_that_stops_hands_over() {
     assert_fails_over(FAR, FAST_DISKS, Loss::Stop, 1_800);
 }
 
-/// If the leader asked a second follower while the first writes its vote, they would split the votes.
+/// If the leader chose a second successor while the first is still flushing its vote, the two would split
+/// the vote.
 #[thorough::only]
 #[test]
 fn a_leader_that_stops_gives_a_slow_disk_time() {

@@ -1,4 +1,5 @@
-//! Many seeds, and planted bugs that the checks have to find.
+//! Tests the lock cluster with random seeds and scripted scenarios, and the simulator itself with replays
+//! and planted bugs.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,5 +1,5 @@
-//! Regression seeds that once found a bug. A seed's events change with the program, so each fix also has its
-//! own test.
+//! Regression seeds that once found a bug. A code change can make a seed miss its bug, so each fix also has
+//! its own test.
 
 use lock_sim::{Plan, run};
 

@@ -85,9 +85,11 @@ fn a_new_leader_that_is_never_answered_is_soon_not_ready() {
 #[thorough::only]
 #[test]
 fn the_cluster_commits_again_after_large_messages_or_open_connections_are_lost() {
+    let round_trips_ms = [20; 3];
+    let flushes_ms = [2; 3];
     for (loss, within_ms) in [(Loss::LargeMessages, 6_000), (Loss::Connections, 3_300)] {
         for seed in seeds() {
-            let failover = distance(seed, [20; 3], [2; 3], loss).failover;
+            let failover = distance(seed, round_trips_ms, flushes_ms, loss).failover;
             assert!(
                 failover.is_some_and(|time| time.as_millis() < within_ms),
                 "{seed}, {loss:?}: {failover:?}"

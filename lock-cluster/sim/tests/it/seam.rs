@@ -15,8 +15,8 @@ const FORBIDDEN: [&str; 8] = [
     "HashSet",
 ];
 
-/// Sockets and real files, which the simulation replaces with models, and tests, which run on tokio. Only a
-/// real member starts `monitor.rs`, which writes log lines.
+/// Path suffixes of code that the simulation does not run: sockets, real files, the tokio runtime, tests, and
+/// the monitor that writes a real member's log lines.
 const NOT_SIMULATED: [&str; 9] = [
     "transport",
     "bootstrap.rs",
@@ -35,6 +35,7 @@ fn the_simulated_code_uses_only_its_runtime() {
         "node/src/service",
         "node/src/replica",
         "node/src/raft",
+        // Listed separately, because the rest of `transport` is skipped.
         "node/src/raft/transport/commit_hold.rs",
         "client/src/rules",
     ];
@@ -48,7 +49,7 @@ fn no_wall_clock_is_read() {
     assert_sources_avoid(&clocks, &["core/src", "api/src", "node/src", "client/src"], &[]);
 }
 
-/// Asserts that no source file at these paths contains one of the words, except in comments.
+/// Asserts that no source file at these paths contains one of the words, outside comment lines.
 fn assert_sources_avoid(words: &[&str], paths: &[&str], excluded: &[&str]) {
     let cluster_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut files = Vec::new();

@@ -1,4 +1,4 @@
-//! Histories that violate each rule once, and histories that only look like violations.
+//! Histories that violate the safety rules, and histories that only look like violations.
 //!
 //! Two clients, Ana and Ben, compete for the lock "gate". The number in `granted` is the fencing token.
 
@@ -8,22 +8,16 @@ use uuid::Uuid;
 use super::check;
 use crate::history::{Attempt, History, Observation, Verdict};
 
-fn session(number: u128) -> SessionId {
-    SessionId::new(Uuid::from_u128(number))
-}
-
-/// The first attempt of Ana's session.
 fn ana() -> Attempt {
-    attempt(0xa, 1)
+    first_attempt(0xa)
 }
 
-/// The first attempt of Ben's session.
 fn ben() -> Attempt {
-    attempt(0xb, 1)
+    first_attempt(0xb)
 }
 
-fn attempt(session_number: u128, id: u64) -> Attempt {
-    Attempt { session: session(session_number), id: AcquireId::new(id) }
+fn first_attempt(session: u128) -> Attempt {
+    Attempt { session: SessionId::new(Uuid::from_u128(session)), id: AcquireId::new(1) }
 }
 
 fn names(names: &[&str]) -> LockNames {
@@ -139,7 +133,7 @@ fn a_token_that_does_not_increase_is_found() {
 
 #[test]
 fn tokens_of_simultaneous_attempts_may_arrive_in_any_order() {
-    let other = attempt(0xc, 1);
+    let other = first_attempt(0xc);
 
     let history = vec![
         acquires(ana()),

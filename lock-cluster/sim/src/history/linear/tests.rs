@@ -151,7 +151,7 @@ fn after_its_release_was_confirmed_an_attempt_cannot_hold() {
 
 #[test]
 fn a_free_lock_is_not_refused() {
-    let refused = |number| [acquires(number), Observation::Answered(attempt(number), Verdict::Held)];
+    let refused = |client| [acquires(client), Observation::Answered(attempt(client), Verdict::Held)];
     assert_not_linearizable(cycle(1, 1).into_iter().chain(refused(2)));
     assert_linearizable([acquires(1), granted(1, 1)].into_iter().chain(refused(2)));
 
@@ -197,10 +197,11 @@ fn a_holder_from_an_earlier_window_is_an_unknown_holder() {
     assert_linearizable(start.into_iter().chain(filler_reads).chain([acquires(2), granted(2, 2)]));
 }
 
-/// Fills a window with reads except for its `last` operations, so that what follows straddles the window
-/// boundary.
-fn fill_window_except(last: usize) -> impl Iterator<Item = Observation> {
-    let read_ids = (0..KNOWN_MAX - last).map(|number| 1_000 + number as u64);
+/// Fills a window with reads of the free lock, leaving room for `remaining` operations. Any further ones fall
+/// into the next window.
+fn fill_window_except(remaining: usize) -> impl Iterator<Item = Observation> {
+    // The offset avoids the read ids that the tests use.
+    let read_ids = (0..KNOWN_MAX - remaining).map(|number| 1_000 + number as u64);
     read_ids.flat_map(|number| [reads(number), sees(number, None)])
 }
 
@@ -230,7 +231,7 @@ fn a_response_that_arrives_a_window_late_is_linearizable() {
 
 #[test]
 fn tokens_that_no_client_received_also_increase() {
-    // In a window with an unknown holder.
+    // The reads fall into the second window, which starts with an unknown holder.
     let seen = |first, second| [acquires(1), reads(1), sees(1, Some(first)), reads(2), sees(2, Some(second))];
     assert_linearizable(fill_window_except(0).chain(seen(5, 6)).chain([acquires(2), acquires(3)]));
     assert_not_linearizable(fill_window_except(0).chain(seen(6, 5)).chain([acquires(2), acquires(3)]));
