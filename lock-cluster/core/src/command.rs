@@ -9,8 +9,8 @@ use crate::time::{TtlMs, WaitMs};
 
 /// A change of the lock state.
 ///
-/// The same command can be in the log twice, because a client sends it again if the reply is lost. The second
-/// one gets the same reply and changes nothing else.
+/// The same command can be in the log twice, because a client sends it again if the reply is lost. That is
+/// safe: a repeated acquire, for example, reports its current state and causes no second grant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "most fields are explained by their types")]
 pub enum Command {

@@ -33,9 +33,9 @@ pub enum EndReason {
     Held,
     /// The wait timed out.
     TimedOut,
-    /// The client disconnected, and the member gave up the request.
+    /// The client disconnected, and its member cancelled the request.
     Abandoned,
-    /// The client released the locks, or does not want them any more.
+    /// The client released the locks, or cancelled its wait.
     Released,
     /// An administrator took the locks away.
     Broken,

@@ -11,8 +11,8 @@ use uuid::Uuid;
 
 /// The id of a client's session, a random UUID that the client chooses.
 ///
-/// It is a secret: a client that knows it can end the session and release its locks. So it must not be in any
-/// list, log or response to another client.
+/// It is a secret: a client that knows it can end the session and release its locks. So it must not appear in
+/// logs, lock listings or responses to other clients.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId(Uuid);
 
@@ -58,7 +58,7 @@ impl AcquireId {
 /// If a client sends a request twice, the two have the same [`AcquireId`] and different deliveries. When a
 /// client disconnects, its member sends [`Command::Abandon`](crate::Command::Abandon) for its own delivery
 /// only. The client may have sent the request again to another member and got the lock there. So the request
-/// ends only when all its deliveries are abandoned.
+/// is abandoned only once all its deliveries are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Delivery(u64);
 

@@ -1,7 +1,7 @@
 //! The limits of the state. Without them, a client could fill the memory of all members.
 //!
-//! All members must reject the same commands, so the limits are constants and not settings. They are part of
-//! each snapshot. Tests use smaller [`Limits`].
+//! All members must reject the same commands, so the limits are constants rather than settings. Those in
+//! [`Limits`] are stored in each snapshot, and tests can lower them.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,11 +18,12 @@ pub const TTL_MS_MAX: u64 = 300_000;
 /// Longest time that a request may wait for its locks.
 pub const WAIT_MS_MAX: u64 = 60_000;
 
-/// Highest value to which an administrator can raise the tokens. Three quarters of the numbers in a `u64`
-/// remain. The limit is also below 2^63, so databases can store the tokens as signed numbers.
+/// Highest value to which an administrator can raise the fencing token counter. This leaves three quarters of
+/// the `u64` range for grants. The limit is also below 2^63, so databases can store the tokens as signed
+/// numbers.
 pub const TOKEN_FLOOR_MAX: u64 = 1 << 62;
 
-/// Highest value to which a client can raise the tokens when it opens a session. It is lower than
+/// Highest value to which a client can raise that counter when it opens a session. It is lower than
 /// [`TOKEN_FLOOR_MAX`], so that a restore is still possible if a client sends a wrong value.
 pub const CLIENT_TOKEN_FLOOR_MAX: u64 = 1 << 61;
 

@@ -49,8 +49,7 @@ pub enum Reply {
     Refused(Refusal),
 }
 
-/// The state of an acquisition. `Queued` changes later into one of the others, with an
-/// [`Event`](crate::Event).
+/// The state of an acquisition. An [`Event`](crate::Event) announces when a queued one is granted or ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields are explained by their types")]
 pub enum AcquireAnswer {
@@ -72,7 +71,7 @@ pub enum Refusal {
     /// acquire cannot take locks that the client no longer wants.
     #[error("this session holds no locks under this acquire id")]
     NotHeld,
-    /// A request used the same id for other names. This is an error in the client.
+    /// A request used the same id for other names. This is a client bug.
     #[error("this acquire id was already used for different locks; use a new one")]
     NamesDiffer,
     /// The client acknowledged this id, so its result was discarded.

@@ -2,7 +2,7 @@
 //!
 //! The leader adds the time to each command; nothing in this crate reads a clock. Cluster time starts at 0
 //! when the cluster is created, and never goes back. If a new leader sends an earlier time, the state keeps
-//! its own. So a session can live longer after an election, but not shorter.
+//! its own. So an election can delay a session's expiry, but never makes it expire early.
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};

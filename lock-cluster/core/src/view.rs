@@ -12,11 +12,11 @@ use crate::time::ClusterTime;
 #[allow(missing_docs, reason = "most fields are explained by their names")]
 pub struct LockView {
     pub name: LockName,
-    /// `None` while the first in the queue still waits for another of its names.
+    /// `None` while the first in the queue still waits for another lock.
     pub holder: Option<HolderView>,
     /// The waiters in queue order. The caller can limit how many are listed.
     pub waiters: Vec<WaiterView>,
-    /// The number of all waiters, listed or not.
+    /// The total number of waiters, listed or not.
     pub waiters_total: usize,
 }
 

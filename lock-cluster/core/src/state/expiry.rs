@@ -1,8 +1,8 @@
 //! Ends sessions and waits whose deadline has passed.
 //!
-//! The leader proposes [`Command::Expire`](crate::Command::Expire) when [`LockState::next_deadline`] has
-//! come. The command does not say which sessions expire. This is decided when it is applied, because a
-//! keep-alive may be before it in the log.
+//! The leader proposes [`Command::Expire`](crate::Command::Expire) once [`LockState::next_deadline`] is
+//! reached. The command does not say which sessions expire. This is decided when it is applied, because a
+//! keep-alive may precede it in the log.
 //!
 //! A deadline of 500 ms has passed at 501 ms. Times are rounded down to milliseconds, so without this extra
 //! millisecond a session could end slightly too early.

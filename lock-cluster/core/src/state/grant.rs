@@ -53,7 +53,7 @@ impl LockState {
     pub(super) fn end_acquisition(&mut self, key: AcquisitionKey, reason: EndReason, changes: &mut Changes) {
         let active = self.active(key).clone();
         self.leave_queues(key, &active, reason, changes);
-        self.finish(key, reason);
+        self.record_outcome(key, reason);
     }
 
     /// Removes an acquisition from its queues, and emits the event for its end. The caller updates the

@@ -1,7 +1,7 @@
 //! Checks the invariants that must hold after every command.
 //!
 //! The most important rule: an acquisition holds its locks if and only if it is first in all its queues. So a
-//! lock never has two holders, and no request waits for a free lock.
+//! lock never has two holders, and no request keeps waiting once it is its turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,11 @@
 //! The replicated state, and how a command changes it.
 //!
-//! The sessions and their acquisitions are the state itself. A snapshot contains these, two counters and the
-//! time. Everything else is in the `Index`: the queue of each name and the deadlines. It makes the rules
-//! fast, and it can be built from the sessions at any time.
+//! The sessions and their acquisitions (requests for locks) are the source of truth. A snapshot contains
+//! these, the limits, two counters and the time. The `Index` adds each lock's queue and the deadlines for
+//! fast lookups, and can be rebuilt from the sessions.
 //!
-//! A command first removes acquisitions from their queues. Only after that, free locks are granted. With this
-//! order, a session that expires cannot get a lock that another session releases at the same moment.
+//! A command first removes acquisitions from their queues. Only then are the freed locks granted. So if two
+//! sessions expire together, neither gets a lock from the other.
 
 mod acquisition;
 mod expiry;
@@ -39,7 +39,8 @@ pub use snapshot::{RestoreError, Snapshot};
 pub struct LockState {
     limits: Limits,
     now: ClusterTime,
-    /// The token of the latest grant. It never decreases, because databases compare tokens.
+    /// The latest granted token, or the token floor if that is higher. It never decreases, because databases
+    /// compare tokens.
     last_token: FencingToken,
     /// The sequence number of the latest acquisition that entered the queues.
     last_arrival: Arrival,
@@ -152,7 +153,7 @@ impl LockState {
         self.now
     }
 
-    /// Returns the token of the latest grant. The next one will be higher.
+    /// Returns the latest granted token, or the token floor if that is higher. The next token will exceed it.
     pub fn last_token(&self) -> FencingToken {
         self.last_token
     }

@@ -11,7 +11,7 @@ use super::acquisition::Phase;
 use super::queue::{AcquisitionKey, Queue};
 
 impl LockState {
-    /// Returns a lock with all its waiters, or `None` if it is free.
+    /// Returns a lock with all its waiters, or `None` if it has no holder and no waiters.
     pub fn lock(&self, name: &str) -> Option<LockView> {
         self.lock_in_brief(name, usize::MAX)
     }
@@ -22,7 +22,7 @@ impl LockState {
         (found_name.as_str() == name).then(|| self.view(found_name, queue, waiters_max))
     }
 
-    /// Returns the first `limit` locks whose names start with `prefix`, in alphabetical order.
+    /// Returns the first `limit` locks whose names start with `prefix`, sorted by name.
     pub fn locks(&self, prefix: &str, limit: usize) -> Vec<LockView> {
         self.locks_in_brief(prefix, limit, usize::MAX, usize::MAX)
     }
@@ -56,7 +56,7 @@ impl LockState {
         Some(acquisition.answer())
     }
 
-    /// Lists the deliveries of all waiting requests, except the abandoned ones.
+    /// Lists each waiting [`Delivery`] that has not been abandoned. Omits requests with too many to track.
     pub fn waiting_deliveries(&self) -> impl Iterator<Item = (SessionId, AcquireId, Delivery)> + '_ {
         self.index.wait_deadlines.values().flat_map(move |&key| {
             let known = self.active(key).deliveries.known();

@@ -2,10 +2,10 @@
 //!
 //! The first acquisition in a queue holds the lock, or still waits for another of its names. An acquisition
 //! gets all its locks when it is first in all its queues. It enters all of them at the same moment and with
-//! the same number, so two acquisitions have the same order in every queue. This is why there are no
-//! deadlocks.
+//! the same number, so two acquisitions have the same order in every queue. So two waiting acquisitions
+//! cannot block each other.
 //!
-//! Queues are sorted maps, because most waiters leave from the middle: they time out or disconnect.
+//! Queues are sorted maps, because a waiter that times out or disconnects can leave from the middle.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -34,8 +34,8 @@ pub(super) struct AcquisitionKey {
     pub(super) acquire_id: AcquireId,
 }
 
-/// A queue with at least one acquisition. The first one is stored apart, so that a lock without waiters needs
-/// no map.
+/// A queue with at least one acquisition. The first one is stored separately, so that a lock without waiters
+/// needs no map.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Queue {
     first: (Arrival, AcquisitionKey),
@@ -64,7 +64,7 @@ impl Queue {
     }
 }
 
-/// The queues of all names that are not free.
+/// The queues of the locks that have a holder or waiters.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Queues {
     by_name: BTreeMap<LockName, Queue>,
@@ -75,7 +75,7 @@ impl Queues {
         self.by_name.get(name)
     }
 
-    /// Iterates over the queues in alphabetical order, starting at `name`.
+    /// Iterates over the queues in name order, starting at `name`.
     pub(super) fn iter_from<'a>(&'a self, name: &str) -> impl Iterator<Item = (&'a LockName, &'a Queue)> {
         use std::ops::Bound::{Included, Unbounded};
         self.by_name.range::<str, _>((Included(name), Unbounded))

@@ -1,4 +1,4 @@
-//! The commands about acquisitions (requests for locks): acquire, abandon, release and break.
+//! The commands that act on acquisitions (requests for locks): acquire, abandon, release and break.
 //!
 //! A known acquire id may belong to a retry, so acquire, abandon and release look it up first. That makes
 //! them idempotent.
@@ -39,7 +39,7 @@ impl LockState {
 
         let all_free = names.iter().all(|name| self.index.queues.get(name.as_str()).is_none());
         if !all_free && wait == WaitMs::ZERO {
-            self.insert(key, Acquisition::Finished { names, reason: EndReason::Held });
+            self.insert_acquisition(key, Acquisition::Finished { names, reason: EndReason::Held });
             return Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Held)));
         }
         self.check_queue_limits(&names)?;
@@ -54,7 +54,7 @@ impl LockState {
         self.index.wait_deadlines.insert((until, arrival), key);
         let deliveries = Deliveries::Known(vec![delivery]);
         let phase = Phase::Waiting { until };
-        self.insert(key, Acquisition::Active(Active { names, arrival, deliveries, phase }));
+        self.insert_acquisition(key, Acquisition::Active(Active { names, arrival, deliveries, phase }));
 
         if all_free {
             self.grant(key, changes);
@@ -96,9 +96,8 @@ impl LockState {
             }
             Some(Acquisition::Finished { reason, .. }) => match reason {
                 EndReason::Broken => {
-                    // The client knows now that it has lost the locks, so keep-alives need not list them any
-                    // more.
-                    self.finish(key, EndReason::Released);
+                    // The client is done with these locks, so keep-alives can stop reporting the break.
+                    self.record_outcome(key, EndReason::Released);
                     Ok(Reply::Released)
                 }
                 // These acquisitions never got their locks.
@@ -138,7 +137,7 @@ impl LockState {
     fn insert_tombstone(&mut self, key: AcquisitionKey) -> Refusal {
         match self.check_new_id(key) {
             Ok(()) => {
-                self.insert(key, Acquisition::Closed);
+                self.insert_acquisition(key, Acquisition::Closed);
                 Refusal::NotHeld
             }
             Err(refusal) => refusal,
@@ -178,8 +177,7 @@ impl LockState {
         Ok(())
     }
 
-    /// Stores a new acquisition in its session.
-    fn insert(&mut self, key: AcquisitionKey, acquisition: Acquisition) {
+    fn insert_acquisition(&mut self, key: AcquisitionKey, acquisition: Acquisition) {
         let session = self.sessions.get_mut(&key.session_id).expect("the session is open");
         let existing = session.acquisitions.insert(key.acquire_id, acquisition);
         assert!(existing.is_none(), "the id of a new acquisition is in use");

@@ -129,7 +129,7 @@ impl LockState {
 
     /// Marks an acquisition as finished. Discards it instead if it is already acknowledged and was not
     /// broken.
-    pub(super) fn finish(&mut self, key: AcquisitionKey, reason: EndReason) {
+    pub(super) fn record_outcome(&mut self, key: AcquisitionKey, reason: EndReason) {
         let session = self.sessions.get_mut(&key.session_id).expect("the session is open");
         let acquisition = session.acquisitions.remove(&key.acquire_id).expect("the acquisition is known");
         let finished = acquisition.into_finished(reason);

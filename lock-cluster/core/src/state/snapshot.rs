@@ -1,7 +1,8 @@
 //! Copies the state into a snapshot, and restores it.
 //!
-//! A snapshot contains the limits, the time, two counters and the sessions. Queues and deadlines are computed
-//! again. A snapshot is checked before it is used, because a damaged one could give one lock to two holders.
+//! A snapshot contains the limits, the time, two counters and the sessions. Queues and deadlines are rebuilt
+//! from them. A snapshot is checked before it is used, because a damaged one could give one lock to two
+//! holders.
 //!
 //! The encoding starts with a version. To change it, add a variant and keep the old ones.
 

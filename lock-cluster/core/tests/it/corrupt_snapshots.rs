@@ -14,18 +14,17 @@ const TTL_MS: u64 = 500;
 const ANA: SessionId = SessionId::new(uuid::Uuid::from_u128(1));
 const BEN: SessionId = SessionId::new(uuid::Uuid::from_u128(2));
 
-/// Corrupts a valid snapshot.
 type Corruption = fn(&mut RawSnapshot);
 
 #[test]
 fn a_corrupt_snapshot_is_rejected_with_the_violated_invariant() {
-    snapshot_at_every_limit().restore().expect("each value is just allowed").check_invariants();
+    snapshot_at_every_limit().restore().expect("the uncorrupted snapshot is valid").check_invariants();
 
     // (part of the expected error, the change that causes it)
     let cases: [(&str, Corruption); 14] = [
         ("but is not first in each queue", |snapshot| *snapshot.phase(BEN, 1) = granted(3, NOW_MS)),
         ("but waits", |snapshot| *snapshot.phase(ANA, 1) = Phase::Waiting { until: NOW_MS }),
-        // With a counter that is too low, a later request would get a number or a token again.
+        // With a counter that is too low, a later request would reuse an arrival number or a token.
         ("Arrival(3) is higher than the counter", |snapshot| snapshot.last_arrival -= 1),
         ("of b is higher than the counter", |snapshot| snapshot.last_token -= 1),
         ("was granted twice", |snapshot| *snapshot.phase(ANA, 2) = granted(1, NOW_MS)),

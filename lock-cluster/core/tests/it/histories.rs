@@ -10,7 +10,7 @@ use proptest::prelude::*;
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Apply(Command),
-    /// Acts on the holder of this lock, or else on its first waiter. Random ids would rarely hit them.
+    /// Acts on this lock's holder or first waiter, which random ids would rarely hit.
     Target {
         name: LockName,
         targets_holder: bool,

@@ -1,5 +1,4 @@
-//! Tests each limit at its boundary: the last accepted command, the first rejected one, and another after
-//! capacity is freed.
+//! Tests the state's limits at their boundaries, and that freed capacity can be used again.
 
 use lock_core::*;
 
@@ -12,7 +11,6 @@ const NO_WAIT: u64 = 0;
 const QUEUED: Reply = Reply::Acquire(AcquireAnswer::Queued);
 const HELD: Reply = Reply::Acquire(AcquireAnswer::Ended(EndReason::Held));
 
-/// Returns the session id of the client with this number.
 pub(crate) fn session(client: u128) -> SessionId {
     SessionId::new(uuid::Uuid::from_u128(client))
 }
@@ -89,7 +87,7 @@ fn a_session_has_at_most_1024_unacknowledged_requests() {
 
     let limit_reached = Reply::Refused(Refusal::TooManyUnacknowledged);
     assert_eq!(acquire(&mut state, ANA, 1_025, &["a"], NO_WAIT), limit_reached);
-    assert_eq!(release(&mut state, ANA, 1_026), limit_reached, "closing an id needs space, too");
+    assert_eq!(release(&mut state, ANA, 1_026), limit_reached, "a tombstone needs space too");
     let retry_reply = acquire(&mut state, ANA, 1_024, &["a"], NO_WAIT);
     assert_eq!(
         retry_reply,
@@ -182,7 +180,7 @@ fn a_request_can_be_abandoned_if_it_has_at_most_8_deliveries() {
         }
 
         for delivery in deliveries {
-            assert!(state.lock("a").is_some(), "the client may have got the lock over {delivery:?}");
+            assert!(state.lock("a").is_some(), "the client may have received the grant through {delivery:?}");
             apply(&mut state, Command::Abandon { session_id, acquire_id, delivery });
         }
         assert_eq!(state.lock("a").is_none(), can_be_abandoned);

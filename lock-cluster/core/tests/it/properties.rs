@@ -113,7 +113,7 @@ const REQUIRED_KINDS: &[&str] = &[
     "WaitEnded TimedOut",
 ];
 
-/// The real state, and checks that do not need the model.
+/// The system under test: the real state, plus what the safety checks track.
 struct RealRun {
     state: LockState,
     /// Applies the same commands, but is never restored.

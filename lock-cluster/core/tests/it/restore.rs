@@ -10,13 +10,13 @@ use crate::histories::{Step, TimedStep, history};
 /// Clocks start above zero, so that they have room to jump backwards.
 const START_MS: u64 = 10_000;
 
-/// Applies the commands of a history, and returns the granted tokens.
+/// Applies a history's plain commands (`Step::Apply`), and returns the granted tokens.
 fn apply_all(state: &mut LockState, clock_ms: &mut u64, steps: &[TimedStep]) -> Vec<u64> {
     let mut tokens = Vec::new();
     for (clock_delta_ms, step) in steps {
         *clock_ms = clock_ms.saturating_add_signed(*clock_delta_ms);
         let Step::Apply(command) = step else { continue };
-        // Only the test itself raises the tokens.
+        // A random floor could exceed the margin, which covers only grants.
         if matches!(command, Command::RaiseTokenFloor { .. }) {
             continue;
         }

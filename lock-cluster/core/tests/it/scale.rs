@@ -99,8 +99,9 @@ fn a_list_of_locks_has_a_limit_for_all_waiters() {
     let waiters_per_lock_max = 3;
     let waiters_total_max = 4;
     let locks = state.locks_in_brief("", 10, waiters_per_lock_max, waiters_total_max);
-    let waiters: Vec<_> = locks.iter().map(|lock| (lock.waiters.len(), lock.waiters_total)).collect();
-    assert_eq!(waiters, [(3, 5), (1, 5), (0, 5)]);
+    let listed_and_total: Vec<_> =
+        locks.iter().map(|lock| (lock.waiters.len(), lock.waiters_total)).collect();
+    assert_eq!(listed_and_total, [(3, 5), (1, 5), (0, 5)]);
     assert!(locks.iter().all(|lock| lock.holder.is_some()));
 }
 

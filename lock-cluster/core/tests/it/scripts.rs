@@ -2,12 +2,13 @@
 //!
 //! In a script, a line with `>` is a command and a line with `#` is a comment. The indented lines are the
 //! recorded results: the reply (`->`) and the events (`*`). To record them again, run the tests with
-//! `UPDATE_SCRIPTS=1`, then read the difference. The commands are:
+//! `UPDATE_SCRIPTS=1`, then review the diff. A leading number is the cluster time in milliseconds, and the
+//! one after `acquires`, `abandons` or `releases` is an acquire id:
 //!
 //! ```text
 //! > 0 ana opens, ttl 5000
 //! > 10 ana acquires 1: event/rock, event/jazz            (waits up to 30000 ms)
-//! > 10 ana acquires 1: event/rock; waits 500 by node 2   (or `waits 0`; by node 1 if nothing is said)
+//! > 10 ana acquires 1: event/rock; waits 500 by node 2   (or `waits 0`; the default is node 1)
 //! > 20 node 2 abandons 1 of ana
 //! > 30 ana releases 1
 //! > 40 ana keeps alive                                   (or: ana keeps alive, acknowledges 3)
@@ -91,7 +92,7 @@ fn check_script(name: &str) {
         std::fs::write(&path, actual).unwrap();
         return;
     }
-    assert_eq!(actual, recorded, "{} has other results now:\n{actual}", path.display());
+    assert_eq!(actual, recorded, "{} produced different results:\n{actual}", path.display());
 }
 
 /// Interprets one script.
@@ -191,7 +192,7 @@ impl Runner {
         }
     }
 
-    /// Makes the session's id from the letters of the client's name.
+    /// Derives a session id from the client's name, and remembers the name for the trace.
     fn session(&mut self, client: &str) -> SessionId {
         let letters = client.bytes().fold(0, |id: u128, byte| (id << 8) | u128::from(byte));
         let id = SessionId::new(uuid::Uuid::from_u128(letters));

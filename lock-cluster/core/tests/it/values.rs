@@ -13,7 +13,7 @@ fn names_are_1_to_256_bytes_of_anything() {
     let length_error = |bytes| Err(NameError::Length { min: 1, max: 256, bytes });
     assert_eq!(LockName::parse(""), length_error(0));
     assert_eq!(LockName::parse(&"x".repeat(257)), length_error(257));
-    assert_eq!(LockName::parse(&"é".repeat(129)), length_error(258), "bytes, not letters");
+    assert_eq!(LockName::parse(&"é".repeat(129)), length_error(258), "bytes, not characters");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! A reference model of the lock service, written for simplicity rather than speed.
 //!
 //! There is one list of acquisitions in the order of their arrival, and one list of sessions. Every rule
-//! searches them from the start. An acquisition waits if an earlier active one has a name in common with it.
-//! The model shares only the commands, replies and events with the real state.
+//! searches them from the start. An acquisition waits while an earlier one holds or waits for any of its
+//! locks. The model shares data types with the real state, but no locking logic.
 
 mod query;
 
@@ -319,7 +319,7 @@ impl Model {
         Reply::Expired { sessions: expired.len() as u64, waits: timed_out.len() as u64 }
     }
 
-    /// Grants the locks of each waiting acquisition that has no earlier active one with a common name.
+    /// Grants the locks of each waiting acquisition that no earlier one blocks.
     fn grant(&mut self, events: &mut Vec<Event>) {
         for position in 0..self.acquisitions.len() {
             let (earlier, rest) = self.acquisitions.split_at_mut(position);

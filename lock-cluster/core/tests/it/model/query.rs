@@ -29,7 +29,8 @@ impl Model {
             return sessions.chain(waits).min().map(|deadline| deadline + 1);
         }
 
-        // Binary search for the first overdue moment, which is after `low` and no later than `high`.
+        // Binary search, so that the result depends only on `is_overdue` and not on the formula under test.
+        // The first overdue moment is after `low` and no later than `high`.
         let mut low = self.now;
         let mut high = horizon;
         while high - low > 1 {
