@@ -16,7 +16,7 @@ use lock_client::ClusterClient;
 
 use crate::out::{print_json, print_line};
 
-/// The most symbolic links to follow, as in Linux.
+/// The maximum number of symbolic links to follow, as in Linux.
 const SYMLINKS_MAX: usize = 40;
 /// The magic number of version 0.1's binary backups.
 const BINARY_MAGIC: &[u8] = b"LTBACK01";
@@ -96,6 +96,7 @@ fn resolve_symlinks(file: &Path) -> anyhow::Result<PathBuf> {
     let mut path = std::path::absolute(file)?;
     for _ in 0..SYMLINKS_MAX {
         let Ok(target) = fs::read_link(&path) else { return Ok(path) };
+        // A relative target starts from the link's directory, and an absolute one replaces the whole path.
         path = path.with_file_name(target);
     }
     bail!("too many levels of symbolic links (more than {SYMLINKS_MAX})")

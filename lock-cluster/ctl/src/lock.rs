@@ -7,10 +7,10 @@
 //! administrator breaks the lock, another client can hold it immediately; the command then gets SIGTERM, and
 //! SIGKILL after [`GRACE_PERIOD`]. In both cases, only a database that checks the fencing token is safe.
 //!
-//! This code runs in the keeper (`keeper.rs`). The command stays in the process group of `lockctl`, so it
-//! uses the terminal as it would alone. The lock is released when the command and all its descendants have
-//! ended. Descendants that remain after the command get [`LINGER`] to end by themselves, and are then
-//! stopped.
+//! This code runs in the *keeper*, a child of the `lockctl` process that the shell started, the *supervisor*
+//! (see `keeper.rs`). The command stays in the process group of `lockctl`, so it can use the terminal as
+//! usual. The lock is released when the command and all its descendants have ended. Descendants that remain
+//! after the command get [`LINGER`] to end by themselves, and are then stopped.
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
@@ -34,12 +34,11 @@ use crate::{exit, keeper, process_tree};
 const GRACE_PERIOD: Duration = Duration::from_millis(500);
 /// How long descendants may keep running after the command exits, for example to finish writing its log.
 const LINGER: Duration = Duration::from_secs(3);
-/// The default label is cut to this many characters.
 const DEFAULT_LABEL_CHARS_MAX: usize = 64;
 /// The longest label that the cluster accepts, as in `lock_core::limits`.
 const LABEL_BYTES_MAX: usize = 128;
 
-/// Acquires the lock, runs the command and releases the lock. `supervisor` is the parent `lockctl` process.
+/// Acquires the lock, runs the command and releases the lock.
 pub(crate) async fn run(
     mut config: ClientConfig,
     args: LockArgs,
@@ -141,7 +140,7 @@ async fn watch_command(
     signals: &mut Signals,
     supervisor: Pid,
 ) -> io::Result<Outcome> {
-    // From now on, Ctrl-Z, a closed terminal and a kill of the whole job do not reach this process.
+    // From now on, Ctrl-Z, a closed terminal and a kill of the whole job no longer reach the keeper.
     setsid()?;
 
     let status = loop {

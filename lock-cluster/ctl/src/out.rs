@@ -1,6 +1,6 @@
-//! Writes to standard output. `println!` would panic when the reader of a pipe is gone
-//! (`lockctl list | head`) or a disk is full. These functions may block, because a command prints only when
-//! its work is done.
+//! Writes to standard output. `println!` would panic when the reader of a pipe is gone (`lockctl list |
+//! head`) or a disk is full. These functions return the error instead. Their blocking writes are harmless in
+//! async code, because a command prints only when its work is done.
 
 use std::fmt::Display;
 use std::io::{self, Write};

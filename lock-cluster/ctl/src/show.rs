@@ -1,4 +1,5 @@
-//! `list`, `show` and `break`: inspect locks, and force their release.
+//! `list`, `show` and `break`: inspect locks, and force their release. Also has two formatting helpers that
+//! other commands share.
 
 use std::process::ExitCode;
 use std::time::Duration;

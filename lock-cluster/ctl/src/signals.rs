@@ -59,9 +59,9 @@ pub(crate) fn is_from_keyboard(signal: Signal, si_code: i32) -> bool {
     /// Linux's `si_code` for a signal that the kernel sent.
     const SI_KERNEL: i32 = 0x80;
 
-    let has_key = signal == Signal::INT || signal == Signal::QUIT;
+    let has_shortcut = signal == Signal::INT || signal == Signal::QUIT;
     let is_from_process = cfg!(target_os = "linux") && si_code != SI_KERNEL;
-    has_key && !is_from_process
+    has_shortcut && !is_from_process
 }
 
 /// Returns the mask of the signals that this process ignores, or `None` without Linux's `/proc`.
@@ -71,8 +71,8 @@ fn read_ignored_mask() -> Option<u64> {
     u64::from_str_radix(hex_mask.trim(), 16).ok()
 }
 
-/// Finds out without `/proc` whether this process ignores a signal. A shell inherits that setting, and POSIX
-/// forbids it to trap such a signal.
+/// The fallback without `/proc`: a child shell inherits our ignored signals, and POSIX does not let it trap
+/// them.
 fn is_ignored_by_child(signal: Signal) -> bool {
     // The shell signals itself, and reaches `exit 0` only if the signal is ignored.
     let script = format!("trap 'exit 1' {0}; kill -{0} $$; exit 0", signal.as_raw());

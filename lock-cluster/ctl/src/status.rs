@@ -25,8 +25,8 @@ struct Response {
     result: Result<NodeStatus, LockError>,
 }
 
-/// Prints every member's status. Succeeds only if the health check passes, and all responding members belong
-/// to the same cluster.
+/// Prints the status of each member in `--url`. Succeeds only if the health check passes, and all responding
+/// members belong to the same cluster.
 pub(crate) async fn run(cluster: &ClusterClient, json: bool) -> anyhow::Result<ExitCode> {
     let mut responses = fetch_statuses(cluster).await;
     let health = match error_if_all_failed(&responses) {
@@ -163,7 +163,7 @@ fn short_cluster_id(status: &ClusterStatus) -> Option<String> {
     Some(id.chars().take(CLUSTER_ID_CHARS).collect())
 }
 
-/// Fetches every member's status concurrently. Results are in URL order.
+/// Fetches the status from each configured URL concurrently. Results are in URL order.
 async fn fetch_statuses(cluster: &ClusterClient) -> Vec<Response> {
     let requests = cluster
         .urls()

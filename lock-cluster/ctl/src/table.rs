@@ -12,9 +12,8 @@ impl Table {
         Self(kit_text::table(header.split_whitespace().map(str::to_uppercase)))
     }
 
-    /// Appends a row.
+    /// Appends a row, with control characters escaped.
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        // A name may contain line breaks or escape sequences, which must not reach the terminal.
         self.0.add_row(cells.into_iter().map(|cell| printable(&cell)));
     }
 }

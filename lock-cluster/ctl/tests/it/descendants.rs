@@ -24,7 +24,7 @@ use crate::{SHORT_DEADLINE, Shell, TTL_LONG, is_alive};
 /// before a keep-alive.
 const TTL_EXPIRING: &str = "5s";
 /// A script that starts a daemon (orphaned, in its own session, ignoring SIGTERM), then waits for a line of
-/// input.
+/// input. It writes the process ids to the files `keeper` and `daemon`.
 const DAEMON_SCRIPT: &str =
     "echo $PPID >keeper; (setsid sh -c 'trap \"\" TERM; echo $$ >daemon; exec sleep 60' &); read line";
 const CTRL_C: &str = "\x03";
@@ -54,7 +54,7 @@ impl Job {
         Self { lockctl: command.spawn().expect("lockctl starts"), keyboard: Some(terminal.into()), dir }
     }
 
-    /// Waits for a line in a file.
+    /// Waits until the script has written a complete line to `file`, and returns it.
     async fn wait_for_line(&self, file: &str) -> String {
         let read =
             async || fs::read_to_string(self.dir.path().join(file)).ok().filter(|text| text.ends_with('\n'));
@@ -163,7 +163,8 @@ async fn with_any_stdin_a_command_can_read_the_terminal_and_gets_each_signal_onc
         job.press("yes\n");
         assert_eq!(job.wait_for_line("word").await, "yes\n");
 
-        // In this order: the kernel would merge the `kill` with a Ctrl-C that `lockctl` has not handled yet.
+        // Send the `kill` first, because the kernel would merge it with a Ctrl-C that `lockctl` has not
+        // handled yet.
         kill_process(job.pid(), Signal::INT).expect("sent");
         job.wait_for_line("signal-1").await;
         job.press(CTRL_C);

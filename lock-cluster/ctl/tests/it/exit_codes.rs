@@ -1,4 +1,4 @@
-//! Each kind of `lockctl` failure has its own exit code, so that scripts can tell them apart.
+//! `lockctl`'s exit codes for output errors, invalid values, an unreachable cluster and rejected tokens.
 
 use std::process::Stdio;
 
@@ -25,7 +25,7 @@ async fn a_broken_pipe_or_full_disk_causes_no_panic() {
     drop(reader);
     let output = run(&["list"], writer.into()).await;
     assert_eq!(output.status.code(), Some(EXIT_BROKEN_PIPE));
-    assert_eq!(text(&output.stderr).as_str(), "");
+    assert_eq!(text(&output.stderr), "");
 
     let Ok(full_disk) = std::fs::File::options().write(true).open("/dev/full") else {
         return; // only Linux has this device

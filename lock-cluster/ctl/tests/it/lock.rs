@@ -22,7 +22,7 @@ async fn the_command_gets_the_lock_name_and_token_and_its_exit_code_is_passed_th
     let words: Vec<&str> = stdout.split_whitespace().collect();
     assert_eq!(words[..2], ["a/b,c", "d"]);
     assert!(words[2].parse::<u64>().is_ok(), "{stdout}");
-    assert_eq!(shell.json(&["list"]).await["locks"], serde_json::json!([]), "nothing stays behind");
+    assert_eq!(shell.json(&["list"]).await["locks"], serde_json::json!([]), "the locks must be released");
 
     // A command that is killed or cannot start gets the shell's usual exit codes.
     let killed = shell.run(&["lock", "x", "--", "sh", "-c", "kill -9 $$"]).await;
@@ -115,7 +115,7 @@ async fn a_script_without_a_shebang_runs_in_the_shell() {
 async fn a_filter_that_ends_after_the_command_writes_the_whole_log() {
     let shell = Shell::start().await;
     let dir = tempfile::tempdir().expect("a folder");
-    // The filter begins only when the command has ended, and `lockctl` has noticed that.
+    // The background filter waits for the command to exit, gives `lockctl` 50 ms to notice, and then writes.
     let script =
         "seq 20 | { while kill -0 $$ 2>/dev/null; do sleep 0.01; done; sleep 0.05; cat >log; } & exit 3";
     let mut command = shell.command(&["lock", "x", "--ttl", TTL_LONG, "--", "sh", "-c", script]);

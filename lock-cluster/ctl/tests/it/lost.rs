@@ -17,7 +17,7 @@ async fn a_command_whose_lock_is_broken_is_killed_with_its_children() {
     let shell = Shell::start().await;
     let dir = tempfile::tempdir().expect("a temporary directory");
     let pid_file = dir.path().join("child");
-    // Both the shell and its child ignore SIGTERM.
+    // Both the shell and its child ignore SIGTERM. The child blocks on stdin, which it gets as descriptor 3.
     let script =
         format!("trap '' TERM; exec 3<&0; cat <&3 & echo $! > {}; echo held; wait", pid_file.display());
     let (mut holder, _stdin) = shell.hold("gate", TTL_BROKEN, &script).await;
@@ -87,8 +87,8 @@ async fn a_command_that_ignores_sigterm_is_gone_before_the_next_one_holds_the_lo
     let grant = next_client
         .acquire(&["gate".to_owned()], SHORT_DEADLINE)
         .await
-        .expect("the session of the first ends");
-    assert!(!is_alive(&command_pid), "both run under the lock");
+        .expect("the first holder's session expires");
+    assert!(!is_alive(&command_pid), "the command outlived its lock");
 
     drop(grant);
     assert_eq!(wait_for_exit(&mut holder, SHORT_DEADLINE).await, Some(EXIT_LOCK_LOST));

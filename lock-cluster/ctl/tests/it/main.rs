@@ -1,7 +1,7 @@
 //! Runs the `lockctl` binary against a real member.
 //!
-//! Test commands exit when their stdin closes. The test holds its other end, so they exit however the test
-//! ends. Scripts pass stdin to background jobs with `exec 3<&0`, because a shell gives those `/dev/null`.
+//! Most long-running test commands read their stdin, so they exit when the test closes it, even by panicking.
+//! Scripts pass stdin to background jobs with `exec 3<&0`, because a shell gives those `/dev/null`.
 
 mod admin;
 mod backup;
