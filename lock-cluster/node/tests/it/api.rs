@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::cluster::BEFORE_EXPIRY;
 
-/// The pause after all nodes were tried without success.
+/// The pause between two passes over the nodes.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// An HTTP response.
@@ -84,8 +84,8 @@ impl Api {
         read_reply(request.send().await?).await
     }
 
-    /// Tries all nodes until the leader responds. With several members, it retries even without a machine
-    /// stall, because the tests provoke elections by starting, stopping and partitioning members.
+    /// Tries all nodes until the leader responds. Transient errors are retried, because many tests provoke
+    /// elections; see `is_lone_member` for the exception.
     pub(crate) async fn retry_at_leader(&self, method: Method, path: &str, body: Option<&Value>) -> Reply {
         // This loop avoids `eventually`, whose borrowing closure would keep the future from being spawned.
         let started = Instant::now();

@@ -1,4 +1,5 @@
-//! Invalid requests get the right status and problem type, and leave no lock behind.
+//! Invalid requests get the right status and problem type, and leave no lock behind. The last test covers a
+//! node's informational endpoints.
 //!
 //! A *problem* is a JSON error response. Its `pointer` is the JSON Pointer of the invalid field.
 

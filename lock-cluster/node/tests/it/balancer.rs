@@ -57,7 +57,7 @@ impl BalancedCluster {
 async fn clients_find_the_leader_also_during_a_rolling_restart() {
     let mut balanced = BalancedCluster::start().await;
 
-    // The second client begins at the member after the leader.
+    // The first client stops at the leader, so round-robin sends the second one to a follower first.
     let holders = [balanced.hold("a", TTL).await, balanced.hold("b", TTL).await];
 
     for at in 0..3 {
@@ -73,7 +73,7 @@ async fn clients_find_the_leader_also_during_a_rolling_restart() {
     assert_eq!(cluster_client.locks("", 10).await.unwrap().locks.len(), 2);
 }
 
-/// A partitioned leader holds a command for 10 seconds, which is longer than this session has left.
+/// A partitioned leader takes 10 seconds to fail a command, which is longer than this session has left.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_alive() {
@@ -86,7 +86,7 @@ async fn a_holder_keeps_its_lock_when_the_leader_is_cut_off_just_before_a_keep_a
     let old_deadline = grant.deadline();
     tokio::time::sleep(ttl / 3).await;
 
-    // Partition the leader from all members, and then let the keep-alive go.
+    // Partition the leader from its peers, and then resume the keep-alives.
     let leader_url = &balanced.member_urls[balanced.cluster.leader().await];
     for id in 1..=3 {
         let request = testkit::http_client().put(format!("{leader_url}/v1/faults/raft.peer/{id}"));

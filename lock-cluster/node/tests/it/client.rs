@@ -180,7 +180,7 @@ async fn many_acquires_of_one_client_are_granted_one_by_one() {
     }
     let mut tokens = Vec::new();
     for task in tasks {
-        tokens.push(task.await.expect("no buyer fails"));
+        tokens.push(task.await.expect("no task panics"));
     }
 
     // Each grant has its own fencing token.
@@ -269,7 +269,6 @@ impl SessionFault {
     }
 }
 
-/// After any problem with its session, the client opens another one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_rejects_acquires_is_replaced() {
     let cluster = Cluster::start(1).await;

@@ -19,8 +19,8 @@ use testkit::{LockCluster, eventually};
 
 use crate::api::{Api, Session};
 
-/// The deadline for a condition that a one-minute timeout would make true anyway. For example, a waiter that
-/// was cancelled must leave the queue before [`WAIT_MAX`] is over.
+/// A deadline under one minute, so that a test cannot pass merely because a wait or a session timed out. For
+/// example, a waiter that was cancelled must leave the queue before [`WAIT_MAX`] is over.
 pub(crate) const BEFORE_EXPIRY: Duration = Duration::from_secs(40);
 /// The deadline for the expiry of a session whose TTL is a few seconds.
 pub(crate) const EXPIRY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -72,7 +72,7 @@ async fn waiters_of_a_leader_that_stops_keep_their_place() {
     for waiter in waiter_tasks {
         tokens.push(waiter.await.expect("no waiter fails"));
     }
-    assert!(tokens.is_sorted(), "first come, first served, also across an election: {tokens:?}");
+    assert!(tokens.is_sorted(), "first come, first served, even across an election: {tokens:?}");
     cluster.until_all_locks_free().await;
 }
 
@@ -173,8 +173,9 @@ async fn a_leader_that_is_cut_off_is_replaced_and_its_waiters_move_on() {
 
     // Partition the leader from both followers.
     let leader = cluster.leader().await;
-    for other in (0..3).filter(|at| *at != leader) {
-        cluster.arm(leader, &format!("raft.peer/{}", other + 1), json!({ "effect": "error=503" })).await;
+    let follower_ids: Vec<_> = (0..3).filter(|at| *at != leader).map(|at| cluster.member(at).id).collect();
+    for id in &follower_ids {
+        cluster.arm(leader, &format!("raft.peer/{id}"), json!({ "effect": "error=503" })).await;
     }
 
     let holder_token = grant.fencing_token();
@@ -184,8 +185,8 @@ async fn a_leader_that_is_cut_off_is_replaced_and_its_waiters_move_on() {
     assert!(waiter_token > holder_token);
 
     // Heal the partition.
-    for other in (0..3).filter(|at| *at != leader) {
-        cluster.disarm(leader, &format!("raft.peer/{}", other + 1)).await;
+    for id in &follower_ids {
+        cluster.disarm(leader, &format!("raft.peer/{id}")).await;
     }
     cluster.until_all_locks_free().await;
 }

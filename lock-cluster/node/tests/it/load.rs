@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 /// machine.
 const TTL: Duration = Duration::from_secs(20);
 /// There are fewer locks than workers, so the workers contend.
-const SHARED_LOCKS: usize = 4;
+const CONTENDED_LOCKS: usize = 4;
 const WORKERS: usize = if thorough::enabled!() { 8 } else { 5 };
 
 /// Sessions that each hold one lock throughout, and workers that contend for the same few locks.
@@ -30,7 +30,6 @@ pub(crate) struct Load {
 /// Checks and counts the workers' critical sections.
 #[derive(Default)]
 struct Checker {
-    /// The shared locks, by name.
     locks: Mutex<BTreeMap<String, ObservedLock>>,
     grants: AtomicU64,
     violations: Mutex<Vec<String>>,
@@ -52,7 +51,7 @@ impl Checker {
         let ObservedLock { is_held, highest_token } = locks.entry(name.to_owned()).or_default();
         if *is_held || token <= *highest_token {
             let violation =
-                format!("{name} was granted with token {token}: inside {is_held}, highest {highest_token}");
+                format!("{name} was granted with token {token}: held {is_held}, highest {highest_token}");
             self.violations.lock().expect("not poisoned").push(violation);
         }
 
@@ -69,10 +68,10 @@ impl Checker {
 }
 
 impl Load {
-    /// Starts the workers, and `sessions` holders that each keep their own lock until the end.
-    pub(crate) async fn start(cluster: &Cluster, sessions: usize) -> Self {
+    /// Starts the workers, and `holder_count` sessions that each keep their own lock until the end.
+    pub(crate) async fn start(cluster: &Cluster, holder_count: usize) -> Self {
         let mut holders = Vec::new();
-        for number in 0..sessions {
+        for number in 0..holder_count {
             let client = cluster.client(&format!("holder {number}"), TTL).await;
             let grant = client.acquire(&[format!("own/{number}")], TTL).await.expect("granted");
             holders.push((client, grant));
@@ -119,12 +118,12 @@ impl Load {
     }
 }
 
-/// Acquires the shared locks in rotation until `stop` is set. The worker's `number` decides where it starts.
+/// Acquires the contended locks in rotation until `stop` is set. `number` staggers the workers.
 async fn run_worker(client: &LockClient, number: usize, stop: &AtomicBool, checker: &Checker) {
     let mut iteration = number;
     while !stop.load(Ordering::Relaxed) {
         iteration += 1;
-        let name = format!("shared/{}", iteration % SHARED_LOCKS);
+        let name = format!("shared/{}", iteration % CONTENDED_LOCKS);
         // A failed acquire, such as a timeout, is not a violation.
         let Ok(grant) = client.acquire(std::slice::from_ref(&name), TTL).await else {
             continue;

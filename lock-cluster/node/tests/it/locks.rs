@@ -200,7 +200,7 @@ async fn names_are_taken_literally() {
     listed.sort_unstable();
     assert_eq!(listed, expected);
 
-    // Each is found under its own path, however much of it is encoded.
+    // A path is percent-decoded once, and never normalized.
     let leader_url = cluster.url(0);
     // (lock name, path)
     let cases = [

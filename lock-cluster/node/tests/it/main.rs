@@ -1,7 +1,7 @@
-//! A lock cluster as its clients see it: three real nodes on loopback, real HTTP, real disks.
+//! A lock cluster as its clients see it: real nodes on loopback, real HTTP, real disks.
 //!
-//! Most tests run the nodes inside the test's process, where one can be shut down and started again; those
-//! about `kill -9` run the program. Each test starts its own cluster.
+//! `process`, `faults` and `safeguards` run the `lock-node` binary. The other modules run their nodes inside
+//! the test's process. No two tests share a cluster.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 
 mod admin;

@@ -12,14 +12,13 @@ use testkit::{DEADLINE, eventually};
 use crate::cluster::{Cluster, JoinAs};
 use crate::load::Load;
 
-/// The number of sessions that each hold a lock throughout a test.
+/// Sessions that each hold a lock while the load runs.
 const SESSIONS: usize = if thorough::enabled!() { 50 } else { 5 };
 /// Grants between two changes: enough to know that each state of the cluster works.
 const GRANTS_PER_STEP: u64 = if thorough::enabled!() { 50 } else { 10 };
 /// A silence long enough for the leader to count a member as down.
 const UNRESPONSIVE_AFTER_MS: u64 = 3_000;
 
-/// Returns the id of the node at this index.
 fn node_id(at: usize) -> u64 {
     at as u64 + 1
 }

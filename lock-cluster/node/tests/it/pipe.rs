@@ -1,7 +1,7 @@
 //! The binary protocol at the frame level: parity with HTTP, malformed frames, limits and shutdown.
 //!
 //! A *pipe* is an HTTP connection that was upgraded to the binary protocol. It multiplexes many calls, and
-//! each response carries the id of its request. The tests are in one file because they share [`RawPipe`].
+//! each response carries the id of its request.
 
 use std::time::Duration;
 
@@ -52,19 +52,15 @@ impl RawPipe {
         Self { reader, writer }
     }
 
-    pub(crate) async fn send(&mut self, request: &Request) {
-        let mut frame = BytesMut::new();
-        put(&mut frame, request, usize::MAX).expect("the request is encoded");
-        self.send_bytes(&frame).await.expect("the write succeeds");
-    }
-
     async fn send_bytes(&mut self, bytes: &[u8]) -> std::io::Result<()> {
         self.writer.write_all(bytes).await
     }
 
     /// Sends a call with the request id `id`, without waiting for its response.
     pub(crate) async fn call(&mut self, id: u64, call: Call) {
-        self.send(&Request { id, call }).await;
+        let mut frame = BytesMut::new();
+        put(&mut frame, &Request { id, call }, usize::MAX).expect("the request is encoded");
+        self.send_bytes(&frame).await.expect("the write succeeds");
     }
 
     /// Returns the next response, or `None` once the pipe is closed.
@@ -86,7 +82,6 @@ fn id_of(session: &Session) -> SessionId {
     SessionId::new(session.id)
 }
 
-/// Builds an acquire call.
 fn acquire(session_id: SessionId, acquire_id: u64, names: &[&str], wait_ms: u64) -> Call {
     let names = LockNames::parse(names).expect("names");
     let wait_ms = WaitMs::new(wait_ms).expect("a wait");
@@ -268,7 +263,7 @@ async fn a_malformed_frame_closes_only_its_own_pipe() {
         ("the longest length", vec![0xff; 4]),
         ("HTTP", b"GET / HTTP/1.1\r\n\r\n".to_vec()),
         ("a frame without a request", vec![3, 0, 0, 0, 9, 9, 9]),
-        ("half a frame and the end", half_frame.clone()),
+        ("half a frame, then EOF", half_frame.clone()),
     ];
     for (description, bytes) in cases {
         let mut pipe = RawPipe::open(&cluster.url(0)).await;
@@ -276,7 +271,7 @@ async fn a_malformed_frame_closes_only_its_own_pipe() {
         if bytes == half_frame {
             pipe.writer.shutdown().await.expect("the write half is closed");
         }
-        assert!(pipe.next().await.is_none(), "{description} is not answered");
+        assert!(pipe.next().await.is_none(), "{description} must close the pipe");
     }
 
     let result = healthy_pipe.round_trip(acquire(id_of(&session), 9, &["another"], 0)).await;
@@ -291,7 +286,8 @@ async fn without_the_right_upgrade_there_is_no_pipe() {
     assert!(response.contains("upgrade-required"), "{response}");
     assert!(response.contains("upgrade: lock-pipe/5"), "{response}");
 
-    // Ask for an older version. The last header absorbs the " HTTP/1.1" that is appended to the path.
+    // Ask for an older version. `send_raw` takes no headers, so pass them in the path. The final `x:` absorbs
+    // the " HTTP/1.1" that it appends.
     let path_and_headers = "/v1/pipe HTTP/1.1\r\nconnection: upgrade\r\nupgrade: lock-pipe/4\r\nx: y\r\nx:";
     let (status, response) = cluster.api.send_raw(&cluster.url(0), "GET", path_and_headers).await;
     assert_eq!(status, 426, "{response}");
@@ -366,13 +362,10 @@ async fn a_client_that_does_not_read_gets_backpressure_and_is_disconnected() {
     let pings = vec![0; 64 * KIB];
     let mut sent_bytes = 0_usize;
 
-    // Only the time without progress counts. Without the node's deadline, the kernel closes the connection
-    // after 30 s.
-    while timeout(Duration::from_secs(25), pipe.send_bytes(&pings))
-        .await
-        .expect("the node disconnects")
-        .is_ok()
-    {
+    // Limit each write to 25 s. After 30 s the kernel would close the connection, and the test would pass
+    // even without the node's deadline.
+    let write_timeout = Duration::from_secs(25);
+    while timeout(write_timeout, pipe.send_bytes(&pings)).await.expect("the node disconnects").is_ok() {
         sent_bytes += pings.len();
         assert!(sent_bytes < 256 * MIB, "the node applies no backpressure");
     }

@@ -43,7 +43,7 @@ async fn pipe_count(cluster: &Cluster, at: usize) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_calls_of_a_client_share_one_pipe() {
-    // A client opens a second pipe if the first one is silent, as it is during a stall.
+    // Retry if needed: when the machine stalls, the first pipe seems dead and the client opens a second.
     let (cluster, client) = repeat_until("one pipe is open", async || {
         let cluster = Cluster::start_steady(3).await;
         let client = cluster.client("a client", TTL).await;
@@ -75,7 +75,7 @@ async fn all_calls_of_a_client_share_one_pipe() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dropped_acquire_leaves_nothing_and_its_pipe_keeps_running() {
-    // A client opens a second pipe if the first one is silent, as it is during a stall.
+    // Retry if needed: when the machine stalls, the first pipe seems dead and the client opens a second.
     repeat_until("one pipe is open", async || {
         let cluster = Cluster::start(1).await;
         let client = connect(cluster.url(0)).await;

@@ -13,7 +13,7 @@ use tokio::task::AbortHandle;
 /// Roughly the payload of one Ethernet packet.
 const PACKET_BYTES: usize = 1_400;
 /// Throttles a connection to about 20 kB per second.
-const SLOW_DELAY_PER_BYTE: Duration = Duration::from_micros(50);
+const THROTTLE_DELAY_PER_BYTE: Duration = Duration::from_micros(50);
 /// The start of a request to upgrade from HTTP to the binary protocol.
 const UPGRADE_PREFIX: &[u8] = b"GET /v1/pipe";
 
@@ -27,7 +27,6 @@ pub(crate) struct Proxy {
 /// The fault switches and counters that the proxy shares with its connection tasks.
 #[derive(Default)]
 struct State {
-    /// Drops the node's responses.
     drops_responses: AtomicBool,
     /// Rejects upgrades, like a server without the binary protocol.
     rejects_upgrades: AtomicBool,
@@ -40,9 +39,8 @@ struct State {
     /// The number of those blackholed connections that the client has closed.
     blackholed_closed: AtomicU32,
     /// Blackholes traffic to the node once a read exceeds one packet, like a path with a wrong MTU.
-    drops_large: AtomicBool,
-    /// Throttles the traffic to the node.
-    is_slow: AtomicBool,
+    drops_large_requests: AtomicBool,
+    throttles_requests: AtomicBool,
 }
 
 impl Proxy {
@@ -87,12 +85,12 @@ impl Proxy {
         self.state.blackholed_closed.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn drop_large(&self, enabled: bool) {
-        self.state.drops_large.store(enabled, Ordering::SeqCst);
+    pub(crate) fn drop_large_requests(&self, enabled: bool) {
+        self.state.drops_large_requests.store(enabled, Ordering::SeqCst);
     }
 
-    pub(crate) fn slow_down(&self) {
-        self.state.is_slow.store(true, Ordering::SeqCst);
+    pub(crate) fn throttle_requests(&self) {
+        self.state.throttles_requests.store(true, Ordering::SeqCst);
     }
 
     /// Closes the open connections. New ones work.
@@ -158,12 +156,12 @@ async fn forward_requests(state: &State, from_client: &mut OwnedReadHalf, to_nod
     // The buffer must be larger than a packet, or no read would count as large.
     let mut buffer = [0; 2_000];
     while let Ok(len @ 1..) = from_client.read(&mut buffer).await {
-        if len > PACKET_BYTES && state.drops_large.load(Ordering::SeqCst) {
+        if len > PACKET_BYTES && state.drops_large_requests.load(Ordering::SeqCst) {
             discard_until_closed(from_client).await;
             return;
         }
-        if state.is_slow.load(Ordering::SeqCst) {
-            tokio::time::sleep(SLOW_DELAY_PER_BYTE * len as u32).await;
+        if state.throttles_requests.load(Ordering::SeqCst) {
+            tokio::time::sleep(THROTTLE_DELAY_PER_BYTE * len as u32).await;
         }
         if to_node.write_all(&buffer[..len]).await.is_err() {
             return;

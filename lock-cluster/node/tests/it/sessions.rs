@@ -23,7 +23,7 @@ async fn opening_again_is_the_same_session_and_closing_again_is_no_error() {
 
     let other_body = json!({ "ttl_ms": 90_000, "label": "second" });
     let reopened = cluster.api.retry_at_leader(Method::PUT, &path, Some(&other_body)).await.expect(200);
-    assert_eq!(reopened["ttl_ms"], 50_000, "the first open decides");
+    assert_eq!(reopened["ttl_ms"], 50_000, "reopening must keep the original TTL");
 
     // A keep-alive needs no body.
     let keep_alive_path = format!("{path}/keep-alive");
@@ -167,7 +167,7 @@ async fn a_session_can_raise_the_tokens_but_not_use_them_up() {
     open_with_floor(1_000).await;
     assert_eq!(session.expect_grant(1, &["a"], 0).await, 1_001);
     open_with_floor(500).await;
-    assert_eq!(session.expect_grant(2, &["b"], 0).await, 1_002, "never lowered");
+    assert_eq!(session.expect_grant(2, &["b"], 0).await, 1_002, "a lower floor must have no effect");
 
     // A client's floor is capped.
     open_with_floor(u64::MAX).await;

@@ -13,7 +13,7 @@ use crate::cluster::{BEFORE_EXPIRY, TTL, WAIT_MAX};
 
 impl Cluster {
     /// Waits until a node reports at least this round trip to both others.
-    async fn until_measured(&self, at: usize, round_trip_ms: f64) {
+    async fn until_round_trips_reach(&self, at: usize, round_trip_ms: f64) {
         let cluster_client = self.cluster_client();
         eventually(DEADLINE, "the round trips", async || {
             let round_trips = cluster_client.node_status_of(&self.url(at)).await.ok()?.round_trips;
@@ -41,7 +41,7 @@ async fn assert_grants_and_fails_over(cluster: Cluster, round_trip_ms: u32) {
         cluster.arm(at, "raft.round-trip", &format!("delay={round_trip_ms}ms")).await;
     }
     for at in 0..3 {
-        cluster.until_measured(at, round_trip_ms.into()).await;
+        cluster.until_round_trips_reach(at, round_trip_ms.into()).await;
     }
 
     // A grant needs a quorum, so it takes at least one round trip.
@@ -78,8 +78,8 @@ async fn the_log_names_a_slow_member_and_a_stalled_disk_with_the_setting() {
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
 
-    // A follower whose disk stalls before its first entry does not know the other members.
-    cluster.until_measured(follower, 0.0).await;
+    // Wait for any measurement: a follower whose disk stalls before its first entry never learns its peers.
+    cluster.until_round_trips_reach(follower, 0.0).await;
     cluster.arm(follower, "raft.round-trip", "delay=500ms").await;
     cluster.arm(follower, "raft.append", "delay=60s").await;
     let client = LockClient::connect(cluster.client_config()).await.unwrap();
@@ -118,7 +118,7 @@ async fn the_log_gives_the_time_of_a_slow_write() {
 async fn a_leader_that_can_send_but_not_receive_is_replaced() {
     let cluster = Cluster::start().await;
     let old_leader = cluster.leader().await;
-    cluster.until_measured((old_leader + 1) % 3, 0.0).await;
+    cluster.until_round_trips_reach((old_leader + 1) % 3, 0.0).await;
 
     // Create a one-way partition, in which the leader receives nothing.
     for id in 1..=3 {

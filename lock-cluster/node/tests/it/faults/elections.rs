@@ -82,7 +82,7 @@ async fn elections_every_half_ttl_end_no_live_session_and_spare_no_dead_one() {
 
 /// Returns the time at which any node is first seen to have expired the dead session.
 async fn until_dead_session_expires(cluster: &Cluster) -> Instant {
-    // A node counts only after it has reported the dead session. Before that, it may simply be lagging.
+    // A node that has never reported the dead session may simply be lagging, so ignore it until it has.
     let mut saw_dead_session = BTreeSet::new();
     eventually(DEADLINE, "the dead session to be gone", async || {
         for at in 0..3 {

@@ -87,10 +87,9 @@ async fn a_leader_that_was_frozen_ends_no_session_and_does_not_report_the_old_ho
     assert_eq!(status.sessions, BYSTANDERS + 2, "no session was ended: {status:?}");
 }
 
-/// A waiting acquire cannot ask another node without losing its place in the queue, and the new leader keeps
-/// that place for five seconds. With this TTL the next regular keep-alive comes much later, and the silent
-/// connection is closed after ten seconds. So the waiter keeps its place only if the silence makes its client
-/// look for the leader.
+/// A new leader keeps a waiter's queue position for five seconds. The next keep-alive and the ten-second
+/// connection timeout both come too late for that, so the client must look for a new leader as soon as the
+/// old one stops responding.
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_waiter_at_a_frozen_leader_moves_to_the_new_one_before_its_keep_alive_is_due() {

@@ -1,10 +1,10 @@
 //! Real node processes that are killed, frozen or stop reading, and clocks that jump.
 //!
 //! The simulation (`lock-sim`) tests the protocol under random faults. These tests cover what it replaces
-//! with models: signals, sockets, memory and the system's clocks. Each protects one guarantee.
+//! with models: signals, sockets, memory and the system's clocks.
 //!
-//! No test here limits how long something takes, so they can run beside any other test. The timing guarantees
-//! are checked on virtual clocks: in `cluster_tests::expiry`, and in the simulation's scenario `elections`.
+//! Their deadlines are generous, so they can run in parallel with other tests. The timing guarantees are
+//! checked on virtual clocks: in `cluster_tests::expiry`, and in the simulation's scenario `elections`.
 
 #![allow(clippy::unwrap_used)]
 
@@ -156,7 +156,7 @@ impl Cluster {
         assert!(response.status().is_success(), "{response:?}");
     }
 
-    /// Waits until the leader reports no sessions, locks and waiters.
+    /// Waits until the leader reports no sessions, locks or waiters.
     async fn until_nothing_is_left(&self) {
         eventually(DEADLINE, "nothing to be left", async || {
             let status = self.status(self.leader().await).await?;

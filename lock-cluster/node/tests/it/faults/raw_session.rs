@@ -1,4 +1,4 @@
-//! Test support: a session without keep-alives, and helpers that wait for a lock's state.
+//! Test support: sessions with and without keep-alives, and helpers that wait for a lock's state.
 
 use std::time::Duration;
 

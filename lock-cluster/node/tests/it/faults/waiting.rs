@@ -28,7 +28,7 @@ async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
     let (status, body) = result.expect("the waiter gets a response");
     assert_eq!(status, StatusCode::GONE, "{body}");
     assert!(lifetime >= ttl, "the session expired before its TTL: {lifetime:?}");
-    assert!(!grant.is_lost(), "the holder still holds");
+    assert!(!grant.is_lost(), "the holder must keep its lock");
 
     // The release frees the lock, and the expired waiter does not get it even on a retry.
     let first_token = grant.fencing_token();
@@ -37,7 +37,7 @@ async fn a_waiter_whose_session_expires_is_answered_and_never_gets_the_lock() {
     let (status, body) = waiter.acquire("gate", Duration::ZERO).await;
     assert_eq!(status, StatusCode::GONE, "{body}");
     let next_grant = holder.acquire(&gate, WAIT).await.unwrap();
-    assert_eq!(next_grant.fencing_token(), first_token + 1, "no other attempt was granted in between");
+    assert_eq!(next_grant.fencing_token(), first_token + 1, "the expired waiter must get no grant");
 }
 
 /// If the sessions expired one after the other, the live waiter would wait for minutes.
@@ -84,6 +84,6 @@ async fn forty_nine_dead_waiters_delay_the_live_one_no_longer_than_one() {
     }
     let expired = statuses.iter().filter(|status| **status == StatusCode::GONE).count();
 
-    // On a busy machine the sessions open far apart, and some of them live until it is their turn.
+    // Not all expire while waiting: the first gets the lock, and on a busy machine later ones may too.
     assert!(expired > 0, "no session expired while it waited: {statuses:?}");
 }

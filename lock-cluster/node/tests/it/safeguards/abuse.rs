@@ -48,7 +48,7 @@ impl Fleet {
     }
 }
 
-/// Whether the other end closes the connection.
+/// Waits for the node to close the connection. Returns false on a timeout.
 async fn is_disconnected(mut stream: TcpStream) -> bool {
     let mut received = Vec::new();
     timeout(BEFORE_EXPIRY, stream.read_to_end(&mut received)).await.is_ok()
@@ -66,6 +66,7 @@ async fn flood(addr: &str) -> Flood {
     static FLOOD_LOCK: Mutex<()> = Mutex::const_new(());
     let guard = FLOOD_LOCK.lock().await;
     service_kit::limits::raise_nofile();
+    // `connections_max` is a quarter of the open-file limit.
     let count = FLOOD_SIZE.min(3 * service_kit::limits::connections_max());
 
     let mut connections = Vec::new();
@@ -117,7 +118,7 @@ async fn a_connection_flood_on_the_peer_port_keeps_no_member_out() {
     let flood = flood(&fleet.peer_addr(leader)).await;
     fleet.assert_grants().await;
 
-    // The member accepts and closes them one after the other.
+    // The member needs some time to accept and close the excess connections.
     let has_few_open_files = async || (fleet.open_files(leader) < PEER_SLOTS + OTHER_FILES_MAX).then_some(());
     testkit::eventually(
         BEFORE_EXPIRY,
@@ -157,7 +158,7 @@ async fn idle_connections_are_evicted_for_new_requests() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     });
-    assert!(closed.await.is_ok(), "{}", fleet.open_files(leader));
+    assert!(closed.await.is_ok(), "{} files are still open", fleet.open_files(leader));
     drop(flood);
 }
 
@@ -184,9 +185,8 @@ async fn idle_pipes_are_evicted_for_new_requests() {
     fleet.assert_grants().await;
 
     // The oldest pipes have lost their slots.
-    for mut pipe in pipes.into_iter().take(TOO_MANY_CLIENTS - CLIENT_SLOTS) {
-        let closed = timeout(BEFORE_EXPIRY, pipe.read_to_end(&mut Vec::new())).await;
-        assert!(closed.is_ok(), "an evicted pipe is still open");
+    for pipe in pipes.into_iter().take(TOO_MANY_CLIENTS - CLIENT_SLOTS) {
+        assert!(is_disconnected(pipe).await, "an evicted pipe is still open");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Acknowledged grants survive `kill -9` at any moment, and full disks.
+//! Acknowledged grants survive `kill -9` at any moment, and full disks. Corrupt files fail the startup.
 //!
 //! A grant is *acknowledged* once its client has received the response. A [`Fleet`] is a cluster of
 //! `lock-node` processes, which the tests address by zero-based index.
@@ -62,15 +62,15 @@ async fn acquire_until_nodes_stop(
         } else if nodes_down == urls.len() {
             return acknowledged;
         } else {
-            assert!(granted_at.elapsed() < DEADLINE, "the nodes run, and grant nothing");
+            assert!(granted_at.elapsed() < DEADLINE, "the nodes are running but grant nothing");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 }
 
 impl Fleet {
-    /// Starts a node whose files cannot grow beyond a few blocks of 512 bytes. Further writes fail, as on a
-    /// full disk.
+    /// Starts a node whose files cannot grow beyond `BLOCKS` blocks of 512 bytes. Further writes fail, as on
+    /// a full disk.
     fn start_with_file_size_limit(&mut self, at: usize) {
         const BLOCKS: u32 = if thorough::enabled!() { 128 } else { 48 };
         let mut shell = testkit::command("sh");
@@ -92,7 +92,8 @@ const SMALL_DISK_SCRIPT: &str = r#"
     exec "$0" "$@"
 "#;
 
-/// Runs a script that may mount file systems. All its processes end with it.
+/// Builds a command that runs `script` in new namespaces, where it may mount file systems. Killing the
+/// command kills all its processes.
 fn in_a_namespace(script: &str) -> Command {
     let mut command = testkit::command("unshare");
     command.args(["--user", "--map-root-user", "--mount"]);

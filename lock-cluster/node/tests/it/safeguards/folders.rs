@@ -66,9 +66,9 @@ impl Fleet {
     /// Grants a lock, and at once restarts the follower on this older copy. Waits until it has stopped, and
     /// returns a copy of its newest data.
     ///
-    /// Returns `None` if there was an election. Only the leader knows what a follower has written in its
-    /// last second, and only while it leads (decision 0016).
-    async fn restore_follower(&mut self, follower: usize, older: &Path) -> Option<PathBuf> {
+    /// Returns `None` after an election, because the rollback may then go undetected: only the old leader
+    /// knew of the follower's latest writes (`docs/decisions/0016`).
+    async fn roll_back_follower(&mut self, follower: usize, older: &Path) -> Option<PathBuf> {
         let leader = self.leader().await;
         let before = self.status(leader).await;
         if leader == follower || before.role != Role::Leader {
@@ -112,7 +112,7 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
         fleet.kill(restored).await;
         let older = fleet.back_up(restored, "older");
         fleet.start_all().await;
-        let newest = fleet.restore_follower(restored, &older).await?;
+        let newest = fleet.roll_back_follower(restored, &older).await?;
         Some((fleet, restored, newest))
     })
     .await;
@@ -131,7 +131,7 @@ async fn a_follower_on_an_older_copy_stops_until_it_is_added_again() {
         )
         .await;
 
-    // The marker remains if the newest data is copied over the directory.
+    // With its newest data back, the member starts even if the marker file is still there.
     fs::copy(fleet.data_dir(restored).join(STALE_MARKER), newest.join(STALE_MARKER)).unwrap();
     fleet.restore(restored, &newest);
     fleet.start_all().await;
@@ -156,7 +156,7 @@ async fn an_operator_can_force_an_older_copy_to_start() {
         let restored = (fleet.leader().await + 1) % 3;
         fleet.grant_and_replicate_to(restored).await;
         let older = fleet.back_up(restored, "older");
-        fleet.restore_follower(restored, &older).await?;
+        fleet.roll_back_follower(restored, &older).await?;
         Some((fleet, restored))
     })
     .await;
@@ -184,12 +184,12 @@ async fn a_leader_on_an_older_copy_stops_too() {
     // have been in flight before the grant.
     let cluster = ClusterClient::new(fleet.client_config(None)).unwrap();
     let witness = (restored + 1) % 3;
-    let mut probes = Vec::new();
-    eventually(DEADLINE, "two more reports", async || {
+    let mut measurements = Vec::new();
+    eventually(DEADLINE, "two more probes", async || {
         let round_trips = cluster.node_status_of(&fleet.url(witness)).await.unwrap().round_trips;
-        probes.extend(round_trips.into_iter().filter(|peer| peer.id == fleet.members[restored].id));
-        probes.dedup();
-        (probes.len() > 2).then_some(())
+        measurements.extend(round_trips.into_iter().filter(|peer| peer.id == fleet.members[restored].id));
+        measurements.dedup();
+        (measurements.len() > 2).then_some(())
     })
     .await;
     fleet.kill(restored).await;
@@ -314,7 +314,7 @@ async fn a_directory_that_an_earlier_release_has_marked_as_an_older_copy_works_a
     assert_eq!(fs::read_to_string(&file).unwrap(), intact);
 }
 
-/// A member that starts alone writes nothing, so only its start can sync the log.
+/// A member without a quorum appends nothing, so any sync of its log must come from the startup code.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_syncs_the_log_that_it_finds_before_it_answers() {
     match testkit::command("strace").args(["-o", "/dev/null", "true"]).output().await {
@@ -330,7 +330,8 @@ async fn a_member_syncs_the_log_that_it_finds_before_it_answers() {
     fleet.assert_grants().await;
     fleet.kill_all().await;
 
-    // With -D, the member is the test's child. The calls appear in its log, and -y adds their `<file>`.
+    // With -D, the member is the test's child. The system calls appear in its log, and -y prints each file as
+    // `<path>`, hence the `.wal>` below.
     let mut traced = testkit::command("strace");
     traced.args(["-D", "-f", "-y", "-e", "trace=fsync,fdatasync"]);
     fleet.wrap_command(follower, &mut traced);

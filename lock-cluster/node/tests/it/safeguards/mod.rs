@@ -1,4 +1,5 @@
-//! The `lock-node` binary under hostile clients, wrong tokens and failing disks.
+//! The `lock-node` binary under hostile clients, wrong tokens, failing disks, bad networks and operator
+//! mistakes.
 //!
 //! Nodes are processes here, because the tests look at their logs, their open files and their exit codes.
 
@@ -165,7 +166,6 @@ impl Fleet {
         self.root_dir.path().join(format!("{}.log", self.members[at].id))
     }
 
-    /// Returns a node's log output.
     fn log(&self, at: usize) -> String {
         std::fs::read_to_string(self.log_file(at)).unwrap_or_default()
     }

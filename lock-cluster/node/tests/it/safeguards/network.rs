@@ -52,7 +52,7 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
 
     // Heartbeats still arrive, but a large log entry does not. The leader's warning suggests a wrong MTU.
     for link in &links {
-        link.proxy.drop_large(true);
+        link.proxy.drop_large_requests(true);
     }
     let acquire = tokio::spawn(async move { client.acquire(&long_names(0), WAIT).await });
     fleet.until_logged(&[0, 1, 2], "MTU").await;
@@ -62,7 +62,7 @@ async fn a_leader_whose_entries_are_lost_says_why_is_not_ready_and_recovers() {
 
     // Repair the network.
     for link in &links {
-        link.proxy.drop_large(false);
+        link.proxy.drop_large_requests(false);
     }
     acquire.abort();
     fleet.until_ready(leader).await;
@@ -83,7 +83,7 @@ async fn a_follower_catches_up_although_one_request_outlasts_the_stall_deadline(
 
     // The follower has missed 60 kB. At 20 kB per second, that takes longer than the two-second stall
     // deadline.
-    links[follower].proxy.slow_down();
+    links[follower].proxy.throttle_requests();
     fleet.start(follower, &links[follower].flags);
     eventually(DEADLINE, "the leader to know that the follower has all entries", async || {
         let status = fleet.status(fleet.leader().await).await;

@@ -17,7 +17,7 @@ const FOUNDER: usize = 0;
 /// The part of the founder's warning that names the two safe ways to start it.
 const ADVICE: &str = "without --bootstrap, or with all members in --member";
 
-/// Starts a member that lists only itself.
+/// Starts a member without `--member`. In contrast, `Fleet::start` lists all members.
 fn start_without_member_list(fleet: &mut Fleet, at: usize, flags: &[&str]) {
     let Member { id, peer_addr, client_addr } = &fleet.members[at];
     let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-node"));
@@ -67,7 +67,7 @@ async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_clus
         } else {
             start_without_member_list(&mut fleet, FOUNDER, &[])
         }
-        // A sole configured member would bootstrap after half a second.
+        // It must not create a second cluster, which it would do after half a second.
         let founder_cluster_id = async || admin.status_of(&fleet.url(FOUNDER)).await.ok()?.cluster_id;
         assert_eq!(testkit::found_within(Duration::from_secs(2), founder_cluster_id).await, None);
 

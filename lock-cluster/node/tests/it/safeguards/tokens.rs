@@ -65,8 +65,8 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
         ("its log", fleet.log(0)),
         ("the cluster's status", get_text("/v1/cluster").await),
         ("its metrics", get_text("/metrics").await),
-        ("its description", get_text("/openapi.json").await),
-        ("the list of processes", String::from_utf8_lossy(&arguments).into_owned()),
+        ("its OpenAPI document", get_text("/openapi.json").await),
+        ("its command line", String::from_utf8_lossy(&arguments).into_owned()),
     ];
     for (source, text) in outputs {
         assert!(!text.is_empty(), "{source} is empty");
