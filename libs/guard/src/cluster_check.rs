@@ -4,8 +4,8 @@
 //! fetches the cluster id and proposes it to the database's [`Agreement`]. The check repeats, because the
 //! cluster may start after the instance, and gets a new id if it loses its data. See decision 0031.
 //!
-//! An instance is *admitted* if no other running instance has pinned a different id. Only then may it use the
-//! cluster's locks.
+//! An instance is *admitted* unless another running instance has registered a different id. Only an admitted
+//! instance may use the cluster's locks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,8 +76,8 @@ pub(crate) struct ClusterIdCheck {
 
 impl ClusterIdCheck {
     /// Starts the periodic check, and fails if the instance is rejected. Waits at most
-    /// [`ADMISSION_TIMEOUT`]. If the cluster is unreachable, a standalone service starts after the first
-    /// check.
+    /// [`ADMISSION_TIMEOUT`]. A standalone service (one without a `shop`) does not wait for an unreachable
+    /// cluster: it starts after the first failed check.
     pub(crate) async fn start(
         cluster: &ClientConfig,
         db: &Db,
@@ -92,7 +92,8 @@ impl ClusterIdCheck {
         let is_standalone = shop.is_none();
         let may_start = |verdict: &Verdict| match verdict {
             Verdict::Unknown(_) => is_standalone,
-            verdict => *verdict == Verdict::Admitted,
+            Verdict::Admitted => true,
+            Verdict::NotChecked | Verdict::Refused(_) => false,
         };
         if let Verdict::Refused(reason) = id_check.wait_for(may_start, ADMISSION_TIMEOUT).await {
             bail!(reason);
@@ -139,7 +140,7 @@ impl ClusterIdCheck {
 /// The state of the background task.
 struct Checker {
     http: reqwest::Client,
-    /// Member URLs, starting with the one that responded last.
+    /// Member URLs, starting with the one that most recently responded.
     urls: Vec<String>,
     token: Option<String>,
     /// The low 32 bits of the cluster id, which are random. Kept while no member responds.
@@ -173,7 +174,9 @@ impl Checker {
                 (Err(_), Verdict::Admitted | Verdict::Refused(_)) => previous.clone(),
                 (Err(error), _) => Verdict::Unknown(error.to_string()),
             };
-            if let (Verdict::Unknown(_) | Verdict::Admitted, Verdict::Refused(reason)) = (&previous, &verdict)
+            // Warn only when the verdict changes. `start` reports a rejection by the first check.
+            if let Verdict::Refused(reason) = &verdict
+                && matches!(previous, Verdict::Unknown(_) | Verdict::Admitted)
             {
                 tracing::warn!("this instance takes no locks for now: {reason}");
             }

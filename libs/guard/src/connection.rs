@@ -28,7 +28,8 @@ impl ClientConnection {
         output
     }
 
-    /// Awaits `lock` in the request's task. Fails if the connection closes first; no client sees that error.
+    /// Awaits `lock` in the request's task. If the connection closes first, this fails with
+    /// [`GuardError::WaitTimeout`]. Any error would do, because no client is left to receive it.
     pub async fn waits_for(
         &self,
         lock: impl Future<Output = Result<Entry, GuardError>>,

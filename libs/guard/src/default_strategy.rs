@@ -72,11 +72,10 @@ impl ServerProbe {
     /// Acquires and releases a lock.
     ///
     /// # Errors
-    /// The server did not grant it. The error names the flag.
+    /// The server did not grant the lock. The error names the server's command-line flag.
     pub async fn run(self) -> anyhow::Result<()> {
-        let strategy = self.strategy;
-        let server = self.server;
-        let flag = self.server.flag();
+        let Self { strategy, server, .. } = self;
+        let flag = server.flag();
 
         match self.guards.enter(strategy, &[self.lock_name], PROBE_WAIT).await {
             // Dropping the entry releases the lock.

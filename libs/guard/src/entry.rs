@@ -1,7 +1,7 @@
 //! [`Entry`]: the RAII guard of a critical section, and the condition that its write must check.
 //!
-//! A section gets its entry from `guards.rs`. It reads, decides, and writes under [`Entry::rule`]. Dropping
-//! the entry releases the lock. After each step, the section calls its [`Observer`](crate::Observer).
+//! A section gets its entry from [`Guards::enter`](crate::Guards::enter). It reads, decides, and writes under
+//! [`Entry::rule`]. Dropping the entry releases the lock.
 //!
 //! A lock expires if its holder is paused for too long. So a grant can carry a *fencing token*, an increasing
 //! number that lets the database reject the old holder's write.
@@ -29,13 +29,13 @@ pub struct Entry {
     pub waited: Duration,
     pub(crate) entered_at: Instant,
     pub(crate) strategy: Strategy,
-    /// The name of the strategy in metrics.
+    /// The `strategy` label in metrics. Checkout and billing use their charge strategy's name.
     pub(crate) metrics_label: &'static str,
     /// The local handoff window: how long after its grant the lock may go directly to this instance's next
     /// request.
     pub(crate) handoff_window: Duration,
-    /// Whether the section has ended. With `raft-early`, that happens before the entry is dropped.
-    pub(crate) has_left: bool,
+    /// Whether the lock was released or handed off. With `raft-early`, that happens before the drop.
+    pub(crate) is_released: bool,
     pub(crate) metrics: LockMetrics,
     pub(crate) held: Held,
 }
@@ -87,7 +87,7 @@ impl Entry {
     /// The strategy `raft-early` shows a common mistake: it releases its lock here.
     pub fn before_write(&mut self) {
         if raft_early::releases_before_the_write(self.strategy) {
-            self.leave();
+            self.release();
         }
     }
 
@@ -118,7 +118,7 @@ impl Entry {
         self.held.fencing_token()
     }
 
-    /// Whether another request may hold the lock by now.
+    /// Whether a lock from a lock service may have expired or been revoked. Always false for other locks.
     pub fn is_lost(&self) -> bool {
         self.held.service_lock().is_some_and(|lock| lock.grant.is_lost())
     }
@@ -132,12 +132,12 @@ impl Entry {
         }
     }
 
-    /// Ends the section and releases its lock. A second call does nothing.
-    fn leave(&mut self) {
-        if self.has_left {
+    /// Records the section's metrics and gives up its lock. A second call does nothing.
+    fn release(&mut self) {
+        if self.is_released {
             return;
         }
-        self.has_left = true;
+        self.is_released = true;
         self.metrics.record_section(self.metrics_label, self.waited, self.inside());
         // The other kinds of locks are released by being dropped.
         if let Held::Service(lock) = std::mem::replace(&mut self.held, Held::Nothing) {
@@ -150,12 +150,12 @@ impl Entry {
         let Some(releasing) = lock.hand_off_or_release(self.handoff_window) else { return };
 
         let metrics = self.metrics.clone();
-        let strategy = self.metrics_label;
+        let label = self.metrics_label;
         let started_at = Instant::now();
         if let Ok(runtime) = Handle::try_current() {
             runtime.spawn(async move {
                 releasing.await;
-                metrics.record_release(strategy, started_at.elapsed());
+                metrics.record_release(label, started_at.elapsed());
             });
         }
     }
@@ -163,7 +163,7 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.leave();
+        self.release();
     }
 }
 

@@ -40,7 +40,7 @@ impl GuardError {
         ProblemKind::StrategyUnavailable.slug(),
     ];
 
-    /// The problem field which marks that retries will fail until the service is reconfigured.
+    /// The field that an error response has if retries will fail until the service is reconfigured.
     pub const PERMANENT: &'static str = service_kit::problem::PERMANENT;
 
     /// Returns the response's slug, detail and `Retry-After` delay. Its status is always 503.
@@ -73,8 +73,7 @@ impl GuardError {
         }
     }
 
-    /// Logs the error: a long wait is normal, an unavailable server is not, and a rejected token must be
-    /// corrected.
+    /// Logs the error, at a level that reflects how urgently an operator must act.
     pub fn log(&self) {
         match self {
             Self::WaitTimeout | Self::NotConfigured(_) => {

@@ -1,6 +1,6 @@
 //! Interrupts a critical section on purpose: with an injected fault, or at a presenter's breakpoint.
 //!
-//! For an ordinary request, these methods return immediately.
+//! An ordinary request passes fault points and breakpoints without waiting.
 //!
 //! The *presenter* is the person who demonstrates the shop, and can step through a request as in a debugger.
 

@@ -1,18 +1,19 @@
 //! The fenced read and write that let checkout create only one purchase per idempotency key, and billing one
 //! payment per id.
 //!
-//! Inventory stores its fencing token in the row of the event. A new purchase or payment has no row
-//! yet, so both services have a table `fence(name, token, owner)`. `token` is the highest fencing
-//! token that has read the name, and `owner` is what was created under the name. A unique
-//! index alone would be enough. Only the strategy `unique` relies on one, so that the lock's effect shows.
+//! Inventory stores its fencing token in the row of the event. A new purchase or payment has no row yet, so
+//! both services have a table `fence(name, token, owner)`. `token` is the highest fencing token of any
+//! reader, and `owner` is the id of the purchase or payment that was created under the name. A unique index
+//! alone would prevent duplicates, but would hide the lock's effect. So only the strategy `unique` relies on
+//! one.
 //!
 //! The strategy `raft` uses the token as follows; the statements below show what the others do. A holder
 //! [`read`]s the owner and stores its token in the same statement. From then on, the [`write()`] of each
 //! earlier holder is rejected. So a paused holder either wrote before that read, which the new holder sees,
 //! or never writes. Decision 0024 has the alternatives.
 //!
-//! A row without an owner can be deleted at any time. A holder that has read it then finds its
-//! token gone, and reads again.
+//! A row without an owner can be deleted at any time. The fenced write of a holder that has already read it
+//! is then rejected, and the holder reads again.
 
 mod compat;
 

@@ -1,6 +1,6 @@
 //! Takes the lock that a request's strategy needs, and chooses what its write must check.
 //!
-//! A *strategy* is a way to protect a critical section, and each request names one. A service calls
+//! A *strategy* is a way to protect a critical section, chosen per request. A service calls
 //! [`Guards::enter`] before it reads. That waits for the lock, if the strategy has one, and returns
 //! an [`Entry`]. The request holds the lock until it drops the entry.
 //!
@@ -56,8 +56,8 @@ pub struct Guards {
 }
 
 impl Guards {
-    /// Acquires the strategy's locks on all `names`, waiting at most `wait`. Dropping the future cancels the
-    /// wait.
+    /// Acquires the strategy's locks on all `names`, with `wait` as the lock wait timeout (capped at a
+    /// minute). Dropping the future cancels the wait.
     pub async fn enter(
         &self,
         strategy: Strategy,
@@ -82,7 +82,7 @@ impl Guards {
             strategy,
             metrics_label: strategy.name(),
             handoff_window: self.handoff_window,
-            has_left: false,
+            is_released: false,
             metrics: self.metrics.clone(),
             held,
         })
@@ -167,17 +167,12 @@ impl Guards {
             Lock::Etcd => acquire_from(&self.etcd, Server::Etcd, names, wait).await,
             Lock::Consul => acquire_from(&self.consul, Server::Consul, names, wait).await,
             Lock::Row => {
-                self.begin_transaction(strategy, BeginOptions::with_locks(row::lock_statement), names, wait)
-                    .await
+                let options = BeginOptions::with_locks(row::lock_statement);
+                self.begin_transaction(strategy, options, names, wait).await
             }
             Lock::Advisory => {
-                self.begin_transaction(
-                    strategy,
-                    BeginOptions::with_locks(advisory::lock_statement),
-                    names,
-                    wait,
-                )
-                .await
+                let options = BeginOptions::with_locks(advisory::lock_statement);
+                self.begin_transaction(strategy, options, names, wait).await
             }
             Lock::Transaction(level) => {
                 self.begin_transaction(strategy, isolation::options(level), names, wait).await
@@ -185,7 +180,7 @@ impl Guards {
         }
     }
 
-    /// Begins the PostgreSQL transaction in which the section reads and writes.
+    /// Sets up the PostgreSQL transaction in which the section reads and writes.
     async fn begin_transaction(
         &self,
         strategy: Strategy,
@@ -217,7 +212,6 @@ async fn acquire_from(
     }
 }
 
-/// Returns what the write of this strategy must check.
 fn write_rule(strategy: Strategy, fencing_token: Option<u64>) -> WriteRule {
     match strategy.properties().check {
         Check::Nothing => WriteRule::Plain,

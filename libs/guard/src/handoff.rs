@@ -65,14 +65,13 @@ impl HandoffQueues {
         names.sort_unstable();
         names.dedup();
 
+        // Each set of names has its own queue.
         let front = timeout(wait, self.queues.wait_for_front(&names.join("\n"))).await;
         let mut front = front.map_err(|_| GuardError::WaitTimeout)?;
 
-        // Share a failure with the requests that were already queued. Otherwise the last one would wait
-        // through all their timeouts.
-        if let Some((error, failed_at)) = &front.value.failure
-            && *failed_at > arrived_at
-        {
+        // Fail fast if the lock service failed while this request was queued. Otherwise the requests would
+        // time out one after another.
+        if let Some(error) = front.value.failure_since(arrived_at) {
             return Err(error.clone());
         }
 
@@ -83,15 +82,9 @@ impl HandoffQueues {
             Some(handed_off) => handed_off,
             None => {
                 let remaining_wait = wait.saturating_sub(arrived_at.elapsed());
-                match self.service.clone().acquire(&names, remaining_wait).await {
-                    Ok(grant) => (grant, Instant::now()),
-                    // A timeout is not shared, because each request has its own deadline.
-                    Err(GuardError::WaitTimeout) => return Err(GuardError::WaitTimeout),
-                    Err(error) => {
-                        front.value.failure = Some((error.clone(), Instant::now()));
-                        return Err(error);
-                    }
-                }
+                let result = self.service.clone().acquire(&names, remaining_wait).await;
+                let grant = result.inspect_err(|error| front.value.record_failure(error))?;
+                (grant, Instant::now())
             }
         };
         Ok(ServiceLock {
@@ -101,6 +94,20 @@ impl HandoffQueues {
             service: self.service.clone(),
             front: Mutex::new(Some(front)),
         })
+    }
+}
+
+impl HandoffState {
+    fn record_failure(&mut self, error: &GuardError) {
+        // A wait timeout is not shared, because each request has its own deadline.
+        if *error != GuardError::WaitTimeout {
+            self.failure = Some((error.clone(), Instant::now()));
+        }
+    }
+
+    fn failure_since(&self, since: Instant) -> Option<&GuardError> {
+        let (error, failed_at) = self.failure.as_ref()?;
+        (*failed_at > since).then_some(error)
     }
 }
 
@@ -238,14 +245,14 @@ mod tests {
             let first = queues.acquire(&names, LOCK_WAIT).await.unwrap();
             let (second, ()) = tokio::join!(biased; queues.acquire(&names, LOCK_WAIT), async {
                 assert!(first.hand_off_or_release(Duration::MAX).is_none(), "the lock is handed off");
-                // Before that request runs, the lock expires and another instance gets it.
+                // Before the second request runs, the lock expires and another instance gets it.
                 if is_lost {
                     service.grant();
                 }
             });
 
             let second = second.unwrap();
-            assert!(!second.grant.is_lost(), "the second request has got a lost lock");
+            assert!(!second.grant.is_lost(), "the second request was handed a lost lock");
             assert_eq!(second.was_handed_off, !is_lost);
         }
     }

@@ -8,14 +8,14 @@
 //! condition that the final write must check.
 //!
 //! The table in [`Strategy::properties`](ticketing_types::Strategy::properties) defines each strategy's lock,
-//! its write check, and when it can oversell. This crate implements that table. The folder `strategy` has one
-//! file per lock, which explains how the lock works and how it can fail.
+//! its write check, and when it can oversell. This crate implements that table. The files in `strategy/`
+//! explain how each distributed or database lock works, and how it can fail.
 //!
 //! Strategies that never oversell can be mixed on one row. Every write increments the row's version, and a
 //! write that was computed from a stale version is rejected.
 //!
-//! Those strategies protect seats. Checkout and billing prevent double charges with [`Guards::enter_charge`]
-//! and a [`fence`].
+//! Inventory protects its seats in this way. Checkout and billing prevent double charges with
+//! [`Guards::enter_charge`] and a [`fence`].
 //!
 //! Call `enter` before taking a database connection. Otherwise the requests that wait for a lock exhaust the
 //! connection pool.

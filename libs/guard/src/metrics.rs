@@ -59,7 +59,6 @@ impl LockMetrics {
         });
     }
 
-    /// Records a finished critical section.
     pub(crate) fn record_section(&self, strategy: &'static str, waiting: Duration, holding: Duration) {
         self.sections.get_or_create(&StrategyLabels { strategy }).inc();
         self.add_phase_time(strategy, "waiting", waiting);
@@ -80,7 +79,6 @@ impl LockMetrics {
         }
     }
 
-    /// Records how long a release took.
     pub(crate) fn record_release(&self, strategy: &'static str, releasing: Duration) {
         self.add_phase_time(strategy, "releasing", releasing);
     }

@@ -3,7 +3,7 @@
 //!
 //! A section has four steps: lock, read, decide and write. It calls its observer once after each step. For an
 //! ordinary request, the observer only measures and counts. In a demonstration, it also stops the request at
-//! breakpoints, and injects faults.
+//! breakpoints for the *presenter* (the person who demonstrates the shop), and injects faults.
 
 use chrono::{DateTime, Utc};
 use service_kit::{Faults, Problem};
@@ -47,7 +47,7 @@ impl<'a> Observer<'a> {
         Self { section, faults, context, scope, read_at: None, available_read: None }
     }
 
-    /// Reaches the breakpoint after the lock is acquired.
+    /// Stops at the first breakpoint, if a presenter is single-stepping this request.
     pub async fn after_lock(&self, entry: &mut Entry) {
         if self.section.has_breakpoints {
             entry.breakpoint(self.context, Step::Locked { token: entry.fencing_token() }).await;
@@ -77,7 +77,7 @@ impl<'a> Observer<'a> {
         self.breakpoint_with_sql(entry, step).await;
     }
 
-    /// Returns the section's timings and the stock that it read. The page draws the race from them.
+    /// Returns the section's timings and the stock that it read. The web page draws the race from them.
     pub fn timings(&self, entry: &Entry) -> SectionTimings {
         let write_uses_read = entry.rule != WriteRule::Conditional;
         SectionTimings {

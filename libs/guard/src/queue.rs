@@ -1,13 +1,13 @@
 //! In-memory FIFO queues, keyed by name. A queue is removed when its last request leaves.
 //!
 //! Each queue is a fair async mutex, and the request that holds it is at the *front*. The queues are the
-//! locks of the strategy `process`, and also line up an instance's requests before a lock service or the
-//! database.
+//! locks of the strategy `process`, and are also where an instance's requests wait before they ask a lock
+//! service or the database for a lock.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{Mutex as FairMutex, OwnedMutexGuard};
 
 /// One mutex for each name.
@@ -30,9 +30,11 @@ impl Mutexes {
     }
 }
 
-/// The queues by name. The request at the front of a queue owns its `T`, and leaves it to the next one.
+/// A set of queues. The request at the front of a queue owns its `T`, and leaves it to the next one.
 #[derive(Debug, Default)]
-pub(crate) struct Queues<T: Default>(Mutex<HashMap<String, Arc<FairMutex<T>>>>);
+pub(crate) struct Queues<T: Default> {
+    by_name: Mutex<HashMap<String, Arc<FairMutex<T>>>>,
+}
 
 impl<T: Default> Queues<T> {
     /// Waits until this request is at the front of the queue.
@@ -41,14 +43,10 @@ impl<T: Default> Queues<T> {
         let value = place.mutex.clone().lock_owned().await;
         Front { value, place }
     }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<FairMutex<T>>>> {
-        self.0.lock()
-    }
 }
 
 /// A guard for the front position in a queue. Dropping it lets the next request in. Field order matters:
-/// `value` must be dropped before `place`.
+/// `value` must be dropped before `place`, whose drop counts the remaining references.
 #[derive(Debug)]
 pub struct Front<T: Default> {
     pub(crate) value: OwnedMutexGuard<T>,
@@ -74,14 +72,14 @@ struct Place<T: Default> {
 
 impl<T: Default> Place<T> {
     fn new(queues: &Arc<Queues<T>>, name: &str) -> Self {
-        let mutex = queues.lock().entry(name.to_owned()).or_default().clone();
+        let mutex = queues.by_name.lock().entry(name.to_owned()).or_default().clone();
         Self { queues: queues.clone(), name: name.to_owned(), mutex }
     }
 }
 
 impl<T: Default> Drop for Place<T> {
     fn drop(&mut self) {
-        let mut queues = self.queues.lock();
+        let mut queues = self.queues.by_name.lock();
         // Drop this reference under the map's lock. Otherwise two requests leaving at once could each see the
         // other's reference, and leak the queue.
         drop(std::mem::take(&mut self.mutex));
@@ -118,7 +116,7 @@ mod tests {
             for thread in threads {
                 thread.join().expect("the thread leaves the queue without a panic");
             }
-            assert_eq!(queues.lock().len(), 0);
+            assert_eq!(queues.by_name.lock().len(), 0);
         }
     }
 
@@ -168,6 +166,6 @@ mod tests {
         assert!(!front.has_waiters());
 
         drop(front);
-        assert_eq!(queues.lock().len(), 0);
+        assert_eq!(queues.by_name.lock().len(), 0);
     }
 }

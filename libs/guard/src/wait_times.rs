@@ -13,7 +13,7 @@ use ticketing_types::Strategy;
 
 type Labels = [(&'static str, &'static str); 1];
 
-/// One histogram for each strategy that takes a lock. Clones share them.
+/// One histogram for each offered strategy that takes a lock. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct WaitTimes {
     histograms: Family<Labels, Histogram>,

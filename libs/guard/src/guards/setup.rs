@@ -29,8 +29,8 @@ use crate::wait_times::WaitTimes;
 const READINESS_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Guards {
-    /// Offers the strategies that need no other server than the lock cluster. This does not connect
-    /// yet, so a service can start before the lock cluster does.
+    /// Creates guards for the strategies that need the lock cluster or no server at all. This does not
+    /// connect yet, so a service can start before the lock cluster does.
     pub fn new(cluster: ClientConfig) -> Self {
         Self::from_cluster(Cluster::new(cluster))
     }
@@ -96,7 +96,8 @@ impl Guards {
         Ok(self)
     }
 
-    /// From now on, uses the lock cluster only while all running instances on this database use the same one.
+    /// Starts the cluster id check. From then on, this instance takes cluster locks only while no other
+    /// instance on `db` is registered with a different lock cluster.
     ///
     /// # Errors
     /// A running instance uses a different cluster, or belongs to a different `shop`.
@@ -123,8 +124,8 @@ impl Guards {
         self.mutexes.clone()
     }
 
-    /// The readiness check: whether this instance can acquire locks. Always passes if no lock cluster is
-    /// configured.
+    /// The readiness check: whether the lock cluster would grant this instance a lock. Passes if no lock
+    /// cluster is configured.
     pub async fn ready(self) -> Result<(), String> {
         if self.raft.is_none() {
             return Ok(());

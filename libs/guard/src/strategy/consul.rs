@@ -1,7 +1,7 @@
 //! `consul`: a key that belongs to a session.
 //!
-//! **How it works.** The client opens a session and renews it. A transaction acquires the keys of all names
-//! for the session, or none. If a key belongs to another session, the client waits until the key is free, and
+//! **How it works.** The client opens a session and renews it. A transaction acquires either all keys for
+//! the session, or none. If a key belongs to another session, the client waits until the key is free, and
 //! tries again. When a session is not renewed, Consul ends it and deletes its keys.
 //!
 //! **What it guarantees.** No seat is sold twice, if the write is checked. The transaction's index grows with
@@ -29,7 +29,7 @@ use ticketing_types::Strategy;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use super::session::{CALL_TIMEOUT, LockServer, ServerResult};
+use super::session::{CALL_TIMEOUT, ServerResult, SessionServer};
 
 /// The limit on concurrent calls. Each needs a connection, and Consul accepts 200 per machine, which may run
 /// several instances.
@@ -113,8 +113,7 @@ impl Consul {
         token: Option<&Secret>,
     ) -> ServerResult<Response> {
         let mut request = self.http.lock().request(method.clone(), format!("{}/{path}", self.url));
-        // Send no needless body: while one is unread, Consul does not notice that a waiting client
-        // disconnected.
+        // Omit a null body. Consul would leave it unread, and then miss a waiting client's disconnect.
         if !body.is_null() {
             request = request.json(body);
         }
@@ -170,7 +169,7 @@ fn read_token() -> anyhow::Result<Option<Secret>> {
     Secret::read(file.map(PathBuf::from).as_deref(), "CONSUL_HTTP_TOKEN")
 }
 
-impl LockServer for Consul {
+impl SessionServer for Consul {
     const STRATEGY: Strategy = Strategy::Consul;
     const HAS_QUEUE: bool = false;
 
@@ -208,15 +207,15 @@ impl LockServer for Consul {
         loop {
             let body = self.transaction(&["lock"], session, names).await?;
             if let Some(results) = body["Results"].as_array() {
-                let indexes = results.iter().filter_map(|result| result["KV"]["ModifyIndex"].as_u64());
-                let fencing_token = indexes.max();
-                return Ok(fencing_token);
+                let fencing_tokens = results.iter().filter_map(|result| result["KV"]["ModifyIndex"].as_u64());
+                return Ok(fencing_tokens.max());
             }
 
             // The transaction has one operation per name, so the error's index identifies the key.
             let error = &body["Errors"][0];
             let reason = error["What"].as_str().unwrap_or_default();
             let failed_key = error["OpIndex"].as_u64().and_then(|index| names.get(index as usize));
+            // Only the message tells these errors apart.
             match failed_key {
                 Some(key) if reason.contains("already held") => self.wait_for_release(key).await?,
                 Some(_) if reason.contains("due to lock delay") => sleep(LOCK_DELAY_RETRY_INTERVAL).await,

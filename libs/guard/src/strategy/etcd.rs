@@ -29,14 +29,14 @@ use serde_json::{Value, json};
 use ticketing_types::Strategy;
 use tokio::time::timeout;
 
-use super::session::{LockServer, ServerResult};
+use super::session::{ServerResult, SessionServer};
 use members::Members;
 
 /// After this long, a waiter drops its watch and rereads the queue, because the watched member may have
 /// stopped.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A client of an etcd cluster. What [`LockServer`] calls a session is a lease here.
+/// A client of an etcd cluster. What [`SessionServer`] calls a session is a lease here.
 #[derive(Debug)]
 pub(crate) struct Etcd {
     members: Members,
@@ -50,7 +50,7 @@ impl Etcd {
         Ok(Self { members: Members::new(urls)?, ttl })
     }
 
-    /// Joins the queue of a name, and waits until no older key is left. Returns the revision of its own key.
+    /// Joins the queue of a name, and waits until no older key is left. Returns the fencing token.
     async fn lock_one(&self, lease: &str, name: &str) -> ServerResult<u64> {
         let key = queue_key(lease, name)?;
         let mut queue = self.join_queue(lease, name, &key).await?;
@@ -110,9 +110,10 @@ fn queue_key(lease: &str, name: &str) -> ServerResult<String> {
     Ok(STANDARD.encode(format!("{name}/{lease:x}")))
 }
 
-/// Returns a range request for all keys under `name/`, oldest first. `0` follows `/` in ASCII.
+/// Returns a range request for all keys under `name/`, oldest first.
 fn queue_request(name: &str) -> Value {
     let first = STANDARD.encode(format!("{name}/"));
+    // The end is exclusive, and `0` is the character after `/`.
     let end = STANDARD.encode(format!("{name}0"));
     json!({ "key": first, "range_end": end, "sort_target": "CREATE", "sort_order": "ASCEND" })
 }
@@ -131,7 +132,7 @@ fn parse_u64(value: &Value) -> ServerResult<u64> {
         .ok_or_else(|| format!("expected a number from etcd, got {value}"))
 }
 
-impl LockServer for Etcd {
+impl SessionServer for Etcd {
     const STRATEGY: Strategy = Strategy::Etcd;
     const HAS_QUEUE: bool = true;
 
@@ -159,6 +160,7 @@ impl LockServer for Etcd {
     }
 
     async fn lock(&self, lease: &str, names: &[String]) -> ServerResult<Option<u64>> {
+        // Revisions only grow, so the last lock's token is the highest.
         let mut token = None;
         for name in names {
             token = Some(self.lock_one(lease, name).await?);

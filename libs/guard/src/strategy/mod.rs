@@ -1,5 +1,8 @@
-//! The strategies with a lock or a transaction, and what the locks have in common: [`LockService`] and
-//! [`HeldLock`].
+//! The strategies that protect a critical section with a distributed lock or a database transaction.
+//!
+//! `raft`, `redis`, `etcd` and `consul` get a [`HeldLock`] from a [`LockService`]; the last three share the
+//! session pool in `session`. `row`, `advisory` and `isolation` configure a PostgreSQL `transaction`.
+//! `raft_early` and `raft_global` demonstrate common mistakes.
 
 use std::fmt::Debug;
 use std::pin::Pin;
@@ -36,7 +39,8 @@ pub(crate) trait LockService: Debug + Send + Sync {
     /// Whether the service queues its waiters in FIFO order.
     fn has_queue(&self) -> bool;
 
-    /// Makes the tokens of later grants higher than this one. Only for a service whose tokens are stored.
+    /// Makes the tokens of later grants higher than this one. Only the lock cluster needs this, because the
+    /// databases store no other service's tokens.
     fn raise_token_floor(&self, _token: u64) {}
 }
 

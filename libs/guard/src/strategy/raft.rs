@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use lock_client::{ClientConfig, Grant, LockClient, LockError};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use service_db::Db;
 use service_kit::traces;
 use tokio::sync::{OnceCell, Semaphore};
@@ -37,7 +37,7 @@ const QUORUM_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// For a slow cluster, [`READY_TIMEOUT`] and [`QUORUM_TIMEOUT`] stretch to this multiple of its measured
 /// response time.
 const RESPONSE_TIME_FACTOR: u32 = 3;
-/// How long a slow check's result may be reused: two intervals of Compose's health check.
+/// How long a slow check's result may be reused: two intervals of the Docker Compose health check.
 const SLOW_RESULT_TTL: Duration = Duration::from_secs(30);
 
 /// This instance's client of the lock cluster, with checks for quorum loss and readiness.
@@ -67,8 +67,7 @@ impl HeldLock for Grant {
     }
 
     fn pause_keep_alive(&self) -> Box<dyn Send> {
-        // Later requests of this instance are not paused, and must not lose their locks together with this
-        // one.
+        // Give this instance's later requests a new session, so that their locks outlive the paused one.
         self.retire_session();
         Box::new(Grant::pause_keep_alive(self))
     }
@@ -89,7 +88,7 @@ impl LockService for Cluster {
                 }
                 error = self.quorum_lost(client) => return Err(error),
             };
-            *self.committed_at() = Instant::now();
+            *self.committed_at.lock() = Instant::now();
 
             // Check after the grant, so that an outage is not reported as a failed cluster id check.
             self.ensure_admitted(ADMISSION_TIMEOUT).await?;
@@ -125,7 +124,6 @@ impl Cluster {
         &self.config.label
     }
 
-    /// Whether there is a cluster to call.
     pub(crate) fn has_urls(&self) -> bool {
         self.config.urls.iter().any(|url| !url.trim().is_empty())
     }
@@ -147,12 +145,12 @@ impl Cluster {
         }
     }
 
-    /// Completes when the cluster has committed nothing for [`QUORUM_TIMEOUT`]. An acquire alone cannot tell
+    /// Completes when this instance has seen no commit for [`QUORUM_TIMEOUT`]. An acquire alone cannot tell
     /// a long queue from quorum loss: it gets no response in either case.
     async fn quorum_lost(&self, client: &LockClient) -> GuardError {
         let started_at = Instant::now();
         loop {
-            let silent_for = started_at.max(*self.committed_at()).elapsed();
+            let silent_for = started_at.max(*self.committed_at.lock()).elapsed();
             let limit = QUORUM_TIMEOUT.max(RESPONSE_TIME_FACTOR * client.answer_time());
             let Some(time_left) = limit.checked_sub(silent_for) else {
                 return GuardError::LockUnavailable(format!("no response from a quorum for {limit:?}"));
@@ -164,14 +162,10 @@ impl Cluster {
                 && let Ok(_permit) = self.quorum_check_permit.try_acquire()
                 && Box::pin(client.check(time_left)).await.is_ok()
             {
-                *self.committed_at() = Instant::now();
+                *self.committed_at.lock() = Instant::now();
             }
             next_check.await;
         }
-    }
-
-    fn committed_at(&self) -> MutexGuard<'_, Instant> {
-        self.committed_at.lock()
     }
 
     /// The readiness check: passes if a lock could be acquired now.

@@ -7,7 +7,7 @@
 //! `let stock = { let _lock = lock().await; read().await };`, or like a lock around a function that only
 //! schedules the write.
 //!
-//! **What breaks it.** Two buyers at the same time: the second one reads before the first one has written.
+//! **What breaks it.** Two concurrent buyers: the second reads before the first has written.
 //!
 //! **Source.** "Lost update" in Berenson et al., [A Critique of ANSI SQL Isolation
 //! Levels](https://arxiv.org/abs/cs/0701157), 1995.

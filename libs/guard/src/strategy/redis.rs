@@ -6,14 +6,14 @@
 //! late holder would delete the lock of the next one. Redis has no queue for locks, so a request that waits
 //! tries again after a short random pause.
 //!
-//! **What it guarantees.** Few collisions, at low cost. It has no fencing token, and the write of `redis`
-//! checks nothing. `redis-checked` compares the row's version, so no seat is sold twice, even if two requests
-//! have the lock.
+//! **What it guarantees.** Cheap, best-effort mutual exclusion. There is no fencing token, and the write of
+//! `redis` checks nothing. `redis-checked` compares the row's version, so no seat is sold twice, even if two
+//! requests hold the lock.
 //!
 //! **What breaks `redis`.** A holder that is paused for longer than the key lives continues to write, and a
 //! seat is sold twice. Redis also replicates asynchronously, so a failover can lose a held lock. "Redlock"
-//! uses five servers against the second problem, and still has the first one. Use it to save work, not to
-//! protect money.
+//! uses five servers to survive a failover, but does not help with pauses. Use such a lock to avoid duplicate
+//! work, not to protect money.
 //!
 //! **Source.**
 //! [Redis: Distributed Locks](https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/) and
@@ -31,7 +31,7 @@ use redis::{Client, RedisResult, Script};
 use service_kit::input::with_scheme;
 use ticketing_types::Strategy;
 
-use super::session::{CALL_TIMEOUT, LockServer, ServerResult};
+use super::session::{CALL_TIMEOUT, ServerResult, SessionServer};
 use crate::Attempts;
 
 // In each script, KEYS are the lock names, ARGV[1] is the holder's random id, and ARGV[2] is the TTL in ms.
@@ -128,7 +128,7 @@ impl std::fmt::Debug for Redis {
     }
 }
 
-impl LockServer for Redis {
+impl SessionServer for Redis {
     const STRATEGY: Strategy = Strategy::Redis;
     const HAS_QUEUE: bool = false;
 
@@ -140,10 +140,11 @@ impl LockServer for Redis {
         self.needs_reconnect.load(Relaxed)
     }
 
-    /// After a timeout, keeps the old connection if it responds before a new one and within [`CALL_TIMEOUT`],
-    /// because a single connection orders each unlock after its lock. If Redis pauses for 5 seconds, the
-    /// connection is therefore replaced. An unlock can then overtake a timed-out acquire, whose key remains
-    /// until its TTL.
+    /// Replaces the connection at once if Redis has returned an error. After an I/O error or a timeout,
+    /// probes both the old connection and a new one, and keeps whichever responds first.
+    ///
+    /// The old one is preferred, because a single connection keeps each unlock behind its lock request. On a
+    /// new one, the unlock can overtake a timed-out lock request, whose key then remains until it expires.
     fn reconnect(&self) {
         let Ok(new_connection) = connect_lazily(&self.client) else { return };
         if self.needs_reconnect.swap(false, Relaxed) {

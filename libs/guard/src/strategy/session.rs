@@ -33,7 +33,7 @@ const RECONNECT_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) type ServerResult<T> = Result<T, String>;
 
 /// A server that grants locks to sessions.
-pub(crate) trait LockServer: Debug + Send + Sync + 'static {
+pub(crate) trait SessionServer: Debug + Send + Sync + 'static {
     /// The strategy that errors and log lines name.
     const STRATEGY: Strategy;
     /// See [`LockService::has_queue`].
@@ -64,7 +64,7 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     /// lock.
     fn keep_alive(&self, session: &str, held: &[String]) -> impl Future<Output = ServerResult<bool>> + Send;
 
-    /// Waits until the session has all locks, which are sorted, and returns their fencing token.
+    /// Waits until the session holds all of `names`, which are sorted. Returns the fencing token, if any.
     fn lock(&self, session: &str, names: &[String])
     -> impl Future<Output = ServerResult<Option<u64>>> + Send;
 
@@ -75,7 +75,7 @@ pub(crate) trait LockServer: Debug + Send + Sync + 'static {
     fn end(&self, session: &str, names: &[String]) -> impl Future<Output = ServerResult<()>> + Send;
 }
 
-/// Turns a [`LockServer`] into a [`LockService`] by lending each request a session.
+/// Turns a [`SessionServer`] into a [`LockService`] by lending each request a session.
 #[derive(Debug)]
 pub(crate) struct SessionPool<S> {
     server: S,
@@ -91,8 +91,7 @@ struct Session {
     alive_until: Mutex<Instant>,
     /// How many [`PauseGuard`]s exist.
     pauses: AtomicU32,
-    /// The value of [`LockServer::retried_calls`] when the session was opened.
-    retried_calls: usize,
+    retried_calls_at_open: usize,
 }
 
 impl Session {
@@ -106,7 +105,7 @@ impl Session {
     }
 }
 
-impl<S: LockServer> LockService for SessionPool<S> {
+impl<S: SessionServer> LockService for SessionPool<S> {
     fn acquire(self: Arc<Self>, names: &[String], wait: Duration) -> Acquiring<'_> {
         Box::pin(async move { self.lock(names, wait).await })
     }
@@ -116,7 +115,7 @@ impl<S: LockServer> LockService for SessionPool<S> {
     }
 }
 
-impl<S: LockServer> SessionPool<S> {
+impl<S: SessionServer> SessionPool<S> {
     pub(crate) fn new(server: S) -> Arc<Self> {
         Arc::new(Self { server, idle: Mutex::default(), reconnected_at: Mutex::default() })
     }
@@ -147,7 +146,9 @@ impl<S: LockServer> SessionPool<S> {
                 let result = result.map_err(|_| GuardError::WaitTimeout)?;
                 result.inspect_err(|_| self.reconnect()).map_err(unavailable)?
             }
-            why = self.keep_alive(&request.session, &[], CHECK_INTERVAL) => return Err(unavailable(why)),
+            why = self.keep_alive_until_failure(&request.session, &[], CHECK_INTERVAL) => {
+                return Err(unavailable(why));
+            }
         };
 
         request.is_held = true;
@@ -161,7 +162,7 @@ impl<S: LockServer> SessionPool<S> {
         let task = tokio::spawn(async move {
             let interval = pool.server.ttl() / KEEP_ALIVES_PER_TTL;
             while !session.time_left().is_zero() {
-                let why = pool.keep_alive(&session, &names, interval).await;
+                let why = pool.keep_alive_until_failure(&session, &names, interval).await;
                 tracing::warn!(strategy = %S::STRATEGY, why, "lock keep-alive failed");
             }
         });
@@ -182,17 +183,21 @@ impl<S: LockServer> SessionPool<S> {
 
         let alive_until = Instant::now() + self.server.ttl();
         let id = self.call(self.server.open()).await?;
-        let retried_calls = self.server.retried_calls();
         Ok(Arc::new(Session {
             id,
-            retried_calls,
+            retried_calls_at_open: self.server.retried_calls(),
             alive_until: Mutex::new(alive_until),
             pauses: AtomicU32::new(0),
         }))
     }
 
-    /// Keeps a session alive until that fails, and returns the reason.
-    async fn keep_alive(&self, session: &Session, held: &[String], interval: Duration) -> String {
+    /// Sends keep-alives, except during a simulated pause. Returns why one failed.
+    async fn keep_alive_until_failure(
+        &self,
+        session: &Session,
+        held: &[String],
+        interval: Duration,
+    ) -> String {
         loop {
             sleep(interval.min(self.server.ttl() / KEEP_ALIVES_PER_TTL)).await;
             if session.pauses.load(Relaxed) > 0 {
@@ -237,14 +242,14 @@ struct LockRequest<S> {
     is_held: bool,
 }
 
-impl<S: LockServer> LockRequest<S> {
+impl<S: SessionServer> LockRequest<S> {
     /// Releases the locks and returns the session to the pool. Ends the session instead if one of its calls
-    /// may still take effect.
+    /// may still take effect: after an unfinished lock wait, a failed unlock, or a retry.
     async fn release(self) {
         let Self { pool, session, names, is_held } = self;
         let server = &pool.server;
         let was_unlocked = is_held && pool.call(server.unlock(&session.id, &names)).await.is_ok();
-        let is_reusable = was_unlocked && session.retried_calls == server.retried_calls();
+        let is_reusable = was_unlocked && session.retried_calls_at_open == server.retried_calls();
         if is_reusable {
             pool.idle.lock().push(session);
         } else if let Err(why) = pool.call(server.end(&session.id, &names)).await {
@@ -255,14 +260,14 @@ impl<S: LockServer> LockRequest<S> {
 
 /// Owns a [`LockRequest`], and releases it in the background when dropped.
 #[derive(Debug)]
-struct SessionLock<S: LockServer> {
+struct SessionLock<S: SessionServer> {
     /// `None` after its release.
     request: Option<LockRequest<S>>,
     token: Option<u64>,
     keep_alive_task: Option<AbortHandle>,
 }
 
-impl<S: LockServer> HeldLock for SessionLock<S> {
+impl<S: SessionServer> HeldLock for SessionLock<S> {
     fn fencing_token(&self) -> Option<u64> {
         self.token
     }
@@ -283,7 +288,7 @@ impl<S: LockServer> HeldLock for SessionLock<S> {
     }
 }
 
-impl<S: LockServer> Drop for SessionLock<S> {
+impl<S: SessionServer> Drop for SessionLock<S> {
     fn drop(&mut self) {
         if let Some(keep_alive_task) = &self.keep_alive_task {
             keep_alive_task.abort();

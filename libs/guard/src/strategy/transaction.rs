@@ -61,7 +61,8 @@ pub(crate) struct SectionTransaction {
 }
 
 impl SectionTransaction {
-    /// Waits for the locks on `names`, in sorted order to prevent deadlocks.
+    /// Prepares the transaction. If it takes locks, also begins it and waits for them, in sorted order to
+    /// prevent deadlocks.
     pub(crate) async fn begin(
         db: Option<&Db>,
         queues: &Arc<Queues<()>>,
@@ -106,9 +107,9 @@ impl SectionTransaction {
         drop(self.front.lock().take());
     }
 
-    /// Resets the deadline and extends the next transaction's idle timeout, so it stays open while a
-    /// presenter explains its read. A transaction with locks keeps its limits, because others are waiting for
-    /// it.
+    /// Resets the deadline and extends the next transaction's idle timeout, so that it survives while a live
+    /// demonstration stops at breakpoints. A transaction with locks keeps its limits, because other requests
+    /// may be waiting for them.
     pub(crate) fn after_breakpoint(&mut self) {
         if self.options.lock_statement.is_none() {
             self.deadline = Instant::now() + self.wait;

@@ -1,4 +1,4 @@
-//! Strategies that use the lock cluster, tested with a real member and two competing instances.
+//! Strategies that use the lock cluster, tested with a real member and usually two competing instances.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use ticketing_types::{ChargeStrategy, Strategy};
 const SHORT_WAIT: Duration = Duration::from_millis(100);
 /// The wait timeout for a lock that must be granted. Shorter than [`TTL`].
 const LONG_WAIT: Duration = Duration::from_secs(30);
-/// No session expires during a test.
+/// Longer than any test. The test of an expiring session sets its own TTL.
 const TTL: Duration = Duration::from_secs(120);
 
 /// Returns the guards for one instance, with its own session.
@@ -87,27 +87,29 @@ async fn a_lock_excludes_others_and_the_next_holder_gets_a_higher_token() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_holder_loses_its_lock_to_one_with_a_higher_token() {
     let cluster = LockCluster::start(1).await;
-    // The session of the later request must survive a stall of two seconds.
+    // Short, so that the paused session expires soon, but long enough that the session of `later` survives a
+    // two-second stall of the test machine.
     let instance_1 =
         Guards::new(ClientConfig { ttl: Duration::from_secs(4), ..ClientConfig::new(cluster.urls()) });
     let instance_2 = new_instance(&cluster, "two");
 
-    // Instance 2 gets the locks once the paused holder's session expires.
     let paused = instance_1.enter(Strategy::Raft, &both_locks(), LONG_WAIT).await.expect("free");
     let pause = paused.pause_keep_alive();
     let later = instance_1.enter(Strategy::Raft, &[event_lock(3)], LONG_WAIT).await.expect("free");
-    let other = instance_2
+
+    // Instance 2 gets the locks once the paused holder's session expires.
+    let successor = instance_2
         .enter(Strategy::Raft, &both_locks(), LONG_WAIT)
         .await
         .expect("the paused holder's session has expired");
-    assert!(fencing_token(paused.rule) < fencing_token(other.rule));
+    assert!(fencing_token(paused.rule) < fencing_token(successor.rule));
     assert!(!later.is_lost(), "a later request of the same instance is not paused");
     drop((later, pause));
     drop(paused);
 
     // The stale holder's release must not free the new holder's lock.
     assert!(instance_1.enter(Strategy::Raft, &both_locks(), SHORT_WAIT).await.is_err());
-    drop(other);
+    drop(successor);
     assert!(
         instance_1.enter(Strategy::Raft, &both_locks(), LONG_WAIT).await.is_ok(),
         "instance 1 gets the locks with a new session"
@@ -234,7 +236,7 @@ async fn a_charge_lock_is_never_handed_off() {
     let cluster = LockCluster::start(1).await;
     let guards = new_instance(&cluster, "one").passing_on(LONG_WAIT);
 
-    // The holder yields, so the other request is queued when it leaves. A handoff would repeat the token.
+    // The holder yields, so the other request is queued before the release. A handoff would repeat the token.
     let enter = async || {
         let entry = guards.enter_charge(ChargeStrategy::Raft, "payment/1".to_owned(), LONG_WAIT).await;
         tokio::task::yield_now().await;

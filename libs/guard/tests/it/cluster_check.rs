@@ -58,7 +58,7 @@ testkit::for_each_engine! {
         let first = start_instance(&cluster, &db).await.expect("the first instance");
         drop(enter_retrying(&first, Strategy::Raft, &["event/1".to_owned()], WAIT).await.expect("a lock"));
 
-        // A cluster that has lost its data has a new id, and is still the only one.
+        // A cluster that has lost its data gets a new id. That is accepted, because all instances see it.
         cluster.stop(0).await;
         cluster.lose_disk(0);
         cluster.start_all().await;

@@ -1,6 +1,6 @@
-//! Contract tests: the guarantees of every locking strategy, checked against its real server.
+//! Contract tests: the guarantees of each distributed or database lock, checked against its real server.
 //!
-//! `contract!` generates one test per strategy. The test starts the strategy's server, and runs the checks
+//! `contract!` generates one test per listed strategy. It starts the strategy's server, and runs the checks
 //! below against it, mostly with two competing service instances.
 
 use std::sync::Mutex;
@@ -53,7 +53,6 @@ impl Fixture {
         Some(Self { strategy, server })
     }
 
-    /// The guards of two service instances.
     async fn instances(&self, ttl: Duration) -> [Guards; 2] {
         [self.guards(ttl).await, self.guards(ttl).await]
     }
@@ -104,6 +103,7 @@ impl Fixture {
 async fn connect_and_insert_events(database: &TestDb) -> Db {
     let db = Db::connect(database.url(), ticketing_migrations::INVENTORY).await.expect("a database");
     db.write(|mut tx| async move {
+        // Only the ids matter; the other columns get placeholder values.
         let insert = "insert into event select id, id, 1, 1, 1, 'EUR', null, 0, 0, now()
             from unnest(array['a', 'b', 'c', 'd']) id on conflict do nothing";
         with_tx!(tx, c => sqlx::query(insert).execute(c).await.map(|_| ()))?;
@@ -114,25 +114,29 @@ async fn connect_and_insert_events(database: &TestDb) -> Db {
     db
 }
 
+async fn check_contract(fixture: &Fixture) {
+    tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture).await;
+    if !matches!(fixture.server, Server::Database(_)) {
+        requests_of_one_instance_share_a_grant_unless_that_is_switched_off(fixture).await;
+    }
+    a_busy_instance_does_not_keep_the_lock_from_the_other(fixture).await;
+    a_wait_for_a_held_lock_times_out(fixture).await;
+    a_cancelled_wait_leaves_nothing(fixture).await;
+    carts_in_another_order_do_not_block_each_other(fixture).await;
+    if fixture.strategy == Strategy::Consul {
+        a_holder_whose_session_consul_has_ended_releases_nothing(fixture).await;
+    } else {
+        a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(fixture).await;
+    }
+}
+
 macro_rules! contract {
     ($($(#[$attribute:meta])* $name:ident: $strategy:ident)+) => {$(
         $(#[$attribute])*
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
             let Some(fixture) = Fixture::start(Strategy::$strategy).await else { return };
-            tasks_exclude_each_other_and_later_holders_have_higher_tokens(&fixture).await;
-            if !matches!(fixture.server, Server::Database(_)) {
-                requests_of_one_instance_share_a_grant_unless_that_is_switched_off(&fixture).await;
-            }
-            a_busy_instance_does_not_keep_the_lock_from_the_other(&fixture).await;
-            a_wait_for_a_held_lock_times_out(&fixture).await;
-            a_cancelled_wait_leaves_nothing(&fixture).await;
-            carts_in_another_order_do_not_block_each_other(&fixture).await;
-            if fixture.strategy == Strategy::Consul {
-                a_holder_whose_session_consul_has_ended_releases_nothing(&fixture).await;
-            } else {
-                a_crashed_holder_frees_the_lock_and_a_paused_one_notices_the_loss(&fixture).await;
-            }
+            check_contract(&fixture).await;
         }
     )+};
 }
@@ -167,7 +171,7 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture: 
     let holders = AtomicU32::new(0);
     let tokens = Mutex::new(Vec::new());
 
-    let work = async |guards: &Guards| {
+    let contend = async |guards: &Guards| {
         for _ in 0..10 {
             let (entry, _transaction) = fixture.hold(guards, "a").await;
             assert_eq!(holders.fetch_add(1, SeqCst), 0, "{} allows two holders at once", fixture.strategy);
@@ -176,8 +180,9 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture: 
             holders.fetch_sub(1, SeqCst);
         }
     };
-    tokio::join!(work(&instance_1), work(&instance_1), work(&instance_2), work(&instance_2));
+    tokio::join!(contend(&instance_1), contend(&instance_1), contend(&instance_2), contend(&instance_2));
 
+    // Requests that share a grant share its token, so consecutive tokens may be equal.
     let tokens = tokens.into_inner().expect("no panic");
     assert!(tokens.is_sorted(), "{tokens:?}");
     let has_tokens = !matches!(fixture.strategy.properties().lock, Lock::Row | Lock::Advisory | Lock::Redis);
@@ -191,12 +196,12 @@ async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(fixt
         let metrics = Metrics::new("test", "test-1");
         guards.register(&metrics);
 
-        let work = async || {
+        let request = async || {
             let _entry = fixture.enter(&guards, &["a"], LONG_WAIT).await.expect("the lock");
             // Let the others join the queue: with a fast server, this task may not have yielded yet.
             tokio::task::yield_now().await;
         };
-        tokio::join!(work(), work(), work());
+        tokio::join!(request(), request(), request());
 
         let metrics = metrics.encode();
         let grants_line = metrics.lines().find(|line| line.contains("lock_grants_total{"));
@@ -268,12 +273,12 @@ async fn a_cancelled_wait_leaves_nothing(fixture: &Fixture) {
 async fn carts_in_another_order_do_not_block_each_other(fixture: &Fixture) {
     let [instance_1, instance_2] = fixture.instances(TTL_LONG).await;
 
-    let work = async |guards: &Guards, events: [&str; 2]| {
+    let buy = async |guards: &Guards, events: [&str; 2]| {
         for _ in 0..10 {
             drop(fixture.enter(guards, &events, LONG_WAIT).await.expect("the lock"));
         }
     };
-    tokio::join!(work(&instance_1, ["c", "d"]), work(&instance_2, ["d", "c"]), work(&instance_1, ["d", "c"]));
+    tokio::join!(buy(&instance_1, ["c", "d"]), buy(&instance_2, ["d", "c"]), buy(&instance_1, ["d", "c"]));
 }
 
 /// For the server, a paused holder is the same as a crashed one: no keep-alive and no release.

@@ -34,6 +34,7 @@ async fn after_reading_a_higher_token_the_next_lock_gets_a_token_above_it() {
     assert_eq!(fence::read(&db, "p", &mut first).await.expect("a read"), None);
     drop(first);
 
+    // That read found the stored token, and raised the client's token floor to it.
     let mut next = enter().await;
     let token = next.rule.fencing_token().expect("a token");
     assert!(token > STORED_TOKEN, "{token}");

@@ -94,7 +94,7 @@ async fn an_etcd_login_may_outlast_the_per_member_timeout() {
     add_etcd_root_user(&server).await;
     call_etcd(&server, "auth/enable", json!({})).await;
 
-    // With several members, each attempt times out after 650 ms.
+    // With several members, each attempt times out after 650 ms. Repeating the URL simulates them.
     let url = start_slow_login_proxy(&server, Duration::from_millis(800)).await;
     for member_count in [2, 3] {
         let guards = etcd_guards(vec![url.clone(); member_count]);
@@ -111,9 +111,11 @@ async fn a_rejected_redis_login_is_retried_and_a_slow_one_succeeds() {
     let guards = redis_guards(server.url().replace("://", URL_CREDENTIALS));
     lock_and_release(&guards, Strategy::Redis).await.expect_err("the user does not exist yet");
 
+    // Create the user, with access to all keys and commands.
     redis_command(&server, "ACL SETUSER root on >secret ~* +@all");
     eventually(DEADLINE, "a new login", async || lock_and_release(&guards, Strategy::Redis).await.ok()).await;
 
+    // This login is slow, but finishes within the call timeout of two seconds.
     let slow = redis_guards(start_slow_login_proxy(&server, Duration::from_millis(1100)).await);
     assert_eq!(lock_and_release(&slow, Strategy::Redis).await, Ok(()));
 }

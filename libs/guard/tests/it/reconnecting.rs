@@ -19,7 +19,7 @@ use crate::unavailable::{EXTERNAL_STRATEGIES, guards_at};
 /// The documented minimum time between two reconnects.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(3);
 /// [`open_connections`] locks only events below this number.
-const UNUSED_EVENT: usize = 100;
+const FIRST_UNUSED_EVENT: usize = 100;
 
 fn address_of(server: &LockServer) -> SocketAddr {
     let url = server.url();
@@ -27,7 +27,7 @@ fn address_of(server: &LockServer) -> SocketAddr {
     address.parse().expect("an address")
 }
 
-/// Returns the most connections that Redis may get. Each reconnect makes up to two attempts.
+/// Returns how many connections the Redis client may have opened by now: up to two per reconnect.
 fn connections_allowed(since: Instant) -> usize {
     let reconnects_max = since.elapsed().div_duration_f64(RECONNECT_INTERVAL) as usize + 1;
     2 * reconnects_max
@@ -57,7 +57,7 @@ async fn after_its_connections_have_died_silently_at_most_two_requests_fail() {
     join_all(EXTERNAL_STRATEGIES.map(async |strategy| {
         let Some(server) = LockServer::start(strategy.name()).await else { return };
         if strategy == Strategy::Redis {
-            // Only the commands that locking needs, so no PING.
+            // Allow only the commands that locking needs: reconnecting must work without PING.
             redis_command(&server, "ACL SETUSER default -@all +evalsha +script|load +set +get +del +pexpire");
         }
         let (relay, guards) = guards_behind_relay(&server).await;
@@ -66,10 +66,12 @@ async fn after_its_connections_have_died_silently_at_most_two_requests_fail() {
         // Stop forwarding on the open connections, without closing them.
         relay.cut(Cut::Forget).await;
 
-        // Each failure takes at most 3 seconds. A new name each time, because a lock may have to expire.
+        // Use a new name for each request, because a failed one may leave its lock held until it expires.
         let stall_watch = StallWatch::start();
         let mut failures = 0;
-        while let Err(error) = guards.enter(strategy, &event_lock(UNUSED_EVENT + failures), DEADLINE).await {
+        while let Err(error) =
+            guards.enter(strategy, &event_lock(FIRST_UNUSED_EVENT + failures), DEADLINE).await
+        {
             failures += 1;
             let failure = format!("{strategy} has failed {failures} times: {error}");
             // A few more failures are tolerated if the test machine stalled.
@@ -85,7 +87,7 @@ async fn a_slow_redis_gets_few_new_connections() {
     let Some(server) = LockServer::start("redis").await else { return };
     let (relay, guards) = guards_behind_relay(&server).await;
     open_connections(&guards, Strategy::Redis).await;
-    let count_before = relay.accepted();
+    let accepted_before = relay.accepted();
 
     server.pause().await;
     let paused_at = Instant::now();
@@ -98,7 +100,7 @@ async fn a_slow_redis_gets_few_new_connections() {
     }))
     .await;
 
-    let opened = relay.accepted() - count_before;
+    let opened = relay.accepted() - accepted_before;
     let allowed = connections_allowed(paused_at);
     assert!((1..=allowed).contains(&opened), "{opened} new connections in {:?}", paused_at.elapsed());
 
@@ -114,15 +116,15 @@ async fn a_redis_that_returns_errors_gets_few_new_connections() {
         let Some(server) = LockServer::start("redis").await else { return };
         let (relay, guards) = guards_behind_relay(&server).await;
         open_connections(&guards, Strategy::Redis).await;
-        let count_before = relay.accepted();
+        let accepted_before = relay.accepted();
 
         let started_at = Instant::now();
         redis_command(&server, fault);
-        for number in UNUSED_EVENT..UNUSED_EVENT + 30 {
+        for number in FIRST_UNUSED_EVENT..FIRST_UNUSED_EVENT + 30 {
             guards.enter(Strategy::Redis, &event_lock(number), DEADLINE).await.expect_err(fault);
         }
 
-        let opened = relay.accepted() - count_before;
+        let opened = relay.accepted() - accepted_before;
         assert!(opened <= connections_allowed(started_at), "{fault}: {opened} new connections");
     }
 }
@@ -137,8 +139,9 @@ async fn the_connection_to_a_demoted_redis_primary_is_replaced_although_it_respo
     // Fail over. The open connection still leads to the old primary, which is now read-only.
     redis_command(&old_primary, &format!("REPLICAOF 127.0.0.1 {}", address_of(&new_primary).port()));
     relay.lead_to(address_of(&new_primary));
-    let acquire =
-        async || guards.enter(Strategy::Redis, &event_lock(UNUSED_EVENT), DEADLINE).await.ok().map(drop);
+    let acquire = async || {
+        guards.enter(Strategy::Redis, &event_lock(FIRST_UNUSED_EVENT), DEADLINE).await.ok().map(drop)
+    };
     eventually(DEADLINE, "a lock from the new primary", acquire).await;
 }
 
@@ -158,10 +161,10 @@ async fn a_rejected_redis_login_is_retried_only_after_the_reconnect_interval() {
     assert!(opened <= 2 + connections_allowed(started_at), "{opened} connections");
 
     redis_command(&server, "ACL SETUSER shop on >secret ~* +@all");
-    // Polling would hide that the first request gets a stale error.
+    // Sleep instead of polling: the very next request must succeed, not get the earlier login error.
     tokio::time::sleep(2 * RECONNECT_INTERVAL).await;
     drop(
-        enter_retrying(&guards, Strategy::Redis, &event_lock(UNUSED_EVENT), DEADLINE)
+        enter_retrying(&guards, Strategy::Redis, &event_lock(FIRST_UNUSED_EVENT), DEADLINE)
             .await
             .expect("a new login"),
     );
@@ -176,12 +179,12 @@ fn bytes_read_by_this_thread() -> Option<u64> {
 async fn a_reconnect_does_not_reread_the_ca_store() {
     let guards = guards_at(&format!("127.0.0.1:{}", free_ports(1)[0]));
     for strategy in [Strategy::Consul, Strategy::Etcd] {
-        let Some(count_before) = bytes_read_by_this_thread() else {
+        let Some(bytes_before) = bytes_read_by_this_thread() else {
             return testkit::skip_on_this_system("Linux's per-thread I/O counters");
         };
         guards.enter(strategy, &event_lock(0), DEADLINE).await.expect_err("the server is down");
         // A system's CA store has about 200 kB.
-        let bytes_read = bytes_read_by_this_thread().expect("the counters") - count_before;
+        let bytes_read = bytes_read_by_this_thread().expect("the counters") - bytes_before;
         assert!(bytes_read < 10_000, "{strategy} read {bytes_read} bytes");
     }
 }

@@ -44,6 +44,7 @@ async fn etcd_grants_every_lock_while_one_of_three_members_is_frozen_or_killed()
     }
     let urls: Vec<_> = members.iter().map(LockServer::url).collect();
 
+    // The first round freezes that member, and the second kills it.
     for is_killed in [false, true] {
         let instances = [etcd_guards(urls.clone()), etcd_guards(urls.clone())];
         let buyers = join_all(instances.iter().map(async |guards| {
@@ -64,6 +65,7 @@ async fn etcd_gets_the_user_and_password_of_its_url_and_no_error_shows_them() {
     call_etcd(&server, "auth/user/grant", json!({ "user": "root", "role": "root" })).await;
     call_etcd(&server, "auth/enable", json!({})).await;
 
+    // The credentials replace the scheme, which is optional.
     let guards_with_login = |login| etcd_guards(vec![server.url().replace("http://", login)]);
     let message = lock_and_release(&guards_with_login("root:a-guess@"), Strategy::Etcd)
         .await
@@ -111,10 +113,8 @@ async fn many_events_stay_within_the_consul_connection_limit_and_leave_no_keys()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_request_after_a_restart_of_redis_gets_its_lock() {
     let Some(mut server) = LockServer::start("redis").await else { return };
-    let guards = guards_for(RivalArgs {
-        redis_url: Some(server.url().replace("redis://", "")),
-        ..RivalArgs::default()
-    });
+    let url_without_scheme = server.url().replace("redis://", "");
+    let guards = guards_for(RivalArgs { redis_url: Some(url_without_scheme), ..RivalArgs::default() });
 
     // Open the connection that the restart will close.
     let _connected = stalls::enter_retrying(&guards, Strategy::Redis, &["other".to_owned()], LONG_WAIT)

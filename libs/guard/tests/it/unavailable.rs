@@ -77,13 +77,8 @@ async fn a_server_that_hangs_is_reported_to_all_waiters_within_3_seconds() {
     let guards = guards_at(&fake_server("").await);
 
     let started_at = tokio::time::Instant::now();
-    join_all(
-        EXTERNAL_STRATEGIES
-            .repeat(3)
-            .into_iter()
-            .map(|strategy| assert_unavailable(&guards, strategy, "it hangs")),
-    )
-    .await;
+    let waiters = EXTERNAL_STRATEGIES.repeat(3).into_iter();
+    join_all(waiters.map(|strategy| assert_unavailable(&guards, strategy, "it hangs"))).await;
     assert!(started_at.elapsed() <= Duration::from_secs(3), "{:?}", started_at.elapsed());
 }
 
@@ -101,7 +96,7 @@ async fn a_wait_for_a_lock_ends_when_the_server_hangs_and_works_again_afterwards
         drop(enter_retrying(&instance_2, strategy, &names, WAIT).await.expect("the lock"));
         let held = enter_retrying(&instance_1, strategy, &names, WAIT).await.expect("the lock");
 
-        // The request must end in the same way if the server hangs before the request has arrived.
+        // Freeze the server while instance 2 waits. If its request is late, the outcome must be the same.
         let freeze_server = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
             server.pause().await;

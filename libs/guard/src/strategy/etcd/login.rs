@@ -72,6 +72,7 @@ impl Login {
         member: usize,
         request: impl FnOnce() -> RequestBuilder,
     ) -> Result<Token, Failure> {
+        // `member` grows with each failover, so it can exceed the number of members.
         let login_lock = self.login_locks[member % self.login_locks.len()].clone().lock_owned().await;
         let request = request().body(self.credentials.expose().to_owned()).timeout(LOGIN_TIMEOUT);
 

@@ -1,8 +1,8 @@
 //! [`Members`]: calls to an etcd cluster through its JSON gateway, which needs no gRPC.
 //!
-//! All calls go to one member. After a failure or timeout, the call is retried at the next member, which then
-//! also gets later calls. Credentials in a URL are exchanged for a token, which is renewed when etcd rejects
-//! it.
+//! Calls go to one member at a time. After a transient error or a timeout, a call is retried at the next
+//! member, which then also gets later calls. Credentials in a URL are exchanged for a token, which is renewed
+//! when etcd rejects it.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -44,11 +44,9 @@ impl Members {
             let base_url = input::http_url(endpoint).map_err(anyhow::Error::msg)?;
             let mut url: Url = (base_url + "/v3/").parse()?;
             if let Some(password) = url.password() {
-                let name = percent_decode_str(url.username()).decode_utf8_lossy();
-                let password = percent_decode_str(password).decode_utf8_lossy();
-                credentials = Secret::new(json!({ "name": name, "password": password }).to_string());
+                credentials = login_body(url.username(), password);
             }
-            // These fail only for a URL without a host.
+            // Strip the credentials, because error messages quote the URL. This fails only without a host.
             _ = url.set_username("");
             _ = url.set_password(None);
             urls.push(url);
@@ -160,6 +158,13 @@ impl Members {
     fn url(&self, member: usize, path: &str) -> String {
         format!("{}{path}", self.urls[member % self.urls.len()])
     }
+}
+
+/// Builds the body of a login request from a URL's percent-encoded credentials.
+fn login_body(username: &str, password: &str) -> Option<Secret> {
+    let name = percent_decode_str(username).decode_utf8_lossy();
+    let password = percent_decode_str(password).decode_utf8_lossy();
+    Secret::new(json!({ "name": name, "password": password }).to_string())
 }
 
 /// A stream of newline-delimited messages.

@@ -4,16 +4,16 @@ use reqwest::{Response, StatusCode};
 use serde_json::Value;
 use service_kit::peer::causes;
 
-/// The errors after which etcd's own client logs in again. They have no status in common.
+/// The errors after which etcd's own client logs in again. Their HTTP statuses differ, so match the text.
 const LOGIN_ERRORS: [&str; 3] = ["invalid auth token", "revision of auth store is old", "user name is empty"];
 
 /// Why an attempt failed.
 pub(super) enum Failure {
-    /// A transient error: a retry may succeed.
+    /// A retry may succeed.
     Transient(String),
     /// A retry may succeed after a new login.
     NeedsLogin(String),
-    /// A permanent error: every member would reject the request.
+    /// Every member would reject the request.
     Permanent(String),
 }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use super::*;
 
-/// Long enough that no session expires during a test: session deadlines follow the real clock.
+/// Session deadlines follow the real clock, so advancing the paused one by this TTL expires no session.
 const TTL: Duration = Duration::from_secs(3_600);
 
 /// Numbers its sessions from 0. Tests set its flags to inject failures.
@@ -23,7 +23,7 @@ struct FakeServer {
     should_fail_unlock: AtomicBool,
 }
 
-impl LockServer for FakeServer {
+impl SessionServer for FakeServer {
     const STRATEGY: Strategy = Strategy::Etcd;
     const HAS_QUEUE: bool = true;
 
