@@ -47,9 +47,9 @@ impl LockClient {
 
     /// Like [`LockClient::connect`], for a program that takes many uncontended locks, and drops its grants.
     ///
-    /// The cluster may delay the calls of this client, and so writes fewer log entries: an acquire by up to
-    /// 5 ms while any lock has waiters, and a release by up to 20 ms while its own lock has none. So do not
-    /// wait for [`Grant::release`] in a loop.
+    /// To write fewer log entries, the cluster may delay this client's calls: an acquire by up to 5 ms while
+    /// any lock has waiters, and a release by up to 20 ms while its own lock has none. So do not wait
+    /// for [`Grant::release`] in a loop.
     ///
     /// # Errors
     /// Those of [`LockClient::connect`].
@@ -86,6 +86,7 @@ impl LockClient {
         wait: Duration,
         traceparent: Option<String>,
     ) -> Result<Grant, LockError> {
+        // Only validate `wait` here. Each request below carries the time that is left of it.
         WaitMs::new(millis(wait)).map_err(out_of_range("wait timeout"))?;
         let names = LockNames::parse(names).map_err(out_of_range("lock names"))?;
 
@@ -98,7 +99,7 @@ impl LockClient {
             let session = &attempt.session;
             let acquire_id = attempt.id;
 
-            // The transport calls this for each request, so a retry waits only for the remaining time.
+            // The transport calls this again for each retry.
             let next_request = || {
                 let remaining_wait = wait.saturating_sub(started_at.elapsed());
                 let wait_ms = WaitMs::new(millis(remaining_wait).min(WAIT_MS_MAX)).unwrap_or(WaitMs::ZERO);
@@ -119,7 +120,7 @@ impl LockClient {
                     tracing::Span::current().record("fencing_token", token);
                     return Ok(Grant::new(attempt, token, &granted.names));
                 }
-                // Start a new attempt at the back of the queue, with the remaining wait time.
+                // The grant came too late for its session, or the cluster ended the attempt. Queue again.
                 Acquired::Granted(_) | Acquired::Ended => {}
                 // Retry in a new session, but only once.
                 Acquired::SessionUnusable(_) if !has_replaced_session => has_replaced_session = true,
@@ -131,7 +132,7 @@ impl LockClient {
     }
 
     /// Checks whether this client can get locks now. Opens a session if there is none, and releases an
-    /// acquire that was never sent. Like an acquire, this needs a leader and a majority.
+    /// unused acquire id. That affects no lock, but needs a leader and a quorum, as an acquire does.
     ///
     /// # Errors
     /// The error that an acquire would return.

@@ -13,7 +13,8 @@ use crate::config::ClientConfig;
 use crate::error::LockError;
 use crate::lazy_pipe::Reply;
 use crate::rules::NodeUrl;
-use crate::transport::{Transport, read_problem, root_cause};
+use crate::transport::Transport;
+use crate::transport::http::{read_problem, root_cause};
 
 /// Timeout for one member's status. Covers a new connection and a request on the slowest network.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -76,7 +77,7 @@ impl ClusterClient {
     }
 
     /// Checks that the cluster can grant locks now: it must commit a log entry that changes nothing.
-    /// A status or a read does not show that, because neither needs a disk.
+    /// A status request or a read would not prove that, because neither writes to disk.
     ///
     /// # Errors
     /// [`LockError::Unavailable`] if no leader commits the entry in time.
@@ -177,8 +178,8 @@ impl ClusterClient {
             (send_request(request), timeouts.hedge_after)
         };
         let deadline = Instant::now() + timeouts.total;
-        let (answer, _in_doubt) = self.transport.call_with_failover(deadline, send).await?;
-        Ok(answer?)
+        let reply = self.transport.call_with_failover(deadline, send).await?;
+        Ok(reply.answer?)
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 /// How to reach the cluster, and how this process appears in it.
 #[derive(Clone)]
 pub struct ClientConfig {
-    /// Base URLs of the members' client ports, for example `http://127.0.0.1:8501`. One is enough; all are
-    /// better.
+    /// Base URLs of the members' client ports, for example `http://127.0.0.1:8501`. One is enough, but list
+    /// them all so that the client can fail over.
     pub urls: Vec<String>,
     /// The session's time to live (TTL), 0.5 s to 300 s: how long it lasts without a keep-alive. Keep-alives
     /// are sent every third of the TTL.

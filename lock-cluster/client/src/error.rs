@@ -10,7 +10,7 @@ pub enum LockError {
     /// Another session holds the lock, and the caller did not want to wait.
     #[error("the lock is held by another client")]
     Held,
-    /// The lock was not granted within the wait. Nothing of the attempt remains.
+    /// The lock was not granted within the wait. The request has left the queue.
     #[error("the lock was not granted in time")]
     WaitTimeout,
     /// No member could serve the request before the deadline. The attempt is released in the background.
@@ -58,7 +58,7 @@ impl From<Problem> for LockError {
         match (reason, reason.status()) {
             (Reason::SessionExpired, _) => Self::SessionLost,
             (Reason::NotHeld, _) => Self::NotFound { detail },
-            // A limit of the cluster was reached.
+            // The cluster is at one of its limits, or temporarily cannot serve requests.
             (_, TOO_MANY_REQUESTS | SERVICE_UNAVAILABLE) => Self::Unavailable { detail },
             _ => Self::Invalid { slug: reason.to_string(), detail },
         }

@@ -1,7 +1,7 @@
 //! Acquire attempts and grants, both of which release their locks on drop.
 //!
 //! An [`Attempt`] is created before its first request is sent. If it is dropped while it may hold a lock or a
-//! queue position, a background task retries the release until the cluster confirms it or the session ends.
+//! queue position, a background task retries the release until it gets a final response or the session ends.
 
 use std::fmt;
 use std::future::Future;
@@ -60,8 +60,8 @@ impl Drop for Attempt {
     }
 }
 
-/// Sends the release until the cluster has confirmed it, or until the session has ended and released
-/// everything.
+/// Retries the release until it gets a final response, or until the session is lost, which frees its locks
+/// anyway.
 async fn release_with_retries(
     client: Arc<Shared>,
     session: Arc<SharedSession>,
@@ -153,7 +153,7 @@ impl Grant {
         self.attempt.session.is_lost() || self.is_broken()
     }
 
-    /// When the locks are lost if no later keep-alive succeeds.
+    /// The time at which the locks will be lost, unless another keep-alive succeeds.
     pub fn deadline(&self) -> std::time::Instant {
         std::time::Instant::now() + self.attempt.session.time_left()
     }

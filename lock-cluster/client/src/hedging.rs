@@ -1,8 +1,8 @@
 //! Hedged requests: keeps one call's requests to several members in flight at once.
 //!
 //! A client cannot tell a slow leader from a frozen one. So when a reply is overdue, the call also asks the
-//! other members, but still accepts the late reply. A member with a request in flight does not get it again,
-//! because that would only add load to a slow leader.
+//! other members, but still accepts the late reply. A request is not resent to a member where it is still in
+//! flight, because that would only add load to a slow leader.
 
 use std::future::poll_fn;
 use std::pin::Pin;

@@ -20,8 +20,8 @@ pub(crate) type Reply<T> = Result<Result<T, Problem>, String>;
 /// Calls wait for a new pipe only until it is this old, so an unreachable member cannot use up their
 /// deadlines.
 const WAIT_MAX: Duration = Duration::from_millis(800);
-/// The same limit for an address known only from a leader hint. Behind a load balancer, such an address is
-/// unreachable.
+/// The same limit for an unconfigured address that a follower named as the leader (a *hint*). Behind a load
+/// balancer, such an address may be unreachable.
 const HINTED_WAIT_MAX: Duration = Duration::from_millis(200);
 /// The timeout for opening a pipe: four round trips on the slowest supported network.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -76,7 +76,7 @@ impl LazyPipe {
     pub(crate) fn has_failed(&self) -> bool {
         match self.outcome.get() {
             Some(Ok(Ok(pipe))) => !pipe.is_open(),
-            Some(_) => true,
+            Some(Ok(Err(_)) | Err(_)) => true,
             // The task ends without a result if its runtime stops. Check `outcome` again, because the
             // task may have just set it and finished.
             None => self.task.is_finished() && !self.outcome.initialized(),
@@ -85,7 +85,7 @@ impl LazyPipe {
 
     /// Returns the pipe, or why there is none yet.
     pub(crate) async fn pipe(&self) -> Reply<&Pipe> {
-        if !self.outcome.initialized() {
+        if self.is_opening() {
             let _ = timeout_at(self.wait_until, self.outcome.wait()).await;
         }
 

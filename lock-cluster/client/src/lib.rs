@@ -34,10 +34,10 @@
 //!   So a distant cluster needs no tuning, only enough time: see [`ClientConfig::ttl`].
 //! * **Release on drop.** An acquire that is dropped or times out is released in the background, and so is a
 //!   dropped [`Grant`].
-//! * **Calls are multiplexed.** All of a client's calls share one connection to the leader (the *pipe*, see
+//! * **Calls are multiplexed.** A [`LockClient`]'s calls to a member share one connection (the *pipe*, see
 //!   [`lock_api`]).
 //!
-//! [`rules`] contains the protocol logic, without I/O (sans-I/O). The other modules perform its decisions.
+//! [`rules`] contains the protocol logic, without I/O (sans-I/O). The other modules carry out its decisions.
 //!
 //! # What a lock cannot do
 //!

@@ -7,9 +7,9 @@
 //! drops the connection's state. So a member that is silent while calls are in flight gets a ping (an empty
 //! frame). If it does not echo the ping:
 //!
-//! * The keep-alive task is notified, and looks for another leader.
+//! * The session's keep-alive task is notified, and looks for another leader.
 //! * A new connection to the same member is opened. If the old one is still silent when the new one is open,
-//!   the new one takes its place, and all in-flight calls are resent.
+//!   the new one takes its place, and the calls that are still awaited are resent.
 //!
 //! The silent connection is closed much later, because a waiting acquire loses its queue position when its
 //! last connection closes.
@@ -160,9 +160,7 @@ async fn drive_connection<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output =
     let interval = liveness.interval;
     let mut checks = interval_at(Instant::now() + interval, interval);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Both count checks since the last received frame; the first only while calls are in flight.
-    let mut silent_checks = 0;
-    let mut idle_checks = 0;
+    let mut silence = Silence::new(interval);
     let mut reconnecting: Option<Pin<Box<F>>> = None;
     let timed_out = |message: &str| Err(io::Error::new(io::ErrorKind::TimedOut, message));
     loop {
@@ -171,8 +169,7 @@ async fn drive_connection<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output =
             biased;
             frame = reader.next(RESPONSE_BYTES_MAX) => {
                 // The connection is alive, so it needs no replacement.
-                silent_checks = 0;
-                idle_checks = 0;
+                silence = Silence::new(interval);
                 reconnecting = None;
 
                 let mut next = Some(frame?.ok_or(io::ErrorKind::UnexpectedEof)?);
@@ -203,23 +200,51 @@ async fn drive_connection<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output =
                 None => reconnecting = None,
             },
             _ = checks.tick() => {
-                silent_checks = if in_flight.is_empty() { 0 } else { silent_checks + 1 };
-                idle_checks += 1;
-                if interval * silent_checks >= UNRESPONSIVE_TIMEOUT {
+                silence.record_check(in_flight.len());
+                if silence.has_timed_out() {
                     return timed_out("the member is not responding");
                 }
-                if silent_checks > 1 {
-                    // The member has not echoed the previous check's ping.
+                if silence.has_missed_ping() {
                     liveness.unresponsive.notify_waiters();
                     reconnecting.get_or_insert_with(|| Box::pin(reconnect()));
                 }
-                // An idle connection is also pinged, or the member would close it after `SILENCE_MAX`.
-                let needs_ping = silent_checks > 0 || interval * idle_checks >= SILENCE_MAX / 3;
-                if needs_ping {
+                if silence.needs_ping() {
                     put_raw(&mut write_buffer, &[], REQUEST_BYTES_MAX)?;
                 }
             }
         }
+    }
+}
+
+/// Counts the liveness checks since the last received frame.
+struct Silence {
+    check_interval: Duration,
+    checks: u32,
+    /// How many of the latest checks in a row found calls in flight.
+    checks_with_calls: u32,
+}
+
+impl Silence {
+    fn new(check_interval: Duration) -> Self {
+        Self { check_interval, checks: 0, checks_with_calls: 0 }
+    }
+
+    fn record_check(&mut self, calls_in_flight: usize) {
+        self.checks += 1;
+        self.checks_with_calls = if calls_in_flight == 0 { 0 } else { self.checks_with_calls + 1 };
+    }
+
+    /// An idle connection is also pinged, or the member would close it after [`SILENCE_MAX`].
+    fn needs_ping(&self) -> bool {
+        self.checks_with_calls > 0 || self.check_interval * self.checks >= SILENCE_MAX / 3
+    }
+
+    fn has_missed_ping(&self) -> bool {
+        self.checks_with_calls > 1
+    }
+
+    fn has_timed_out(&self) -> bool {
+        self.check_interval * self.checks_with_calls >= UNRESPONSIVE_TIMEOUT
     }
 }
 

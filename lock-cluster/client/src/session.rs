@@ -96,7 +96,7 @@ impl SharedSession {
     }
 
     async fn wait_until(&self, condition: impl FnMut(&State) -> bool) {
-        // It fails only without a sender, which is a field of `self`.
+        // This cannot fail, because `self` owns the sender.
         let _ = self.state.subscribe().wait_for(condition).await;
     }
 
@@ -108,7 +108,7 @@ impl SharedSession {
         self.update(rules::Session::lose);
     }
 
-    /// Sends keep-alives until the session is finished.
+    /// Sends keep-alives until the session is retired and its last attempt has finished.
     async fn send_keep_alives(&self, transport: &Transport, label: &str) {
         loop {
             tokio::select! {
@@ -203,7 +203,7 @@ impl SessionLog {
             return;
         }
         let label = self.label.as_str();
-        // A log that shows the warning must also show this line.
+        // If INFO is filtered out, log a warning, so that whoever saw the loss also sees the recovery.
         if tracing::event_enabled!(tracing::Level::INFO) {
             tracing::info!(parent: None, { service.instance = label }, "using a new lock session");
         } else {

@@ -1,4 +1,7 @@
 //! The state behind a `LockClient`. Tracks the current session, and opens a new one when needed.
+//!
+//! A session is the lease that owns the client's locks. A new one is needed if the current one may have
+//! expired, was retired, or has too many unacknowledged acquires.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,7 +27,7 @@ const OPEN_HEDGE_AFTER: Duration = Duration::from_millis(1_500);
 /// How long an open continues after the caller's deadline. Otherwise callers with short deadlines, such as
 /// readiness checks, would never get a session from a distant cluster.
 const OPEN_GRACE: Duration = Duration::from_secs(15);
-/// How long `close` waits for pending releases.
+/// How long `close` waits for the background tasks.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// State shared by a client's clones, attempts and background tasks.
@@ -145,7 +148,7 @@ async fn open_session(
     deadline: Instant,
     _open_guard: OwnedMutexGuard<()>,
 ) -> Result<(), LockError> {
-    // Completely random, because the id is a secret.
+    // A random (v4) UUID, because anyone who guesses the id can close the session.
     let id = SessionId::new(Uuid::new_v4());
     let highest_token = shared.highest_token.load(Ordering::Relaxed);
     let token_floor = (highest_token > 0).then(|| FencingToken::new(highest_token));
@@ -157,7 +160,7 @@ async fn open_session(
         sleep_until(deadline).await;
         shared.closing.cancelled().await;
     };
-    // Reopening a session renews it, so its TTL counts from the request that got the response.
+    // A retried open renews the session, so the TTL counts from when the successful request was sent.
     let CallOutcome { answer, sent_at, .. } = tokio::select! {
         outcome = shared.transport.call(deadline + OPEN_GRACE, next_request) => outcome?,
         () = abandoned => return Err(shared.open_timeout_error()),

@@ -12,6 +12,8 @@
 //! A URL may point to a load balancer. Then the only way to another member is a new connection to the same
 //! URL. A pipe that is replaced for that reason stays open until its calls have ended.
 
+pub(crate) mod http;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::ops::ControlFlow;
@@ -19,11 +21,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Answer, BATCHING_DELAY, Call, Done, Leader, PATH, PROTOCOL, Problem, Reason};
-use reqwest::{Client, Method, RequestBuilder, Response, StatusCode, Upgraded, header};
-use serde::Deserialize;
+use lock_api::{Answer, BATCHING_DELAY, Call, Done, PATH, PROTOCOL, Problem, Reason};
+use reqwest::{Client, Method, RequestBuilder, header};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::clock;
@@ -34,11 +34,7 @@ use crate::lazy_pipe::{LazyPipe, Reply};
 use crate::pipe::{LivenessCheck, Pipe};
 use crate::rules::{NodeUrl, Nodes, Route};
 
-/// Enough for TCP and TLS at a round trip of 2 seconds, the longest that the members support.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The limit on concurrent connection attempts for one pipe.
-const CONNECT_ATTEMPTS_MAX: usize = 8;
-/// The initial delay between those attempts behind a load balancer, which may keep choosing a hung member.
+/// The initial delay between connection attempts behind a load balancer, which may pick a hung member.
 const BALANCED_CONNECT_DELAY: Duration = Duration::from_millis(50);
 /// Liveness checks per TTL. A keep-alive is sent after a third of the TTL, and two checks detect a silent
 /// connection. That leaves at least two fifths of the TTL to reconnect.
@@ -46,11 +42,17 @@ const CHECKS_PER_TTL: u32 = 10;
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
-/// The final response to a call.
+/// The response that ends a call's retries, over a pipe or over HTTP.
+pub(crate) struct FinalReply<T> {
+    pub(crate) answer: Result<T, Problem>,
+    /// Whether another request for the same call may have taken effect.
+    pub(crate) in_doubt: bool,
+}
+
+/// The [`FinalReply`] to a session's call, with the time from which a lease can be counted.
 #[derive(Debug)]
 pub(crate) struct CallOutcome {
     pub(crate) answer: Answer,
-    /// Whether another request for the same call may have taken effect.
     pub(crate) in_doubt: bool,
     /// When the successful request was sent, by [`clock::now`]. With hedging, that need not be the latest
     /// request. Zero after an error.
@@ -81,7 +83,7 @@ impl Transport {
             return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one member"));
         }
         Ok(Self {
-            http: http_client()?,
+            http: http::client()?,
             token: config.token.clone(),
             has_batching_delay: false,
             nodes: watch::Sender::new(Nodes::new(urls)),
@@ -126,7 +128,7 @@ impl Transport {
             let (call, hedge_after) = next_request();
             (self.send(node, call), hedge_after)
         };
-        let (answer, in_doubt) = self.call_with_failover(deadline, send).await?;
+        let FinalReply { answer, in_doubt } = self.call_with_failover(deadline, send).await?;
         Ok(match answer {
             Ok((done, sent_at)) => CallOutcome { answer: Ok(done), in_doubt, sent_at },
             Err(problem) => CallOutcome { answer: Err(problem), in_doubt, sent_at: Duration::ZERO },
@@ -163,13 +165,12 @@ impl Transport {
         }
     }
 
-    /// Asks the members in turn until one gives a final response or the deadline passes. The `bool` says
-    /// whether another of these requests may have taken effect.
+    /// Asks the members in turn until one gives a final response or the deadline passes.
     pub(crate) async fn call_with_failover<T, F: Future<Output = Reply<T>>>(
         &self,
         deadline: Instant,
         mut send: impl FnMut(NodeUrl) -> (F, Duration),
-    ) -> Result<(Result<T, Problem>, bool), LockError> {
+    ) -> Result<FinalReply<T>, LockError> {
         let mut route = Route::default();
         let mut requests = HedgedRequests::new();
         let mut failure = None;
@@ -197,7 +198,7 @@ impl Transport {
             let delay = match step {
                 ControlFlow::Break(answer) => {
                     self.nodes.send_if_modified(|nodes| nodes.learn(&node, &answer));
-                    return Ok((answer, route.in_doubt()));
+                    return Ok(FinalReply { answer, in_doubt: route.in_doubt() });
                 }
                 ControlFlow::Continue(delay) => delay,
             };
@@ -297,7 +298,7 @@ impl Transport {
         let liveness = self.liveness.clone();
         let may_be_load_balanced = self.may_be_load_balanced.load(Ordering::Relaxed);
         let initial_delay = if may_be_load_balanced { BALANCED_CONNECT_DELAY } else { liveness.interval };
-        let open_connection = move || connect(request.clone(), initial_delay, liveness.interval);
+        let open_connection = move || http::connect(request.clone(), initial_delay, liveness.interval);
         async move {
             let connected = open_connection().await?;
             let reconnect = move || {
@@ -306,48 +307,6 @@ impl Transport {
             };
             Ok(connected.map(|connection| Pipe::new(connection, liveness, reconnect)))
         }
-    }
-}
-
-fn http_client() -> Result<Client, LockError> {
-    // Disable connection pooling: behind a load balancer, a reused connection would always lead to the
-    // same follower.
-    let builder = || {
-        Client::builder()
-            .tcp_nodelay(true)
-            .no_proxy()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_max_idle_per_host(0)
-    };
-    // reqwest fails to build a client on a machine without CA certificates, although plain HTTP needs none.
-    let http = builder().build().or_else(|_| builder().tls_certs_only([]).build());
-    http.map_err(|error| LockError::invalid("http-client", error.to_string()))
-}
-
-/// Opens a connection for a pipe. An attempt can hang or lose its first packet, so another starts after each
-/// `delay`, which grows up to `delay_max`. The first result wins.
-async fn connect(request: Arc<RequestBuilder>, mut delay: Duration, delay_max: Duration) -> Reply<Upgraded> {
-    let mut attempts = JoinSet::new();
-    loop {
-        if attempts.len() < CONNECT_ATTEMPTS_MAX {
-            let request = request.try_clone().ok_or("the URL or the token is not valid")?;
-            attempts.spawn(upgrade(request));
-        }
-        if let Ok(Some(opened)) = timeout(delay, attempts.join_next()).await {
-            return opened.map_err(|join_error| join_error.to_string())?;
-        }
-        delay = (delay * 3 / 2).min(delay_max);
-    }
-}
-
-/// Makes one attempt to upgrade an HTTP connection to the pipe protocol.
-async fn upgrade(request: RequestBuilder) -> Reply<Upgraded> {
-    let response = request.send().await.map_err(root_cause)?;
-    match response.status() {
-        StatusCode::SWITCHING_PROTOCOLS => Ok(Ok(response.upgrade().await.map_err(root_cause)?)),
-        // A final error, because all members expect the same token.
-        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(Err(read_problem(response).await?)),
-        _ => Err(format!("cannot upgrade to {PROTOCOL}: {}", read_problem(response).await?)),
     }
 }
 
@@ -369,36 +328,6 @@ async fn wait_for_other_leader(nodes: &mut watch::Receiver<Nodes>, node: &str) {
             return;
         }
     }
-}
-
-/// Parses an error response (RFC 9457). Accepts any body, because a proxy may have sent it.
-pub(crate) async fn read_problem(response: Response) -> Result<Problem, String> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Body {
-        r#type: String,
-        detail: String,
-        leader: Option<Leader>,
-    }
-
-    let status = response.status();
-    let body = response.bytes().await.map_err(root_cause)?;
-    let Body { r#type, mut detail, leader } = serde_json::from_slice(&body).unwrap_or_default();
-    if detail.is_empty() {
-        detail = format!("unexpected HTTP status {status}");
-    }
-    let slug = r#type.rsplit('/').next().unwrap_or_default();
-    let reason = Reason::read(slug, status.as_u16());
-    Ok(Problem { reason, detail, leader })
-}
-
-/// Returns an error's root cause. reqwest's own message only repeats the URL.
-pub(crate) fn root_cause(error: reqwest::Error) -> String {
-    let mut cause: &dyn std::error::Error = &error;
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }
 
 #[cfg(test)]

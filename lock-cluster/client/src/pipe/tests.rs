@@ -7,6 +7,7 @@ use tokio::time::timeout;
 
 use super::*;
 
+/// An arbitrary call: the pipe does not look at its content.
 const CALL: Call = Call::Close(SessionId::new(uuid::Uuid::nil()));
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -96,6 +97,7 @@ async fn an_idle_client_sends_something_before_the_node_closes_the_connection() 
 #[tokio::test(start_paused = true)]
 async fn idle_time_does_not_count_as_unresponsiveness() {
     let Fixture { pipe, mut member, .. } = connect();
+    // Stay idle for longer than `UNRESPONSIVE_TIMEOUT`. The call must still get its full time afterwards.
     sleep(SILENCE_MAX / 4).await;
     let silent_member = async {
         expect_call(&mut member).await;
@@ -103,7 +105,7 @@ async fn idle_time_does_not_count_as_unresponsiveness() {
     };
 
     tokio::select! {
-        answer = pipe.call(CALL) => panic!("{answer:?}"),
+        answer = pipe.call(CALL) => panic!("the call ended early: {answer:?}"),
         () = silent_member => {}
     }
 }
@@ -169,7 +171,7 @@ async fn a_member_that_is_only_far_away_gets_no_call_twice() {
     };
 
     tokio::select! {
-        answer = pipe.call(CALL) => panic!("{answer:?}"),
+        answer = pipe.call(CALL) => panic!("the call ended early: {answer:?}"),
         byte = new_connection.read_u8() => panic!("the second connection was used: {byte:?}"),
         _ = timeout(3 * UNRESPONSIVE_TIMEOUT, echo_pings) => {}
     }

@@ -2,8 +2,8 @@
 //!
 //! The cluster stores each id's result until the client acknowledges it, up to 1,024 per session. An
 //! acknowledgement covers all ids up to a given one, so a long-held lock blocks the acknowledgement of all
-//! later ids. A session therefore assigns at most [`Ids::SPAN_MAX`] ids beyond the last acknowledged one.
-//! After that, the client opens a new session.
+//! later ids. A session therefore assigns at most [`Ids::UNACKNOWLEDGED_MAX`] ids beyond the last
+//! acknowledged one. After that, the client opens a new session.
 
 use std::collections::BTreeSet;
 
@@ -33,13 +33,13 @@ pub(super) enum SeenByCluster {
 
 impl Ids {
     /// Well below the cluster's limit of 1,024.
-    const SPAN_MAX: u64 = 768;
+    const UNACKNOWLEDGED_MAX: u64 = 768;
     /// A keep-alive is sent early once this many ids are ready to acknowledge.
-    const UNACKNOWLEDGED_MAX: u64 = 128;
+    const EARLY_KEEP_ALIVE_THRESHOLD: u64 = 128;
 
     /// Assigns the next id, unless the session is full.
     pub(super) fn begin(&mut self) -> Option<u64> {
-        if self.last_assigned - self.acknowledged_up_to >= Self::SPAN_MAX {
+        if self.last_assigned - self.acknowledged_up_to >= Self::UNACKNOWLEDGED_MAX {
             return None;
         }
         self.last_assigned += 1;
@@ -78,7 +78,8 @@ impl Ids {
 
     /// Whether enough ids are ready to acknowledge to justify an early keep-alive.
     pub(super) fn should_acknowledge_early(&self) -> bool {
-        self.to_acknowledge().is_some_and(|id| id >= self.acknowledged_up_to + Self::UNACKNOWLEDGED_MAX)
+        self.to_acknowledge()
+            .is_some_and(|id| id >= self.acknowledged_up_to + Self::EARLY_KEEP_ALIVE_THRESHOLD)
     }
 
     /// Records that a keep-alive which acknowledged `id` has succeeded.
@@ -127,7 +128,7 @@ mod tests {
         while let Some(id) = ids.begin() {
             ids.finish(id, SeenByCluster::Yes);
         }
-        assert_eq!(ids.last_assigned, Ids::SPAN_MAX);
+        assert_eq!(ids.last_assigned, Ids::UNACKNOWLEDGED_MAX);
 
         ids.finish(held, SeenByCluster::Yes);
         assert!(ids.should_acknowledge_early());

@@ -53,7 +53,8 @@ impl Nodes {
 
     /// Records `node` as the leader if its final response proves that. Returns whether the leader changed.
     pub fn learn<T>(&mut self, node: &NodeUrl, answer: &Result<T, Problem>) -> bool {
-        // Other errors prove nothing: any member can reject a malformed request or a wrong token.
+        // As final responses, these statuses come only from the leader (503 is a lock wait timeout). By
+        // contrast, any member can reject a malformed request or a wrong token.
         let proves_leadership = match answer {
             Ok(_) => true,
             Err(problem) => {
@@ -136,15 +137,20 @@ impl Route {
         }
 
         // Every member has been tried, so back off before the next round.
+        ControlFlow::Continue(self.back_off(rng))
+    }
+
+    /// Starts a new round, and returns the delay before it.
+    fn back_off(&mut self, rng: &mut impl Rng) -> Duration {
         self.tried.clear();
         let delay = self.backoff.mul_f64(rng.random_range(0.5..=1.0));
         self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
-        ControlFlow::Continue(delay)
+        delay
     }
 }
 
-/// Whether `problem` is a server error after which the request may have taken effect. A lock wait timeout
-/// also has a 5xx status, but is a definite result.
+/// Whether to assume that the request may have taken effect. To be safe, this covers every 5xx status except
+/// a lock wait timeout, which is a definite result.
 fn is_outcome_unknown(problem: &Problem) -> bool {
     problem.reason.status() >= INTERNAL_SERVER_ERROR && problem.reason != Reason::LockWaitTimeout
 }

@@ -16,8 +16,7 @@ use crate::status::{CONFLICT, NOT_FOUND, TOO_MANY_REQUESTS};
 /// own clocks, whose rates can differ by 500 ppm while one is being slewed. So the client shortens its lease
 /// slightly: by 2.5 ms for a 5-second TTL. Fencing tokens cover larger drift.
 const CLOCK_DRIFT_DIVISOR: u32 = 2_000;
-/// The shortest time between two keep-alives.
-const KEEP_ALIVE_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const URGENT_KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the TTL minus the allowance for clock drift.
 fn safe_ttl(ttl: Duration) -> Duration {
@@ -81,7 +80,7 @@ impl Session {
         self.ttl
     }
 
-    /// When the session is lost if no later keep-alive succeeds; zero if it is lost.
+    /// When the session will be lost unless another keep-alive succeeds; zero once it is marked as lost.
     pub fn lost_at(&self) -> Duration {
         self.lost_at
     }
@@ -110,7 +109,7 @@ impl Session {
     /// the session is finished.
     pub fn keep_alive_at(&self) -> Duration {
         let is_urgent = self.is_finished() || self.ids.should_acknowledge_early();
-        let interval = if is_urgent { KEEP_ALIVE_INTERVAL_MIN } else { self.ttl / 3 };
+        let interval = if is_urgent { URGENT_KEEP_ALIVE_INTERVAL } else { self.ttl / 3 };
         self.keep_alive_sent_at + interval
     }
 
@@ -138,7 +137,7 @@ impl Session {
                 }
             }
             Err(problem) if problem.reason == Reason::SessionExpired => self.lose(),
-            Err(_) => self.is_retired = true,
+            Err(_) => self.retire(),
         }
     }
 
@@ -187,7 +186,7 @@ impl Session {
                 // The id was already used, or the session has too many unacknowledged ids.
                 if matches!(reason.status(), NOT_FOUND | CONFLICT) || reason == Reason::TooManyUnacknowledged
                 {
-                    self.is_retired = true;
+                    self.retire();
                     return Acquired::SessionUnusable(problem);
                 }
                 Acquired::Refused(problem)
@@ -201,21 +200,21 @@ impl Session {
     /// arrives later is then not granted.
     pub fn released(&mut self, id: AcquireId, answer: Answer) -> Option<Result<(), Problem>> {
         match answer {
-            Err(problem) if problem.reason != Reason::NotHeld => {
-                // A limit kept the cluster from recording the id.
-                if problem.reason.status() == TOO_MANY_REQUESTS {
-                    self.is_retired = true;
-                    return None;
-                }
+            // `NotHeld` counts as success: the attempt holds nothing either way.
+            Ok(_) | Err(Problem { reason: Reason::NotHeld, .. }) => {
+                self.ids.finish(id.get(), SeenByCluster::Yes);
+                Some(Ok(()))
+            }
+            // A limit kept the cluster from recording the id.
+            Err(problem) if problem.reason.status() == TOO_MANY_REQUESTS => {
+                self.retire();
+                None
+            }
+            Err(problem) => {
                 if problem.reason == Reason::SessionExpired {
                     self.lose();
                 }
                 Some(Err(problem))
-            }
-            // `NotHeld` counts as success: the attempt holds nothing either way.
-            Ok(_) | Err(_) => {
-                self.ids.finish(id.get(), SeenByCluster::Yes);
-                Some(Ok(()))
             }
         }
     }
@@ -280,7 +279,7 @@ mod tests {
 
         assert_eq!(session.released(id, Ok(Done::Released)), Some(Ok(())));
         assert!(session.is_finished());
-        assert_eq!(session.keep_alive_at(), START + KEEP_ALIVE_INTERVAL_MIN);
+        assert_eq!(session.keep_alive_at(), START + URGENT_KEEP_ALIVE_INTERVAL);
     }
 
     #[test]

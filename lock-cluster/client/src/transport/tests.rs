@@ -53,6 +53,7 @@ async fn serve_calls(connection: DuplexStream, delay: Duration, received: CallLo
     let (reader, mut writer) = split(connection);
     let mut reader = FrameReader::new(reader);
     while let Ok(Some(frame)) = reader.next(REQUEST_BYTES_MAX).await {
+        // Skip pings, which are empty frames.
         let Ok(Request { id, call }) = decode(&frame) else { continue };
         received.lock().unwrap().push(ReceivedCall { call: call.clone(), arrived_at: clock::now() });
         sleep(delay).await;
@@ -63,7 +64,8 @@ async fn serve_calls(connection: DuplexStream, delay: Duration, received: CallLo
                 Done::Granted(Granted { acquire_id, names, fencing_token: FencingToken::new(1) })
             }
             Call::Release(..) => Done::Released,
-            _ => Done::Closed,
+            // The client accepts any successful response to a keep-alive.
+            Call::Close(_) | Call::KeepAlive(..) => Done::Closed,
         });
         let mut buffer = bytes::BytesMut::new();
         put(&mut buffer, &lock_api::Response { id, answer }, RESPONSE_BYTES_MAX).unwrap();
@@ -90,7 +92,7 @@ async fn a_late_response_reports_when_its_request_was_sent() {
 #[tokio::test(start_paused = true)]
 async fn the_ttl_counts_from_sending_the_keep_alive_not_from_its_response() {
     let (transport, received) = fake_leader(Delays { connect: Duration::ZERO, response: SECOND / 10 });
-    // The first keep-alive is due after a third of the time to live.
+    // Backdate the session by a third of its TTL, so that its first keep-alive is due now.
     let opened_at = clock::now().saturating_sub(20 * SECOND);
     let id = SessionId::new(uuid::Uuid::nil());
     let opened = rules::Session::new(id, TtlMs::new(60_000).unwrap(), opened_at);
@@ -131,7 +133,7 @@ async fn a_frozen_leader_costs_the_hedging_delay_only_once() {
     // The deadline is 3 seconds away, so the call fails if it waits out the hedging delay twice.
     let hedge_after = 2 * SECOND;
     let deadline = elected_at + SECOND / 2;
-    let (answer, in_doubt) =
+    let FinalReply { answer, in_doubt } =
         transport.call_with_failover(deadline, |node| (reply(node), hedge_after)).await.unwrap();
     assert_eq!(answer, Ok(()));
     assert!(in_doubt, "the frozen leader may have received the request");
