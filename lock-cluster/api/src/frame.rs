@@ -9,9 +9,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The size of the length prefix.
-const LENGTH_BYTES: usize = 4;
-/// The default buffer space reserved for each read.
+const PREFIX_BYTES: usize = 4;
 const DEFAULT_RESERVE_BYTES: usize = 64 * 1024;
 
 /// A buffered reader that splits a byte stream into frames.
@@ -77,7 +75,7 @@ impl<Io: AsyncRead + Unpin> FrameReader<Io> {
 
 /// Removes and returns the first frame in `buffer`, if it is complete.
 pub fn take(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>> {
-    let Some(prefix) = buffer.first_chunk::<LENGTH_BYTES>() else {
+    let Some(prefix) = buffer.first_chunk::<PREFIX_BYTES>() else {
         return Ok(None);
     };
     let length = u32::from_le_bytes(*prefix) as usize;
@@ -86,10 +84,10 @@ pub fn take(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
 
-    if buffer.len() < LENGTH_BYTES + length {
+    if buffer.len() < PREFIX_BYTES + length {
         return Ok(None);
     }
-    buffer.advance(LENGTH_BYTES);
+    buffer.advance(PREFIX_BYTES);
     Ok(Some(buffer.split_to(length).freeze()))
 }
 
@@ -97,7 +95,7 @@ pub fn take(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>
 /// is unchanged.
 pub fn put<T: Serialize>(out: &mut BytesMut, value: &T, bytes_max: usize) -> io::Result<()> {
     let start = begin_frame(out);
-    // Going through `io::Write` copies a log entry's bytes in bulk.
+    // Going through `io::Write` copies large byte strings, such as Raft log entries, in bulk.
     if let Err(error) = postcard::to_io(value, (&mut *out).writer()) {
         out.truncate(start);
         return Err(io::Error::other(error));
@@ -121,7 +119,7 @@ fn begin_frame(out: &mut BytesMut) -> usize {
 
 /// Fills in the length prefix at offset `start`, or removes the frame if it is too long.
 fn finish_frame(out: &mut BytesMut, start: usize, bytes_max: usize) -> io::Result<()> {
-    let length = out.len() - start - LENGTH_BYTES;
+    let length = out.len() - start - PREFIX_BYTES;
     if length > bytes_max {
         out.truncate(start);
         return Err(io::Error::new(
@@ -131,7 +129,7 @@ fn finish_frame(out: &mut BytesMut, start: usize, bytes_max: usize) -> io::Resul
     }
 
     let length = u32::try_from(length).map_err(io::Error::other)?;
-    out[start..start + LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
+    out[start..start + PREFIX_BYTES].copy_from_slice(&length.to_le_bytes());
     Ok(())
 }
 
@@ -157,7 +155,7 @@ mod tests {
         put_raw(&mut out, b"", BYTES_MAX).unwrap();
         put_raw(&mut out, b"third", BYTES_MAX).unwrap();
 
-        // With its length byte, this string takes seven bytes.
+        // With postcard's length byte, this string takes seven bytes, one more than the limit.
         let length_before = out.len();
         assert!(put(&mut out, &"longer", 6).is_err());
         assert_eq!(out.len(), length_before, "a rejected frame leaves no bytes in the buffer");

@@ -39,11 +39,11 @@
 //!
 //! | type | encoding |
 //! |---|---|
-//! | unsigned number | LEB128: seven bits a byte, lowest first, the top bit set in all but the last |
-//! | text, list, 16 bytes of a UUID | their length as such a number, then the bytes or elements |
+//! | unsigned integer | a varint (LEB128): 7 bits per byte, lowest first, top bit set in all but the last |
+//! | string, list, UUID (16 bytes) | their length as a varint, then the bytes or elements |
 //! | optional | `0`, or `1` and the value |
-//! | enum | the position of the variant, from 0, as such a number, then its fields in order |
-//! | struct | its fields in order, nothing between them |
+//! | enum | the position of the variant, from 0, as a varint, then its fields in order |
+//! | struct | its fields in order, without padding |
 //!
 //! # Rules
 //!
@@ -82,9 +82,9 @@ pub const PATH: &str = "/v1/pipe";
 pub const PROTOCOL: &str = "lock-pipe/5";
 /// The value of `Prefer` with which a client allows the leader to delay its calls.
 pub const BATCHING_DELAY: &str = "batching-delay";
-/// The largest request. Sixteen names of 256 bytes fill half of it.
+/// The size limit for a request. The largest acquire has 16 names of 256 bytes, which fill half of it.
 pub const REQUEST_BYTES_MAX: usize = 8 * 1024;
 /// The idle timeout: how long a client may send nothing over its connection.
 pub const SILENCE_MAX: Duration = Duration::from_secs(75);
-/// The largest response. A list of a thousand broken acquisitions fits several times.
+/// The size limit for a response. Even a keep-alive response with 1,000 broken acquire ids fits easily.
 pub const RESPONSE_BYTES_MAX: usize = 64 * 1024;

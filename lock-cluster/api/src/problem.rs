@@ -8,7 +8,7 @@ use std::fmt;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-/// An error response. For some reasons, [the outcome is unknown](Reason::outcome_unknown).
+/// An error response. Depending on its reason, [the outcome may be unknown](Reason::outcome_unknown).
 ///
 /// Over HTTP it is a problem document (RFC 9457): `type` ends with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -18,7 +18,7 @@ pub struct Problem {
     pub reason: Reason,
     /// A human-readable explanation.
     pub detail: String,
-    /// The member to ask instead, with [`Reason::NotLeader`].
+    /// The member to ask instead, if the reason is [`Reason::NotLeader`].
     pub leader: Option<Leader>,
 }
 
@@ -89,7 +89,7 @@ pub enum Reason {
     Unauthorized,
     /// The member was started without an administrator's token.
     AdminDisabled,
-    /// An error inside the member. Its log says more.
+    /// An error inside the member. See its log for details.
     Internal,
     /// An unrecognized error, for example from a proxy.
     Other,
@@ -170,7 +170,7 @@ impl Problem {
 }
 
 impl From<Reason> for Problem {
-    /// Uses the reason's standard message, if it has one.
+    /// Uses the reason's standard message as the detail, which is empty if there is none.
     fn from(reason: Reason) -> Self {
         let detail = match reason {
             Reason::NoLeader => {

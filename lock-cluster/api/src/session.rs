@@ -14,14 +14,14 @@ use crate::Problem;
 pub struct Request {
     /// The correlation id, chosen by the client and echoed in the response.
     pub id: u64,
-    /// The call.
+    /// The operation to perform.
     pub call: Call,
 }
 
 /// A frame from the member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Response {
-    /// The id of the call.
+    /// The correlation id of the [`Request`].
     pub id: u64,
     /// The call's result.
     pub answer: Answer,
@@ -30,7 +30,7 @@ pub struct Response {
 /// The result of a call.
 pub type Answer = Result<Done, Problem>;
 
-/// A call of a session. The client chooses the session's id, a random UUID, and keeps it secret.
+/// An operation on a session. The client chooses the session's id, a random UUID, and keeps it secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Call {
     /// Opens a session, or keeps it alive if it is open.
@@ -180,6 +180,7 @@ mod tests {
 
     #[test]
     fn the_largest_acquire_fits_and_an_overlong_name_fails_to_decode() {
+        // The most names allowed, each of the maximum length: two digits and 254 filler bytes.
         let names: Vec<String> = (0..16).map(|n| format!("{n:02}{}", "x".repeat(254))).collect();
         let acquire = Acquire {
             acquire_id: AcquireId::new(u64::MAX),

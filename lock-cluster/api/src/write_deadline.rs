@@ -2,7 +2,7 @@
 //!
 //! A timeout per write is not enough, because the peer could read one byte at a time forever. So the deadline
 //! covers a *batch*: all bytes that are pending when it starts. Bytes added later belong to the next batch,
-//! so a client that reads steadily is never disconnected.
+//! so a peer that keeps up stays connected, even if the buffer is never empty.
 
 use std::time::Duration;
 
