@@ -141,8 +141,7 @@ testkit::for_each_engine! {
 
         // The remainder is unknown while the first refund is pending.
         let too_early = refund_remainder("r-2").reply().await;
-        let refunded = fixture.ledger("p-1").await.refunded_minor;
-        assert!(too_early.outcome() == (503, "payment-in-progress") || refunded == 500, "{too_early:?}");
+        assert_eq!(too_early.outcome(), (503, "payment-in-progress"), "{too_early:?}");
         fixture.refund("p-1", "r-1", 200).reply_retrying().await;
 
         assert_eq!(refund_remainder("r-1").reply().await.outcome(), (422, "refund-mismatch"));
