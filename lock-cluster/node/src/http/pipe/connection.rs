@@ -180,6 +180,7 @@ mod tests {
     use lock_api::{Done, WRITE_DEADLINE};
     use lock_core::SessionId;
     use tokio::io::{AsyncReadExt as _, DuplexStream, duplex, empty, sink};
+    use tokio::sync::Notify;
     use tokio::time::timeout;
 
     use super::*;
@@ -310,11 +311,24 @@ mod tests {
     #[tokio::test]
     async fn a_pipe_that_closes_answers_the_calls_in_progress() {
         let requests = [Request { id: 1, call: CALL }];
-        let server = run_calls(reader_of(&requests), sink(), ready(()), ignore_busy, async |_| {
-            tokio::task::yield_now().await;
+        // Force this order: the call begins, the pipe starts to close, and the call finishes.
+        let call_began = Notify::new();
+        let close_began = Notify::new();
+        let closing = async {
+            call_began.notified().await;
+            close_began.notify_one();
+        };
+        let handle = async |_: Call| {
+            call_began.notify_one();
+            close_began.notified().await;
             Ok(Done::Closed)
-        });
-        server.await.unwrap();
+        };
+        let mut written: Vec<u8> = Vec::new();
+        run_calls(reader_of(&requests), &mut written, closing, ignore_busy, handle).await.unwrap();
+
+        let mut responses = FrameReader::new(written.as_slice());
+        let frame = responses.next(RESPONSE_BYTES_MAX).await.unwrap().expect("the call gets a response");
+        assert_eq!(decode::<Response>(&frame).unwrap(), Response { id: 1, answer: Ok(Done::Closed) });
 
         // A client that disconnects also ends the pipe without an error.
         run_calls(FrameReader::new(empty()), sink(), pending(), ignore_busy, succeed).await.unwrap();
