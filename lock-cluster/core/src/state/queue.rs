@@ -2,8 +2,8 @@
 //!
 //! The first acquisition in a queue holds the lock, or still waits for another of its names. An acquisition
 //! gets all its locks when it is first in all its queues. It enters all of them at the same moment and with
-//! the same number, so two acquisitions have the same order in every queue. So two waiting acquisitions
-//! cannot block each other.
+//! the same number, so two acquisitions have the same order in every queue. Two waiting acquisitions
+//! therefore cannot deadlock.
 //!
 //! Queues are sorted maps, because a waiter that times out or disconnects can leave from the middle.
 
