@@ -120,7 +120,8 @@ fn build_report(
         burst.requests().filter(|request| matches(request.answer)).count() as i64
     };
 
-    if retries::have_invalidated_round(evidence) {
+    let is_invalidated = retries::have_invalidated_round(evidence);
+    if is_invalidated {
         checks.insert(RETRIES.into(), retries::check(audit_total(|audit| audit.charged_by_retries)));
     }
 
@@ -165,7 +166,7 @@ fn build_report(
         refused_writes: refused_writes.collect(),
         storm: plan.storm.map(|_| storm_report(evidence)),
         lost_201: evidence.kept.lost.len() as i64,
-        verdict: worst_verdict(promises, &checks),
+        verdict: worst_verdict(promises, &checks, is_invalidated),
         checks,
         reason: String::new(),
     };
@@ -173,9 +174,13 @@ fn build_report(
     report
 }
 
-fn worst_verdict(promises: Promises, checks: &BTreeMap<String, Invariant>) -> StrategyVerdict {
+fn worst_verdict(
+    promises: Promises,
+    checks: &BTreeMap<String, Invariant>,
+    is_invalidated: bool,
+) -> StrategyVerdict {
     // If retries caused all extra charges, the checks on charges say nothing about the lock.
-    let is_ignored = |name: &str| checks.contains_key(RETRIES) && retries::can_fail_check(name);
+    let is_ignored = |name: &str| is_invalidated && retries::can_fail_check(name);
     let relevant_checks = checks.iter().filter(|(name, _)| !is_ignored(name));
     let verdicts = relevant_checks.map(|(name, check)| promises.verdict(name, check.verdict));
     verdicts.max().unwrap_or(StrategyVerdict::Unknown)
