@@ -174,7 +174,7 @@ impl Plan {
     /// The order that tests the strategy before the burst.
     pub(crate) fn probe_order(&self, event_id: EventId) -> Order {
         let order = self.order("probe", event_id, 0, Card::CardOk);
-        // Keep only a fault that lets the purchase succeed.
+        // Keep only a fault that lets the purchase succeed. It also tests whether the shop allows faults.
         let fault = order.fault.filter(|fault| matches!(fault.effect, Effect::Delay(_) | Effect::Duplicate));
         Order { fault, ..order }
     }

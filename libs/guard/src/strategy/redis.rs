@@ -141,7 +141,8 @@ impl SessionServer for Redis {
     }
 
     /// Replaces the connection at once if Redis has returned an error. After an I/O error or a timeout,
-    /// probes both the old connection and a new one, and keeps whichever responds first.
+    /// probes both the old connection and a new one, and keeps whichever responds first. If Redis pauses
+    /// for longer than [`CALL_TIMEOUT`], the old connection's probe fails, so the new one can win.
     ///
     /// The old one is preferred, because a single connection keeps each unlock behind its lock request. On a
     /// new one, the unlock can overtake a timed-out lock request, whose key then remains until it expires.

@@ -13,8 +13,8 @@
 //! runs test this: they look for clock-derived keys and names, random decisions, and concurrent calls. If
 //! replies can be lost, a long outage comes last.
 //!
-//! Except in the last, best-effort pass over loops, reaching a limit on time, calls, runs or states is an
-//! [`Error`], and the program does not pass.
+//! Reaching a limit on time, calls, runs or states is an [`Error`], and the program does not pass. Only the
+//! last, best-effort pass over loops may exhaust its runs or states.
 
 mod clock_names;
 mod concurrent;
