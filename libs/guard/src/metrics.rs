@@ -5,7 +5,7 @@
 //! critical_sections_total{strategy="raft"}
 //! lock_grants_total{strategy="raft"}                                 excludes local handoffs
 //! critical_section_seconds_total{strategy="raft",phase="waiting"}    also "holding" and "releasing"
-//! refused_writes_total{strategy="raft"}                              by a token, a version or a condition
+//! refused_writes_total{strategy="raft"}                              stale token or version, failed WHERE
 //! ```
 
 use std::sync::atomic::AtomicU64;

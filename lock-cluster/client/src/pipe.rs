@@ -166,6 +166,7 @@ async fn drive_connection<Io: AsyncRead + AsyncWrite + Unpin, F: Future<Output =
     loop {
         let write_until = write_deadline.until(write_buffer.len());
         tokio::select! {
+            // Read first, so that a response that has already arrived takes precedence over a timeout.
             biased;
             frame = reader.next(RESPONSE_BYTES_MAX) => {
                 // The connection is alive, so it needs no replacement.

@@ -68,7 +68,9 @@ pub(super) fn global<'js>(call: &Call<'js>) -> Result<Object<'js>> {
         ("getRandomValues", |call| {
             let array: Object = call.arg(0).get()?;
             if array.get::<_, Option<u32>>("byteLength")?.is_none_or(|size| size > RANDOM_VALUES_BYTES_MAX) {
-                return Err(call.error("getRandomValues() needs a typed array of at most 65536 bytes"));
+                return Err(call.error(format!(
+                    "getRandomValues() needs a typed array of at most {RANDOM_VALUES_BYTES_MAX} bytes"
+                )));
             }
             for index in 0..array.get::<_, u32>("length")? {
                 array.set(index, rand::random::<i32>())?;

@@ -203,6 +203,7 @@ impl<'a> LiveView<'a> {
         };
         let seats_text = plural(seats, "seat");
         // Reserve a fixed space for "N for M seats", so that the bar keeps its length while N grows.
+        // Twice the width of "M seats" leaves room for an N with more digits than M.
         let count_width = 2 * seats_text.len() + 4;
         let bar_width = columns.saturating_sub(LABEL_WIDTH + count_width).min(BAR_WIDTH_MAX);
         let count = red_if(format!("{tickets} for {seats_text}"), *oversold > 0);

@@ -17,7 +17,7 @@ async fn assert_exits_with(code: &str, flags: &str, expected_status: i32, messag
 
 #[tokio::test]
 async fn what_is_not_supported_is_named_with_file_and_line() {
-    // (code, exit status, message). The code begins in line 2 of `s.js`.
+    // (code, exit status, message). The code begins on line 2 of `s.js`.
     let cases = [
         ("// k6/ws\nimport ws from 'k6/ws';", exit::K6_SCRIPT, "s.js:3: the module k6/ws is not supported"),
         (

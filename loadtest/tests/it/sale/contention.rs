@@ -4,6 +4,9 @@
 use crate::toy::{Defect, ToyShop};
 use crate::{command, exit, for_each_concurrent, has_phrase, has_row, loadtest, read_report, run};
 
+/// The audit's index among a report's checks.
+const AUDIT_CHECK: usize = 1;
+
 /// Runs a sale against a mock shop. Returns the exit status, the output and the JSON report. The
 /// report's first check is the threshold `oversold==0`, and its second is the audit.
 async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, serde_json::Value) {
@@ -40,7 +43,7 @@ async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that(
         assert!(has_phrase(&output, "but that proves nothing"), "{output}");
 
         // The audit's message ends with the suggested flags.
-        let audit_message = report["result"]["checks"][1]["observed"].as_str().unwrap();
+        let audit_message = report["result"]["checks"][AUDIT_CHECK]["observed"].as_str().unwrap();
         let (_, advice) = audit_message.rsplit_once(": ").unwrap();
         assert!(report["result"]["story"]["next"]["command"].as_str().unwrap().ends_with(advice));
 
@@ -76,7 +79,7 @@ async fn a_single_user_sale_is_untested_unless_it_oversells() {
 #[tokio::test]
 async fn the_advice_names_a_throttle_that_keeps_the_buyers_apart() {
     let (_, _, report) = sale(None, "--users 4 --iterations 1 --throttle-requests 10").await;
-    let audit_message = report["result"]["checks"][1]["observed"].as_str().unwrap();
+    let audit_message = report["result"]["checks"][AUDIT_CHECK]["observed"].as_str().unwrap();
     assert!(audit_message.contains("leave out --throttle-requests"));
 }
 

@@ -126,8 +126,8 @@ fn names_have_a_limit() {
 
     let limit_reached = Reply::Refused(Refusal::TooManyNames);
     assert_eq!(acquire(&mut state, ANA, 2, &["b", "c"], NO_WAIT), limit_reached);
-    assert_eq!(acquire(&mut state, ANA, 2, &["a", "b", "c"], 1), limit_reached, "only new names count");
-    assert_eq!(acquire(&mut state, ANA, 2, &["a", "b"], 1), QUEUED);
+    assert_eq!(acquire(&mut state, ANA, 2, &["a", "b", "c"], 1), limit_reached);
+    assert_eq!(acquire(&mut state, ANA, 2, &["a", "b"], 1), QUEUED, "only new names count");
     assert_eq!(acquire(&mut state, ANA, 3, &["a", "c"], NO_WAIT), HELD);
 
     release(&mut state, ANA, 1);

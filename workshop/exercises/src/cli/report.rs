@@ -178,7 +178,7 @@ impl Report<'_> {
     /// Describes a violation in a phrase, such as "2 tickets for 1 seat".
     fn describe_violation(&self, world: World, violation: Violation) -> String {
         let lang = self.lang;
-        // A buyer or purchase index is also the id of its copy, except that a double click has one of each.
+        // Each copy of the program serves its own buyer, except in a double click, which has only one buyer.
         let with_buyer = |who: CopyId, text: String| match world.copies {
             Copies::DoubleClick => format!("{} {text}", BUYERS[0]),
             _ => format!("{} {text}", copy_name(world, lang, who)),

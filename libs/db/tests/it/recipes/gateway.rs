@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 const KEY_LIFETIME_MINUTES: u32 = 24 * 60;
 
-/// What happens to a call. `Refuses` and the two 500 errors apply only if the idempotency key is new.
+/// What happens to a call. `Declines` and the two 500 errors apply only if the idempotency key is new.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) enum Behavior {
     /// The call does not arrive.
@@ -22,8 +22,8 @@ pub(super) enum Behavior {
     Works,
     /// The caller gets a timeout, and the key is in use until the work ends.
     IsSlow,
-    /// A declined card, or a rejected refund.
-    Refuses,
+    /// The gateway declines the card or the refund.
+    Declines,
     /// Returns 500, and does nothing.
     FailsWithoutEffect,
     /// Returns 500, and completes the work later.
@@ -119,8 +119,8 @@ impl Gateway {
     fn handle_new_key(&mut self, behavior: Behavior, key: &str, purchase: &str, call: Call) -> Reply {
         let reply = match (behavior, &call) {
             (Behavior::IsSlow, _) => Reply::KeyInUse,
-            (Behavior::Refuses, Call::Charge { .. }) => Reply::CardDeclined,
-            (Behavior::Refuses, Call::Refund { .. }) => Reply::RefundRefused,
+            (Behavior::Declines, Call::Charge { .. }) => Reply::CardDeclined,
+            (Behavior::Declines, Call::Refund { .. }) => Reply::RefundRefused,
             (Behavior::FailsWithoutEffect | Behavior::FailsAndCompletes, _) => Reply::ServerError,
             _ => self.execute(purchase, &call),
         };
@@ -187,7 +187,6 @@ impl Gateway {
         self.charges.iter().filter(|charge| charge.purchase == purchase).collect()
     }
 
-    /// Returns how many charges of this purchase are not refunded.
     pub(super) fn unrefunded_charges(&self, purchase: &str) -> usize {
         self.charges_of(purchase).iter().filter(|charge| !charge.is_refunded).count()
     }
@@ -208,7 +207,7 @@ fn a_key_keeps_its_parameters_and_its_first_answer_for_a_day() {
         (FindsInvalid, [Invalid, done(0), done(0)], 1),
         (LosesReply, [Timeout, done(0), done(0)], 1),
         (IsSlow, [Timeout, KeyInUse, done(0)], 1),
-        (Refuses, [CardDeclined, CardDeclined, CardDeclined], 0),
+        (Declines, [CardDeclined, CardDeclined, CardDeclined], 0),
         (FailsWithoutEffect, [ServerError, ServerError, ServerError], 0),
         (FailsAndCompletes, [ServerError, ServerError, ServerError], 1),
     ];

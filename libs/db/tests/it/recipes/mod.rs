@@ -29,7 +29,8 @@ use shop::Technique;
 const WITHOUT_VERSION: &str =
     "update event set available = available - 1 where event_id = $event_id and available >= 1";
 
-/// Without `THOROUGH`, each scenario tries only one pair of techniques, chosen in rotation.
+/// CI's safety stage runs this without `THOROUGH`. Each scenario then tries only one pair of techniques,
+/// chosen in rotation.
 #[thorough::only]
 #[tokio::test]
 async fn the_invariants_hold_when_any_two_recipes_run_concurrently() {

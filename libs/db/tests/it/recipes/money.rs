@@ -77,7 +77,7 @@ pub(super) const CASES: &[(&str, &[Event], &str)] = &[
     ("a late retry of a saved purchase", &[CrashAfter(2), Buy(ANA), Minutes(DAY_MINUTES), Buy(ANA)], "paid"),
     ("a late cancellation", &[Buy(ANA), Minutes(DAY_MINUTES), Next(Unreachable), Cancel(ANA), Job], "refunded"),
     ("a late webhook of the charge", &[Buy(ANA), Cancel(ANA), Webhooks], "refunded"),
-    ("a refused refund", &[Buy(ANA), Next(Refuses), Cancel(ANA), Job, DEADLINE_PASSES, Job], "cancelled*"),
+    ("a refused refund", &[Buy(ANA), Next(Declines), Cancel(ANA), Job, DEADLINE_PASSES, Job], "cancelled*"),
     ("a refund that is in the list", &[Buy(ANA), Next(Unreachable), Cancel(ANA), DEADLINE_PASSES, Job, Operator], "closed"),
     ("a refund fails later", &[Buy(ANA), Cancel(ANA), Minutes(20 * DAY_MINUTES), RefundsFail, Webhooks], "manual_refund*"),
     ("a refund fails before it is saved", &[Buy(ANA), PauseAfterCall(ANA), RefundsFail, Webhooks, Resume], "manual_refund*"),
@@ -88,7 +88,7 @@ pub(super) const CASES: &[(&str, &[Event], &str)] = &[
 pub(super) fn generate(seed: u64) -> Vec<Event> {
     const BUYERS: [Order; 3] = [ANA, order("ben", &[(2, 1), (1, 2)]), order("cleo", &[(1, 1), (2, 1)])];
     #[rustfmt::skip]
-    const FAULTS: [Behavior; 8] = [Unreachable, Rejects, FindsInvalid, LosesReply, IsSlow, Refuses, FailsWithoutEffect, FailsAndCompletes];
+    const FAULTS: [Behavior; 8] = [Unreachable, Rejects, FindsInvalid, LosesReply, IsSlow, Declines, FailsWithoutEffect, FailsAndCompletes];
     let rng = &mut StdRng::seed_from_u64(seed);
     // A single buyer gets further in a purchase's lifecycle, and several compete for the seats.
     let buyer_count = *[1, 1, 2, 3].choose(rng).unwrap();

@@ -96,6 +96,6 @@ async fn a_purchase_with_a_lost_authorization_finishes_after_a_manual_void() {
     let invariants = audit["invariants"].as_object().unwrap().iter();
     let violated: Vec<_> =
         invariants.filter(|(_, invariant)| invariant["verdict"] != "pass").map(|(name, _)| name).collect();
-    assert_eq!(audit["charged"], 0, "only the lost authorization is reported: {audit}");
+    assert_eq!(audit["charged"], 0, "no card is charged: {audit}");
     assert_eq!(violated, ["I11"], "only the lost authorization is reported: {audit}");
 }
