@@ -1,6 +1,6 @@
 //! [`Progress`]: the phase and response counts of a running round (one simulated sale).
 //!
-//! The round and its buyers update it, and whoever started the round can poll it.
+//! The round and its buyers update it, and the round's caller can poll it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

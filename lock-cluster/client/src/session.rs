@@ -203,7 +203,7 @@ impl SessionLog {
             return;
         }
         let label = self.label.as_str();
-        // If INFO is filtered out, log a warning, so that whoever saw the loss also sees the recovery.
+        // If INFO is filtered out, log a warning, so that a log with the loss also shows the recovery.
         if tracing::event_enabled!(tracing::Level::INFO) {
             tracing::info!(parent: None, { service.instance = label }, "using a new lock session");
         } else {

@@ -20,7 +20,7 @@ async fn a_broken_pipe_or_full_disk_causes_no_panic() {
         child.expect("lockctl starts").wait_with_output().await.expect("lockctl exits")
     };
 
-    // Nobody reads this pipe, as after `lockctl list | head`.
+    // This pipe has no reader, as after `lockctl list | head`.
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     let output = run(&["list"], writer.into()).await;

@@ -259,7 +259,7 @@ impl<'a> Program<'a> {
         Ok(true)
     }
 
-    /// Simulates a grant of the distributed lock: takes the next fencing token, but excludes nobody.
+    /// Simulates a grant of the distributed lock: takes the next fencing token, but blocks no request.
     async fn acquire_token(&mut self) -> Result<(), Abort> {
         self.observable_step().await?;
         let token = self.world.last_fencing_token.get() + 1;

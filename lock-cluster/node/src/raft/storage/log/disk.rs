@@ -236,7 +236,7 @@ impl LogDevice for DiskLog {
 
     fn save_committed(&mut self, committed: Position) -> io::Result<()> {
         // Not flushed: the next append does that. If the position is lost, a restarted member learns it from
-        // the leader. A flush of its own would double the number of fsyncs.
+        // the leader. A separate flush would double the number of fsyncs.
         self.log().commit(Record(committed)).map(drop)
     }
 
