@@ -64,6 +64,10 @@ impl ExperimentReport {
         self.sides.iter().flat_map(|side| &side.result.rounds)
     }
 
+    pub(crate) fn side(&self, setting: &str) -> Option<&SideReport> {
+        self.sides.iter().find(|side| side.setting == setting)
+    }
+
     /// Describes the leader election, if sales resumed after it.
     pub(crate) fn election(&self) -> Option<&str> {
         let first_round = self.sides.first()?.result.rounds.first()?;

@@ -101,7 +101,7 @@ impl ExperimentReport {
             let has_failed = side.result.verdict == StrategyVerdict::Fail;
             // The write check would prevent damage even with a broken lock, so the lock alone is stronger
             // evidence.
-            let passed_with_lock_alone = side.setting == "raft-unfenced" && self.cell(side) == "0";
+            let passed_with_lock_alone = side.setting == "raft-unfenced" && self.is_protected(side);
 
             // The lowest rank wins, and `false` sorts first.
             (
@@ -123,8 +123,7 @@ impl ExperimentReport {
             "raft" => "With the lock and check".to_owned(),
             _ => format!("With {}", side.name()),
         };
-        // A failed side's table cell reads like "3 fail". The card reports the failure in its title instead.
-        let count = self.cell(side).trim_end_matches(" fail").to_owned();
+        let count = self.outcome(side).count().to_owned();
         let mut card = if self.name.is_about_seats() {
             Card::new(&title, count, "seat", " oversold")
         } else {

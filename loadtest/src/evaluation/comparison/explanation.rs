@@ -117,10 +117,9 @@ fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
 
     let damage = super::opening_sentence::damage_in_numbers(experiments)
         .unwrap_or_else(|| describe_no_damage(experiments));
-    // A cell reads "0" only if its protection was tested and held.
     let is_partly_tested = |report: &&ExperimentReport| {
         report.finding().outcome == State::Untested
-            && report.sides.iter().any(|side| report.cell(side) == "0")
+            && report.sides.iter().any(|side| report.is_protected(side))
     };
     match name_experiments_with(State::Untested) {
         Some(_) if experiments.iter().any(is_partly_tested) => {

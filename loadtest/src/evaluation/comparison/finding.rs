@@ -3,15 +3,14 @@
 //! The answer states the experiment's lesson only if the run demonstrated it: damage without the protection,
 //! and none with it. Otherwise it just lists each side's result.
 //!
-//! A *side* is one variant of the experiment, and *damage* means oversold seats or extra charges. A side's
-//! *cell* in the summary table is its damage, a verdict's name, or "0" if its protection was tested and held.
+//! A *side* is one variant of the experiment, and *damage* means oversold seats or extra charges.
 
 use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};
 
 use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
-use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::measurements::comparison::ExperimentReport;
 
 /// The wording for an experiment that did not pass, most important first.
 const NOT_PASSED_SENTENCES: [(State, &str); 3] = [
@@ -94,20 +93,16 @@ impl ExperimentReport {
         if let Some(curve) = &self.traffic {
             return curve.finding(self);
         }
-        let cells: Vec<_> = self.sides.iter().map(|side| self.cell(side)).collect();
-        if cells.iter().all(|cell| cell == "skipped") {
+        let states: Vec<_> = self.sides.iter().map(|side| self.outcome(side).state()).collect();
+        if states.iter().all(|state| *state == State::Skipped) {
             let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
             return Finding { outcome: State::Skipped, answer, short: "the shop cannot run it".to_owned() };
         }
 
-        // Check the verdicts too: a side can show damage from one round and still be unknown overall.
-        let any_side_shows = |word: &str| {
-            cells.iter().any(|cell| cell == word)
-                || self.sides.iter().any(|side| side.result.verdict.name() == word)
-        };
-        let not_passed = NOT_PASSED_SENTENCES.into_iter().find(|(state, _)| any_side_shows(state.name()));
+        let has_protected_side = states.contains(&State::Pass);
+        let not_passed = NOT_PASSED_SENTENCES.into_iter().find(|(state, _)| states.contains(state));
         let (outcome, sentence) = match not_passed {
-            Some((State::Untested, _)) if any_side_shows("0") => {
+            Some((State::Untested, _)) if has_protected_side => {
                 (State::Untested, "Not every side was tested.")
             }
             Some(not_passed) => not_passed,
@@ -115,20 +110,20 @@ impl ExperimentReport {
                 if let Some(Lesson { short, answer }) = self.lesson() {
                     return Finding { outcome: State::Pass, answer, short };
                 }
-                let outcome = if any_side_shows("0") { State::Pass } else { State::Damage };
+                let outcome = if has_protected_side { State::Pass } else { State::Damage };
                 (outcome, "These settings do not answer the whole question.")
             }
         };
 
-        let short = self.list_results(&cells);
+        let short = self.list_results();
         let first_word = if self.name.is_about_seats() { "Seats" } else { "The" };
         Finding { outcome, answer: format!("{sentence} {first_word} {short}."), short }
     }
 
-    /// Lists the sides' table `cells`, as in "oversold: 900 with no lock, 0 with lock alone".
-    fn list_results(&self, cells: &[String]) -> String {
+    /// Lists the sides' table cells, as in "oversold: 900 with no lock, 0 with lock alone".
+    fn list_results(&self) -> String {
         let sides: Vec<_> =
-            self.sides.iter().zip(cells).map(|(side, cell)| format!("{cell} with {}", side.name())).collect();
+            self.sides.iter().map(|side| format!("{} with {}", self.cell(side), side.name())).collect();
         let damage = if self.name.is_about_seats() { "oversold" } else { "extra charges" };
         let mut text = format!("{damage}: {}", sides.join(", "));
 
@@ -161,7 +156,7 @@ impl ExperimentReport {
 
     /// Returns the lesson in short and long form, if this run demonstrated it.
     fn lesson(&self) -> Option<Lesson> {
-        let has_no_damage = |setting| self.side(setting).is_some_and(|side| self.cell(side) == "0");
+        let has_no_damage = |setting| self.side(setting).is_some_and(|side| self.is_protected(side));
         let protection = if self.name == Experiment::LostReply {
             PaymentKey::Stable.name()
         } else {
@@ -216,10 +211,6 @@ impl ExperimentReport {
         } else {
             Some(format!("{count} extra charge{suffix} {verb} made"))
         }
-    }
-
-    fn side(&self, setting: &str) -> Option<&SideReport> {
-        self.sides.iter().find(|side| side.setting == setting)
     }
 }
 

@@ -3,11 +3,8 @@
 //! A *side* is one variant of an experiment, such as "no lock". A *gap* is a part without a conclusive
 //! result.
 
-use buyers::{StrategyVerdict, judge};
-
 use crate::evaluation::caveats::list;
 use crate::evaluation::conclusion::State;
-use crate::evaluation::explanation::{truncate_reason, why_unknown};
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 /// The verdicts that need a reason, most important first. `Damage` needs one only if the table does not show
@@ -56,7 +53,7 @@ impl ExperimentReport {
             };
         }
 
-        let lacks_result = |side: &SideReport| self.without_result(side).is_some();
+        let lacks_result = |side: &SideReport| !self.outcome(side).has_result();
         let gap = self.label_sides(lacks_result)?;
 
         // If no protected side has a result, the whole scenario counts as untested.
@@ -76,22 +73,10 @@ impl ExperimentReport {
 
     /// Returns why `side` has the verdict `state`, or `None` if there is nothing to explain.
     fn reason(&self, side: &SideReport, state: State) -> Option<String> {
-        let result = &side.result;
-        let round_with = |verdict| result.rounds.iter().find(|round| round.verdict == verdict);
-        match state {
-            State::Fail => round_with(StrategyVerdict::Fail).map(|round| truncate_reason(&round.reason)),
-            State::Damage => self
-                .has_other_damage(side)
-                .then(|| "the shop's records are wrong in a way that the table does not count".to_owned()),
-            _ if self.without_result(side) != Some(state) => None,
-            // Extra charges from retries already have a warning, with the total over all sides.
-            State::Unknown if result.rounds.iter().any(|round| round.checks.contains_key(judge::RETRIES)) => {
-                None
-            }
-            State::Untested => self.why_untested(side).map(str::to_owned),
-            _ => Some(
-                result.rounds.iter().find_map(why_unknown).unwrap_or_else(|| truncate_reason(&result.reason)),
-            ),
+        if state == State::Damage && self.has_other_damage(side) {
+            return Some("the shop's records are wrong in a way that the table does not count".to_owned());
         }
+        let outcome = self.outcome(side);
+        if outcome.state() == state { outcome.into_reason() } else { None }
     }
 }

@@ -2,11 +2,11 @@
 //!
 //! A comparison is a run of `loadtest compare`. Each of its experiments has several variants, called *sides*.
 
-pub(crate) mod damage;
 mod explanation;
 pub(crate) mod finding;
 pub(crate) mod gaps;
 mod opening_sentence;
+pub(crate) mod outcome;
 mod suggestion;
 pub(crate) mod traffic_curve;
 

@@ -5,7 +5,7 @@
 use buyers::RoundReport;
 use ticketing_types::plural;
 
-use super::damage::range;
+use super::outcome::range;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
@@ -57,7 +57,7 @@ impl ExperimentReport {
     /// Returns a side that was tested and had no damage. The lock alone (`raft-unfenced`) comes first,
     /// because `raft`'s write check would prevent the damage even with a broken lock.
     fn protected_side(&self) -> Option<&SideReport> {
-        self.sides.iter().filter(|side| self.cell(side) == "0").min_by_key(|side| {
+        self.sides.iter().filter(|side| self.is_protected(side)).min_by_key(|side| {
             // `false` sorts first, so this prefers the lock alone, then `raft`, then any safe strategy.
             (side.setting != "raft-unfenced", side.setting != "raft", !side.result.name.never_oversells())
         })

@@ -7,7 +7,7 @@ use buyers::{RoundReport, StrategyVerdict};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 
-use super::damage::is_held_lock_untested;
+use super::outcome::is_held_lock_untested;
 use crate::cli::CommandLine;
 use crate::evaluation::caveats::Caveats;
 use crate::evaluation::conclusion::State;

@@ -4,7 +4,7 @@
 
 use buyers::StrategyReport;
 
-use crate::evaluation::comparison::damage::range;
+use crate::evaluation::comparison::outcome::range;
 
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";

@@ -8,7 +8,7 @@ use service_kit::table_of_numbers;
 use ticketing_types::Strategy;
 
 use super::cells::refused_writes;
-use crate::evaluation::comparison::damage::range;
+use crate::evaluation::comparison::outcome::range;
 use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::ExperimentReport;

@@ -1,5 +1,5 @@
 //! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock
-//! and its check. `evaluation/comparison/damage.rs` decides what each cell says.
+//! and its check. `evaluation/comparison/outcome.rs` decides what each cell says.
 //!
 //! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment, and fills one
 //! cell.
