@@ -68,7 +68,10 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
         observed,
     };
     // If a step does not succeed, the purchases still finish. The verdict names what is missing.
-    round.hold_across_election(&fault_owner).await;
+    if round.hold_across_election(&fault_owner).await.is_none() {
+        // A rival may have been granted the held lock. Read the log now, while it still shows both grants.
+        round.observed.log = round.read_newest_log().await;
+    }
 
     // Let all purchases finish, and then end the partition.
     let Round { rivals, mut records, observed, .. } = round;
@@ -197,6 +200,14 @@ impl Round<'_> {
     async fn read_log(&self, member: u64) -> Vec<LoggedEntry> {
         let logs = self.shop.raft_logs().await.unwrap_or_default();
         logs.into_iter().find(|log| log.id == member).map(|log| log.entries).unwrap_or_default()
+    }
+
+    /// Like [`Self::read_log`], for the member that has committed the most. That needs no leader.
+    async fn read_newest_log(&self) -> Vec<LoggedEntry> {
+        let logs = self.shop.raft_logs().await.unwrap_or_default();
+        let last_committed =
+            |log: &Vec<LoggedEntry>| log.iter().rfind(|entry| entry.committed).map(|entry| entry.index);
+        logs.into_iter().map(|log| log.entries).max_by_key(last_committed).unwrap_or_default()
     }
 }
 

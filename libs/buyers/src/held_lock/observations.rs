@@ -5,7 +5,8 @@
 
 use lock_api::{ActionKind, Holder, LoggedEntry};
 
-/// The steps of the round, in order. A step that did not succeed leaves its field and the later ones empty.
+/// The steps of the round, in order. A step that did not succeed leaves its field and the later ones empty,
+/// except `log`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Observations {
     pub(crate) lock_name: String,
@@ -15,7 +16,7 @@ pub(crate) struct Observations {
     /// Set once the shop has confirmed its partition.
     pub(crate) old_leader: Option<u64>,
     pub(crate) election: Option<Election>,
-    /// The new leader's log, read before the holder continued.
+    /// The new leader's log, or without one the newest, read before the holder continued.
     pub(crate) log: Vec<LoggedEntry>,
     /// The holder that the new leader reported.
     pub(crate) holder_after: Option<Holder>,

@@ -43,38 +43,42 @@ pub(super) fn check(
 /// Returns a pass or a failure, or the reason why the observations prove neither.
 fn check_cluster(observed: &Observations) -> Result<Invariant, &'static str> {
     let holder = observed.holder.as_ref().ok_or("the lock cluster did not report the first buyer's lock")?;
+    let label = &holder.label;
+    let token = holder.fencing_token;
+
+    // What the log shows counts even if the round never got as far as the election.
+    match grant_history(&observed.log, &observed.lock_name, token) {
+        GrantHistory::GrantedTwice(second_token) => {
+            return Ok(fail(format!(
+                "the cluster granted the lock again (token {second_token}) while {label} held it (token \
+                 {token}), and its log shows no expiry or release"
+            )));
+        }
+        GrantHistory::Expired => return Err("the holder's session expired, which rightly ended its lock"),
+        GrantHistory::Released => return Err("the lock was released before its holder continued"),
+        GrantHistory::Held | GrantHistory::Unknown => {}
+    }
+
     let rival_instance =
         observed.rival_instance.as_ref().ok_or("no rival waited for the lock on another instance")?;
     let old_leader = observed.old_leader.ok_or("the shop did not confirm that its leader was partitioned")?;
     let Election { leader, term } =
         observed.election.ok_or("the shop did not report a new leader in time")?;
 
-    let label = &holder.label;
-    let token = holder.fencing_token;
     let is_same_holder = observed
         .holder_after
         .as_ref()
         .is_some_and(|after| after.label == *label && after.fencing_token == token);
-
-    match grant_history(&observed.log, &observed.lock_name, token) {
-        GrantHistory::GrantedTwice(second_token) => Ok(fail(format!(
-            "the cluster granted the lock again (token {second_token}) while {label} held it (token \
-             {token}), and its log shows no expiry or release"
-        ))),
-        GrantHistory::Expired => Err("the holder's session expired, which rightly ended its lock"),
-        GrantHistory::Released => Err("the lock was released before its holder continued"),
-        GrantHistory::Held | GrantHistory::Unknown if is_same_holder && !observed.has_waiter_after => {
-            Err("no rival waited for the lock after the election")
-        }
-        GrantHistory::Held | GrantHistory::Unknown if is_same_holder => Ok(pass(format!(
-            "{label} held the lock with token {token}, and a rival waited on {rival_instance}; member \
-             {leader} replaced member {old_leader} as leader in term {term}, and reported the same holder \
-             and token"
-        ))),
-        GrantHistory::Held | GrantHistory::Unknown => {
-            Err("the new leader did not confirm the holder, and its log does not show why")
-        }
+    if !is_same_holder {
+        return Err("the new leader did not confirm the holder, and its log does not show why");
     }
+    if !observed.has_waiter_after {
+        return Err("no rival waited for the lock after the election");
+    }
+    Ok(pass(format!(
+        "{label} held the lock with token {token}, and a rival waited on {rival_instance}; member {leader} \
+         replaced member {old_leader} as leader in term {term}, and reported the same holder and token"
+    )))
 }
 
 /// Checks that the holder got the seat, that a rival got "sold out", and that nothing else went wrong.

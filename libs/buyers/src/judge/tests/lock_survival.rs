@@ -90,6 +90,14 @@ impl Case {
         case
     }
 
+    /// A rival got the lock without waiting, so the round ended before its partition.
+    fn lock_granted_before_election(seed: u64) -> Self {
+        let mut case = Self::lock_forgotten(seed);
+        let Observations { lock_name, holder, log, .. } = case.observed;
+        case.observed = Observations { lock_name, holder, log, ..Observations::default() };
+        case
+    }
+
     /// Makes the audit report three tickets for the two seats.
     fn oversell(&mut self) {
         self.evidence.audits = Some(vec![audit(&self.evidence.plan, 3)]);
@@ -160,6 +168,23 @@ fn a_second_grant_of_a_held_lock_fails_even_if_the_first_ends_later() {
         assert_eq!(report.verdict, StrategyVerdict::Fail, "seed {seed}");
         assert!(report.reason.starts_with("the cluster granted the lock again"), "{}", report.reason);
     }
+}
+
+#[test]
+fn a_second_grant_before_the_election_fails_unless_the_first_may_have_ended() {
+    for seed in 0..SEEDS {
+        let report = Case::lock_granted_before_election(seed).judge();
+        assert_eq!(report.verdict, StrategyVerdict::Fail, "seed {seed}");
+    }
+    assert_untested(
+        Case::lock_granted_before_election,
+        &[
+            (|case| case.end_grant(Expire), "session expired"),
+            (|case| case.end_grant(Release), "was released"),
+            (Case::hide_action, "no rival waited"),
+            (Case::trim_log_past_grant, "no rival waited"),
+        ],
+    );
 }
 
 #[test]
