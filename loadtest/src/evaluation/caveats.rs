@@ -28,6 +28,8 @@ pub(crate) struct Caveats {
     pub(crate) completed_later: i64,
     /// Faults and outages that the run did not cause.
     pub(crate) surroundings: Surroundings,
+    /// The experiments in which served buyers had to retry.
+    pub(crate) retries: Vec<Retries>,
     /// Unintended extra charges from retries with a fresh payment key, per scenario.
     pub(crate) charged_by_retries: Vec<(String, i64)>,
     /// What the run did not test, such as [`LAST_SEAT`].
@@ -35,6 +37,22 @@ pub(crate) struct Caveats {
     pub(crate) is_debug_build: bool,
     /// Whether the run itself delays each sale with `--widen-ms`.
     pub(crate) has_injected_delay: bool,
+}
+
+/// The served buyers of one experiment who had to retry.
+#[derive(Debug, Clone)]
+pub(crate) struct Retries {
+    /// Their number, by the response to their first failed request.
+    pub(crate) by_label: BTreeMap<String, u64>,
+    pub(crate) scenario: String,
+    /// What the experiment injected, such as "a partition" or "no fault".
+    pub(crate) injected: &'static str,
+}
+
+impl Retries {
+    fn place(&self) -> String {
+        format!("\"{}\" (we injected {})", self.scenario, self.injected)
+    }
 }
 
 /// The apparent reason why a run did not go as planned.
@@ -145,7 +163,28 @@ impl Caveats {
     fn describe_retries(&self) -> String {
         let retried = self.buyers.served_after_retry();
         let served = plural(self.buyers.served(), "served buyer");
-        format!("Of {served}, {retried} had to retry, because {}.", describe_causes(&self.buyers.retried))
+        let causes = describe_causes(&self.buyers.retried);
+        let place = match &self.retries[..] {
+            [only] => format!(", in {}", only.place()),
+            _ => String::new(),
+        };
+        format!("Of {served}, {retried} had to retry, because {causes}{place}.")
+    }
+
+    /// Returns a sentence for each experiment with retries, unless the warning names the only one.
+    pub(crate) fn retries_by_experiment(&self) -> Vec<String> {
+        if self.retries.len() == 1 {
+            return Vec::new();
+        }
+        let describe = |retries: &Retries| {
+            let buyers: u64 = retries.by_label.values().sum();
+            format!(
+                "In {}, {buyers} retried, because {}.",
+                retries.place(),
+                describe_causes(&retries.by_label)
+            )
+        };
+        self.retries.iter().map(describe).collect()
     }
 
     /// Says that the machine was too slow, and what to change.

@@ -5,10 +5,11 @@
 //!
 //! A *side* is one variant of an experiment, and *damage* means oversold seats or extra charges.
 
+use buyers::Account;
 use ticketing_types::plural;
 
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::{Caveats, list};
+use crate::evaluation::caveats::{Caveats, Retries, list};
 use crate::evaluation::conclusion::State;
 use crate::evaluation::explanation::Explanation;
 use crate::experiment::Experiment;
@@ -29,10 +30,9 @@ impl Comparison {
         for experiment in &self.experiments {
             for round in experiment.rounds() {
                 caveats.add_buyers_of(round);
-                // A fault is recorded as text, in the form `POINT=delay=TIME` for a delay.
-                caveats.has_injected_delay |=
-                    round.fault.as_ref().is_some_and(|fault| fault.contains("=delay="));
             }
+            caveats.has_injected_delay |= experiment.has_injected_delay();
+            caveats.retries.extend(experiment.retries());
 
             // `lost-reply` provokes such charges on purpose, so they need no warning there.
             let by_retries = experiment.rounds().map(|round| round.charged_by_retries).sum();
@@ -52,6 +52,7 @@ impl Comparison {
 
         let mut sentences = Vec::new();
         let mut reasons = super::gaps::reasons(&others);
+        reasons.extend(caveats.retries_by_experiment());
         if !others.is_empty() {
             sentences.push(describe_outcome(&others));
         }
@@ -191,6 +192,33 @@ fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> 
 }
 
 impl ExperimentReport {
+    fn has_injected_delay(&self) -> bool {
+        // A fault is recorded as text, in the form `POINT=delay=TIME` for a delay.
+        self.rounds().flat_map(|round| &round.fault).any(|fault| fault.contains("=delay="))
+    }
+
+    /// Counts the served buyers who had to retry, if there are any.
+    fn retries(&self) -> Option<Retries> {
+        let mut account = Account::default();
+        for round in self.rounds() {
+            account.add(&round.account);
+        }
+        let injected = match self.name {
+            Experiment::LeaderFails => "a partition",
+            Experiment::PausedHolder => "a pause",
+            Experiment::LostReply => "lost replies",
+            Experiment::DeliveredTwice => "duplicates",
+            Experiment::LastTickets | Experiment::DoubleClick | Experiment::Traffic => {
+                if self.has_injected_delay() { "a delay" } else { "no fault" }
+            }
+        };
+        (account.served_after_retry() > 0).then(|| Retries {
+            by_label: account.retried,
+            scenario: self.scenario.clone(),
+            injected,
+        })
+    }
+
     /// Says what a leader election did to sales and to a held lock, if this experiment showed either.
     fn describe_elections(&self) -> Option<String> {
         let pause = self.longest_pause_s().map(|seconds| format!("sales paused for {seconds:.1} s"));

@@ -80,7 +80,7 @@ async fn buyers_honour_retry_after_and_the_summary_and_the_report_count_their_re
         "{retry_delays:?}"
     );
 
-    let sentence = "Of 6 served buyers, 4 had to retry, because the shop was too busy.";
+    let sentence = "Of 6 served buyers, 4 had to retry, because the shop was too busy, in";
     assert!(has_phrase(&output, sentence));
     assert!(has_phrase(&output, "All 6 buyers were served in the end."));
     assert!(has_phrase(&read_page(dir.path()), sentence));

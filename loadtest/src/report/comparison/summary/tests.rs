@@ -246,6 +246,28 @@ fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not
 }
 
 #[test]
+fn retries_are_attributed_to_their_experiment_and_its_fault() {
+    use Experiment::{DoubleClick, LastTickets, LeaderFails};
+    let reports = [(LastTickets, 38), (DoubleClick, 0), (LeaderFails, 2)].map(|(name, retried)| {
+        let mut round = round(name, Clean, 0, None);
+        round.account.retried.insert("503 lock-unavailable".to_owned(), retried);
+        experiment(name, |side| if side == "raft" { vec![round.clone()] } else { Vec::new() })
+    });
+
+    let alone = &explanation_of(&reports[..2]).warnings[0];
+    assert!(alone.ends_with(", in \"1000 buyers want 100 seats\" (we injected no fault)."), "{alone}");
+
+    let both = explanation_of(&reports);
+    assert!(both.warnings[0].ends_with("quorum in time."), "{both:?}");
+    for start in [
+        "In \"1000 buyers want 100 seats\" (we injected no fault), 38 retried, because the lock cluster",
+        "In \"the lock's leader fails\" (we injected a partition), 2 retried",
+    ] {
+        assert!(both.why.iter().any(|note| note.starts_with(start)), "{both:?}");
+    }
+}
+
+#[test]
 fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
     let name = Experiment::DoubleClick;
     for (ran_alone, answer, card) in [
