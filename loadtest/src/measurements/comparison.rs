@@ -124,16 +124,23 @@ impl SideReport {
     /// Returns the side's display name.
     pub(crate) fn name(&self) -> String {
         match self.setting {
-            "none" => "no lock".to_owned(),
-            "raft-unfenced" => "lock alone".to_owned(),
-            "raft" => "lock + check".to_owned(),
             key @ ("fresh" | "stable") => format!("{key} keys"),
-            strategy => strategy.to_owned(),
+            strategy => side_name(strategy).to_owned(),
         }
     }
 
     /// Counts the buyers who got neither a ticket nor a final rejection, over all rounds.
     pub(crate) fn unserved(&self) -> i64 {
         self.result.rounds.iter().map(|round| round.unserved).sum()
+    }
+}
+
+/// Returns the name that the table and the charts give to a strategy.
+pub(crate) fn side_name(strategy: &str) -> &str {
+    match strategy {
+        "none" => "no lock",
+        "raft-unfenced" => "lock alone",
+        "raft" => "lock + check",
+        other => other,
     }
 }

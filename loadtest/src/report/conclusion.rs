@@ -19,6 +19,8 @@ const NO_TABLE: &str = "";
 #[template(path = "conclusion.html")]
 struct Banner<'a> {
     conclusion: &'a Conclusion,
+    /// A sentence between the verdict and its reason.
+    note: Option<&'a str>,
     checks: Vec<&'a Check>,
 }
 
@@ -100,13 +102,13 @@ impl Conclusion {
 
     /// Renders the result and all checks as an HTML fragment.
     pub(crate) fn html_of_all(&self) -> String {
-        self.html(|_| true)
+        self.html(None, |_| true)
     }
 
     /// Renders the result and the selected checks as an HTML fragment.
-    pub(crate) fn html(&self, is_selected: fn(&Check) -> bool) -> String {
-        Banner { conclusion: self, checks: self.checks.iter().filter(|check| is_selected(check)).collect() }
-            .to_string()
+    pub(crate) fn html(&self, note: Option<&str>, is_selected: fn(&Check) -> bool) -> String {
+        let checks = self.checks.iter().filter(|check| is_selected(check)).collect();
+        Banner { conclusion: self, note, checks }.to_string()
     }
 
     /// Returns a text such as "PASS, exit status 0".

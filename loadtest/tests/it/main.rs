@@ -173,11 +173,12 @@ fn assert_comparison_page(page: &str, summary: &str) {
 
     // The latency and cost charts leave out the strategy that oversells.
     let latencies = &page[position("Time until a ticket")..];
-    let has_bar = ["none", "raft", "atomic"].map(|name| latencies.contains(&format!("<strong>{name}<")));
+    let has_bar =
+        ["no lock", "lock + check", "atomic"].map(|name| latencies.contains(&format!("<strong>{name}<")));
     assert_eq!(has_bar, [false, true, true], "`none` sells more, so the lock would look fast");
 
     let costs = &page[position("What does a protection cost?")..];
-    assert!(!costs.contains("<strong>none<"), "overselling would make `none` look slow");
+    assert!(!costs.contains("<strong>no lock<"), "overselling would make `none` look slow");
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{Strategy, plural};
 
 use super::axis::Axis;
+use crate::measurements::comparison::side_name;
 
 /// A chart of stacked bars, which `templates/charts.html` renders.
 pub(crate) struct Chart {
@@ -35,9 +36,9 @@ impl Chart {
         Self {
             title: "The last tickets: how many were sold",
             note: format!(
-                "The worst round of each strategy. raft-unfenced is the lock alone, and raft the lock with \
-                 its check. Each checkout instance admits at most {EVENT_PERMITS} purchases of an event at \
-                 once. Only these can race, so more buyers do not always oversell more."
+                "The worst round of each strategy. Each checkout instance admits at most {EVENT_PERMITS} \
+                 purchases of an event at once. Only these can race, so more buyers do not always oversell \
+                 more."
             ),
             legend: &["tickets with a seat", "oversold: tickets without a seat"],
             axis: axis("tickets sold", &bars),
@@ -77,7 +78,7 @@ impl Chart {
             "All buyers send at the same moment, so this includes their time in queues, and their retries."
                 .to_owned();
         if !others.is_empty() {
-            let names: Vec<_> = others.iter().map(|strategy| strategy.name.name()).collect();
+            let names: Vec<_> = others.iter().map(|strategy| side_name(strategy.name.name())).collect();
             note += &format!(
                 " Strategies that can oversell ({}) are left out, because they do more work. They sell extra \
                  tickets, or ask the database again, where the others answer \"sold out\" from memory.",
@@ -127,7 +128,7 @@ fn axis(label: &'static str, bars: &[Bar]) -> Axis {
 }
 
 fn bar(strategy: &StrategyReport, segments: Vec<f64>, caption: String) -> Bar {
-    Bar { name: strategy.name.name(), segments, words: caption, is_endless: false }
+    Bar { name: side_name(strategy.name.name()), segments, words: caption, is_endless: false }
 }
 
 /// Builds a bar from the tickets with and without a seat in the worst round. `None` if no round ran.

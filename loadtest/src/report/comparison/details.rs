@@ -5,9 +5,9 @@
 use buyers::stats::median;
 use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
 use service_kit::table_of_numbers;
-use ticketing_types::Strategy;
 
 use super::cells::refused_writes;
+use crate::cli::CommandLine;
 use crate::evaluation::comparison::outcome::range;
 use crate::evaluation::conclusion::State;
 use crate::experiment::Experiment;
@@ -57,12 +57,7 @@ pub fn experiment(report: &ExperimentReport) -> String {
 /// Formats each strategy's counts, verdict reasons, throughput and timings.
 pub fn table(strategies: &[StrategyReport]) -> String {
     let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
-    format!(
-        "{}\n{}{}",
-        counts_table("strategy", &sides),
-        speed_table(strategies),
-        throughput_ratios(strategies)
-    )
+    format!("{}\n{}{}", counts_table("strategy", &sides), speed_table(strategies), cost_note(strategies))
 }
 
 /// Formats a sale's counts, throughput and timings.
@@ -152,27 +147,26 @@ fn milliseconds(time: Option<f64>) -> String {
     }
 }
 
-/// Compares `raft`'s throughput with the other strategies that never oversell.
-fn throughput_ratios(strategies: &[StrategyReport]) -> String {
-    let speed = |report: &StrategyReport| report.medians.purchases_per_s;
-    let Some(raft) = strategies.iter().find(|report| report.name == Strategy::Raft && speed(report) > 0.0)
-    else {
-        return String::new();
-    };
-
-    let others = strategies
-        .iter()
-        .filter(|report| report.name != raft.name && report.name.never_oversells() && speed(report) > 0.0);
-    let ratios: Vec<_> =
-        others.map(|report| format!("{:.2} × {}", speed(raft) / speed(report), report.name)).collect();
-    if ratios.is_empty() {
+/// Warns against comparing the speeds, if there are several: a burst is short, and mostly gets "sold out".
+fn cost_note(strategies: &[StrategyReport]) -> String {
+    if strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped).count() < 2 {
         return String::new();
     }
-    wrap(&format!("raft's throughput is {}", ratios.join(", ")), 2)
+    format!(
+        "These rates do not show a lock's cost. To measure it, use a release build of:\n  {}\n",
+        cost_command()
+    )
+}
+
+/// Returns the command that benchmarks the lock against a conditional update.
+pub(super) fn cost_command() -> CommandLine {
+    CommandLine::new("throughput").with("strategies", "raft,atomic").with("charge-strategy", "unique")
 }
 
 #[cfg(test)]
 mod tests {
+    use ticketing_types::Strategy;
+
     use super::*;
     use crate::report::wrap::WIDTH;
 
@@ -206,9 +200,13 @@ mod tests {
     }
 
     #[test]
-    fn raft_is_compared_with_the_strategies_that_never_oversell() {
+    fn several_speeds_get_no_ratio_but_the_command_that_measures_one() {
         let speeds = [(Strategy::None, 1.0), (Strategy::Raft, 300.0), (Strategy::Atomic, 400.0)];
         let table = table(&speeds.map(|(name, speed)| report(name, speed)));
-        assert!(table.ends_with("\nraft's throughput is 0.75 × atomic\n"), "{table}");
+        assert!(!table.contains('×'), "{table}");
+        assert!(
+            table.ends_with(" throughput --strategies raft,atomic --charge-strategy unique\n"),
+            "{table}"
+        );
     }
 }

@@ -4,11 +4,11 @@
 
 use askama::Template;
 
+use super::details::cost_command;
 use super::summary::Summary;
-use crate::cli::CommandLine;
 use crate::evaluation::conclusion::{Conclusion, Kind, State};
 use crate::experiment::Experiment;
-use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::comparison::{Comparison, ExperimentReport, side_name};
 use crate::measurements::timeline::Timeline;
 use crate::report::charts::bars::Chart;
 use crate::report::charts::lines::{Plot, SALES_SHOWN};
@@ -42,13 +42,14 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     let mut experiments: Vec<_> = comparison.experiments.iter().collect();
     experiments.sort_by_key(|report| (report.name == Experiment::Traffic, !report.name.is_about_seats()));
 
+    let note = intended_damage_note(comparison, conclusion);
     let page = Page {
         comparison,
         conclusion,
         scoreboard: scoreboard::of_comparison(&comparison.experiments),
         experiments,
         // Each experiment has its own section, so the banner names only those that prevent a pass.
-        banner: conclusion.html(|check| check.kind != Kind::Audit || check.verdict.is_problem()),
+        banner: conclusion.html(note, |check| check.kind != Kind::Audit || check.verdict.is_problem()),
         summary: Summary::of(&comparison.experiments),
         sold: Chart::sold(&measured_strategies),
         lock_price: Chart::lock_price(&measured_strategies),
@@ -58,9 +59,13 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     page.to_string()
 }
 
-/// Returns the command that the template suggests for benchmarking the lock against a conditional update.
-fn cost_command() -> CommandLine {
-    CommandLine::new("throughput").with("strategies", "raft,atomic").with("charge-strategy", "unique")
+/// Explains a green PASS below red counts.
+fn intended_damage_note(comparison: &Comparison, conclusion: &Conclusion) -> Option<&'static str> {
+    let has_damage = comparison.experiments.iter().any(|report| report.damaged_sides().next().is_some());
+    (conclusion.verdict == State::Pass && has_damage).then_some(
+        "The full protections held where they were tested. The damage in red was intended: those runs used \
+         a weaker protection, or none.",
+    )
 }
 
 #[cfg(test)]

@@ -160,6 +160,11 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
             scoreboard::of_comparison(&comparison.experiments).into_iter().flat_map(|row| row.cards);
         assert_eq!(cards.any(|card| card.title.contains("invariant was violated")), has_failed, "{text}");
 
+        // Only the banner of a pass says that the protections held.
+        if conclusion.verdict.is_problem() {
+            assert!(!html::page(&comparison, &conclusion).contains("protections held"), "{text}");
+        }
+
         // The summary fits one screen, but never at the cost of a warning.
         let is_smooth =
             explanation.warnings.is_empty() && !has_failed && !conclusion.reason.contains("Not tested");

@@ -24,6 +24,9 @@ async fn the_counts_precede_the_table_and_the_report_charts_no_cost_of_a_single_
     assert!(!output.contains('\x1b'), "a pipe gets no colors");
 
     let page = read_page(dir.path());
+    assert!(page.contains("The damage in red was intended"));
+    assert!(page.contains("<strong>lock alone</strong>"));
+    assert!(!page.contains("<strong>raft"));
     assert!(!page.contains("What does a protection cost?"));
     assert!(page.contains(" throughput --strategies raft,atomic --charge-strategy unique</code>"));
 }
