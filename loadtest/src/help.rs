@@ -74,6 +74,7 @@ pub(crate) const HELP: Help = Help {
         Summary {
             command: "loadtest sale",
             flags: &[
+                ("--quick", "Sell out in 15 seconds, with double clicks"),
                 ("--users N", "Concurrent users [default: 50]"),
                 ("--run-time TIME", "Duration [default: 30s]"),
                 ("--strategy NAME", "Seat protection"),
@@ -86,8 +87,8 @@ pub(crate) const HELP: Help = Help {
                 TARGET_FLAG,
             ],
             examples: &[
-                "loadtest sale --events 1 --capacity 500 --report-file sale.html",
-                "loadtest sale --events 1 --capacity 500 --strategy none",
+                "loadtest sale --quick --report-file sale.html",
+                "loadtest sale --quick --strategy none",
             ],
         },
         Summary {

@@ -14,9 +14,9 @@ use super::shop::ShopArgs;
 /// The text that follows the flags in `--help`.
 pub(super) const HELP: &str = "\
 Examples:
-  loadtest sale --events 1 --capacity 500 --report-file sale.html
-  loadtest sale --events 1 --capacity 500 --strategy none
-  loadtest sale --capacity 25 --double-clicks 20 --charge-strategy none
+  loadtest sale --quick --report-file sale.html
+  loadtest sale --quick --strategy none
+  loadtest sale --quick --charge-strategy none
   loadtest sale --script loadtest/scripts/steady.toml --strict
   loadtest sale --users 200 --increase-rate 20 --run-time 1m
 
@@ -44,6 +44,12 @@ pub struct SaleArgs {
     /// The flags of the command line
     #[command(flatten)]
     pub typed: Typed,
+
+    /// A 15-second sale that sells out, with double clicks. Changes the defaults to --users 20 --run-time 10s
+    /// --capacity 4 --double-clicks 20
+    // Not `LOADTEST_QUICK`, which people set for `compare`.
+    #[arg(long, env = "LOADTEST_SALE_QUICK", value_parser = clap::builder::FalseyValueParser::new())]
+    pub quick: bool,
 
     /// TOML file with load stages and thresholds. The flags above override it
     #[arg(long, env = "LOADTEST_SCRIPT", value_name = "FILE")]

@@ -20,7 +20,8 @@ const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
 
 /// The flags that a suggested sale keeps, besides those that select the shop. Flags for reports and logs are
 /// dropped, so that this sale's files are not overwritten.
-const SALE_FLAGS: [&str; 18] = [
+const SALE_FLAGS: [&str; 19] = [
+    "quick",
     "script",
     "strategy",
     "charge-strategy",

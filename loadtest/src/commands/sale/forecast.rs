@@ -87,7 +87,7 @@ mod tests {
     fn warning(flags: &str) -> Option<String> {
         let args = testkit::parse_flags::<SaleArgs>(format!("sale {flags}").split_whitespace());
         let settings = super::super::merge_settings(&args, None).unwrap();
-        super::warning(&settings.schedule, &settings.plan, settings.load()).map(|advice| advice.text())
+        super::warning(&settings.schedule, &settings.plan, settings.load).map(|advice| advice.text())
     }
 
     #[test]
@@ -96,7 +96,17 @@ mod tests {
         assert!(text.starts_with("about 1650 buyers cannot sell out 2000 seats"), "{text}");
 
         let (_, suggested_flags) = text.rsplit_once(": ").unwrap();
+        assert_eq!(suggested_flags, "--quick");
         assert_eq!(warning(suggested_flags), None);
+    }
+
+    #[test]
+    fn a_custom_size_keeps_its_load_and_gets_fewer_seats() {
+        for (load, seats) in [("--users 40", ""), ("", "--events 30"), ("--quick", "--capacity 100")] {
+            let text = warning(&format!("{load} {seats}")).unwrap();
+            let (_, suggested_flags) = text.split_once("offer fewer seats: ").expect(&text);
+            assert_eq!(warning(&format!("{load} {suggested_flags}")), None);
+        }
     }
 
     #[test]

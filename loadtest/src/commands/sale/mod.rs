@@ -6,7 +6,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `toml_script`, `schedule` | parse `--script`, and plan the number of users over time |
+//! | `toml_script`, `defaults`, `schedule` | parse `--script`, and plan the number of users over time |
 //! | `forecast`, `advice` | warn if the load cannot sell out, and suggest a better size |
 //! | `state` | holds the state that the users share, and runs their purchases |
 //! | `dispatcher` | assigns buyers to events |
@@ -18,6 +18,7 @@
 
 mod advice;
 mod contention;
+mod defaults;
 mod description;
 mod dispatcher;
 mod explanation;
@@ -45,6 +46,7 @@ use kit_output::{errln, out};
 use service_kit::input::without_password;
 
 use self::advice::{Advice, Load};
+use self::defaults::Defaults;
 use self::explanation::AuditedSale;
 use self::live::LiveView;
 use self::schedule::Schedule;
@@ -72,19 +74,8 @@ struct Settings {
     config: GooseConfiguration,
     schedule: Schedule,
     plan: Plan,
-    /// Percentage of buyers who click twice.
-    double_clicks: u32,
+    load: Load,
     thresholds: Vec<Threshold>,
-}
-
-impl Settings {
-    fn load(&self) -> Load {
-        Load {
-            users_max: self.schedule.users_max,
-            double_clicks: self.double_clicks,
-            is_throttled: self.schedule.throttle_per_s.is_some(),
-        }
-    }
 }
 
 /// A sale after its audit.
@@ -164,19 +155,19 @@ fn report_results(
 
 /// Merges the flags with the script, and validates the result.
 fn merge_settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
-    let mut config = schedule::apply(args.goose.clone(), script.as_ref())?;
+    let mut config = schedule::apply(args, script.as_ref())?;
     // Do not abort on a missed threshold, so that the audit covers a complete sale.
     config.no_threshold_abort = true;
 
-    // Precedence: an explicit flag, then the script, then the flag's default.
+    // Precedence: an explicit flag, then the script, then the default.
+    let defaults = Defaults::of(args);
     let events = match script.as_ref().and_then(|script| script.events) {
         Some(Count(events)) if !args.given.events => events,
         _ => args.events,
     };
-    let capacity = match script.as_ref().and_then(|script| script.capacity) {
-        Some(Count(capacity)) if !args.given.capacity => capacity,
-        _ => args.capacity,
-    };
+    let script_capacity = script.as_ref().and_then(|script| script.capacity).map(|Count(capacity)| capacity);
+    let capacity =
+        if args.given.capacity { args.capacity } else { script_capacity.unwrap_or(defaults.capacity) };
     let mut plan = Plan {
         charge_strategy: args.charge_strategy.or(script.as_ref().and_then(|script| script.charge_strategy)),
         events,
@@ -190,14 +181,22 @@ fn merge_settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Set
     }
     let script_double_clicks =
         script.as_ref().and_then(|script| script.double_clicks).map(|Percent(percent)| percent);
-    let double_clicks = args.double_clicks.or(script_double_clicks).unwrap_or(0);
+    let double_clicks = args.double_clicks.or(script_double_clicks).unwrap_or(defaults.double_clicks);
 
     let mut thresholds = script.map(|script| script.thresholds).unwrap_or_default();
     for rule in config.threshold {
         thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
     }
     config.threshold = thresholds.iter().filter_map(Threshold::goose_rule).collect();
-    Ok(Settings { schedule: Schedule::from_config(&config)?, config, plan, double_clicks, thresholds })
+
+    let schedule = Schedule::from_config(&config)?;
+    let load = Load {
+        users_max: schedule.users_max,
+        double_clicks,
+        is_throttled: schedule.throttle_per_s.is_some(),
+        has_default_size: schedule::has_default_size(args)?,
+    };
+    Ok(Settings { config, schedule, plan, load, thresholds })
 }
 
 /// Opens the shop, sends the buyers, and evaluates the result.
@@ -206,8 +205,7 @@ async fn sell_and_audit(
     settings: Settings,
     buyers_started: Arc<AtomicU32>,
 ) -> anyhow::Result<FinishedSale> {
-    let load = settings.load();
-    let Settings { mut config, schedule, plan, double_clicks, thresholds } = settings;
+    let Settings { mut config, schedule, plan, load, thresholds } = settings;
 
     let mut shop = args.shop.clone();
     shop.target = shop.target.or(config.host.take());
@@ -229,7 +227,7 @@ async fn sell_and_audit(
         &plan,
         &config,
         schedule.users_max,
-        double_clicks,
+        load.double_clicks,
         buyers_started,
     ));
     let mut live = LiveView::new(&sale, &config, &schedule);

@@ -9,14 +9,13 @@ use anyhow::{Context as _, anyhow, ensure};
 use goose::config::GooseConfiguration;
 use serde_json::json;
 
+use super::defaults::Defaults;
 use super::toml_script::{Script, USERS_MAX};
-use crate::cli::parse;
+use crate::cli::{SaleArgs, parse};
 
 /// Maximum user starts over all steps. goose allocates every user before the sale.
 const STARTS_MAX: u64 = 50_000;
 
-const DEFAULT_USERS: usize = 50;
-const DEFAULT_RUN_TIME: &str = "30s";
 /// Users started per second. goose keeps this option as text.
 const DEFAULT_INCREASE_RATE: &str = "10";
 
@@ -90,17 +89,15 @@ impl Schedule {
 }
 
 /// Merges the script's stages and our defaults into goose's configuration, and enforces the user limits.
-pub(super) fn apply(
-    mut config: GooseConfiguration,
-    script: Option<&Script>,
-) -> anyhow::Result<GooseConfiguration> {
+pub(super) fn apply(args: &SaleArgs, script: Option<&Script>) -> anyhow::Result<GooseConfiguration> {
+    let mut config = args.goose.clone();
     ensure!(
         script.is_none() || config.users.is_none(),
         "the script's stages set the number of users: leave out --users"
     );
     let steps = match test_plan(&config)?.or(script.map(Script::steps)) {
         Some(steps) => Some(steps),
-        None => normalize_ramp_flags(&mut config)?,
+        None => normalize_ramp_flags(&mut config, &Defaults::of(args))?,
     };
 
     let users_of_steps = steps.iter().flatten().map(|&(users, _)| users);
@@ -110,6 +107,18 @@ pub(super) fn apply(
     let mut fields = serde_json::to_value(config)?;
     fields["test_plan"] = steps.map(|steps| json!({ "steps": steps, "current": 0 })).into();
     Ok(serde_json::from_value(fields)?)
+}
+
+/// Whether no flag, variable or script sets the number of buyers or seats.
+pub(super) fn has_default_size(args: &SaleArgs) -> anyhow::Result<bool> {
+    let goose = &args.goose;
+    let sets_buyers = goose.users.is_some()
+        || goose.run_time.is_some()
+        || goose.iterations.is_some()
+        || goose.throttle_requests.is_some()
+        || test_plan(goose)?.is_some();
+    let sets_seats = args.given.events || args.given.capacity;
+    Ok(!sets_buyers && !sets_seats && !args.quick && args.script.is_none())
 }
 
 /// Checks the number of concurrent users at each step, and the number of user starts over all steps.
@@ -132,10 +141,13 @@ fn test_plan(config: &GooseConfiguration) -> serde_json::Result<Option<Steps>> {
 
 /// Fills in defaults for `--users`, the ramp-up and the run time. goose accepts only whole seconds here, so
 /// if any duration is fractional, returns equivalent test plan steps instead.
-fn normalize_ramp_flags(config: &mut GooseConfiguration) -> anyhow::Result<Option<Steps>> {
-    let users = *config.users.get_or_insert(DEFAULT_USERS) as u64;
+fn normalize_ramp_flags(
+    config: &mut GooseConfiguration,
+    defaults: &Defaults,
+) -> anyhow::Result<Option<Steps>> {
+    let users = *config.users.get_or_insert(defaults.users) as u64;
     if config.iterations.is_none() {
-        config.run_time.get_or_insert_with(|| DEFAULT_RUN_TIME.to_owned());
+        config.run_time.get_or_insert_with(|| defaults.run_time.to_owned());
     }
     if config.increase_time.is_none() {
         config.increase_rate.get_or_insert_with(|| DEFAULT_INCREASE_RATE.to_owned());
@@ -183,7 +195,6 @@ fn ramp_ms(users: u64, time: Option<Duration>, rate: Option<String>) -> anyhow::
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::SaleArgs;
 
     #[test]
     fn the_planned_time_includes_the_ramps() {
@@ -193,10 +204,14 @@ mod tests {
             ("sale --users 4 --increase-time 2 --run-time 1m --decrease-rate 2", 4, Some(64_000)),
             ("sale --test-plan 9,500ms;5,1s;0,0", 9, Some(1500)),
             ("sale --test-plan 9,1s", 9, None),
+            ("sale --quick", 20, Some(12_000)),
+            ("sale --quick --users 50", 50, Some(15_000)),
+            ("sale --quick --run-time 1", 20, Some(3000)),
+            ("sale --quick --test-plan 9,1s", 9, None),
             ("sale --users 3 --iterations 2", 3, None),
         ];
         for (words, users, ms) in cases {
-            let config = apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
+            let config = apply(&testkit::parse_flags(words.split(' ')), None).unwrap();
             let Schedule { users_max, time, .. } = Schedule::from_config(&config).unwrap();
             assert_eq!(users_max, users, "{words}");
             assert_eq!(time, ms.map(Duration::from_millis), "{words}");
@@ -205,8 +220,7 @@ mod tests {
 
     #[test]
     fn durations_may_be_fractional() {
-        let config =
-            |words: &str| apply(testkit::parse_flags::<SaleArgs>(words.split(' ')).goose, None).unwrap();
+        let config = |words: &str| apply(&testkit::parse_flags(words.split(' ')), None).unwrap();
         assert_eq!(config("sale --run-time 1.5m").run_time.as_deref(), Some("90"));
         for words in ["sale --users 5 --run-time 1.5s", "sale --test-plan 5,500ms;5,1.5s;0,0"] {
             assert_eq!(test_plan(&config(words)).unwrap().unwrap(), [(5, 500), (5, 1500), (0, 0)], "{words}");

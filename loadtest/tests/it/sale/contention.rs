@@ -101,6 +101,30 @@ async fn a_flag_overrides_the_script_even_with_its_default_value() {
     .await;
 }
 
+#[tokio::test]
+async fn quick_changes_only_defaults_and_ignores_the_variable_of_compare() {
+    // (flags, variable, seats per event, double clicks)
+    let cases = [
+        ("--quick --test-plan 1,200ms;0,0", None, 4, "20 %"),
+        ("--test-plan 1,200ms;0,0", Some(("LOADTEST_QUICK", "1")), 100, "0 %"),
+        ("--quick --script s.toml", None, 7, "5 %"),
+        ("--quick --script s.toml --double-clicks 0", Some(("LOADTEST_CAPACITY", "100")), 100, "0 %"),
+    ];
+    for_each_concurrent(cases, async |(flags, variable, capacity, double_clicks)| {
+        let toy = ToyShop::start(None).await;
+        let dir = tempfile::tempdir().unwrap();
+        let script = "capacity = 7\ndouble_clicks = 5\nstages = [{ duration = '200ms', target = 1 }]";
+        std::fs::write(dir.path().join("s.toml"), script).unwrap();
+        let args = format!("sale {flags} --report-file report.json --host {}", toy.base());
+        run(command(&args, dir.path()).envs(variable)).await;
+
+        let figures = &read_report(dir.path())["figures"];
+        assert_eq!(figures["tickets"]["seats"], 20 * capacity, "{flags}");
+        assert_eq!(figures["options"]["double clicks"], double_clicks, "{flags}");
+    })
+    .await;
+}
+
 #[thorough::only]
 #[tokio::test]
 async fn the_shipped_script_and_the_first_example_find_a_broken_lock_and_pass_a_right_one() {

@@ -84,7 +84,7 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let charge_strategy = (strategy == Strategy::None && seed % 2 == 0).then_some(ChargeStrategy::None);
         let plan = &Plan { charge_strategy, ..Plan::new(RunId::named("a"), strategy) };
         let (report, tickets) = &random_sale(rng, strategy);
-        let load = Load { users_max: 50, double_clicks: 0, is_throttled: false };
+        let load = Load { users_max: 50, double_clicks: 0, is_throttled: false, has_default_size: false };
 
         let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contention(load, report));
         let verdict = State::from(audit.verdict);
@@ -110,6 +110,20 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
     }
     // The generated sales are varied enough to produce seven different suggestions.
     assert_eq!(purposes.len(), 7, "{purposes:?}");
+}
+
+#[test]
+fn a_sale_of_the_default_size_is_only_ever_resized_with_quick() {
+    let args = testkit::parse_flags::<SaleArgs>(["sale"]);
+    let settings = super::super::merge_settings(&args, None).unwrap();
+    for seed in 0..100 {
+        let (report, _) = random_sale(&mut StdRng::seed_from_u64(seed), Strategy::Raft);
+        let after_overload = Advice::fewer_users(settings.load, &report).unwrap();
+        for advice in [Advice::for_contention(settings.load, &report), after_overload] {
+            let command = advice.apply(&settings.plan, &[], args.command_line()).to_string();
+            assert!(command.ends_with(" sale --quick"), "{command}");
+        }
+    }
 }
 
 /// Checks the numbers and claims in `text`, the prose of `explanation`.
