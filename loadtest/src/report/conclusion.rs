@@ -25,6 +25,14 @@ struct Banner<'a> {
 }
 
 impl Banner<'_> {
+    /// Returns a check's rule. A sale's `audit (STRATEGY)` is spelled out, but programs match it in the JSON.
+    fn rule(&self, check: &Check) -> String {
+        match check.rule.strip_prefix("audit (").and_then(|rest| rest.strip_suffix(')')) {
+            Some(strategy) => format!("audit of the sale with --strategy {strategy}"),
+            None => check.rule.clone(),
+        }
+    }
+
     /// Returns a check's observed value, without repeating audit counts that the explanation already gives.
     fn observed<'c>(&self, check: &'c Check) -> &'c str {
         let is_explained =

@@ -85,9 +85,11 @@ pub(super) fn of_sale(tickets: &TicketStats, conclusion: &Conclusion) -> Vec<Car
     let extra = tickets.double_charged.unwrap_or(0);
     let mut charge_card =
         Card::new("Cards", format_damage(extra, tickets.double_clicks, DOUBLE_CHARGES), "extra charge", "");
-    charge_card
-        .lines
-        .push(format!("{} could be charged twice", plural(tickets.double_clicks, "double click")));
+    // The count omits a double click whose requests did not overlap, or found no seat.
+    charge_card.lines.push(match tickets.double_clicks {
+        0 => "no double click tested this protection".to_owned(),
+        count => format!("at least {} bought with a double click", plural(count, "buyer")),
+    });
     charge_card.draw_charges(tickets.double_clicks as i64, extra);
     vec![seat_card, charge_card]
 }

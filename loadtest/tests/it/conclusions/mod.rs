@@ -66,8 +66,14 @@ impl ReportedResult {
         let date_start = before_zone.len() - "YYYY-MM-DD hh:mm:ss".len();
         let date = NaiveDateTime::parse_from_str(&before_zone[date_start..], "%F %T").unwrap();
 
-        let checks =
+        let mut checks =
             if name.ends_with(".md") { parse_markdown_checks(&text) } else { parse_html_checks(&text) };
+        for check in &mut checks {
+            // Only the HTML spells this rule out.
+            if let Some(strategy) = check.rule.strip_prefix("audit of the sale with --strategy ") {
+                check.rule = format!("audit ({strategy})");
+            }
+        }
         Self { verdict: verdict.to_owned(), status: status.parse().ok(), date: date.and_utc(), checks }
     }
 
