@@ -31,6 +31,10 @@ const PLAIN: &str = "
 /// The version check covers the other order: the paused holder writes *first*, while its token is still the
 /// newest, and the successor must read again. The version also detects writes that take no lock, such as
 /// releasing a hold.
+///
+/// If you delete these conditions as an experiment, a third check remains. Each fenced write also inserts its
+/// new version into the audit's table `accepted_token`, whose primary key rejects a second write based on the
+/// same read. That write fails with a database error. To see a lock without any check, use `raft-unfenced`.
 const FENCED: &str = "
     update event set available = $available_read - $quantity, version = version + 1, fencing_token = $token
     where event_id = $event_id and fencing_token <= $token and version = $version_read";
@@ -45,6 +49,9 @@ const COMPARE_VERSION: &str = "
 const CONDITIONAL: &str = "
     update event set available = available - $quantity, version = version + 1
     where event_id = $event_id and available >= $quantity";
+
+/// The audit's table of fenced writes.
+const ACCEPTED_TOKEN: &str = "accepted_token";
 
 /// The result of the section's write. Only `Written` has changed anything.
 #[derive(Debug, PartialEq)]
@@ -100,7 +107,7 @@ impl Store {
         match seats {
             Ok(Seats::Taken) => Ok(HoldWrite::Written),
             Ok(Seats::Rejected(event_id)) => self.classify_rejection(rule, event_id).await,
-            Err(sqlx::Error::Database(error)) if error.is_unique_violation() => Ok(HoldWrite::IdInUse),
+            Err(error) if is_duplicate_hold(&error) => Ok(HoldWrite::IdInUse),
             Err(error) if is_serialization_failure(&error) => Ok(HoldWrite::StockChanged),
             Err(error) => Err(error),
         }
@@ -147,11 +154,18 @@ pub(crate) fn statement(rule: WriteRule) -> &'static str {
     }
 }
 
+/// Whether the hold's id is taken. A duplicate in [`ACCEPTED_TOKEN`] instead means that [`FENCED`] let a
+/// stale write through, which must not look like a working check. SQLite names the table only in its message.
+fn is_duplicate_hold(error: &sqlx::Error) -> bool {
+    let Some(error) = error.as_database_error() else { return false };
+    error.is_unique_violation() && !error.message().contains(ACCEPTED_TOKEN)
+}
+
 /// Returns the write that takes the seats of one event.
 fn take_seats(rule: WriteRule, event: &CartEvent<'_>) -> ConditionalWrite {
     // Record the token of a fenced write, so that the audit can check that tokens never decrease.
     let accepted_token = rule.fencing_token().map(|token| {
-        NewRow::of("accepted_token")
+        NewRow::of(ACCEPTED_TOKEN)
             .set("event_id", event.id.as_str())
             .set("version", event.stock.version + 1)
             .set("fencing_token", token)

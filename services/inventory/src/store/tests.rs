@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use guard::WriteRule;
-use service_db::{with_reader, with_tx};
+use service_db::{with_reader, with_tx, with_writer};
 use testkit::TestDb;
 use ticketing_types::inventory::{CreateEvent, HoldView};
 use ticketing_types::{Buyer, CallContext, EventId, HoldId, SectionTimings, Strategy};
@@ -52,6 +52,16 @@ impl Fixture {
 
     /// Holds `quantity` seats for 60 seconds, based on an earlier read of `stock`.
     async fn place_seats(&self, id: &str, quantity: u32, rule: WriteRule, stock: Stock) -> HoldWrite {
+        self.try_place(id, quantity, rule, stock).await.expect("a write")
+    }
+
+    async fn try_place(
+        &self,
+        id: &str,
+        quantity: u32,
+        rule: WriteRule,
+        stock: Stock,
+    ) -> sqlx::Result<HoldWrite> {
         let body =
             serde_json::json!({ "buyer": "ann", "items": [{ "event_id": "e", "quantity": quantity }] });
         let request = HoldRequest {
@@ -73,7 +83,7 @@ impl Fixture {
             timings: SectionTimings::default(),
         };
         let cart = [CartEvent { id: &self.event_id, quantity, stock }];
-        self.store.write_hold(rule, &request, &hold, &cart, None).await.expect("a write")
+        self.store.write_hold(rule, &request, &hold, &cart, None).await
     }
 }
 
@@ -108,6 +118,21 @@ testkit::for_each_engine! {
         assert_eq!(records.event.held, 2);
         assert_eq!(records.accepted_tokens, [7, 7]);
         assert_eq!(records.stale_tokens_rejected, 1);
+        fixture.store.db.close().await;
+    }
+
+    async fn a_stale_write_that_only_the_audit_table_stops_is_an_error(db: TestDb) {
+        let fixture = Fixture::new(&db, 5).await;
+        assert_eq!(fixture.place("h1", WriteRule::Fenced(7)).await, HoldWrite::Written);
+        assert_eq!(fixture.place("h1", WriteRule::Fenced(7)).await, HoldWrite::IdInUse);
+
+        // Reusing a version has the same effect as a statement without its version check.
+        const REWIND: &str = "update event set version = version - 1";
+        with_writer!(fixture.store.db, c => sqlx::query(REWIND).execute(c).await.map(|_| ())).unwrap();
+        let write = fixture.try_place("h2", 1, WriteRule::Fenced(8), fixture.read_stock().await).await;
+
+        assert!(write.unwrap_err().to_string().contains("accepted_token"));
+        assert_eq!(fixture.read_stock().await.available, 4);
         fixture.store.db.close().await;
     }
 
