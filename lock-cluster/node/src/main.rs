@@ -16,7 +16,7 @@ use std::process::ExitCode;
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use kit_output::{Help, Output, Summary, announce, errln};
+use kit_output::{Help, Output, Summary, announce};
 use lock_node::Node;
 use lock_node::cli::NodeArgs;
 use service_kit::args::only_own_variables;
@@ -113,7 +113,8 @@ fn main() -> ExitCode {
         Ok(matches) => match run_command(command, &matches) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
-                errln!("Error: {error:?}");
+                let log_format = matches.get_one("log_format").copied().unwrap_or_default();
+                telemetry::report_fatal(log_format, &error, None);
                 ExitCode::FAILURE
             }
         },
@@ -137,6 +138,7 @@ fn run_command(command: clap::Command, matches: &clap::ArgMatches) -> anyhow::Re
         .build()?;
     let result = runtime.block_on(run(args, &unprefixed_env_vars(&command, matches)));
 
+    telemetry::report_omitted();
     traces::flush();
     // Dropping the runtime would wait for each DNS lookup, and one for a container that is down can take many
     // seconds.

@@ -12,7 +12,7 @@ use std::thread;
 
 use clap::CommandFactory as _;
 use cli::Command;
-use kit_output::{Output, errln};
+use kit_output::Output;
 use last_ticket::lab;
 use service_kit::{limits, telemetry, traces};
 
@@ -42,16 +42,16 @@ fn main() -> ExitCode {
         Some(Command::Exercise(_)) => exercises::COULD_NOT_RUN,
         _ => EXIT_FAILURE,
     };
-    let variables = args.describe_variables();
+    let log_format = args.telemetry.log_format;
+    let hint = args.describe_variables().map(|variables| {
+        format!(
+            "{variables}\n\
+             If a variable belongs to another project, remove it from this shell with `unset NAME`."
+        )
+    });
 
     let status = run_in_runtime(args).unwrap_or_else(|error| {
-        errln!("Error: {error:?}");
-        if let Some(variables) = variables {
-            errln!(
-                "\n{variables}\n\
-                 If a variable belongs to another project, remove it from this shell with `unset NAME`."
-            );
-        }
+        telemetry::report_fatal(log_format, &error, hint.as_deref());
         failure_status.into()
     });
     output.finish(status, failure_status)

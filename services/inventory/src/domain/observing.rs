@@ -66,11 +66,11 @@ impl Inventory {
         tracing::warn!(
             service.instance = self.guards.instance(),
             buyer = request.body.buyer.as_str(),
-            event.id = %event_id,
+            event = %event_id, event.id = %event_id,
             "stale write rejected"
         );
         if let Err(error) = self.store.count_stale_token(event_id).await {
-            tracing::error!(%error, event.id = %event_id, "a refused token could not be counted");
+            tracing::error!(%error, event = %event_id, event.id = %event_id, "a refused token could not be counted");
         }
         InventoryError::StaleToken(event_id.clone()).into()
     }

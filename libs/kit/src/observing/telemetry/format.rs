@@ -1,7 +1,7 @@
 //! Writes an event as one line of JSON or compact text, unless the rate limiter omits it.
 //!
 //! ```text
-//! 09:03:51.836 INFO  billing-2    payment authorized  buyer=ana amount="49.00 EUR"
+//! 09:03:51.836Z INFO  billing-2    payment authorized  buyer=ana amount="49.00 EUR"
 //! ```
 
 use std::fmt::{self, Debug, Write as _};
@@ -16,9 +16,12 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
 use super::rate_limit::RateLimiter;
+use super::targets::PURCHASES;
 
 const INSTANCE: &str = "service.instance";
 const TRACE_ID: &str = "trace.id";
+/// The span fields that a JSON line has at its top level. A purchase line inherits only these.
+const IDENTIFYING_FIELDS: [&str; 2] = [INSTANCE, TRACE_ID];
 /// The span fields that a text line inherits. At `debug` and `trace`, it inherits all of them.
 const INHERITED_FIELDS: [&str; 3] = [INSTANCE, TRACE_ID, "http.route"];
 
@@ -36,8 +39,7 @@ impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> fo
         event: &Event<'_>,
     ) -> fmt::Result {
         if let Some(kind) = self.limiter.kind_of(event.metadata()) {
-            let mut fields = Fields::collect(event, context, Some(INSTANCE));
-            let instance = fields.take(INSTANCE).unwrap_or_default();
+            let instance = Fields::find(event, context, INSTANCE).unwrap_or_default();
             if !self.limiter.allows(kind, instance, Instant::now()) {
                 return Ok(());
             }
@@ -48,11 +50,35 @@ impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> fo
             return write_text(writer, *event.metadata().level(), fields);
         }
 
-        // The library would add the current span even to an event with `parent: None`.
-        let has_spans = !event.is_root();
-        let json = tracing_subscriber::fmt::format().json().flatten_event(true);
-        json.with_current_span(has_spans).with_span_list(has_spans).format_event(context, writer, event)
+        write_json(context, writer, event)
     }
+}
+
+/// Writes the library's JSON, and adds the [`IDENTIFYING_FIELDS`] that only a span has to its top level.
+fn write_json<S>(
+    context: &FmtContext<'_, S, JsonFields>,
+    mut writer: Writer<'_>,
+    event: &Event<'_>,
+) -> fmt::Result
+where
+    S: Subscriber + for<'span> LookupSpan<'span>,
+{
+    // The library would add the current span even to an event with `parent: None`.
+    let has_spans = !event.is_root();
+    let json = tracing_subscriber::fmt::format().json().flatten_event(true);
+    let json = json.with_current_span(has_spans).with_span_list(has_spans);
+    let mut line = String::new();
+    json.format_event(context, Writer::new(&mut line), event)?;
+
+    writer.write_str(line.trim_end().strip_suffix('}').ok_or(fmt::Error)?)?;
+    for name in IDENTIFYING_FIELDS {
+        if event.metadata().fields().field(name).is_none()
+            && let Some(value) = Fields::find(event, context, name)
+        {
+            write!(writer, r#","{name}":{}"#, Value::from(value))?;
+        }
+    }
+    writeln!(writer, "}}")
 }
 
 /// The fields of an event, followed by some of its spans' fields.
@@ -63,6 +89,18 @@ struct Fields {
 }
 
 impl Fields {
+    /// Returns one field of the event or its spans.
+    fn find<S>(
+        event: &Event<'_>,
+        context: &FmtContext<'_, S, JsonFields>,
+        name: &'static str,
+    ) -> Option<String>
+    where
+        S: Subscriber + for<'span> LookupSpan<'span>,
+    {
+        Self::collect(event, context, Some(name)).take(name)
+    }
+
     fn collect<S>(
         event: &Event<'_>,
         context: &FmtContext<'_, S, JsonFields>,
@@ -73,13 +111,21 @@ impl Fields {
     {
         let mut fields = Self { only, values: Vec::new() };
         event.record(&mut fields);
+        if only.is_some() && !fields.values.is_empty() {
+            return fields;
+        }
 
+        // A purchase line has no parent span (see `log_purchase!`), but belongs to the current one.
+        let (spans, inherited) = match event.metadata().target() {
+            PURCHASES => (context.lookup_current().map(|span| span.scope()), &IDENTIFYING_FIELDS[..]),
+            _ => (context.event_scope(), &INHERITED_FIELDS[..]),
+        };
         let is_debug = matches!(*event.metadata().level(), Level::DEBUG | Level::TRACE);
-        for span in context.event_scope().into_iter().flatten() {
+        for span in spans.into_iter().flatten() {
             let extensions = span.extensions();
             let Some(json) = extensions.get::<FormattedFields<JsonFields>>() else { continue };
             for (name, value) in serde_json::from_str::<Map<_, _>>(json).unwrap_or_default() {
-                if is_debug || INHERITED_FIELDS.contains(&name.as_str()) {
+                if is_debug || inherited.contains(&name.as_str()) {
                     match value {
                         Value::String(text) => fields.add(&name, text),
                         other => fields.add(&name, other),
@@ -137,6 +183,10 @@ fn write_text(mut writer: Writer<'_>, level: Level, mut fields: Fields) -> fmt::
     let message = fields.take("message").unwrap_or_default();
     write!(line, " {:<19}", escape_controls(&message))?;
 
+    // JSON keeps this older name for the programs that read it.
+    if fields.position("event").is_some() {
+        fields.take("event.id");
+    }
     // The trace id moves to the end of the line, and `info` lines omit it.
     if let Some(trace_id) = fields.take(TRACE_ID)
         && level != Level::INFO
@@ -156,7 +206,7 @@ fn time_of_day(time: SystemTime) -> String {
     let minute = since_epoch.as_secs() / 60 % 60;
     let second = since_epoch.as_secs() % 60;
     let millisecond = since_epoch.subsec_millis();
-    format!("{hour:02}:{minute:02}:{second:02}.{millisecond:03}")
+    format!("{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z")
 }
 
 fn ansi_color(level: Level) -> u8 {
@@ -221,7 +271,7 @@ mod tests {
             tracing::debug!("all fields");
         });
 
-        let without_time: Vec<_> = lines.iter().map(|line| &line["09:03:51.812 ".len()..]).collect();
+        let without_time: Vec<_> = lines.iter().map(|line| &line["09:03:51.812Z ".len()..]).collect();
         let expected = [
             "INFO  b-2          seats held          buyer=ana read=1",
             r#"INFO  b-2          seats held          buyer="d'नमस्ते" read=1"#,
@@ -238,9 +288,17 @@ mod tests {
         let lines = capture_log(LogFormat::Json, "info", || {
             log_purchase!(INFO, "a-1", "t", "seats held");
             tracing::warn!("trouble");
+            log_purchase!(INFO; "seats released");
         });
 
         assert!(!lines[0].contains("secret"), "{lines:?}");
+        assert!(!lines[2].contains("secret"), "{lines:?}");
+        assert_eq!(lines[0].matches(TRACE_ID).count(), 1, "{lines:?}");
+        for line in &lines {
+            let line: Value = serde_json::from_str(line).unwrap();
+            assert_eq!(line[TRACE_ID], "t", "{line}");
+            assert_eq!(line[INSTANCE], "a-1", "{line}");
+        }
         let warning: Value = serde_json::from_str(&lines[1]).unwrap();
         assert_eq!(warning["span"]["trace.id"], "t");
         assert_eq!(warning["spans"][0]["name"], "request");

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use tracing::{Level, Subscriber};
+use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 use tracing_subscriber::{
     Layer, fmt, layer::SubscriberExt as _, registry::LookupSpan, util::SubscriberInitExt as _,
 };
@@ -91,6 +92,30 @@ pub fn report_omitted() {
     if let Some(limiter) = LIMITER.get() {
         limiter.report();
     }
+}
+
+/// Prints the error that ends the program, whatever `RUST_LOG` says. It is a JSON line only if that format
+/// was requested, because people also read the output of a redirected or containerized program.
+pub fn report_fatal(format: LogFormat, error: &anyhow::Error, hint: Option<&str>) {
+    if format != LogFormat::Json {
+        kit_output::errln!("Error: {error:?}");
+        if let Some(hint) = hint {
+            kit_output::errln!("\n{hint}");
+        }
+        return;
+    }
+
+    let mut timestamp = String::new();
+    _ = SystemTime.format_time(&mut fmt::format::Writer::new(&mut timestamp));
+    let line = serde_json::json!({
+        "timestamp": timestamp,
+        "level": "ERROR",
+        "target": module_path!(),
+        "message": "fatal error",
+        "error": format!("{error:#}"),
+        "hint": hint,
+    });
+    kit_output::errln!("{line}");
 }
 
 /// Returns the trace export URL, based on the flag and OpenTelemetry's standard variables.

@@ -12,18 +12,22 @@ pub const LOCK_ERRORS: &str = "guard::error";
 pub(crate) const INJECTED_FAULTS: &str = "service_kit::experiments::faults";
 
 /// Logs a step of a purchase: `log_purchase!(INFO, instance, trace_id, buyer = "ana", "seats held")`.
+/// The form `log_purchase!(INFO; "seats held")` takes the instance and trace id from the current span.
 ///
 /// The event has no parent span, because a request's span can contain the purchase's id. Anyone who reads
 /// that id on a projector could cancel the purchase.
 #[macro_export]
 macro_rules! log_purchase {
     ($level:ident, $instance:expr, $trace_id:expr, $($fields_and_message:tt)+) => {
+        $crate::log_purchase!(
+            $level; service.instance = $instance, trace.id = $trace_id, $($fields_and_message)+
+        )
+    };
+    ($level:ident; $($fields_and_message:tt)+) => {
         tracing::event!(
             target: $crate::telemetry::PURCHASES,
             parent: None,
             tracing::Level::$level,
-            service.instance = $instance,
-            trace.id = $trace_id,
             $($fields_and_message)+
         )
     };

@@ -94,7 +94,9 @@ impl Fleet {
     async fn assert_fails_with(&mut self, at: usize, phrases: &[&str]) {
         assert_eq!(self.wait_for_exit(at).await.code(), Some(1));
         let log = self.log(at);
-        let (_, error) = log.rsplit_once("Error: ").expect("an error");
+        let line = log.lines().rfind(|line| line.contains("fatal error")).expect("an error");
+        let line: serde_json::Value = serde_json::from_str(line).unwrap();
+        let error = line["error"].as_str().unwrap();
         for phrase in phrases {
             assert!(error.contains(phrase), "{error}");
         }

@@ -96,6 +96,7 @@ impl Abandonment {
         let was_shortened = now < history.shortened_until;
         if !was_shortened {
             tracing::warn!(
+                event = %queue.event_id,
                 event.id = %queue.event_id,
                 "clients are timing out, so the event's queue is shortened"
             );
