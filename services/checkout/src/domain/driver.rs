@@ -123,6 +123,7 @@ impl<'a> Driver<'a> {
                 attempts = self.new_retry_schedule();
             } else if self.checkout.shutdown.is_cancelled() || !attempts.again().await {
                 tracing::info!(
+                    service.instance = self.checkout.guards.instance(),
                     purchase.id = %self.purchase.id,
                     step = ?before,
                     "a purchase stays unfinished for now"

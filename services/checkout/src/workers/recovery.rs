@@ -84,6 +84,7 @@ impl Recovery {
             }
             let Some(purchase) = self.checkout.store.claim(&id).await? else { continue };
             tracing::info!(
+                service.instance = self.checkout.guards.instance(),
                 purchase.id = %id,
                 step = ?purchase.saga.state(),
                 "continues an unfinished purchase"

@@ -15,7 +15,7 @@ use tracing_subscriber::fmt::format::{JsonFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
-use super::rate_limit::RateLimiter;
+use super::rate_limit::{Kind, RateLimiter, Source};
 use super::targets::PURCHASES;
 
 const INSTANCE: &str = "service.instance";
@@ -39,8 +39,9 @@ impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> fo
         event: &Event<'_>,
     ) -> fmt::Result {
         if let Some(kind) = self.limiter.kind_of(event.metadata()) {
-            let instance = Fields::find(event, context, INSTANCE).unwrap_or_default();
-            if !self.limiter.allows(kind, instance, Instant::now()) {
+            let instance = Fields::find(event, context, INSTANCE);
+            let message = if kind == Kind::Warning { Fields::find(event, context, "message") } else { None };
+            if !self.limiter.allows(kind, Source { instance, message }, Instant::now()) {
                 return Ok(());
             }
         }
@@ -242,7 +243,7 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
-    use crate::observing::telemetry::targets::LOCK_ERRORS;
+    use crate::observing::telemetry::targets::{FRONT_DOOR, LOCK_ERRORS};
     use crate::{LogFormat, log_purchase};
 
     /// Returns the lines that `log` writes during a request.
@@ -324,5 +325,23 @@ mod tests {
             let is_complete = |word| lines.iter().filter(|line| line.contains(word)).count() == 200;
             assert_eq!(["sold", "outage", "stale"].map(is_complete), expected, "{filter}");
         }
+    }
+
+    #[test]
+    fn a_repeated_warning_hides_neither_another_one_nor_a_change_of_state() {
+        let lines = capture_log(LogFormat::Json, "info", || {
+            for _ in 0..200 {
+                tracing::warn!("flood");
+                tracing::info!(target: "checkout::workers::recovery", "retry");
+                tracing::warn!(target: FRONT_DOOR, "change");
+            }
+            tracing::warn!("rare");
+        });
+
+        let count = |word| lines.iter().filter(|line| line.contains(word)).count();
+        assert!(count("flood") < 20, "{lines:?}");
+        assert!(count("retry") < 200, "{lines:?}");
+        assert_eq!(count("change"), 200);
+        assert_eq!(count("rare"), 1);
     }
 }

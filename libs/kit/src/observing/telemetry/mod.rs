@@ -17,7 +17,7 @@ use tracing_subscriber::{
 
 use self::format::LineFormat;
 use self::rate_limit::RateLimiter;
-pub use self::targets::{CONTEXT, LOCK_ERRORS, PURCHASES};
+pub use self::targets::{CONTEXT, FRONT_DOOR, LOCK_ERRORS, PURCHASES};
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
 
 /// A service's log filter if `RUST_LOG` is not set. It hides noise from libraries, in particular:

@@ -1,23 +1,42 @@
-//! Rate-limits per-request log lines, so that heavy traffic does not flood the log.
+//! Rate-limits repeated log lines, so that neither heavy traffic nor an outage floods the log.
 //!
-//! Each instance has a token bucket for each [`Kind`] of line. Even an omitted line restarts the refill, so
-//! under sustained load the log shows a few lines, and then only a periodic count of the omitted ones.
+//! Each instance has a token bucket for each [`Kind`] of line. Under sustained load, the log shows a few
+//! lines, and then a periodic count of the omitted ones.
 
 use std::collections::BTreeMap;
 use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tracing::{Level, Metadata};
 use tracing_subscriber::filter::Targets;
 
-use super::targets::{INJECTED_FAULTS, LOCK_ERRORS, PURCHASES};
+use super::targets::{FRONT_DOOR, INJECTED_FAULTS, LOCK_ERRORS, PURCHASES};
 
 /// The size of a bucket, in lines.
 const BURST: u32 = 5;
-/// A bucket gains one line in this time.
-const REFILL_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// Omitted warnings are part of only every sixth report, because each message has its own line.
+const REPORTS_PER_WARNING_REPORT: u64 = 6;
+const PURCHASES_HINT: &str = "RUST_LOG=last_ticket::purchases=debug shows all";
+
+/// The targets that log each attempt to finish a purchase. Their `info` lines count as purchase lines.
+const PURCHASE_RETRIES: [&str; 2] = ["checkout::domain::driver", "checkout::workers::recovery"];
+
+/// The targets whose warnings are always written.
+const UNLIMITED: [&str; 6] = [
+    // A stale write is rare, and each one matters.
+    PURCHASES,
+    // These log changes of state. An omitted one would leave the reader with the wrong state.
+    FRONT_DOOR,
+    "lock_node::cluster",
+    "lock_client::session",
+    // This is already a periodic count.
+    "service_kit::observing::overload",
+    // Lines from the `log` crate, such as goose's line for each failed request, which users ask for.
+    "log",
+];
 
 /// The lines that are limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,14 +44,36 @@ pub(super) enum Kind {
     Purchase,
     LockError,
     InjectedFault,
+    /// Any other warning or error.
+    Warning,
+}
+
+impl Kind {
+    /// A bucket gains one line in this time.
+    fn refill_interval(self) -> Duration {
+        match self {
+            Self::Purchase | Self::InjectedFault => Duration::from_secs(1),
+            // During an outage, even one worker's retries would log about once a second.
+            Self::LockError | Self::Warning => Duration::from_secs(30),
+        }
+    }
+}
+
+/// What the lines of one bucket have in common.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Source {
+    pub(super) instance: Option<String>,
+    /// Set for [`Kind::Warning`], so that a frequent warning cannot hide a rare one.
+    pub(super) message: Option<String>,
 }
 
 #[derive(Debug)]
 pub(super) struct RateLimiter {
     /// The log filter, which decides whether a target is limited.
     filter: Targets,
-    /// The buckets by instance name. The array is indexed by [`Kind`].
-    buckets: [Mutex<BTreeMap<String, Bucket>>; 3],
+    /// The array is indexed by [`Kind`].
+    buckets: [Mutex<BTreeMap<Source, Bucket>>; 4],
+    has_shown_hint: AtomicBool,
 }
 
 /// A token bucket that stores a time instead of a token count, so that it needs no timer to refill.
@@ -47,35 +88,43 @@ struct Bucket {
 impl RateLimiter {
     /// A target that `filter` enables at the level `debug` is not limited.
     pub(super) fn new(filter: Targets) -> Self {
-        Self { filter, buckets: Default::default() }
+        Self { filter, buckets: Default::default(), has_shown_hint: AtomicBool::new(false) }
     }
 
     /// Returns `None` for a line that is always written.
     pub(super) fn kind_of(&self, line: &Metadata<'_>) -> Option<Kind> {
-        let kind = match line.target() {
-            // A rare warning must not disappear among the sales.
+        let is_warning = matches!(*line.level(), Level::WARN | Level::ERROR);
+        let is_purchase_retry = !is_warning && PURCHASE_RETRIES.contains(&line.target());
+        let target = if is_purchase_retry { PURCHASES } else { line.target() };
+        let kind = match target {
             PURCHASES if *line.level() == Level::INFO => Kind::Purchase,
             LOCK_ERRORS => Kind::LockError,
             INJECTED_FAULTS => Kind::InjectedFault,
+            _ if is_warning && !UNLIMITED.contains(&target) => Kind::Warning,
             _ => return None,
         };
 
         // The lines of `Self::report` use the same targets, and are recognized by this field.
         let is_report = line.fields().field("omitted").is_some();
-        let is_debug_enabled = self.filter.would_enable(line.target(), &Level::DEBUG);
+        let is_debug_enabled =
+            [target, line.target()].iter().any(|name| self.filter.would_enable(name, &Level::DEBUG));
         if is_report || is_debug_enabled { None } else { Some(kind) }
     }
 
     /// Whether to write this line. If not, it is counted.
-    pub(super) fn allows(&self, kind: Kind, instance: String, now: Instant) -> bool {
+    pub(super) fn allows(&self, kind: Kind, source: Source, now: Instant) -> bool {
         let mut buckets = self.buckets[kind as usize].lock();
-        let bucket = buckets.entry(instance).or_insert(Bucket { full_at: now, omitted: 0 });
+        let bucket = buckets.entry(source).or_insert(Bucket { full_at: now, omitted: 0 });
 
         // Taking a token postpones `full_at` by one interval, but a bucket cannot be less than empty.
-        let full_at = bucket.full_at.max(now) + REFILL_INTERVAL;
-        let full_at_if_empty = now + REFILL_INTERVAL * BURST;
+        let full_at = bucket.full_at.max(now) + kind.refill_interval();
+        let full_at_if_empty = now + kind.refill_interval() * BURST;
         let is_allowed = full_at <= full_at_if_empty;
-        bucket.full_at = full_at.min(full_at_if_empty);
+        // An omitted purchase restarts the refill, because samples of a crowd tell nothing. A warning must
+        // reappear, because its error may have changed.
+        if is_allowed || matches!(kind, Kind::Purchase | Kind::InjectedFault) {
+            bucket.full_at = full_at.min(full_at_if_empty);
+        }
         if !is_allowed {
             bucket.omitted += 1;
         }
@@ -84,30 +133,50 @@ impl RateLimiter {
 
     /// Reports the omitted lines periodically. Never returns.
     pub(super) fn report_forever(&self) {
-        loop {
+        for number in 1.. {
             std::thread::sleep(REPORT_INTERVAL);
-            self.report();
+            self.report_requests();
+            if number % REPORTS_PER_WARNING_REPORT == 0 {
+                self.report_warnings();
+            }
         }
     }
 
     /// Logs the counts of omitted lines, and resets them.
     pub(super) fn report(&self) {
-        for (name, omitted) in self.take_omitted(Kind::Purchase) {
-            tracing::info!(target: PURCHASES, omitted, service.instance = name, "purchase lines omitted");
+        self.report_requests();
+        self.report_warnings();
+    }
+
+    fn report_requests(&self) {
+        for (Source { instance: name, .. }, omitted) in self.take_omitted(Kind::Purchase) {
+            let is_first = !self.has_shown_hint.swap(true, Relaxed);
+            let hint = is_first.then_some(PURCHASES_HINT);
+            tracing::info!(
+                target: PURCHASES, omitted, hint, service.instance = name, "purchase lines omitted"
+            );
         }
-        for (name, omitted) in self.take_omitted(Kind::LockError) {
+        for (Source { instance: name, .. }, omitted) in self.take_omitted(Kind::LockError) {
             tracing::warn!(target: LOCK_ERRORS, omitted, service.instance = name, "lock errors omitted");
         }
-        for (name, omitted) in self.take_omitted(Kind::InjectedFault) {
+        for (Source { instance: name, .. }, omitted) in self.take_omitted(Kind::InjectedFault) {
             tracing::warn!(target: INJECTED_FAULTS, omitted, service.instance = name, "fault lines omitted");
         }
     }
 
-    /// Returns each instance that has omitted lines with their count, and resets the counts.
-    fn take_omitted(&self, kind: Kind) -> Vec<(String, u64)> {
+    fn report_warnings(&self) {
+        for (Source { instance, message }, omitted) in self.take_omitted(Kind::Warning) {
+            tracing::warn!(omitted, warning = message, service.instance = instance, "warnings omitted");
+        }
+    }
+
+    /// Returns each source that has omitted lines with their count, and resets the counts.
+    fn take_omitted(&self, kind: Kind) -> Vec<(Source, u64)> {
         let mut buckets = self.buckets[kind as usize].lock();
+        // A message can contain a value, so the map would keep growing. A full bucket equals a new one.
+        buckets.retain(|_, bucket| bucket.omitted > 0 || bucket.full_at > Instant::now());
         let flooded = buckets.iter_mut().filter(|(_, bucket)| bucket.omitted > 0);
-        flooded.map(|(instance, bucket)| (instance.clone(), mem::take(&mut bucket.omitted))).collect()
+        flooded.map(|(source, bucket)| (source.clone(), mem::take(&mut bucket.omitted))).collect()
     }
 }
 
@@ -115,22 +184,40 @@ impl RateLimiter {
 mod tests {
     use super::*;
 
+    fn source(instance: &str) -> Source {
+        Source { instance: Some(instance.to_owned()), message: None }
+    }
+
     #[test]
     fn a_burst_logs_a_few_lines_and_a_count_and_the_bucket_refills_afterwards() {
         let limiter = RateLimiter::new(Targets::new());
         let start = Instant::now();
-        let allows =
-            |kind, name: &str, at_ms| limiter.allows(kind, name.into(), start + Duration::from_millis(at_ms));
+        let allows = |kind, name: &str, at_ms| {
+            limiter.allows(kind, source(name), start + Duration::from_millis(at_ms))
+        };
 
         // Of 1,000 lines in ten seconds, only the first `BURST` are written.
         assert_eq!((0..1000).filter(|line| allows(Kind::Purchase, "a", line * 10)).count(), 5);
         assert!(allows(Kind::Purchase, "b", 10_000), "another instance");
         assert!(allows(Kind::LockError, "a", 10_000), "another kind");
-        assert_eq!(limiter.take_omitted(Kind::Purchase), [("a".to_owned(), 995)]);
+        assert_eq!(limiter.take_omitted(Kind::Purchase), [(source("a"), 995)]);
         assert_eq!(limiter.take_omitted(Kind::Purchase), []);
 
         // Five quiet seconds refill the bucket.
         assert_eq!((0..9).filter(|_| allows(Kind::Purchase, "a", 15_000)).count(), 5);
         assert!((16..99).all(|second| allows(Kind::Purchase, "a", second * 1000)), "one line per second");
+    }
+
+    #[test]
+    fn an_outage_logs_a_few_lines_a_minute_at_any_retry_rate() {
+        for kind in [Kind::LockError, Kind::Warning] {
+            for interval_ms in [10, 1000, 5000, 10_000] {
+                let limiter = RateLimiter::new(Targets::new());
+                let start = Instant::now();
+                let times = (0..60_000).step_by(interval_ms).map(|ms| start + Duration::from_millis(ms));
+                let written = times.filter(|&now| limiter.allows(kind, source("a"), now)).count();
+                assert_eq!(written, 6, "the burst and one more: {kind:?} every {interval_ms} ms");
+            }
+        }
     }
 }

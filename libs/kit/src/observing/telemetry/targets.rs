@@ -1,11 +1,13 @@
-//! The log targets that get special treatment: [`CONTEXT`] is always enabled, and the others can be
-//! rate-limited (see `rate_limit.rs`).
+//! The log targets that get special treatment: [`CONTEXT`] is always enabled, and `rate_limit.rs` has a rule
+//! for each of the others.
 
 /// The target of the spans that say which request or purchase a line is about. No filter hides them, because
 /// a warning needs them most. Create them at the level `error`, and with few fields.
 pub const CONTEXT: &str = "last_ticket::context";
 /// The target of [`log_purchase!`](crate::log_purchase).
 pub const PURCHASES: &str = "last_ticket::purchases";
+/// The target of the front door's lines about rounds, faults and outages.
+pub const FRONT_DOOR: &str = "boxoffice::events";
 /// The target of the warning that a request could not get its lock.
 pub const LOCK_ERRORS: &str = "guard::error";
 /// The target of the warning that a fault was injected into a request.
