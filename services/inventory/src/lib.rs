@@ -23,8 +23,10 @@ mod store;
 use std::time::Duration;
 
 use guard::{Guards, ServerProbe, ShopRun};
+use service_kit::telemetry::CONTEXT;
 use service_kit::{Faults, HttpService, Running, Starting, Tasks, repeat};
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
 
 pub use config::Config;
 pub use store::MIGRATIONS;
@@ -95,6 +97,7 @@ async fn start_instance(
         let inventory = inventory.clone();
         async move { inventory.expire().await }
     });
+    let expiry_span = tracing::error_span!(target: CONTEXT, "expiry", service.instance = service.instance);
 
     let cleanup = async move {
         tasks.drain(SHUTDOWN_GRACE).await;
@@ -102,5 +105,5 @@ async fn start_instance(
         store.db.close().await;
     };
     let server = service_kit::serve(listener, router, service.hosts, shutdown);
-    Ok(server.also(tokio::spawn(expiry_worker)).finally(cleanup))
+    Ok(server.also(tokio::spawn(expiry_worker.instrument(expiry_span))).finally(cleanup))
 }

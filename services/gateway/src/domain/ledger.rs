@@ -9,6 +9,7 @@
 //! finds it.
 
 use chrono::Utc;
+use service_kit::log_purchase;
 use ticketing_types::gateway::{Capture, EntryKind};
 use uuid::Uuid;
 
@@ -73,6 +74,7 @@ impl Ledger {
                     return Err(Rejection::FailedBeforeCharging.into());
                 }
                 Append::Written => {
+                    log_entry(&numbered.entry, &related.history);
                     return Ok(Executed { entry: numbered.entry, replayed: false, response_mode });
                 }
                 Append::Conflict => related = self.store.find(call.reference(), call.key()).await?,
@@ -91,6 +93,7 @@ impl Ledger {
         // 2. Decide.
         let mut captured = Vec::new();
         let mut to_append = Vec::new();
+        let mut their_histories = Vec::new();
         for capture in captures {
             // `remove` skips a second capture of the same reference, which would get the same entry number.
             let Some(history) = histories.remove(&capture.reference) else { continue };
@@ -100,6 +103,7 @@ impl Ledger {
                 Ok(Decision::Replay(entry)) => captured.push(entry),
                 Ok(Decision::Append(new_entry)) if new_entry.response_mode == ResponseMode::Immediate => {
                     to_append.push(next_entry(&call, new_entry, &history));
+                    their_histories.push(history);
                 }
                 // The merchant can send these individually.
                 Ok(Decision::Append(_)) | Err(_) => {}
@@ -108,12 +112,27 @@ impl Ledger {
 
         // 3. Append.
         let results = self.store.append_all(&to_append).await?;
-        for (numbered, result) in to_append.into_iter().zip(results) {
+        for ((numbered, history), result) in to_append.into_iter().zip(their_histories).zip(results) {
             if result == Append::Written {
+                log_entry(&numbered.entry, &history);
                 captured.push(numbered.entry);
             }
         }
         Ok(captured)
+    }
+}
+
+/// Logs an entry that was appended to `history`. Only the gateway knows whether a retry charged again.
+fn log_entry(entry: &Entry, history: &History) {
+    let is_repeat = history.entries.iter().any(|earlier| earlier.kind == entry.kind);
+    let amount = entry.amount;
+    match (entry.kind, is_repeat) {
+        (EntryKind::Authorize, false) => log_purchase!(INFO; %amount, "card authorized"),
+        (EntryKind::Refund, _) => log_purchase!(INFO; %amount, "money refunded"),
+        // A warning has its own rate limit, so this damage does not disappear among the sales.
+        (EntryKind::Authorize, true) => tracing::warn!(%amount, "card authorized again for the same payment"),
+        (EntryKind::Capture, true) => tracing::warn!(%amount, "money captured again for the same payment"),
+        _ => {}
     }
 }
 

@@ -4,11 +4,11 @@
 
 use chrono::{DateTime, Utc};
 use service_db::with_tx;
+use ticketing_types::HoldId;
 use ticketing_types::inventory::HoldStatus;
-use ticketing_types::{EventId, HoldId};
 
 use super::Store;
-use super::release::RETURN_SEATS;
+use super::release::{EndedLine, log_released, return_seats};
 
 /// Marks the confirmed hold `$1` as cancelled at time `$2`, unless it already is.
 const CANCEL: &str =
@@ -16,8 +16,8 @@ const CANCEL: &str =
 
 /// The lines of hold `$1` whose events resell cancelled seats.
 const SEATS_TO_RETURN: &str = "
-    select i.event_id, i.quantity from hold_item i cross join event e
-    where i.hold_id = $1 and e.event_id = i.event_id and e.resell_cancelled";
+    select i.hold_id, h.buyer, i.event_id, i.quantity from hold h cross join hold_item i cross join event e
+    where h.hold_id = $1 and i.hold_id = $1 and e.event_id = i.event_id and e.resell_cancelled";
 
 impl Store {
     /// Cancels a confirmed hold's tickets, idempotently. Returns `false` if there is no such confirmed hold.
@@ -33,20 +33,16 @@ impl Store {
             let rows_cancelled = with_tx!(tx, c => {
                 sqlx::query(CANCEL).bind(id).bind(now).execute(c).await.map(|result| result.rows_affected())
             })?;
-
-            if rows_cancelled == 1 {
-                let mut seats: Vec<(EventId, i64)> =
-                    with_tx!(tx, c => sqlx::query_as(SEATS_TO_RETURN).bind(id).fetch_all(c).await)?;
-                // Lock the events in id order, as the critical section does, to avoid deadlocks.
-                seats.sort_unstable();
-                for (event_id, quantity) in &seats {
-                    with_tx!(tx, c => {
-                        sqlx::query(RETURN_SEATS).bind(event_id).bind(quantity).execute(c).await.map(drop)
-                    })?;
-                }
+            if rows_cancelled == 0 {
+                return Ok(tx.commit(Vec::new()));
             }
-            Ok(tx.commit(true))
+
+            let lines: Vec<EndedLine> =
+                with_tx!(tx, c => sqlx::query_as(SEATS_TO_RETURN).bind(id).fetch_all(c).await)?;
+            return_seats(&mut tx, &lines).await?;
+            Ok(tx.commit(lines))
         });
-        cancel.await
+        log_released(&cancel.await?, "tickets-cancelled");
+        Ok(true)
     }
 }

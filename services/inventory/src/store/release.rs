@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 use service_db::{Tx, with_reader, with_tx, with_writer};
+use service_kit::log_purchase;
 use sqlx::types::Json;
 use ticketing_types::{EventId, HoldId, Strategy};
 
@@ -24,14 +25,14 @@ const RELEASE: PerEngine = PerEngine {
         with released as (
             update hold set status = 'released', ended_at = $2
             where hold_id = $1 and status = 'placed'
-            returning hold_id
+            returning hold_id, buyer
         )
-        select i.hold_id, i.event_id, i.quantity
+        select i.hold_id, buyer, i.event_id, i.quantity
         from released join hold_item i on i.hold_id = released.hold_id",
     // SQLite has no `update` inside `with`. It has only one writer, so two statements with the same condition
     // find the same hold.
     sqlite: "
-        select i.hold_id, i.event_id, i.quantity from hold h join hold_item i on i.hold_id = h.hold_id
+        select i.hold_id, buyer, i.event_id, i.quantity from hold h join hold_item i on i.hold_id = h.hold_id
         where h.hold_id = $1 and h.status = 'placed';
 
         update hold set status = 'released', ended_at = $2
@@ -47,12 +48,12 @@ const EXPIRE: PerEngine = PerEngine {
             update hold h set status = 'expired', ended_at = $2
             from jsonb_each_text($1) as due
             where h.hold_id = due.key and h.status = 'placed' and h.expires_at <= $2
-            returning h.hold_id
+            returning h.hold_id, h.buyer
         )
-        select i.hold_id, i.event_id, i.quantity
+        select i.hold_id, buyer, i.event_id, i.quantity
         from expired join hold_item i on i.hold_id = expired.hold_id",
     sqlite: "
-        select i.hold_id, i.event_id, i.quantity from json_each($1) as due
+        select i.hold_id, buyer, i.event_id, i.quantity from json_each($1) as due
         cross join hold h on h.hold_id = due.key
         join hold_item i on i.hold_id = h.hold_id
         where h.status = 'placed' and h.expires_at <= $2;
@@ -69,13 +70,14 @@ const INSERT_TOMBSTONE: &str = "
     on conflict (hold_id) do nothing";
 
 /// Adds `$2` free seats to the event `$1`.
-pub(super) const RETURN_SEATS: &str =
+const RETURN_SEATS: &str =
     "update event set available = available + $2, version = version + 1 where event_id = $1";
 
-/// A line of a hold that has just ended.
+/// A line of a hold whose seats go back on sale.
 #[derive(sqlx::FromRow)]
-struct EndedLine {
+pub(super) struct EndedLine {
     hold_id: HoldId,
+    buyer: Option<String>,
     event_id: EventId,
     quantity: i64,
 }
@@ -89,9 +91,10 @@ impl Store {
         strategy: Strategy,
         now: DateTime<Utc>,
     ) -> sqlx::Result<bool> {
+        // The transaction yields the released lines, or `None` if the hold had already ended.
         let release = self.db.write(|mut tx| async move {
-            if self.release_if_placed(&mut tx, id, now).await? {
-                return Ok(tx.commit(true));
+            if let Some(lines) = self.release_if_placed(&mut tx, id, now).await? {
+                return Ok(tx.commit(Some(lines)));
             }
 
             let tombstones_inserted = with_tx!(tx, c => {
@@ -99,24 +102,31 @@ impl Store {
                 insert.execute(c).await.map(|result| result.rows_affected())
             })?;
             if tombstones_inserted == 1 {
-                return Ok(tx.commit(true));
+                return Ok(tx.commit(Some(Vec::new())));
             }
 
             // The id is in use. The hold may have been placed since the first statement: PostgreSQL shows
             // each statement only what was committed when that statement began.
-            let is_released = self.release_if_placed(&mut tx, id, now).await?;
-            Ok(tx.commit(is_released))
+            let lines = self.release_if_placed(&mut tx, id, now).await?;
+            Ok(tx.commit(lines))
         });
-        release.await
+        let Some(lines) = release.await? else { return Ok(false) };
+        log_released(&lines, "hold-released");
+        Ok(true)
     }
 
-    /// Releases the hold and frees its seats. Returns `false` if there is no such placed hold.
-    async fn release_if_placed(&self, tx: &mut Tx, id: &HoldId, now: DateTime<Utc>) -> sqlx::Result<bool> {
+    /// Releases the hold and frees its seats. Returns its lines, or `None` if there is no such placed hold.
+    async fn release_if_placed(
+        &self,
+        tx: &mut Tx,
+        id: &HoldId,
+        now: DateTime<Utc>,
+    ) -> sqlx::Result<Option<Vec<EndedLine>>> {
         let lines: Vec<EndedLine> = with_tx!(tx, c => {
             sqlx::query_as(RELEASE.sql_for(&self.db)).bind(id).bind(now).fetch_all(c).await
         })?;
         return_seats(tx, &lines).await?;
-        Ok(!lines.is_empty())
+        Ok((!lines.is_empty()).then_some(lines))
     }
 
     /// Restarts the TTL of up to `limit` holds whose creation time is more than [`CLOCK_SKEW_MAX`] in the
@@ -170,14 +180,23 @@ impl Store {
                 sqlx::query_as(EXPIRE.sql_for(&self.db)).bind(Json(due)).bind(now).fetch_all(c).await
             })?;
             return_seats(&mut tx, &lines).await?;
-            let expired: BTreeSet<_> = lines.iter().map(|line| &line.hold_id).collect();
-            Ok(tx.commit(expired.len()))
+            Ok(tx.commit(lines))
         });
-        expire.await
+        let lines = expire.await?;
+        log_released(&lines, "hold-expired");
+        let expired: BTreeSet<_> = lines.iter().map(|line| &line.hold_id).collect();
+        Ok(expired.len())
     }
 }
 
-async fn return_seats(tx: &mut Tx, lines: &[EndedLine]) -> sqlx::Result<()> {
+/// Logs committed returns of seats. Without these lines, the next hold of such a seat would look like a race.
+pub(super) fn log_released(lines: &[EndedLine], reason: &str) {
+    for EndedLine { buyer, event_id, quantity, .. } in lines {
+        log_purchase!(INFO; buyer, event = event_id.as_str(), seats = quantity, reason, "seats released");
+    }
+}
+
+pub(super) async fn return_seats(tx: &mut Tx, lines: &[EndedLine]) -> sqlx::Result<()> {
     // Lock the events in id order, as the critical section does, to avoid deadlocks.
     let mut seats_by_event = BTreeMap::new();
     for line in lines {
