@@ -18,6 +18,7 @@
 mod compat;
 
 use service_db::{ConditionalWrite, Db, NewRow, with_reader, with_writer};
+use service_kit::log_purchase;
 
 pub use self::compat::*;
 use crate::{Entry, WriteRule};
@@ -87,6 +88,17 @@ pub async fn write(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRo
         .commit(db)
         .await?;
     Ok(if was_saved { Write::Saved } else { Write::Refused })
+}
+
+/// After a [`Write::Refused`], warns if the row shows a later lock holder. A valid holder's write is also
+/// rejected if its unused row was deleted, or a request without a lock wrote first.
+pub async fn log_if_stale(db: &Db, name: &str, rule: WriteRule, buyer: Option<&str>) {
+    if let Some(token) = rule.fencing_token()
+        && let Ok((newer_token, _owner)) = show(db, name).await
+        && newer_token > token
+    {
+        log_purchase!(WARN; buyer, reason = "old-token", token, newer_token, "stale write rejected");
+    }
 }
 
 /// Returns the SQL that [`write()`] runs for `rule`.

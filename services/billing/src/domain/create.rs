@@ -17,10 +17,6 @@ impl Request {
     /// Writes the first row of the payment, unless another request was first.
     pub(super) async fn create_row(&self) -> Result<BeginOutcome, PaymentError> {
         match self.payments.begin(self.first_row(), &self.terms, &self.client).await {
-            Ok(BeginOutcome::WriteRejected) => {
-                self.log_rejected_write();
-                Ok(BeginOutcome::WriteRejected)
-            }
             Ok(outcome) => Ok(outcome),
             Err(error) => self.handle_begin_error(error).await,
         }

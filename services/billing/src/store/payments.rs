@@ -38,7 +38,11 @@ impl Store {
             .set("claimed_until", payment.claimed_until)
             .set("created_at", payment.created_at)
             .set("updated_at", Utc::now());
-        fence::write(&self.db, id, rule, attempt_id, row).await
+        let write = fence::write(&self.db, id, rule, attempt_id, row).await?;
+        if write == fence::Write::Refused {
+            fence::log_if_stale(&self.db, id, rule, payment.buyer.as_ref().map(Buyer::as_str)).await;
+        }
+        Ok(write)
     }
 
     /// Moves the authorized payments among these to `capturing`, with a lease. Skips payments with several

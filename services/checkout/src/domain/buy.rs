@@ -227,11 +227,7 @@ impl Checkout {
 
         let error = match self.begin(purchase, context, client).await {
             Ok(BeginOutcome::Saved) => return Ok(BeginAttempt::Saved),
-            Ok(BeginOutcome::KeyInUse) => return Ok(BeginAttempt::NotSaved),
-            Ok(BeginOutcome::WriteRejected) => {
-                self.log_rejected_write(purchase, context);
-                return Ok(BeginAttempt::NotSaved);
-            }
+            Ok(BeginOutcome::KeyInUse | BeginOutcome::WriteRejected) => return Ok(BeginAttempt::NotSaved),
             Err(error) => error,
         };
 

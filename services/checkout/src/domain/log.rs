@@ -2,7 +2,7 @@
 
 use service_kit::log_purchase;
 use ticketing_types::checkout::PurchaseStatus;
-use ticketing_types::{Buyer, CallContext, ChargeStrategy, ProblemKind};
+use ticketing_types::{Buyer, CallContext, ProblemKind};
 
 use super::Checkout;
 use super::error::CheckoutError;
@@ -53,14 +53,5 @@ impl Checkout {
         };
         let buyer = buyer.as_str();
         log_purchase!(INFO, self.guards.instance(), trace_id, buyer, reason, "purchase rejected");
-    }
-
-    /// Warns if the insert of a new purchase was rejected because of its fencing token.
-    pub(super) fn log_rejected_write(&self, purchase: &Purchase, context: &CallContext) {
-        // Without a fencing token, a rejected write only means that a duplicate request wrote first.
-        if purchase.terms.charge_strategy == ChargeStrategy::Raft {
-            let buyer = purchase.order.buyer.as_str();
-            log_purchase!(WARN, self.guards.instance(), context.trace_id(), buyer, "stale write rejected");
-        }
     }
 }

@@ -33,6 +33,9 @@ impl Inventory {
             let (mut entry, cart) = self.acquire_unless_sold_out(request, deadline).await?;
             let is_token_too_low = entry.learn_token(highest_stored_token(&cart));
             if !is_token_too_low {
+                if let Some(token) = entry.rule.fencing_token() {
+                    request.fencing_token.get_or_init(|| token);
+                }
                 return Ok(entry);
             }
             if Instant::now() >= deadline {

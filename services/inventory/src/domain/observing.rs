@@ -63,14 +63,26 @@ impl Inventory {
     /// Logs a write that was rejected after its lock was lost, counts it for the audit, and returns its
     /// error.
     pub(super) async fn reject_stale_write(&self, request: &HoldRequest, event_id: &EventId) -> NotPlaced {
+        let token = request.fencing_token.get().copied();
+        let (reason, newer_token) = match self.store.newer_token(event_id, token).await {
+            Ok(Some(newer_token)) => ("old-token", Some(newer_token)),
+            Ok(None) => ("version-changed", None),
+            Err(_) => ("unknown", None),
+        };
         tracing::warn!(
             service.instance = self.guards.instance(),
             buyer = request.body.buyer.as_str(),
-            event = %event_id, event.id = %event_id,
+            event = %event_id,
+            event.id = %event_id,
+            reason,
+            token,
+            newer_token,
             "stale write rejected"
         );
         if let Err(error) = self.store.count_stale_token(event_id).await {
-            tracing::error!(%error, event = %event_id, event.id = %event_id, "a refused token could not be counted");
+            tracing::error!(
+                %error, event = %event_id, event.id = %event_id, "a refused token could not be counted"
+            );
         }
         InventoryError::StaleToken(event_id.clone()).into()
     }

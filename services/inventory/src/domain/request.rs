@@ -1,5 +1,6 @@
 //! A request for a hold. A *hold* reserves the seats of a cart for a short time, while the buyer pays.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -16,6 +17,8 @@ pub(crate) struct HoldRequest {
     pub(crate) strategy: Strategy,
     /// The headers that are propagated between services.
     pub(crate) context: CallContext,
+    /// The fencing token that the write carries, if any, for the log. It is set once the lock is granted.
+    pub(crate) fencing_token: OnceLock<i64>,
 }
 
 impl HoldRequest {

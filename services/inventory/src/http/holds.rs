@@ -52,7 +52,8 @@ pub(super) async fn place(
     span.record("hold.id", id.as_str());
     span.record("strategy", strategy.name());
 
-    match state.inventory.place_hold(HoldRequest { id, body, strategy, context }).await? {
+    let request = HoldRequest { id, body, strategy, context, fencing_token: Default::default() };
+    match state.inventory.place_hold(request).await? {
         Placed::Now(hold) => Ok((StatusCode::CREATED, Json(hold))),
         Placed::Before(hold) => Ok((StatusCode::OK, Json(hold))),
     }

@@ -125,15 +125,24 @@ impl Store {
 
     /// Determines which condition rejected a write. The `update` reports only that it changed no row.
     async fn classify_rejection(&self, rule: WriteRule, event_id: &EventId) -> sqlx::Result<HoldWrite> {
+        Ok(match self.newer_token(event_id, rule.fencing_token()).await? {
+            Some(_) => HoldWrite::StaleToken(event_id.clone()),
+            None => HoldWrite::StockChanged,
+        })
+    }
+
+    /// Returns the event's stored fencing token, if it is higher than a write's own `token`.
+    pub(crate) async fn newer_token(
+        &self,
+        event_id: &EventId,
+        token: Option<i64>,
+    ) -> sqlx::Result<Option<i64>> {
         const NEWEST_TOKEN: &str = "select fencing_token from event where event_id = $1";
-        let Some(token) = rule.fencing_token() else { return Ok(HoldWrite::StockChanged) };
+        let Some(token) = token else { return Ok(None) };
 
         let newest_token: i64 =
             with_reader!(self.db, c => sqlx::query_scalar(NEWEST_TOKEN).bind(event_id).fetch_one(c).await)?;
-        if newest_token > token {
-            return Ok(HoldWrite::StaleToken(event_id.clone()));
-        }
-        Ok(HoldWrite::StockChanged)
+        Ok((newest_token > token).then_some(newest_token))
     }
 
     /// Counts a write with a stale fencing token, after its transaction was rolled back.

@@ -68,6 +68,7 @@ impl Fixture {
             id: HoldId::parse(id).expect("an id"),
             body: serde_json::from_value(body).expect("a request"),
             context: CallContext::default(),
+            fencing_token: Default::default(),
             strategy: match rule {
                 WriteRule::Plain => Strategy::None,
                 WriteRule::Fenced(_) => Strategy::Raft,

@@ -25,9 +25,10 @@ const PURCHASES_HINT: &str = "RUST_LOG=last_ticket::purchases=debug shows all";
 const PURCHASE_RETRIES: [&str; 2] = ["checkout::domain::driver", "checkout::workers::recovery"];
 
 /// The targets whose warnings are always written.
-const UNLIMITED: [&str; 6] = [
+const UNLIMITED: [&str; 7] = [
     // A stale write is rare, and each one matters.
     PURCHASES,
+    "inventory::domain::observing",
     // These log changes of state. An omitted one would leave the reader with the wrong state.
     FRONT_DOOR,
     "lock_node::cluster",
