@@ -78,12 +78,14 @@ impl Reconciler {
         for refund in self.payments.store.pending_refunds(recent, &postponed, BATCH_MAX).await? {
             match self.payments.send_refund(&CallContext::default(), refund.clone()).await {
                 Err(
-                    PaymentError::Unknown | PaymentError::RefundMismatch | PaymentError::GatewayRefused(_),
+                    error @ (PaymentError::Unknown
+                    | PaymentError::RefundMismatch
+                    | PaymentError::GatewayRefused(_)),
                 ) => {
                     let failures = refund.tries.unsigned_abs() + 1;
                     let backoff = pause_after(failures, self.stale_after, BACKOFF_MAX);
                     self.payments.store.postpone_refund(&refund, Utc::now() + backoff).await?;
-                    return Err(PaymentError::Unknown);
+                    return Err(error);
                 }
                 Err(error @ PaymentError::Database(_)) => return Err(error),
                 // The refund has ended: the gateway executed it, or rejected its amount.

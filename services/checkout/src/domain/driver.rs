@@ -21,6 +21,7 @@ use guard::GuardError;
 use service_db::is_outcome_unknown;
 use service_kit::{Attempts, Failure};
 use ticketing_types::CallContext;
+use ticketing_types::checkout::PurchaseStatus;
 
 use super::admission::EventPermit;
 use super::purchase::{Purchase, now};
@@ -42,6 +43,8 @@ pub struct Driver<'a> {
     deadline: Instant,
     /// The permit from admission control. Only a new purchase has one.
     pub(super) event_permit: Option<EventPermit>,
+    /// The status as of the last save, so that only a change is logged.
+    saved_status: PurchaseStatus,
 }
 
 /// The point at which a driver has stopped.
@@ -69,14 +72,14 @@ impl<'a> Driver<'a> {
     /// Takes a purchase that this process has just inserted or claimed.
     pub fn new(checkout: &'a Checkout, purchase: Purchase, context: CallContext, deadline: Instant) -> Self {
         // Every driver uses the strategies of the buyer's first request.
-        Self { checkout, context: purchase.terms.apply(context), purchase, deadline, event_permit: None }
+        let context = purchase.terms.apply(context);
+        let saved_status = purchase.saga.status();
+        Self { checkout, context, purchase, deadline, event_permit: None, saved_status }
     }
 
     /// Advances the purchase from one saved state to the next, until it reaches a [`Stop`].
     pub async fn run(&mut self) -> Stop {
         loop {
-            let status_before = self.purchase.saga.status();
-
             // 1. If the buyer has cancelled, start compensating. Otherwise run steps until one has a result
             //    that must be saved.
             let is_cancelling = self.purchase.cancel_requested && self.purchase.saga.cancel();
@@ -86,15 +89,12 @@ impl<'a> Driver<'a> {
 
             // 2. Save. No further step may run unless that has succeeded.
             match self.write().await {
-                Ok(PurchaseWrite::Done) => {}
+                Ok(PurchaseWrite::Done) => self.log_saved_status(),
                 Ok(PurchaseWrite::Refused) => return self.give_up().await,
                 Err(error) => {
                     tracing::error!(purchase.id = %self.purchase.id, %error, "a purchase cannot be saved");
                     return self.give_up().await;
                 }
-            }
-            if self.purchase.saga.status() != status_before {
-                self.checkout.log_status(&self.purchase, &self.context);
             }
 
             // 3. Stop at the sale, or when no steps remain.
@@ -173,8 +173,18 @@ impl<'a> Driver<'a> {
     /// if another driver has taken over.
     pub(crate) async fn give_up(&mut self) -> Stop {
         self.purchase.set_response(self.checkout.answer_of, now());
-        self.checkout.store.give_up(&self.purchase).await;
+        if self.checkout.store.save_and_release(&self.purchase).await == Some(PurchaseWrite::Done) {
+            self.log_saved_status();
+        }
         Stop::Unfinished
+    }
+
+    fn log_saved_status(&mut self) {
+        let status = self.purchase.saga.status();
+        if status != self.saved_status {
+            self.saved_status = status;
+            self.checkout.log_status(&self.purchase, &self.context);
+        }
     }
 
     fn new_retry_schedule(&self) -> Attempts {

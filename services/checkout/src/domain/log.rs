@@ -45,13 +45,15 @@ impl Checkout {
 
     /// Logs a request that was rejected as busy, as sold out or for reusing a key. Ignores other errors.
     pub(crate) fn log_error(&self, error: &CheckoutError, buyer: &Buyer, trace_id: Option<&str>) {
-        let reason = match error {
-            CheckoutError::Busy(rejection) | CheckoutError::SoldOut(rejection) => rejection.slug.as_str(),
-            CheckoutError::KeyReused => ProblemKind::IdempotencyKeyReused.slug(),
+        // Only "sold out" decides the purchase. After the others, a purchase with this key can still succeed.
+        let (message, reason) = match error {
+            CheckoutError::SoldOut(rejection) => ("purchase rejected", rejection.slug.as_str()),
+            CheckoutError::Busy(rejection) => ("request rejected", rejection.slug.as_str()),
+            CheckoutError::KeyReused => ("request rejected", ProblemKind::IdempotencyKeyReused.slug()),
             // The purchase may still complete, or the error has its own warning.
             _ => return,
         };
         let buyer = buyer.as_str();
-        log_purchase!(INFO, self.guards.instance(), trace_id, buyer, reason, "purchase rejected");
+        log_purchase!(INFO, self.guards.instance(), trace_id, buyer, reason, "{message}");
     }
 }

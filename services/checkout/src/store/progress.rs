@@ -56,6 +56,11 @@ impl Store {
     /// that stuck purchases do not starve others. Retries for up to [`Driving::silence_max`] while the
     /// database is down.
     pub async fn give_up(&self, purchase: &Purchase) {
+        self.save_and_release(purchase).await;
+    }
+
+    /// Like [`Self::give_up`]. Returns the write's result, or `None` if the database stayed down.
+    pub(crate) async fn save_and_release(&self, purchase: &Purchase) -> Option<PurchaseWrite> {
         let mut purchase = purchase.clone();
         if purchase.saga.state() == State::Busy {
             // It was not deleted, so the next driver tries its first step again.
@@ -70,10 +75,14 @@ impl Store {
         let lease = Lease::Release { backoff: pause_after(drivers_so_far, first_backoff, BACKOFF_MAX) };
 
         let mut attempts = Attempts::within(self.lease_settings.silence_max);
-        while let Err(error) = self.updates.write(Update::new(&purchase, lease, now())).await {
+        loop {
+            let error = match self.updates.write(Update::new(&purchase, lease, now())).await {
+                Ok(write) => return Some(write),
+                Err(error) => error,
+            };
             if !attempts.again().await {
                 tracing::warn!(purchase.id = %purchase.id, %error, "a claim could not be ended");
-                return;
+                return None;
             }
         }
     }
