@@ -54,6 +54,8 @@ const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOW_START_WARNING_AFTER: Duration = Duration::from_secs(3);
 /// How long to wait for each service when looking for the one that delays startup.
 const SERVICE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// At shutdown, how long checkout can still call the other services, to capture its last payments.
+const CHECKOUT_HEAD_START: Duration = Duration::from_millis(300);
 
 /// A running shop.
 #[derive(Debug)]
@@ -187,16 +189,18 @@ impl Shop {
         let main_runtime = Handle::current();
 
         let stop = || self.shutdown.clone();
+        let delayed_shutdown = cancel_after(stop(), CHECKOUT_HEAD_START);
+        let stop_later = || delayed_shutdown.clone();
         // The data folder's lock does not cover external databases. A run id keeps a second shop out of them.
         let run_id = config.server_url().map(|_| ShopRun::random());
 
         // Start sequentially, because a service's first instance creates its database.
         let startups: [(&str, &Handle, Starting); 8] = [
-            ("the gateway", &main_runtime, card_gateway::start(config.gateway(), stop())),
-            ("inventory-1", &inventory, inventory::start_in(run_id, config.inventory(0), stop())),
-            ("inventory-2", &inventory, inventory::start_in(run_id, config.inventory(1), stop())),
-            ("billing-1", &main_runtime, billing::start(config.billing(0), stop())),
-            ("billing-2", &main_runtime, billing::start(config.billing(1), stop())),
+            ("the gateway", &main_runtime, card_gateway::start(config.gateway(), stop_later())),
+            ("inventory-1", &inventory, inventory::start_in(run_id, config.inventory(0), stop_later())),
+            ("inventory-2", &inventory, inventory::start_in(run_id, config.inventory(1), stop_later())),
+            ("billing-1", &main_runtime, billing::start(config.billing(0), stop_later())),
+            ("billing-2", &main_runtime, billing::start(config.billing(1), stop_later())),
             ("checkout-1", &main_runtime, checkout::start(config.checkout(0), stop())),
             ("checkout-2", &main_runtime, checkout::start(config.checkout(1), stop())),
             ("the front door", &front_door, boxoffice::start(config.boxoffice(), stop())),
@@ -250,6 +254,18 @@ impl Shop {
         self.threads.push(thread);
         runtime
     }
+}
+
+/// Returns a token that is cancelled `delay` after `first`.
+fn cancel_after(first: CancellationToken, delay: Duration) -> CancellationToken {
+    let second = CancellationToken::new();
+    let cancel_on_drop = second.clone().drop_guard();
+    tokio::spawn(async move {
+        first.cancelled().await;
+        tokio::time::sleep(delay).await;
+        drop(cancel_on_drop);
+    });
+    second
 }
 
 /// Validates all databases and lock folders before any is upgraded. Otherwise one rejected store would leave

@@ -96,6 +96,11 @@ async fn capture(checkout: &Checkout, payment_key: PaymentKey, purchases: Vec<Pu
     let payment_ids = purchases.iter().map(|purchase| purchase.id.payment()).collect();
     let captured_ids = match steps::upstream(checkout, context).capture_all(payment_ids).await {
         Ok(response) => response.payment_ids,
+        // When the whole shop stops, billing may be gone first.
+        Err(error) if checkout.shutdown.is_cancelled() => {
+            tracing::info!(%error, "stopping with uncaptured payments; a worker will capture them");
+            Vec::new()
+        }
         Err(error) => {
             let trace_ids = join_trace_ids(&purchases);
             tracing::warn!(%error, trace.ids = trace_ids, "payments are captured one by one");
