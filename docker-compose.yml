@@ -265,7 +265,7 @@ services:
       LOCK_CLIENT_TOKEN: *lock-client-token
       PRESENTER_TOKEN_FILE: /secrets/presenter
       OTEL_EXPORTER_OTLP_ENDPOINT: *traces
-      RUST_LOG: ${RUST_LOG:-warn} # keeps the presenter's link on the last line
+      RUST_LOG: ${RUST_LOG:-warn,boxoffice::events=info} # an idle shop keeps the presenter's link on the last line
       LOG_FORMAT: *log-format
       WORKER_THREADS: *threads
     ports:

@@ -30,6 +30,7 @@
 mod config;
 mod counts;
 mod domain;
+mod event_log;
 mod example;
 mod http;
 mod load_shedding;

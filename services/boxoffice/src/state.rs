@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Config;
 use crate::domain::sign_in_link::SignInLink;
 use crate::domain::topology::Topology;
+use crate::event_log::EventLog;
 use crate::load_shedding::LoadShedder;
 use crate::public_url::PublicUrl;
 use crate::upstream::{Backend, Upstream};
@@ -39,6 +40,7 @@ pub(crate) struct Inner {
     /// Enforces [`AUDITS_MAX`].
     pub(crate) audit_permits: Semaphore,
     pub(crate) shedder: LoadShedder,
+    pub(crate) log: EventLog,
     pub(crate) shutdown: CancellationToken,
 }
 
@@ -82,6 +84,7 @@ impl AppState {
             locks: watch::Sender::default(),
             audit_permits: Semaphore::new(AUDITS_MAX),
             shedder: LoadShedder::new(),
+            log: EventLog::new(&config.instance),
             shutdown,
         })))
     }

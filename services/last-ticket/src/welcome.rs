@@ -12,6 +12,7 @@ use crate::variables::Variables;
 
 /// How often a standalone front door logs which services it is still waiting for.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(30);
+const COMPOSE_LOGS: &str = "with Compose: docker compose logs -f $(docker compose config --services)";
 
 /// Returns the all-in-one shop's startup message, without the [`first_purchase`] instructions.
 pub(crate) fn shop_message(
@@ -64,6 +65,10 @@ pub(crate) async fn print_when_ready(addr: SocketAddr, access: PublicAccess, loc
     let url = &access.url;
     let base_url = local_url.as_ref().unwrap_or(url);
     let mut lines = vec![("API", format!("{base_url}/docs")), ("for buyers", format!("{url}/buy"))];
+    // Compose sets `local_url`, and shows only this process's log.
+    if local_url.is_some() {
+        lines.push(("purchase logs", COMPOSE_LOGS.to_owned()));
+    }
     lines.extend(access.lines(base_url));
     let purchase = first_purchase(&own_url, base_url).await;
     announce!("ready {url}\n\n{purchase}\n\n{}", format_table(&lines));

@@ -68,6 +68,13 @@ pub struct Rule {
 #[schema(value_type = u8, minimum = 1, maximum = 100)]
 pub struct Percent(u8);
 
+impl Percent {
+    /// Returns the number.
+    pub fn get(self) -> u8 {
+        self.0
+    }
+}
+
 impl TryFrom<u64> for Percent {
     type Error = &'static str;
     fn try_from(percent: u64) -> Result<Self, Self::Error> {

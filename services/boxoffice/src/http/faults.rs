@@ -10,6 +10,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::http::Method;
 use axum::response::Response;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -203,6 +204,14 @@ async fn send_to_all(
                 return Ok(rejection.map(Body::from));
             }
             Err(_) => unreachable.push(url),
+        }
+    }
+
+    if success.is_some() {
+        if request.method == Method::DELETE {
+            state.log.fault_cleared(&point);
+        } else if let Ok(rule) = service_kit::extract::parse(&request.body) {
+            state.log.fault_set(&point, &rule);
         }
     }
 

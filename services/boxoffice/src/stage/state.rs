@@ -67,7 +67,7 @@ impl Stage {
     /// Creates an empty stage. The buyers of its rounds buy from `shop`, which is this front door.
     pub(crate) fn new(app: AppState, shop: Shop) -> Self {
         Self(Arc::new(Inner {
-            rounds: Rounds::new(shop, app.shutdown.clone()),
+            rounds: Rounds::new(shop, app.clone()),
             app,
             lab: watch::Sender::default(),
             sales: Sales::default(),

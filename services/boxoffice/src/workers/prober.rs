@@ -53,6 +53,7 @@ async fn probe_all(state: &AppState, interval: Duration) -> Result<(), Infallibl
             view.instance = instance_view(&node, http_status);
         }
     });
+    state.log.checked(&state.topology.borrow());
     Ok(())
 }
 

@@ -32,8 +32,9 @@ pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openra
 /// thresholds, because the load test's result reports both. Targets match by prefix, so `goose::` covers the
 /// crate's submodules, but not its root.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
-/// What the one-process shop logs in addition: purchases, cluster events and lock sessions.
-const SHOP_EVENTS: &str = "last_ticket::purchases=info,lock_node::cluster=info,lock_client::session=info";
+/// What the one-process shop logs in addition: purchases, rounds, cluster events and lock sessions.
+const SHOP_EVENTS: &str =
+    "last_ticket::purchases=info,boxoffice::events=info,lock_node::cluster=info,lock_client::session=info";
 
 /// The rate limiter for per-request lines. It is set when logging starts.
 static LIMITER: OnceLock<Arc<RateLimiter>> = OnceLock::new();

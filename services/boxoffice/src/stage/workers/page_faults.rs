@@ -50,6 +50,7 @@ async fn disarm(faults: &PageFaults, state: &AppState, should_disarm: impl Fn(&m
     for point in points {
         if try_disarm_point(state, &point).await {
             owners.remove(&point);
+            state.log.fault_cleared(&point);
         }
     }
 }

@@ -12,9 +12,9 @@ use chrono::Utc;
 use parking_lot::Mutex;
 use service_kit::{Problem, Tasks};
 use ticketing_types::ProblemKind;
-use tokio_util::sync::CancellationToken;
 
 use crate::stage::domain::round::{RoundStatus, RoundView, StartRound};
+use crate::state::AppState;
 
 const HISTORY_MAX: usize = 50;
 
@@ -25,7 +25,7 @@ pub(crate) struct Rounds {
     history: Arc<Mutex<VecDeque<Round>>>,
     /// Rounds in progress; the shutdown waits briefly for them.
     pub(crate) tasks: Tasks,
-    shutdown: CancellationToken,
+    app: AppState,
 }
 
 /// A running or finished round.
@@ -48,8 +48,8 @@ impl Round {
 
 impl Rounds {
     /// Creates an empty list of rounds, whose buyers will buy from `shop`.
-    pub(crate) fn new(shop: Shop, shutdown: CancellationToken) -> Self {
-        Self { shop, history: Arc::default(), tasks: Tasks::default(), shutdown }
+    pub(crate) fn new(shop: Shop, app: AppState) -> Self {
+        Self { shop, history: Arc::default(), tasks: Tasks::default(), app }
     }
 
     /// Starts a round, unless another one is running.
@@ -107,15 +107,14 @@ impl Rounds {
                 }
                 Err(error) => (RoundStatus::Failed, None, Some(error.to_string())),
             },
-            () = self.shutdown.cancelled() => {
+            () = self.app.shutdown.cancelled() => {
                 (RoundStatus::Failed, None, Some("the front door was stopped".to_owned()))
             }
         };
-        let verdict = result.as_ref().map(|report| report.verdict.name());
-        tracing::info!(event.id = %plan.event_id(0), ?status, verdict, detail, "a round ended");
 
         // There is one running round at a time, and it is the newest.
         let mut history = self.history.lock();
+        self.app.log.round_ended(plan, &format!("{status:?}"), result.as_ref(), detail.as_deref());
         let Some(Round { view, .. }) = history.front_mut() else { return };
         view.status = status;
         view.result = result;
@@ -123,7 +122,7 @@ impl Rounds {
 
         // Start the second round under the same lock, so that no other round comes between the two.
         if let Some(request) = view.request.second_round()
-            && !self.shutdown.is_cancelled()
+            && !self.app.shutdown.is_cancelled()
             && let Ok(plan) = request.plan(RunId::fresh())
         {
             let second = self.launch(&mut history, request, plan);
