@@ -96,6 +96,14 @@ impl NodeFaults {
         !matches!(self.peer_effect(member), Some(Effect::Error(_) | Effect::DropReply))
     }
 
+    /// Whether a partition of `member` is armed. Unlike the checks above, this does not count as a hit.
+    pub(crate) fn is_partitioned(&self, member: u64) -> bool {
+        let Some(name) = self.peer_points.get(&member) else { return false };
+        let point = self.switches.view().points.into_iter().find(|point| point.point == *name);
+        let rule = point.and_then(|point| point.rule);
+        rule.is_some_and(|rule| matches!(rule.effect, Effect::Error(_) | Effect::DropReply))
+    }
+
     fn peer_effect(&self, member: u64) -> Option<Effect> {
         self.peer_points.get(&member).and_then(|point| self.trigger(point))
     }

@@ -23,11 +23,11 @@ use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
 /// A service's log filter if `RUST_LOG` is not set. It hides noise from libraries, in particular:
 ///
 /// - openraft's thirty warnings per second that a member is down, which the lock node logs once;
-/// - openraft's messages about rejected and abandoned requests;
+/// - openraft's messages about rejected and abandoned requests, and about a write that ends during shutdown;
 /// - raft_log's `info` line for each flush.
 pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openraft::replication=error,\
     openraft::engine::handler::replication_handler=error,openraft::raft::api::management=off,\
-    openraft::raft::responder=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn,goose=warn";
+    openraft::raft=error,chunked_wal=warn,raft_log=warn,sqlx=warn,hyper=warn,goose=warn";
 /// The default filter for command-line tools. It hides goose's warnings about failed requests and missed
 /// thresholds, because the load test's result reports both. Targets match by prefix, so `goose::` covers the
 /// crate's submodules, but not its root.

@@ -14,6 +14,9 @@ use crate::runtime::Tokio;
 /// Shorter than a heartbeat interval, so that a lost leader is logged before the election, which starts at
 /// least one interval after the timeout.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How many election timeouts it takes to trust a new view of the leader or the voters. A single heartbeat
+/// makes a leader seem alive for one.
+const SETTLING_TIMEOUTS: u32 = 2;
 
 /// Remembers the last logged state, so that only changes are logged.
 pub(crate) struct LeaderMonitor {
@@ -25,6 +28,10 @@ pub(crate) struct LeaderMonitor {
     is_leader_lost: bool,
     /// When this member last led. Until then, it could not expect any heartbeats.
     led_at: Instant,
+    /// When this member last had no live leader.
+    leaderless_at: Instant,
+    /// When this member last knew no voters, as before the bootstrap.
+    voterless_at: Instant,
     has_quorum: bool,
 }
 
@@ -42,6 +49,8 @@ impl LeaderMonitor {
             last_leader: None,
             is_leader_lost: false,
             led_at: Instant::now(),
+            leaderless_at: Instant::now(),
+            voterless_at: Instant::now(),
             has_quorum: true,
         }
     }
@@ -60,8 +69,11 @@ impl LeaderMonitor {
         let membership = self.consensus.raft.metrics().borrow_watched().membership_config.clone();
         let voters = membership.voter_ids().count();
         let reachable = membership.voter_ids().filter(|&id| is_reachable(id)).count();
-        // A new member does not know any voters yet.
-        let has_quorum = voters == 0 || 2 * reachable > voters;
+        if voters == 0 {
+            self.voterless_at = Instant::now();
+        }
+        // Only known members are probed. Until then, a peer that started late still counts as unreachable.
+        let has_quorum = 2 * reachable > voters || !self.has_settled(self.voterless_at);
 
         if self.has_quorum && !has_quorum {
             log_cluster!(WARN, me, reachable, voters, "this member cannot reach a quorum");
@@ -88,6 +100,9 @@ impl LeaderMonitor {
 
         // openraft keeps naming the last leader, even after a restart.
         let live_leader = leader.filter(|leader| if leader.id == me { is_leader } else { !is_leader_silent });
+        if live_leader.is_none() {
+            self.leaderless_at = Instant::now();
+        }
         match live_leader {
             Some(leader) => self.report_leader(leader),
             None if is_leader_silent && self.led_at.elapsed() > timeout => self.report_lost_leader(),
@@ -103,16 +118,28 @@ impl LeaderMonitor {
         match self.last_leader {
             None if self.logs_first_leader => log_cluster!(INFO, me, leader, term, "{message}"),
             Some(last) if last != current => log_cluster!(RECOVERY, me, leader, term, "{message}"),
-            Some(_) if self.is_leader_lost => log_cluster!(RECOVERY, me, leader, term, "the leader is back"),
+            Some(_) if self.is_leader_lost => {
+                // A heartbeat proves little. It may come from a new leader that openraft does not name yet,
+                // and a leader without a quorum also sends some.
+                if !self.has_quorum || !self.has_settled(self.leaderless_at) {
+                    return;
+                }
+                log_cluster!(RECOVERY, me, leader, term, "the leader is back");
+            }
             _ => {}
         }
         self.last_leader = Some(current);
         self.is_leader_lost = false;
     }
 
-    /// Logs the loss of the leader, once.
+    fn has_settled(&self, since: Instant) -> bool {
+        since.elapsed() > self.consensus.timing.election_timeout() * SETTLING_TIMEOUTS
+    }
+
+    /// Logs the loss of the leader, once. A deposed leader has not lost its own heartbeats.
     fn report_lost_leader(&mut self) {
         if let Some(Leader { id: last_leader, term }) = self.last_leader
+            && last_leader != self.consensus.id
             && !self.is_leader_lost
         {
             self.is_leader_lost = true;

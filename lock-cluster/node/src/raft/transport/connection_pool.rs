@@ -234,8 +234,18 @@ impl Peer {
             let me = self.network.identity.peer_id().member;
             let id = self.id;
             let addr = self.addresses().join(" or ");
+            // A timeout's advice is about latency, and would mislead here.
+            let is_injected = error.kind() == io::ErrorKind::TimedOut && self.is_partitioned();
+            let error =
+                if is_injected { "an injected network partition".to_owned() } else { error.to_string() };
             log_cluster!(WARN, me, peer.id = id, peer.addr = addr, %error, "member {id} is unreachable");
         }
+    }
+
+    /// Whether an injected fault partitions this member or the peer.
+    pub(super) fn is_partitioned(&self) -> bool {
+        let me = self.network.identity.peer_id().member;
+        [me, self.id].into_iter().any(|member| self.network.faults.is_partitioned(member))
     }
 
     /// Returns the addresses to dial. The log may have changed since `self` was created.

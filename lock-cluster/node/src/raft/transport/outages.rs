@@ -15,10 +15,15 @@ const CAUSES_MAX: usize = 8;
 /// For this long after a response, network errors are ignored. For as long after a rejection, responses do
 /// not end the outage.
 const DEBOUNCE_WINDOW: Duration = Duration::from_secs(2);
+/// Members never start at the same moment. For this long, a peer that has yet to respond is not logged.
+const STARTUP_GRACE: Duration = Duration::from_secs(5);
 
 /// Each peer's reachability, by member id.
-#[derive(Debug, Default)]
-pub(crate) struct Outages(Mutex<BTreeMap<u64, PeerState>>);
+#[derive(Debug)]
+pub(crate) struct Outages {
+    peers: Mutex<BTreeMap<u64, PeerState>>,
+    started_at: Instant,
+}
 
 #[derive(Debug, Default)]
 struct PeerState {
@@ -37,10 +42,18 @@ enum Cause {
 }
 
 impl Outages {
+    pub(super) fn new() -> Self {
+        Self { peers: Mutex::default(), started_at: Instant::now() }
+    }
+
     /// Records a failed call. Returns whether to log it: it begins an outage, or reveals a new cause.
     pub(super) fn note_failure(&self, member: u64, error: &io::Error) -> bool {
         let mut peers = self.peers();
         let peer = peers.entry(member).or_default();
+        let may_be_starting = peer.responded_at.is_none() && self.started_at.elapsed() < STARTUP_GRACE;
+        if may_be_starting && error.kind() != PermissionDenied {
+            return false;
+        }
         let is_network_error =
             error.raw_os_error().is_some() || matches!(error.kind(), TimedOut | UnexpectedEof);
         if is_network_error && is_recent(peer.responded_at) {
@@ -72,13 +85,18 @@ impl Outages {
         has_recovered
     }
 
+    /// Forgets a removed member, so that the outage of a new member with its id is logged.
+    pub(super) fn forget(&self, member: u64) {
+        self.peers().remove(&member);
+    }
+
     /// Whether no outage of this member is known.
     pub(crate) fn is_reachable(&self, member: u64) -> bool {
         self.peers().get(&member).is_none_or(|peer| peer.causes.is_empty())
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<u64, PeerState>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -98,9 +116,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_outage_is_reported_once_per_cause_and_once_at_its_end() {
-        let outages = Outages::default();
+        let outages = Outages::new();
         let timeout = TimedOut.into();
         let rejection = PermissionDenied.into();
+
+        assert!(!outages.note_failure(PEER, &timeout), "the peer may still be starting");
+        advance(STARTUP_GRACE).await;
 
         // Different network errors count as one cause.
         assert!(outages.note_failure(PEER, &timeout));

@@ -92,7 +92,7 @@ impl Peers {
             halt_reason: watch::Sender::new(None),
             progress: ProgressTracker::default(),
             log_throttle: LogThrottle::default(),
-            outages: Outages::default(),
+            outages: Outages::new(),
         }
     }
 

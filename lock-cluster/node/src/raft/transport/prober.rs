@@ -49,6 +49,10 @@ pub(crate) async fn probe_peers(network: PeerNetwork, consensus: Consensus<Tokio
             if !is_unchanged {
                 network.peer(*id, node).close_spares();
                 consensus.set_round_trip(*id, None);
+                // A member that was removed and added again since the last poll has no disk id yet.
+                if members.get(id).is_none_or(|member| member.disk.is_none()) {
+                    network.peers.outages.forget(*id);
+                }
             }
             is_unchanged
         });
@@ -90,9 +94,12 @@ async fn probe_forever(peer: Peer, consensus: Consensus<Tokio>) {
 
 /// Returns the round trip. Reports an overdue response, but keeps waiting in order to measure it.
 async fn probe(peer: &Peer, overdue_after: Duration) -> io::Result<Duration> {
+    let was_partitioned = peer.is_partitioned();
     let mut call = pin!(peer.status(None));
     let reply = match timeout(overdue_after, &mut call).await {
         Ok(reply) => reply,
+        // An injected partition has delayed the call, and is over.
+        Err(_elapsed) if was_partitioned && !peer.is_partitioned() => call.await,
         Err(_elapsed) => {
             peer.log_unreachable(&no_response(overdue_after));
             call.await

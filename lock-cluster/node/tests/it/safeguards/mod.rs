@@ -6,6 +6,7 @@
 mod abuse;
 mod disk;
 mod folders;
+mod logs;
 mod mixed;
 mod network;
 mod readiness;
