@@ -148,7 +148,7 @@ async function run(which) {
 }
 
 function setBusy(isBusy) {
-  for (const control of [byId("send-both"), ...lanes.flatMap((lane) => [lane.button, lane.select])]) control.disabled = isBusy;
+  for (const control of [byId("send-both"), byId("run-again"), ...lanes.flatMap((lane) => [lane.button, lane.select])]) control.disabled = isBusy;
 }
 
 /** Empties the stage when the presenter has cleared it, in this tab or in another one. */

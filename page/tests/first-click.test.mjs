@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import { checkEmpty, checkLane, showRace } from "./audited.mjs";
-import { PHONE, openTab, press, shows, withShop } from "./browser.mjs";
+import { PHONE, openTab, press, sendBuyers, shows, withShop } from "./browser.mjs";
 import { checkSpanish } from "./english.mjs";
 import { checkAccessibility, checkLayout } from "./layout.mjs";
 import { play as playSteps } from "./scene.mjs";
@@ -64,15 +64,21 @@ test("the first click", (t) =>
         await page.goto("/");
         await whileSlow(shop, "inventory", "300ms", () => showRace(shop, page));
         await shows(page, "#damage", /^Without a lock, the shop sold \d+ tickets instead of 10/);
-        await shows(page, CONTROLS, ["Settings", "Talk", "API", "ES", "◐", ...NEXT_STEPS]);
+        await shows(page, CONTROLS, ["Settings", "Talk", "API", "ES", "◐", ...NEXT_STEPS, "Run again"]);
         await fits(page, "result");
         await checkAccessibility(page);
 
         await phone.goto("/explore?lang=es#race");
         await shows(phone, "#damage", /^Sin bloqueo, se vendieron/);
-        await isInSight(phone.locator(".lane .picture, #next-step, #settings"), 4);
+        await isInSight(phone.locator(".lane .picture, #next-step, #settings, #run-again"), 5);
         await checkSpanish(phone);
         await fits(phone, "result-es");
+      });
+
+      await t.test("Run again replaces both results", async () => {
+        await whileSlow(shop, "inventory", "50ms", () => sendBuyers(page, "Run again"));
+        assert.equal((await shop.rounds()).length, 4);
+        await checkBothHalls();
       });
 
       await t.test("only the seat lock protects the right hall, and gets the credit", async () => {
@@ -109,6 +115,7 @@ test("the first click", (t) =>
       });
 
       await t.test("→ starts the tour, and the Back button returns to the result", async () => {
+        await shows(page, "#again span", "Press → to start the tour.");
         await page.keyboard.press("ArrowRight");
         assert.equal((await settled(page)).beat, "purchase");
         await page.goBack();

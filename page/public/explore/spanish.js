@@ -52,6 +52,8 @@ Object.assign(SPANISH, {
   "This strategy is not available.": "Esta estrategia no está disponible.",
   "Without a lock, the shop sold {0} tickets instead of {1}.":
     "Sin bloqueo, se vendieron {0} boletos en vez de {1}.",
+  "Run again": "Repetir",
+  "Press → to start the tour.": "Pulsa → para empezar el recorrido.",
   "Why does it happen?": "¿Por qué ocurre?",
   "The same race about money": "La misma carrera con dinero",
   // the scoreboard
