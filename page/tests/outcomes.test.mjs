@@ -219,8 +219,8 @@ test("the outcomes in Explore", (t) =>
         page,
         "audit-earlier",
         "#audited b",
-        /Step by step\|fail.*Without the lock\|fail\|With the lock\|pass$/,
-        /Sin el bloqueo\|incorrecto\|Con el bloqueo\|correcto$/,
+        /Step by step \(no seat lock\)\|fail.*\(no seat lock\)\|fail\|Many buyers \(seat lock alone\)\|pass$/,
+        /\(sin bloqueo de asientos\)\|incorrecto\|[^|]*\(solo bloqueo de asientos\)\|correcto$/,
       );
       await page.click(`#audited [value="${race.event_id}"]`);
       await shows(page, "#audit-figures div:first-child dd", `${race.result.sold} / 10`);

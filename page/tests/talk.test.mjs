@@ -70,6 +70,32 @@ const RESULTS = {
   "lost-reply 2": { audit: { charged: 1, double_charged: 0 }, texts: [".count", ["2", "1"]] },
 };
 
+/** The entries of "Audit" after the talk, the newest experiment first. */
+const AUDITED = [
+  ["Lost bank reply (fresh payment keys)", "fail"],
+  ["Lost bank reply (stable payment key)", "pass"],
+  ["Step by step (no fencing token to stop a paused holder)", "fail"],
+  ["Step by step (seat lock and check)", "pass"],
+  ["Double clicks (no checkout lock)", "fail"],
+  ["Double clicks (checkout lock alone)", "pass"],
+  ["Many buyers (seat lock alone)", "pass"],
+  ["Many buyers (process: a local mutex)", "fail"],
+  ["Sale to the phones (no seat lock)", "fail"],
+  ["Sale to the phones (seat lock alone)", "pass"],
+];
+
+/** The talk has cleared the stage, and `page` is on another device, so only the events can say what ran. */
+async function checkAuditLabels(shop, page, language) {
+  assert.deepEqual(await shop.rounds(), []);
+  await page.reload();
+  await page.locator("#report").waitFor();
+  if (language === "es") await checkSpanish(page);
+  else {
+    await shows(page, "#audited b", AUDITED.flat());
+    await checkLayout(page, "audit-after-talk");
+  }
+}
+
 async function checkResult(shop, page, { figures = [], audit, texts }) {
   const shown = await checkFigures(shop, page);
   assert(
@@ -198,6 +224,12 @@ async function giveTalk(t, { shop, visit }, language, script) {
   assert.deepEqual([...seen], framesOf(script, hasPostgres));
   await checkNothingIsLeft(shop);
   t.diagnostic(`${presses} presses`);
+  // A shop that was already running also lists its earlier experiments.
+  if (!process.env.SHOP_URL) {
+    await t.test("after a reload, Audit names each experiment and its protection", async () =>
+      checkAuditLabels(shop, await visit(`/explore?lang=${language}#audit`), language),
+    );
+  }
   if (hasPostgres && language === "en") {
     await t.test("a transaction in “Step by step”", () => stepThroughTransaction(shop, page, phones[0]));
   }

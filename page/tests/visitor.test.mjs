@@ -14,7 +14,7 @@ const GALA = "example-gala";
 const AGAIN = "Buy again, as a new order";
 const TABS = ["Seats", "Money", "Raft log", "Step by step", "Buy", "Locks", "Audit"];
 const OPENED = "#audited [aria-pressed=true] b";
-const BOTH_SIDES = ["Without the lock", "fail", "With the lock", "pass"];
+const BOTH_SIDES = ["Many buyers (no seat lock)", "fail", "Many buyers (seat lock alone)", "pass"];
 /** As under `cargo run`. */
 const WITHOUT_TOKEN = { makesToken: true };
 
@@ -101,6 +101,42 @@ test("a visitor's clicks in Explore", (t) =>
       await shows(page, "#audit-figures dd", /^10 \/ 10/);
     });
 
+    await t.test(
+      "a title blames only a protection that its event names and that fits the damage",
+      async () => {
+        const oversold = { invariants: { I2: { verdict: "fail" } } };
+        const byRace = { invariants: {}, double_charged: 1, charged_by_retries: 0 };
+        const byRetry = { ...byRace, charged_by_retries: 1 };
+        const settings = "seats=raft-unfenced charges=none keys=fresh";
+        for (const [suffix, report, expected] of [
+          ["", byRace, "A round"],
+          [`: sale ${settings}`, byRace, "Many buyers (no checkout lock)"],
+          [`: sale ${settings}`, byRetry, "Many buyers (fresh payment keys)"],
+          [`: double-click ${settings}`, oversold, "Double clicks (seat lock alone)"],
+          [`: delivered-twice ${settings}`, byRace, "Payments sent twice (no billing lock)"],
+        ]) {
+          const title = await page.evaluate(
+            async (args) => (await import("/assets/explore/catalog.js")).titleOf(...args),
+            [{ id: "round0-a-1", name: `Round 1 raft-unfenced a${suffix}` }, report],
+          );
+          assert.equal(title, expected);
+        }
+      },
+    );
+
+    await t.test("of a load test's three sides, Audit keeps the unprotected one", async () => {
+      const events = ["raft", "raft-unfenced", "none"].map((name) => ({
+        id: `round0-${name}-1`,
+        name: `Round 1 raft a: double-click seats=raft charges=${name} keys=stable`,
+        sold: 1,
+      }));
+      const listed = await page.evaluate(
+        async (events) => (await import("/assets/explore/catalog.js")).lastExperiments(events, []),
+        events,
+      );
+      assert.deepEqual(listed, [[events[2], events[0]]]);
+    });
+
     await t.test("a line below the halls leads to the cause, and to the money", async () => {
       await openTab(page, "Seats");
       await shows(page, "#damage", /^Without a lock, the shop sold \d+ tickets instead of 10/);
@@ -130,9 +166,9 @@ test("a visitor's clicks in Explore", (t) =>
       await shop.buy("example-last-ticket");
       await page.goto("/explore#scores");
       await page.locator("#score-rows a").first().click();
-      await shows(page, OPENED, ["With the lock", "pass"]);
+      await shows(page, OPENED, BOTH_SIDES.slice(2));
       await openTab(page, "Buy");
-      await shows(page, "#events", /^The last ticket · 1 seatOpening gala · 100 seatsWith the lock.*Without/);
+      await shows(page, "#events", /^The last ticket · 1 seatOpening gala · 100 seatsMany.*alone.*no seat/);
       assert.equal(await page.locator("#events optgroup option").count(), 2);
       await offersGala();
       await shows(page, "#stock-words", "100 of 100 left · €49.00");
@@ -172,11 +208,12 @@ test("a visitor's clicks in Explore", (t) =>
       await openTab(page, "Step by step");
       await playSteps(page, "", { protection: "none" });
       await openTab(page, "Audit");
-      await shows(page, OPENED, ["Double clicks without the lock", "fail"]);
-      await shows(page, "#audited button", /Extra charges: \d+.*\|Double clicks with the lockpass/);
+      await shows(page, OPENED, ["Double clicks (no checkout lock)", "fail"]);
+      await shows(page, "#audited button", /Extra charges: \d+.*\(checkout lock alone\)pass/);
+      await shows(page, "#promises [data-look=good] summary", /charged once, but double clicks created/);
       await fits(page, "audit-money");
       const spanish = await visit("/explore?lang=es#audit");
-      await shows(spanish, OPENED, ["Dobles clics sin bloqueo", "incorrecto"]);
+      await shows(spanish, OPENED, ["Dobles clics (sin bloqueo en Caja)", "incorrecto"]);
       await checkSpanish(spanish);
       await fits(spanish, "audit-money-es");
       await spanish.close();
@@ -184,7 +221,7 @@ test("a visitor's clicks in Explore", (t) =>
       await openTab(page, "Step by step");
       await playSteps(page, "AABBBBBAAA");
       await openTab(page, "Audit");
-      await shows(page, OPENED, ["Step by step", "fail"]);
+      await shows(page, OPENED, ["Step by step (no seat lock)", "fail"]);
     });
 
     await t.test(
@@ -225,7 +262,7 @@ test("a visitor's clicks in Explore", (t) =>
       assert.equal((await shop.armed()).length, 1);
       await press(page, "Reconnect");
       await openTab(page, "Audit");
-      await shows(page, OPENED, ["Step by step", "fail"]);
+      await shows(page, OPENED, ["Step by step (no seat lock)", "fail"]);
     });
 
     await t.test("a double click on any other control is one click", async () => {

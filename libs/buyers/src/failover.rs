@@ -19,7 +19,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
 pub use self::timeline::{Failover, Leader, Pause};
 use crate::shop::cluster::{Cluster, CutOwner};
-use crate::{Burst, Plan, Progress, RoundReport, Shop, ShopError, judge, round};
+use crate::{Burst, Phase, Plan, Progress, RoundReport, Shop, ShopError, judge, round};
 
 /// The seats that the plan must have.
 pub const SEATS: u32 = 100;
@@ -112,7 +112,10 @@ pub async fn run<E: From<ShopError>>(
         drop(fault_owner);
         result.map(|(burst, ())| burst)
     };
-    let evidence = round::play(shop, plan, progress, sale).await?;
+    progress.enter(Phase::Preparing, 0);
+    shop.probe(plan).await?;
+    shop.prepare_as("leader-fails", plan).await?;
+    let evidence = round::sell_and_audit(shop, plan, progress, sale).await?;
 
     let timeline = timeline.with_sales(&evidence.burst.records);
     Ok((judge::failover(&evidence, &timeline), timeline))

@@ -44,7 +44,7 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     if shop.instances("inventory").await?.len() < 2 {
         return Err(skip_error("this shop has one inventory instance, and the rival must wait on another"));
     }
-    shop.prepare(plan).await?;
+    shop.prepare_as("leader-fails", plan).await?;
     let fault_owner = shop.cut_owner().await?;
 
     // Stop the holder after it has read the stock.

@@ -27,7 +27,7 @@ use crate::{
 pub async fn run(shop: &Shop, plans: &[Plan], progress: &Progress) -> Result<Vec<RoundReport>, ShopError> {
     for plan in plans {
         shop.probe(plan).await?;
-        shop.prepare(plan).await?;
+        shop.prepare_as("paused-holder", plan).await?;
     }
 
     let started_at = Instant::now();

@@ -24,6 +24,7 @@ pub async fn run_without_probe(
 ) -> Result<RoundReport, ShopError> {
     let send_burst = async || Ok::<_, ShopError>(burst::release(shop, plan, progress).await);
     progress.enter(Phase::Preparing, 0);
+    shop.prepare(plan).await?;
     let evidence = sell_and_audit(shop, plan, progress, send_burst).await?;
     Ok(judge::round(&evidence))
 }
@@ -37,18 +38,17 @@ pub async fn play<E: From<ShopError>>(
 ) -> Result<Evidence, E> {
     progress.enter(Phase::Preparing, 0);
     shop.probe(plan).await?;
+    shop.prepare(plan).await?;
     sell_and_audit(shop, plan, progress, send_burst).await
 }
 
-/// Runs the steps that follow the probe.
-async fn sell_and_audit<E: From<ShopError>>(
+/// Runs the steps that follow the creation of the events.
+pub(crate) async fn sell_and_audit<E: From<ShopError>>(
     shop: &Shop,
     plan: &Plan,
     progress: &Progress,
     send_burst: impl AsyncFnOnce() -> Result<Burst, E>,
 ) -> Result<Evidence, E> {
-    shop.prepare(plan).await?;
-
     // The lock metrics cover only the burst.
     let counters_before = shop.lock_counters().await;
     let burst = send_burst().await?;

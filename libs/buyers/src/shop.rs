@@ -17,9 +17,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use service_kit::input::without_password;
 use ticketing_types::audit::{AuditReport, Verdict};
+use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::{CreateEvent, EventName, EventView};
-use ticketing_types::{Capacity, Currency, EventId, Money, ProblemKind, PurchaseId};
+use ticketing_types::{Capacity, Currency, Effect, EventId, Money, ProblemKind, PurchaseId};
 use tower::util::MapFutureLayer;
 
 use self::accept_queue::AcceptQueue;
@@ -193,14 +194,35 @@ impl Shop {
         }
     }
 
-    /// Creates the events of a round.
+    /// Creates the events of a round. Their names state the plan's protections, so orders must use those.
     pub async fn prepare(&self, plan: &Plan) -> Result<(), ShopError> {
-        let name = format!("Round {} {} {}", plan.seed, plan.strategy, plan.run);
+        let has_duplicates = plan.fault.as_ref().is_some_and(|fault| {
+            fault.point == "checkout.payment-request" && matches!(fault.effect, Effect::Duplicate)
+        });
+        let scenario = if plan.clicks > 1 {
+            "double-click"
+        } else if has_duplicates {
+            "delivered-twice"
+        } else if plan.card == Card::CardLostReply {
+            "lost-reply"
+        } else {
+            "sale"
+        };
+        self.prepare_as(scenario, plan).await
+    }
+
+    /// Creates the events, with the scenario and the protections in their names. The page's `labels.js` turns
+    /// those into titles. A name has at most 130 of the 200 bytes allowed.
+    pub(crate) async fn prepare_as(&self, scenario: &str, plan: &Plan) -> Result<(), ShopError> {
+        let Plan { seed, strategy, run, .. } = plan;
+        let protections =
+            format!("seats={strategy} charges={} keys={}", plan.charge_strategy(), plan.payment_key());
+        let name = format!("Round {seed} {strategy} {run}: {scenario} {protections}");
         for event in plan.event_ids() {
             self.create_event(&event, &name, plan.capacity).await?;
         }
         if plan.storm.is_some() {
-            let name = format!("Storm {} {} {}", plan.seed, plan.strategy, plan.run);
+            let name = format!("Storm {seed} {strategy} {run}: {protections}");
             self.create_event(&plan.storm_event_id(), &name, plan.storm_capacity()).await?;
         }
         Ok(())

@@ -24,8 +24,8 @@ import { sayWhy } from "./notice.js";
 
 /**
  * @typedef {import("./catalog.js").Event} Event
- * @typedef {{ id: string, title: string, time: string, isEarlier?: boolean }} Subject
- * @typedef {Subject & { report: Record<string, any>, readAt: string, isOld?: boolean }} Audit
+ * @typedef {{ id: string, event?: Event, time: string, isEarlier?: boolean }} Subject
+ * @typedef {Subject & { title: string, report: Record<string, any>, readAt: string, isOld?: boolean }} Audit
  */
 
 const REFRESH_MS = 1000;
@@ -126,7 +126,10 @@ async function read() {
   const failure = answers.find(({ ok, status }, at) => !ok && (status !== 404 || subjects[at].id === opened));
   if (failure) return showState(failure);
   const readAt = new Date().toLocaleTimeString(LANGUAGE);
-  const audits = answers.flatMap(({ ok, body }, at) => (ok ? { ...subjects[at], report: body, readAt } : []));
+  const audits = answers.flatMap(({ ok, body }, at) => {
+    const { id, event } = subjects[at];
+    return ok ? { ...subjects[at], title: event ? titleOf(event, body) : id, report: body, readAt } : [];
+  });
   reading.mustRepeat ||= isRunning || !audits.length || audits.some(({ report }) => report.purchases.pending);
   if (!audits.length) {
     const why = isRunning
@@ -142,11 +145,7 @@ async function read() {
 /** @type {(events: Event[], rounds: import("./rounds.js").Round[], isRunning: boolean) => Promise<Subject[]>} */
 async function findSubjects(events, rounds, isRunning) {
   /** @type {(event: Event) => Subject} */
-  const subjectOf = (event) => ({
-    id: event.id,
-    title: titleOf(event, rounds),
-    time: experimentOf(event) ? timeOf(event) : "",
-  });
+  const subjectOf = (event) => ({ id: event.id, event, time: experimentOf(event) ? timeOf(event) : "" });
   if (isRunning && !opened) return [];
   const sides = (isRunning ? [] : lastExperiments(events, rounds)).flatMap((experiment, at) =>
     experiment.map((event) => ({ ...subjectOf(event), isEarlier: at > 0 })),
@@ -156,7 +155,7 @@ async function findSubjects(events, rounds, isRunning) {
   const { ok, body } = await readEvent(id, TIMEOUT_MS);
   if (ok && body === EXAMPLE) return sides;
   // The audit also answers while inventory is down.
-  return [...sides, ok ? subjectOf(body) : { id, title: id, time: "" }];
+  return [...sides, ok ? subjectOf(body) : { id, time: "" }];
 }
 
 /**
@@ -235,6 +234,8 @@ function findingOf(report) {
 /** @type {(id: string, promise: string, audit: Audit) => HTMLElement} */
 function drawPromise(id, promise, { report, isOld }) {
   const { verdict = "", detail = "" } = report.invariants[id] ?? {};
+  // If I3 holds, each extra charge has its own purchase.
+  const hasSecondPurchases = id === "I3" && verdict === "pass" && report.double_charged > 0;
   const mark =
     verdict === "pass" || verdict === "fail"
       ? icon(verdict === "pass" ? "yes" : "no", 0, 0)
@@ -247,7 +248,7 @@ function drawPromise(id, promise, { report, isOld }) {
       {},
       picture(t(verdict || "skipped"), [mark], [-14, -14, 28, 28]),
       make("small", {}, id),
-      t(promise),
+      hasSecondPurchases ? t("{0}, but double clicks created second purchases", t(promise)) : t(promise),
     ),
     make(
       "p",

@@ -3,9 +3,10 @@
 // Each experiment creates its own events, and only their ids and names say so.
 
 import { ask } from "../api.js";
-import { LOCK_ALONE, halfOf, testedIn } from "../strategies.js";
+import { halfOf, testedIn } from "../strategies.js";
 import { sideBySide } from "../verdicts.js";
 import { LANGUAGE, t } from "../words.js";
+import { labelOf, parseName } from "./labels.js";
 
 /**
  * @typedef {import("./rounds.js").Round} Round
@@ -33,25 +34,27 @@ export const EXAMPLE = {
 };
 const EXAMPLE_NAMES = [EXAMPLE.name, "The last ticket"];
 
-/** Each pattern is for the id and the name of an event, with a space between them. */
+/**
+ * Each pattern is for the id and the name of an event, with a space between them. A scenario in the name
+ * replaces the title.
+ */
 const EXPERIMENTS = [
-  { pattern: /^round\d+-\S+ Round \d+ (\S+) /, title: "Round with “{0}” for the seats" },
-  { pattern: /^room-(\S+)-\w+ Last Ticket$/, title: "Sale to the phones with “{0}”" },
-  { pattern: /^scene-\S+ Step by step$/, title: "Step by step" },
-  { pattern: /^talk-\w+ Last Ticket$/, title: "A sale of the talk" },
+  { pattern: /^round\d+-\S+ Round \d+ \S+ /, title: "A round" },
+  { pattern: /^room-(?<seats>\S+)-\w+ Last Ticket$/, title: "Sale to the phones" },
+  { pattern: /^scene-\S+ Step by step(:|$)/, title: "Step by step" },
+  { pattern: /^talk-\w+ Last Ticket(:|$)/, title: "A sale of the talk" },
   { pattern: /^gala-[\da-f]{3}([\da-f]{5})? Gala$/, title: "A test of the lock cluster", hasNoRace: true },
-  { pattern: /^lab-\S+ Gala$/, title: "A sale of a lab" },
+  { pattern: /^(lab|round0)-\S+ Gala$/, title: "A sale of a lab" },
 ];
-/** @type {Record<string, string[] | undefined>} For rounds in which each buyer clicks once, or twice. */
-const SIDES = {
-  none: ["Without the lock", "Double clicks without the lock"],
-  [LOCK_ALONE]: ["With the lock", "Double clicks with the lock"],
-  raft: ["With lock and check", "Double clicks with lock and check"],
-};
 
-/** @param {Event} event */
-export const experimentOf = ({ id, name }) =>
-  EXPERIMENTS.find(({ pattern }) => pattern.test(`${id} ${name}`));
+/** @type {(event: Event) => import("./labels.js").Experiment | undefined} */
+export function experimentOf({ id, name }) {
+  for (const { pattern, ...experiment } of EXPERIMENTS) {
+    const match = pattern.exec(`${id} ${name}`);
+    if (match) return parseName(name) ?? { ...experiment, tests: "seats", settings: match.groups };
+  }
+  return undefined;
+}
 
 /** @type {(event: Event) => boolean} Rounds create more events for repeated requests. No list shows them. */
 export const isListed = ({ id }) => !/^(storm|probe)-/.test(id);
@@ -79,15 +82,13 @@ export async function readEvent(id, timeoutMs) {
 
 /**
  * Replaces the names that the shop has chosen. Those of users stay as they are.
- * @type {(event: Event, rounds: Round[]) => string}
+ * @type {(event: Event, report?: Record<string, any>) => string}
  */
-export function titleOf(event, rounds) {
+export function titleOf(event, report) {
   const { id, name } = event;
   const experiment = experimentOf(event);
-  if (!experiment) return id.startsWith("example-") && EXAMPLE_NAMES.includes(name) ? t(name) : name;
-  const request = rounds.find((round) => round.event_id === id)?.request;
-  const side = request && SIDES[testedIn(request)]?.[(request.clicks ?? 1) - 1];
-  return t(side ?? experiment.title, experiment.pattern.exec(`${id} ${name}`)?.[1]);
+  if (experiment) return labelOf(experiment, report);
+  return id.startsWith("example-") && EXAMPLE_NAMES.includes(name) ? t(name) : name;
 }
 
 /**
@@ -115,7 +116,8 @@ export function lastExperiments(newestFirst, rounds) {
   /** @param {Event} event Rounds are about seats or about money, and run alone or as a pair. */
   function kindOf(event) {
     const round = roundOf(event);
-    if (!round) return experimentOf(event);
+    if (event.id.startsWith("talk-")) return "talk";
+    if (!round) return experimentOf(event)?.title;
     const isPaired = Boolean(round.request.then) || rounds.some(({ next }) => next === round.id);
     return [round.request.clicks, isPaired].join();
   }
@@ -137,11 +139,22 @@ export function lastExperiments(newestFirst, rounds) {
  * @type {(events: Event[], roundOf: (event: Event) => Round | undefined) => Event[]}
  */
 function lastSides(events, roundOf) {
-  const [last, before] = events;
+  const [last, previous] = events;
   if (roundOf(last)) {
     const rounds = events.flatMap((event) => roundOf(event) ?? []).reverse();
     const sides = sideBySide(rounds, (request) => halfOf(testedIn(request)));
     return sides.flatMap((side) => events.filter(({ id }) => id === side?.event_id));
   }
+  // Skip repetitions of the last side, and the other events of its round.
+  const others = events.filter((it) => it.capacity === last.capacity && titleOf(it) !== titleOf(last));
+  // The load test runs three sides, and its last two would hide the damage.
+  const opposite = others.find((it) => it.id.startsWith("round") && halfOfEvent(it) !== halfOfEvent(last));
+  const before = opposite ?? others[0] ?? previous;
   return before?.capacity === last.capacity ? [before, last] : [last];
+}
+
+/** @param {Event} event */
+function halfOfEvent(event) {
+  const experiment = experimentOf(event);
+  return halfOf(experiment?.settings?.[experiment.tests] ?? "");
 }

@@ -8,7 +8,7 @@ import { make, say } from "../dom.js";
 import { readPrice } from "../price.js";
 import { fill, find, whileShown } from "../view.js";
 import { t } from "../words.js";
-import { EXAMPLE, experimentOf, isListed, readEvent, readRounds, timeOf, titleOf } from "./catalog.js";
+import { EXAMPLE, experimentOf, isListed, readEvent, timeOf, titleOf } from "./catalog.js";
 import { onSubmit } from "./forms.js";
 import { sayWhy } from "./notice.js";
 
@@ -23,8 +23,6 @@ const events = new Map();
 let next;
 /** @type {Set<string>} The ids of all pages so far. */
 const listed = new Set();
-/** @type {import("./rounds.js").Round[]} */
-let rounds = [];
 let mustRetry = false;
 let newId = freshKey();
 
@@ -72,7 +70,6 @@ function writeAddress() {
 
 /** Reads the newest events. Shows the event of the address, or else suggests one. */
 export async function refresh() {
-  rounds = await readRounds();
   mustRetry = !(await readPage());
   if (mustRetry || events.has(chosen)) return;
   const id = chosen || EXAMPLE.id;
@@ -153,7 +150,7 @@ function draw(id = chosen) {
  * @type {(all: Event[]) => Map<Event, string>}
  */
 function labelsOf(all) {
-  const entries = all.map((event) => ({ event, title: titleOf(event, rounds), time: timeOf(event) }));
+  const entries = all.map((event) => ({ event, title: titleOf(event), time: timeOf(event) }));
   return new Map(
     entries.map(({ event, title, time }) => {
       // The example has no creation time until its first purchase.

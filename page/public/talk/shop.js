@@ -80,13 +80,25 @@ export class Shop {
   }
 
   /**
+   * Creates an event whose name tells "Audit" what ran, in the format of `explore/labels.js`.
+   * @param {string} scenario
    * @param {number} capacity
-   * @param {string} [id]
+   * @param {Record<string, string>} headers of the purchases that will follow
    */
-  async createEvent(capacity, id = `talk-${freshKey()}`) {
+  createSale(scenario, capacity, headers) {
+    const { "lock-strategy": seats, "charge-strategy": charges, "payment-key": keys = "stable" } = headers;
+    const settings = `${scenario} seats=${seats} charges=${charges} keys=${keys}`;
+    return this.createEvent(capacity, `talk-${freshKey()}`, `Last Ticket: ${settings}`);
+  }
+
+  /**
+   * @param {number} capacity
+   * @param {string} id
+   */
+  async createEvent(capacity, id, name = "Last Ticket") {
     await this.call("POST", "/v1/events", {
       id,
-      name: "Last Ticket",
+      name,
       capacity,
       price: { amount_minor: 4900, currency: "EUR" },
     });

@@ -182,7 +182,8 @@ impl Harness {
     /// Creates an event, and returns the plan that generates its buyers' orders.
     pub(crate) async fn create_event(&self, strategy: Strategy, seats: u32) -> anyhow::Result<Plan> {
         let plan = Plan { capacity: seats, storm: None, ..Plan::new(RunId::fresh(), strategy) };
-        self.shop.prepare(&plan).await?;
+        // `prepare` would name the plan's protections, which several labs change afterwards.
+        self.shop.create_event(&plan.event_id(0), "Gala", seats).await?;
         Ok(plan)
     }
 

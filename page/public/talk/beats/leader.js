@@ -46,7 +46,7 @@ export const leader = {
         "This part needs a lock cluster of three members.",
       );
       watch = new LogWatch();
-      const eventId = (facts.eventId = await shop.createEvent(2));
+      const eventId = (facts.eventId = await shop.createSale("leader-fails", 2, ONE_LOCK));
       await watch.during(eventId, "Ana", () => shop.buy("Ana", eventId, ONE_LOCK));
       await shop.audit(eventId);
       await until(shop, facts, isWhole);

@@ -12,11 +12,9 @@ import { expect } from "../shop.js";
 export const purchase = {
   moves: [
     async (shop, facts) => {
-      const eventId = await shop.createEvent(1);
-      const { timings } = await shop.buy("Ana", eventId, {
-        "lock-strategy": "none",
-        "charge-strategy": "none",
-      });
+      const headers = { "lock-strategy": "none", "charge-strategy": "none" };
+      const eventId = await shop.createSale("purchase", 1, headers);
+      const { timings } = await shop.buy("Ana", eventId, headers);
       const { verdict, sold, charged } = await shop.audit(eventId);
       expect(verdict === "pass" && sold === 1);
       facts.bought = { eventId, sold, charged, ms: timings.total_ms };
@@ -32,13 +30,9 @@ export const purchase = {
  * @returns {Promise<Payment>}
  */
 async function payWith(shop, key) {
-  const eventId = await shop.createEvent(1);
-  await shop.buy(
-    "Ana",
-    eventId,
-    { "lock-strategy": "raft", "charge-strategy": "raft", "payment-key": key },
-    "card_lost_reply",
-  );
+  const headers = { "lock-strategy": "raft", "charge-strategy": "raft", "payment-key": key };
+  const eventId = await shop.createSale("lost-reply", 1, headers);
+  await shop.buy("Ana", eventId, headers, "card_lost_reply");
   const { verdict, double_charged: extra } = await shop.audit(eventId);
   const {
     statements: [{ charges }],

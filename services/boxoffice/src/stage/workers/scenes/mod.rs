@@ -230,11 +230,19 @@ impl Scenes {
     }
 }
 
-/// Creates the event that the scene's purchases buy.
+/// Creates the event that the scene's purchases buy. The page's `labels.js` turns its name into a title.
 async fn create_event(state: &AppState, scene: &Scene) -> Result<(), Problem> {
+    let scenario = match scene.setup.challenge {
+        Challenge::SellTwice => "sell-twice",
+        Challenge::PayTwice => "pay-twice",
+    };
+    let context = scene.setup.context();
+    let seats = context.strategy.expect("a scene sets its strategy");
+    let charges = context.charge_strategy_or(seats);
+    let keys = scene.setup.payment_key;
     let event = json!({
         "id": scene.event_id,
-        "name": "Step by step",
+        "name": format!("Step by step: {scenario} seats={seats} charges={charges} keys={keys}"),
         "capacity": scene.setup.challenge.seats(),
         "price": { "amount_minor": 4900, "currency": "EUR" }
     });
