@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::Value;
 use testkit::DEADLINE;
-use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::time::timeout;
 
@@ -61,6 +61,14 @@ impl ShopConsole {
             let bytes_read = timeout(DEADLINE, self.stderr.read_line(&mut log)).await;
             assert!(matches!(bytes_read, Ok(Ok(1..))), "no {text} in {log}");
         }
+        log
+    }
+
+    /// Presses Ctrl-C, and returns the rest of the log.
+    pub(crate) async fn interrupt(mut self) -> String {
+        testkit::signal(self.child.id().unwrap(), "INT");
+        let mut log = String::new();
+        timeout(DEADLINE, self.stderr.read_to_string(&mut log)).await.unwrap().unwrap();
         log
     }
 

@@ -1,6 +1,9 @@
 //! The shop logs the steps of a purchase and the changes in the lock cluster. In a burst of purchases, it
 //! omits lines and reports their number.
 
+mod damage;
+mod failures;
+
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -57,13 +60,14 @@ impl ShopLog {
 async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_the_id() {
     // At `info` level, request spans contain the purchase id, which must not leak into these lines.
     let (mut log, api) = ShopLog::start("info,last_ticket::purchases=debug").await;
-    api.event("gala", 1).await;
+    api.event_with("gala", json!({ "capacity": 1, "resell_cancelled": true })).await;
 
-    // Cause a declined card, a sale, its replay, a "sold out" and a cancellation.
+    // Cause a declined card, a sale, its replay, a reused key, a "sold out" and a cancellation.
     let buy = |buyer, card| send_retrying(api.purchase("secret-key", &cart(buyer, card, &["gala"])));
     buy("eve", "card_declined").await.is(402);
     let id = buy("ana", "card_lost_reply").await.is(201).body["id"].clone();
     buy("ana", "card_lost_reply").await.is(201);
+    buy("ana", "card_ok").await.is(422);
     buy("ben", "card_ok").await.is(409);
     api.cancel(&id).await;
 
@@ -79,15 +83,22 @@ async fn each_service_logs_its_step_of_a_purchase_without_the_key_the_card_or_th
         ("checkout-", json!({ "message": "purchase cancelled", "buyer": "ana" })),
         ("billing-", json!({ "message": "payment declined", "buyer": "eve" })),
         ("checkout-", json!({ "message": "purchase rejected", "reason": "payment-declined" })),
-        ("billing-", json!({ "message": "payment authorized", "buyer": "ana", "amount": "49.00 EUR" })),
+        ("billing-", json!({ "message": "payment authorized", "buyer": "ana", "amount": "50.00 EUR" })),
         ("billing-", json!({ "buyer": "ana", "payment_key": "stable" })),
         ("checkout-", json!({ "message": "purchase completed", "buyer": "ana", "tickets": 1 })),
         ("checkout-", json!({ "message": "purchase replayed", "buyer": "ana", "status": 201 })),
         ("checkout-", json!({ "message": "purchase rejected", "buyer": "ben", "reason": "sold-out" })),
+        ("checkout-", json!({ "message": "request rejected", "reason": "idempotency-key-reused" })),
+        ("inventory-", json!({ "message": "seats released", "buyer": "eve", "event": "gala", "seats": 1 })),
+        ("inventory-", json!({ "message": "seats released", "buyer": "ana", "reason": "tickets-cancelled" })),
+        ("gateway", json!({ "message": "card authorized", "amount": "50.00 EUR" })),
+        ("gateway", json!({ "message": "money refunded", "amount": "50.00 EUR" })),
     ];
     for (instance, fields) in expected_lines {
-        log.wait_for(instance, fields).await;
+        let line = log.wait_for(instance, fields).await;
+        assert!(line["trace.id"].is_string(), "{line}");
     }
+    assert_eq!(log.matching("gateway", &json!({ "amount": "50.00 EUR" })).len(), 2, "a replay was logged");
     assert_eq!(log.matching("", &json!({ "message": "purchase completed" })).len(), 1);
 
     let text = json!(log.matching("", &json!({ "target": "last_ticket::purchases" }))).to_string();
@@ -134,6 +145,11 @@ async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_reje
     let buyer = plans[0].burst_order(0).buyer;
     let stale =
         log.wait_for("inventory-", json!({ "message": "stale write rejected", "buyer": buyer })).await;
+    assert_eq!(stale["reason"], "old-token");
+    assert!(stale["token"].as_u64().unwrap() < stale["newer_token"].as_u64().unwrap(), "{stale}");
+    assert_eq!(stale["event"], json!(plans[0].event_id(0)));
+    assert_eq!(stale["event.id"], stale["event"]);
+    assert!(stale["trace.id"].is_string(), "{stale}");
     let holder = stale["service.instance"].as_str().unwrap();
     log.wait_for(holder, json!({ "message": "lock session lost, with any locks it held" })).await;
     log.wait_for(holder, json!({ "message": "using a new lock session" })).await;
@@ -172,6 +188,11 @@ async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_lev
     assert!(elected["term"].as_u64() > Some(1), "{elected}");
     log.wait_for("lock-node-", recovery("following a new leader")).await;
     log.wait_for(observer, warning(&format!("member {old_leader} is unreachable"))).await;
+    let fault = log.wait_for("boxoffice-1", warning("fault set")).await;
+    assert_eq!(fault["fault.point"], format!("raft.peer/{old_leader}"));
+    for member in [observer, &format!("lock-node-{old_leader}")] {
+        log.wait_for(member, json!({ "error": "an injected network partition" })).await;
+    }
 
     // Partitioning a second member loses the quorum.
     api.arm(&format!("raft.peer/{second_victim}"), "error=503").await;
@@ -183,14 +204,21 @@ async fn assert_failover_and_quorum_loss_are_logged(rust_log: &str, recovery_lev
         ready.body["detail"].as_str()?.starts_with("not ready: the lock cluster has no quorum").then_some(())
     })
     .await;
+    log.wait_for("boxoffice-1", warning("an instance is not ready")).await;
+    log.wait_for("boxoffice-1", warning("the shop is not ready")).await;
 
-    // Reconnect both members.
-    for member in [old_leader, second_victim] {
+    // Reconnect both members. The repeated request clears nothing.
+    for member in [old_leader, old_leader, second_victim] {
         send_retrying(api.request(Method::DELETE, &format!("/v1/faults/raft.peer/{member}"))).await;
     }
     log.wait_for(observer, recovery(&format!("member {old_leader} is reachable again"))).await;
     log.wait_for(observer, recovery("a quorum is reachable again")).await;
     log.wait_for("billing-2", recovery("using a new lock session")).await;
+    log.wait_for("boxoffice-1", recovery("an instance is ready again")).await;
+    log.wait_for("boxoffice-1", recovery("the shop is ready again")).await;
+    let last_point = format!("raft.peer/{second_victim}");
+    log.wait_for("boxoffice-1", json!({ "message": "fault cleared", "fault.point": last_point })).await;
+    assert_eq!(log.matching("", &recovery("fault cleared")).len(), 2);
 
     // Each change is logged once, so consecutive lines about a peer differ.
     let changes = log.matching(observer, &json!({ "peer.id": old_leader }));

@@ -1,0 +1,137 @@
+//! Log lines stay true when a write, a call or the program itself fails.
+
+use sqlx::Connection as _;
+use sqlx_sqlite::SqliteConnection;
+use testkit::Breakpoint;
+
+use super::*;
+use crate::support::client::local_url;
+
+impl ShopLog {
+    async fn execute(&self, service: &str, sql: &'static str) {
+        let url = format!("sqlite://{}/{service}.db", self.dir.path().display());
+        let mut connection = SqliteConnection::connect(&url).await.unwrap();
+        sqlx::raw_sql(sql).execute(&mut connection).await.unwrap();
+    }
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rejected_write_is_stale_only_if_its_fence_row_has_a_newer_token() {
+    const CLEANUP: &str = "delete from fence where owner is null";
+    const LATER_HOLDER: &str = "update fence set token = token + 1 where owner is null";
+    let (mut log, api) = ShopLog::start("").await;
+    api.event("gala", 4).await;
+
+    for service in ["checkout", "billing"] {
+        for (buyer, change) in [("valid", CLEANUP), ("stale", LATER_HOLDER)] {
+            let breakpoint = api.breakpoint(&format!("{service}.critical-section")).await;
+            let purchase = breakpoint.holds(api.purchase(service, &cart(buyer, "card_ok", &["gala"])));
+            let purchase = tokio::spawn(testkit::send(purchase));
+            breakpoint.reached_by(1).await;
+            log.execute(service, change).await;
+            breakpoint.release().await;
+            purchase.await.unwrap();
+        }
+
+        let first = log.wait_for(service, json!({ "message": "stale write rejected" })).await;
+        assert_eq!(first["buyer"], "stale");
+        assert_eq!(first["newer_token"], first["token"].as_u64().unwrap() + 1);
+        assert!(first["trace.id"].is_string(), "{first}");
+    }
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stale_write_without_a_newer_token_blames_the_version() {
+    let (mut log, api) = ShopLog::start("").await;
+    api.event("gala", 2).await;
+    let urls = api.ports().inventory.map(local_url);
+    let breakpoint = Breakpoint::pausing_at(&urls, "inventory.critical-section").await;
+    tokio::spawn(breakpoint.holds(api.purchase("k", &cart("ana", "card_ok", &["gala"]))).send());
+    breakpoint.reached_by(1).await;
+
+    // This strategy waits for Ana's lock to expire, but stores no token.
+    let rival = api.purchase("k", &cart("ben", "card_ok", &["gala"]));
+    send_retrying(rival.header("lock-strategy", "raft-unfenced")).await.is(201);
+    breakpoint.release().await;
+
+    let stale = log.wait_for("inventory-", json!({ "message": "stale write rejected" })).await;
+    assert_eq!(stale["reason"], "version-changed");
+    assert_eq!(stale["newer_token"], Value::Null);
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sale_that_is_saved_only_when_its_driver_gives_up_is_logged() {
+    // Giving up releases the lease, so this stops only the driver's regular write.
+    const FAIL_REGULAR_WRITE: &str = "create trigger broken before update on purchase
+        when old.answer_status is null and new.answer_status = 201 and new.claimed_by is not null
+        begin select raise(abort, 'broken'); end";
+    let (mut log, api) = ShopLog::start("").await;
+    api.event("gala", 1).await;
+    log.execute("checkout", FAIL_REGULAR_WRITE).await;
+
+    send_retrying(api.purchase("k", &cart("ana", "card_ok", &["gala"]))).await;
+    log.shop.read_log_until("a purchase cannot be saved").await;
+    log.wait_for("checkout-", json!({ "message": "purchase completed", "buyer": "ana" })).await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_reconciler_names_a_refund_mismatch() {
+    let (mut log, api) = ShopLog::start("").await;
+    let event = api.event("gala", 1).await;
+    let sale = send_retrying(api.purchase("k", &cart("ana", "card_ok", &["gala"]))).await;
+    let id = sale.body["id"].as_str().unwrap();
+    api.settled_audit(&event).await;
+
+    // Use the key of billing's refund "r" for another amount.
+    let amount = json!({ "amount_minor": 1, "currency": "EUR" });
+    let direct = json!({ "key": format!("{id}:refund:r"), "reference": id, "amount": amount });
+    send_retrying(api.request_on(api.ports().gateway, Method::POST, "/v1/refunds").json(&direct))
+        .await
+        .is(201);
+    let refund = api.request_on(api.ports().billing[0], Method::POST, &format!("/v1/payments/{id}/refunds"));
+    testkit::send(refund.json(&json!({ "id": "r" }))).await.is(422);
+
+    let lines = log.shop.read_log_until("a background job failed").await;
+    assert!(lines.contains("already used with a different amount"), "{lines}");
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_a_purchase_and_ctrl_c_log_no_warning() {
+    testkit::repeat_until("the log has no warning", async || {
+        let (log, api) = ShopLog::start("warn").await;
+        api.event("gala", 5).await;
+        // Captures are batched, so the last ones are still queued at the signal.
+        for key in ["a", "b", "c", "d", "e"] {
+            send_retrying(api.purchase(key, &cart("ana", "card_ok", &["gala"]))).await.is(201);
+        }
+
+        let warnings = log.shop.interrupt().await;
+        eprint!("{warnings}");
+        warnings.is_empty().then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_fatal_error_is_json_only_if_that_format_was_requested() {
+    let not_a_folder = tempfile::NamedTempFile::new().unwrap();
+    for (program, flags) in [("last-ticket", &[][..]), ("lock-node", &["--id", "1"])] {
+        let stderr_with = async |format| {
+            let mut command = testkit::command(testkit::binary(program));
+            command.args(flags).arg("--data-dir").arg(not_a_folder.path());
+            let output = command.env("LOG_FORMAT", format).env("RUST_LOG", "off").output().await.unwrap();
+            assert_eq!(output.status.code(), Some(1), "{output:?}");
+            String::from_utf8(output.stderr).unwrap()
+        };
+
+        assert!(stderr_with("auto").await.starts_with("Error: "));
+        let line: Value = serde_json::from_str(&stderr_with("json").await).unwrap();
+        assert_eq!(line["level"], "ERROR");
+        assert!(line["error"].as_str().unwrap().contains(not_a_folder.path().to_str().unwrap()), "{line}");
+    }
+}
