@@ -3,6 +3,8 @@
 //! A *side* is one variant of an experiment, such as "no lock". A *gap* is a part without a conclusive
 //! result.
 
+use ticketing_types::plural;
+
 use crate::evaluation::caveats::list;
 use crate::evaluation::conclusion::State;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
@@ -43,6 +45,24 @@ fn distinct_reasons(experiments: &[&ExperimentReport], state: State) -> Vec<Stri
     reasons
 }
 
+/// Describes damage that a side's cell does not count. Extra charges are no fault of the seat strategy that
+/// names the side, so their own settings are given.
+fn describe_other_damage(side: &SideReport) -> String {
+    let rounds = &side.result.rounds;
+    let extra_charges: i64 =
+        rounds.iter().flat_map(|round| &round.storm).map(|storm| storm.double_charged).sum();
+    if extra_charges > 0
+        && let Some(strategy) = rounds[0].charge_strategy
+    {
+        return format!(
+            "its retry storm made {}, with the charge strategy {strategy} and {} payment keys",
+            plural(extra_charges, "extra charge"),
+            rounds[0].payment_key
+        );
+    }
+    "the shop's records are wrong in a way that the table does not count".to_owned()
+}
+
 impl ExperimentReport {
     /// Names the part of this experiment that has no result.
     pub(crate) fn gap(&self) -> Option<String> {
@@ -74,7 +94,7 @@ impl ExperimentReport {
     /// Returns why `side` has the verdict `state`, or `None` if there is nothing to explain.
     fn reason(&self, side: &SideReport, state: State) -> Option<String> {
         if state == State::Damage && self.has_other_damage(side) {
-            return Some("the shop's records are wrong in a way that the table does not count".to_owned());
+            return Some(describe_other_damage(side));
         }
         let outcome = self.outcome(side);
         if outcome.state() == state { outcome.into_reason() } else { None }

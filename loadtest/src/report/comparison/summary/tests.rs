@@ -393,6 +393,21 @@ fn a_race_that_oversells_nothing_is_not_called_harmless() {
 }
 
 #[test]
+fn extra_charges_of_a_retry_storm_are_counted_and_blamed_on_the_charge_settings() {
+    let name = Experiment::LastTickets;
+    let mut round = round(name, Damage, 0, None);
+    let storm = json!({
+        "event_id": "s", "buyers": 40, "requests": 80, "sold": 69, "double_charged": 29,
+        "wrong_duplicates": 0, "outcomes": {},
+    });
+    round.storm = serde_json::from_value(storm).unwrap();
+    round.charge_strategy = Some(ticketing_types::ChargeStrategy::None);
+
+    let notes = reasons(&[&experiment(name, |_| vec![round.clone()])]).join("\n");
+    assert!(notes.contains("29 extra charges, with the charge strategy none and stable"), "{notes}");
+}
+
+#[test]
 fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges() {
     let name = Experiment::DoubleClick;
     let report = experiment(name, |side| {
