@@ -137,6 +137,22 @@ test("a visitor's clicks in Explore", (t) =>
       assert.deepEqual(listed, [[events[2], events[0]]]);
     });
 
+    await t.test("of a sale's events, Audit keeps the most damaged one", async () => {
+      const events = [4, 6, 5].map((sold, at) => ({
+        id: `round${at}-a-1`,
+        name: "Round 1 none a: sale seats=none charges=none keys=stable",
+        capacity: 4,
+        available: 0,
+        held: 0,
+        sold,
+      }));
+      const result = await page.evaluate(async (events) => {
+        const { lastExperiments, isOneOfSeveral } = await import("/assets/explore/catalog.js");
+        return [lastExperiments(events, []), isOneOfSeveral(events[1], events)];
+      }, events);
+      assert.deepEqual(result, [[[events[1]]], true]);
+    });
+
     await t.test("a line below the halls leads to the cause, and to the money", async () => {
       await openTab(page, "Seats");
       await shows(page, "#damage", /^Without a lock, the shop sold \d+ tickets instead of 10/);

@@ -12,6 +12,7 @@ import {
   describeWrongStock,
   experimentOf,
   isListed,
+  isOneOfSeveral,
   lastExperiments,
   readEvent,
   readRounds,
@@ -115,8 +116,9 @@ async function read() {
   const rounds = await readRounds();
   const isRunning = rounds.some(({ status }) => status === "running");
   const list = await ask("GET", "/v1/events");
+  const events = list.body?.events ?? [];
   // Half a round could pass, so an experiment gets no verdict before its end.
-  const subjects = await findSubjects(list.body?.events ?? [], rounds, isRunning);
+  const subjects = await findSubjects(events, rounds, isRunning);
   const answers = await Promise.all(
     subjects.map(({ id }) => ask("GET", `/v1/audit/${encodeURIComponent(id)}`)),
   );
@@ -127,8 +129,11 @@ async function read() {
   if (failure) return showState(failure);
   const readAt = new Date().toLocaleTimeString(LANGUAGE);
   const audits = answers.flatMap(({ ok, body }, at) => {
+    if (!ok) return [];
     const { id, event } = subjects[at];
-    return ok ? { ...subjects[at], title: event ? titleOf(event, body) : id, report: body, readAt } : [];
+    const name = event ? titleOf(event, body) : id;
+    const title = event && isOneOfSeveral(event, events) ? t("{0}, one of several events", name) : name;
+    return { ...subjects[at], title, report: body, readAt };
   });
   reading.mustRepeat ||= isRunning || !audits.length || audits.some(({ report }) => report.purchases.pending);
   if (!audits.length) {

@@ -107,6 +107,28 @@ export function describeWrongStock({ capacity, available, held, sold }) {
   );
 }
 
+/** @type {(event: Event) => string} A load test's sale can have the events "round0-…", "round1-…" and so on. */
+const saleOf = (event) => (experimentOf(event) ? event.id.replace(/^round\d+-/, "round0-") : event.id);
+
+/** @type {(event: Event, all: Event[]) => boolean} */
+export const isOneOfSeveral = (event, all) =>
+  all.some((it) => it.id !== event.id && saleOf(it) === saleOf(event));
+
+/**
+ * Keeps the event with the most lost writes of each sale, so that a lucky one does not hide the damage.
+ * @type {(events: Event[]) => Event[]}
+ */
+function worstOfEachSale(events) {
+  const lostWrites = (/** @type {Event} */ it) => Math.abs(it.sold + it.held + it.available - it.capacity);
+  /** @type {Map<string, Event>} */
+  const worst = new Map();
+  for (const event of events) {
+    const other = worst.get(saleOf(event));
+    if (!other || lostWrites(event) > lostWrites(other)) worst.set(saleOf(event), event);
+  }
+  return [...worst.values()];
+}
+
 /**
  * Returns the events of the last experiment of each kind that had buyers, the newest experiment first.
  * @type {(newestFirst: Event[], rounds: Round[]) => Event[][]}
@@ -121,7 +143,9 @@ export function lastExperiments(newestFirst, rounds) {
     const isPaired = Boolean(round.request.then) || rounds.some(({ next }) => next === round.id);
     return [round.request.clicks, isPaired].join();
   }
-  const sales = newestFirst.filter((it) => experimentOf(it) && (it.sold || it.held || roundOf(it)));
+  const sales = worstOfEachSale(
+    newestFirst.filter((it) => experimentOf(it) && (it.sold || it.held || roundOf(it))),
+  );
   // A sale without a race would pass, and hide the damage that "Seats" still shows.
   const races = sales.filter((event) => !experimentOf(event)?.hasNoRace);
   const events = races.length ? races : sales.slice(0, 1);
@@ -145,7 +169,7 @@ function lastSides(events, roundOf) {
     const sides = sideBySide(rounds, (request) => halfOf(testedIn(request)));
     return sides.flatMap((side) => events.filter(({ id }) => id === side?.event_id));
   }
-  // Skip repetitions of the last side, and the other events of its round.
+  // Skip repetitions of the last side.
   const others = events.filter((it) => it.capacity === last.capacity && titleOf(it) !== titleOf(last));
   // The load test runs three sides, and its last two would hide the damage.
   const opposite = others.find((it) => it.id.startsWith("round") && halfOfEvent(it) !== halfOfEvent(last));

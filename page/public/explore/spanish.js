@@ -276,6 +276,7 @@ Object.assign(SPANISH, {
   "A sale of the talk": "Una venta de la charla",
   "A test of the lock cluster": "Una prueba del clúster de bloqueo",
   "A sale of a lab": "Una venta de un laboratorio",
+  "{0}, one of several events": "{0}, uno de varios eventos",
   "Many buyers": "Muchos compradores",
   "Double clicks": "Dobles clics",
   "Payments sent twice": "Pagos enviados dos veces",
