@@ -95,8 +95,14 @@ impl HostedNode {
 /// Runs the member until `stop` is cancelled or the member fails, and then shuts it down. A failure also
 /// cancels `shutdown`, the program's token.
 async fn supervise(node: Node, stop: CancellationToken, shutdown: CancellationToken) -> anyhow::Result<()> {
+    let stopped = async {
+        // The host drains its requests between the two signals.
+        stop.run_until_cancelled(shutdown.cancelled()).await;
+        node.expect_shutdown();
+        stop.cancelled().await;
+    };
     let result = tokio::select! {
-        () = stop.cancelled() => Ok(()),
+        () = stopped => Ok(()),
         reason = node.failed() => {
             tracing::error!(reason, "the lock cluster's member in this process failed");
             shutdown.cancel();

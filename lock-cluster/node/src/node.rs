@@ -15,6 +15,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use anyhow::Context as _;
 use futures::FutureExt as _;
@@ -229,9 +230,16 @@ impl Node {
         }
     }
 
+    /// Stops warning about lost peers, which are often shutting down together with this member.
+    pub(crate) fn expect_shutdown(&self) {
+        self.consensus.is_stopping.store(true, Ordering::Relaxed);
+        self.peers.outages.mute();
+    }
+
     /// Like [`Node::shutdown`], but a leader first transfers leadership, so that clients need not wait for an
     /// election timeout. By default, the transfer takes at most a second plus two round trips.
     pub async fn hand_over_and_shut_down(self) {
+        self.expect_shutdown();
         if !self.hosts_all_members {
             self.consensus.hand_over(&self.service.status()).await;
         }

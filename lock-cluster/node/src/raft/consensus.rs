@@ -53,6 +53,8 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) is_campaigning: Arc<AtomicBool>,
     /// Whether this member leads, but cannot commit (`leadership/health.rs`).
     pub(super) is_stalled: Arc<AtomicBool>,
+    /// Whether this member's process has begun to shut down. Only logging uses this.
+    pub(crate) is_stopping: Arc<AtomicBool>,
     /// The latest round-trip time to each reachable peer (`transport/prober.rs`).
     pub(super) round_trips: Arc<Mutex<BTreeMap<u64, Duration>>>,
     /// Stops the timers when cancelled.
@@ -75,6 +77,7 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             timing: self.timing,
             is_campaigning: self.is_campaigning.clone(),
             is_stalled: self.is_stalled.clone(),
+            is_stopping: self.is_stopping.clone(),
             round_trips: self.round_trips.clone(),
             stopping: self.stopping.clone(),
             addresses: self.addresses.clone(),

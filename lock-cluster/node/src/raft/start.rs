@@ -67,6 +67,7 @@ impl<R: ServiceRt> Consensus<R> {
             timing,
             is_campaigning: Arc::new(AtomicBool::new(true)),
             is_stalled: Arc::default(),
+            is_stopping: Arc::default(),
             round_trips: Arc::default(),
             stopping: CancellationToken::new(),
             // A real member replaces these two defaults, through `with_addresses` and `with_leader_contact`.

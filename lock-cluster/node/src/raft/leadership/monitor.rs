@@ -2,6 +2,7 @@
 //!
 //! It polls, because openraft's metrics change with every entry, but not when a leader falls silent.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
@@ -55,9 +56,9 @@ impl LeaderMonitor {
         }
     }
 
-    /// Logs changes until the future is dropped. `is_reachable` takes a member id.
+    /// Logs changes until the shutdown begins. `is_reachable` takes a member id.
     pub(crate) async fn run(mut self, is_reachable: impl Fn(u64) -> bool) {
-        loop {
+        while !self.consensus.is_stopping.load(Ordering::Relaxed) {
             self.check_quorum(&is_reachable);
             self.check_leader();
             sleep(POLL_INTERVAL).await;

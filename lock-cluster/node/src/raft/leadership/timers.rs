@@ -82,7 +82,7 @@ impl<R: ServiceRt> Timers<R> {
         let stall = self.health.stall();
         self.consensus.is_stalled.store(stall.is_some(), Ordering::Relaxed);
         match (previous_stall, stall) {
-            (None, Some(stall)) => {
+            (None, Some(stall)) if !self.consensus.is_stopping.load(Ordering::Relaxed) => {
                 log_cluster!(WARN, self.consensus.id, "this leader cannot grant locks: {stall}")
             }
             (Some(_), None) => log_cluster!(RECOVERY, self.consensus.id, "this leader can grant locks again"),

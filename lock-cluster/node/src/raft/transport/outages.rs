@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::io::ErrorKind::{PermissionDenied, TimedOut, UnexpectedEof};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ const STARTUP_GRACE: Duration = Duration::from_secs(5);
 pub(crate) struct Outages {
     peers: Mutex<BTreeMap<u64, PeerState>>,
     started_at: Instant,
+    is_muted: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -43,11 +45,19 @@ enum Cause {
 
 impl Outages {
     pub(super) fn new() -> Self {
-        Self { peers: Mutex::default(), started_at: Instant::now() }
+        Self { peers: Mutex::default(), started_at: Instant::now(), is_muted: AtomicBool::new(false) }
+    }
+
+    /// Ignores all further failures.
+    pub(crate) fn mute(&self) {
+        self.is_muted.store(true, Ordering::Relaxed);
     }
 
     /// Records a failed call. Returns whether to log it: it begins an outage, or reveals a new cause.
     pub(super) fn note_failure(&self, member: u64, error: &io::Error) -> bool {
+        if self.is_muted.load(Ordering::Relaxed) {
+            return false;
+        }
         let mut peers = self.peers();
         let peer = peers.entry(member).or_default();
         let may_be_starting = peer.responded_at.is_none() && self.started_at.elapsed() < STARTUP_GRACE;
@@ -144,5 +154,8 @@ mod tests {
         // A second outage begins.
         advance(DEBOUNCE_WINDOW).await;
         assert!(outages.note_failure(PEER, &timeout));
+
+        outages.mute();
+        assert!(!outages.note_failure(OTHER_PEER, &timeout));
     }
 }
