@@ -24,6 +24,9 @@ const TRACE_ID: &str = "trace.id";
 const IDENTIFYING_FIELDS: [&str; 2] = [INSTANCE, TRACE_ID];
 /// The span fields that a text line inherits. At `debug` and `trace`, it inherits all of them.
 const INHERITED_FIELDS: [&str; 3] = [INSTANCE, TRACE_ID, "http.route"];
+/// PostgreSQL's warning about the precautionary rollback that follows a cancelled statement, as at shutdown.
+/// A filter by target would also hide the server's other warnings.
+const HARMLESS_ROLLBACK: &str = "there is no transaction in progress";
 
 /// The event formatter of the log layer.
 pub(super) struct LineFormat {
@@ -41,6 +44,9 @@ impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> fo
         if let Some(kind) = self.limiter.kind_of(event.metadata()) {
             let instance = Fields::find(event, context, INSTANCE);
             let message = if kind == Kind::Warning { Fields::find(event, context, "message") } else { None };
+            if message.as_deref() == Some(HARMLESS_ROLLBACK) {
+                return Ok(());
+            }
             if !self.limiter.allows(kind, Source { instance, message }, Instant::now()) {
                 return Ok(());
             }
@@ -336,6 +342,7 @@ mod tests {
                 tracing::warn!(target: FRONT_DOOR, "change");
             }
             tracing::warn!("rare");
+            tracing::warn!("there is no transaction in progress");
         });
 
         let count = |word| lines.iter().filter(|line| line.contains(word)).count();
@@ -343,5 +350,6 @@ mod tests {
         assert!(count("retry") < 200, "{lines:?}");
         assert_eq!(count("change"), 200);
         assert_eq!(count("rare"), 1);
+        assert_eq!(count("transaction"), 0);
     }
 }
