@@ -355,7 +355,7 @@ export default {
       {
         line: "In Raft, an entry needs a quorum: two of three.",
         notes:
-          "The old leader has dropped the entry that only it had, which never counted. This way to agree on one log is called Raft. Why not Redis? By default, Redis grants a lock before its replica has a copy. In lab 4, the replica takes over without Ana's lock, so only a check in the write can save the seat. Raft keeps the lock.",
+          "The old leader has dropped the entry that only it had, which never counted. This way to agree on one log is called Raft. Why not Redis? In lab 4, with the links intact, both keep Ana's lock when their leader fails. With the links cut, Redis grants her the lock and then loses it, while Raft refuses to grant it. Raft gives up availability for safety.",
       },
     ],
   },

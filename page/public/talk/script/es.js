@@ -355,7 +355,7 @@ export default {
       {
         line: "En Raft, una entrada necesita quórum: dos de tres.",
         notes:
-          "El líder anterior descartó la entrada que solo él tenía. Esta forma de acordar un registro se llama Raft. ¿Y Redis? Por defecto, da el bloqueo antes de copiarlo a su réplica. En el laboratorio 4, la réplica toma el mando sin el bloqueo de Ana, y solo un control al escribir salva el asiento. Raft conserva el bloqueo.",
+          "El líder anterior descartó la entrada que solo él tenía. Esta forma de acordar un registro se llama Raft. ¿Y Redis? En el laboratorio 4, con enlaces, ambos conservan el bloqueo de Ana cuando falla su líder. Sin enlaces, Redis se lo concede y luego lo pierde; Raft se niega a concederlo. Raft sacrifica disponibilidad por seguridad.",
       },
     ],
   },
