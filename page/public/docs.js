@@ -7,6 +7,7 @@ const ui = swagger({
   url: "/openapi.json",
   dom_id: "#swagger-ui",
   deepLinking: true,
+  defaultModelsExpandDepth: 0, // collapses the list of schemas
   tryItOutEnabled: true,
   responseInterceptor: (/** @type {any} */ response) => fillInId(withoutServer(response)),
 });

@@ -4,6 +4,18 @@ import assert from "node:assert/strict";
 import test from "node:test";
 import { shows, withShop } from "./browser.mjs";
 
+test("the schemas are collapsed, and the strategies are explained", () =>
+  withShop(async ({ visit }) => {
+    const page = await visit("/docs/");
+    await page.click("#operations-purchases-buy_tickets .opblock-summary-control");
+    await shows(page, '[data-param-name="Lock-Strategy"] li', /atomic: One conditional update/);
+    for (const path of ["/docs/", "/docs/services/"]) {
+      await page.goto(path);
+      await page.locator("section.models").waitFor();
+      assert.equal(await page.locator("section.models.is-open").count(), 0, path);
+    }
+  }));
+
 test("every Execute of /docs/ works, from the top", () =>
   withShop(async ({ shop, visit }) => {
     const page = await visit("/docs/");

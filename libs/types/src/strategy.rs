@@ -34,15 +34,23 @@ macro_rules! names {
             /// All variants, in declaration order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
+            /// The names of [`Self::ALL`].
+            pub const NAMES: &'static [&'static str] = &[$($text),+];
+
             /// Returns the name in JSON, headers and databases.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $text),+ }
             }
 
+            /// Returns the value's one-line explanation for `--help` and the API docs.
+            pub fn description(self) -> &'static str {
+                match self { $(Self::$variant => concat!($($help),*)),+ }.trim().trim_end_matches('.')
+            }
+
             /// Returns a flag's help text: `intro`, then one line for each value.
             pub fn help(intro: &str) -> String {
-                let lines = [$(($text, concat!($($help),*))),+]
-                    .map(|(name, help)| format!("  {name:13} {}\n", help.trim_end_matches('.')));
+                let lines = [$(Self::$variant),+]
+                    .map(|value| format!("  {:13}  {}\n", value.name(), value.description()));
                 format!("{intro}\n{} ", lines.concat())
             }
         }
@@ -75,8 +83,7 @@ macro_rules! names {
                         return Ok(value);
                     }
                 }
-                let known: Vec<_> = Self::ALL.iter().map(|value| value.name()).collect();
-                Err(Invalid::expected(format!("known names are {}", known.join(", "))))
+                Err(Invalid::expected(format!("known names are {}", Self::NAMES.join(", "))))
             }
         }
 

@@ -24,6 +24,8 @@ pub(super) fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
     ])
     // Hide the "Execute" button, because a browser cannot call the ports of these services.
     .supported_submit_methods(Vec::<String>::new())
+    // Collapse the list of schemas.
+    .default_models_expand_depth(0)
     // The default validator is a server on the internet.
     .validator_url("none");
 

@@ -77,6 +77,7 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
                 operation.security = Some(presenter_security(has_token));
             }
             add_errors(operation);
+            explain_strategies(operation);
         }
         // OpenAPI has no wildcards. Its clients encode the slashes of a value, which these routes also
         // accept.
@@ -86,6 +87,24 @@ pub(super) fn complete(mut document: OpenApi, has_token: bool) -> OpenApi {
     add_health_routes(&mut document);
     sort_by_tag(&mut document);
     document
+}
+
+/// Lists the values of the strategy headers in their descriptions. Swagger UI would show only their names.
+fn explain_strategies(operation: &mut Operation) {
+    for parameter in operation.parameters.iter_mut().flatten() {
+        let RefOr::T(parameter) = parameter else { continue };
+        let values: Vec<_> = match parameter.name.as_str() {
+            "Lock-Strategy" => {
+                Strategy::ALL.iter().map(|value| (value.name(), value.description())).collect()
+            }
+            "Charge-Strategy" => {
+                ChargeStrategy::ALL.iter().map(|value| (value.name(), value.description())).collect()
+            }
+            _ => continue,
+        };
+        let list: String = values.iter().map(|(name, text)| format!("\n- `{name}`: {text}")).collect();
+        parameter.description.get_or_insert_default().push_str(&format!(":\n{list}"));
+    }
 }
 
 /// Returns the security requirements of a route that only the presenter may call.
