@@ -1,9 +1,12 @@
-//! The layout of `-h` and `--help`, and our help texts for goose's flags.
+//! The layout of `-h` and `--help`, our help texts for goose's flags, and the values that a shell completes.
 
+use clap::builder::PossibleValue;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, CommandFactory as _};
-use kit_output::{Help, Summary};
-use loadtest::cli::Args;
+use clap::{Command, CommandFactory as _, ValueEnum};
+use kit_output::{Help, Summary, complete_values};
+use loadtest::cli::{Args, Measurement};
+use loadtest::experiment::Experiment;
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 // Flags that several summaries list, as `(usage, description)`.
 const TARGET_FLAG: (&str, &str) = ("--target URL", "Test this running shop");
@@ -166,6 +169,30 @@ pub(crate) fn explain_unknown_k6_flag(error: &mut clap::Error) {
         let advice = "not all k6 flags are supported. `loadtest run --help` lists those that are";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
     }
+}
+
+/// Returns the command definition used for shell completions.
+pub(crate) fn command_for_completions() -> Command {
+    let names = |names: &[&'static str]| names.iter().map(PossibleValue::new).collect::<Vec<_>>();
+    let mut command = Args::command();
+    for (flag, values) in [
+        ("strategy", names(Strategy::NAMES)),
+        ("strategies", [names(Strategy::NAMES), names(&["all"])].concat()),
+        ("charge-strategy", names(ChargeStrategy::NAMES)),
+        ("payment-key", names(PaymentKey::NAMES)),
+        ("experiments", variants_or_all::<Experiment>()),
+        ("measure", variants_or_all::<Measurement>()),
+        ("summary-time-unit", names(&["s", "ms", "us"])),
+    ] {
+        command = complete_values(command, flag, &values.into());
+    }
+    command
+}
+
+fn variants_or_all<T: ValueEnum>() -> Vec<PossibleValue> {
+    let variants = T::value_variants().iter().filter_map(T::to_possible_value);
+    // Drop the descriptions, because the script for fish does not escape their quotes.
+    variants.map(|variant| variant.help(None)).chain(["all".into()]).collect()
 }
 
 /// Returns the command definition used for help output, with goose's flags reworded or hidden.

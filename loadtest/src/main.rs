@@ -8,7 +8,7 @@ use std::io::Write as _;
 use std::process::{self, ExitCode};
 
 use anyhow::Context as _;
-use clap::{CommandFactory as _, Parser as _};
+use clap::Parser as _;
 use kit_output::{Output, errln};
 use loadtest::cli::{Args, Command};
 use service_kit::{args, limits, shutdown, telemetry};
@@ -71,7 +71,7 @@ fn run(args: Args) -> anyhow::Result<u8> {
             block_on_until_signal(loadtest::throughput::run(&args))
         }
         Command::Completions { shell } => {
-            kit_output::completions(shell, Args::command(), "loadtest");
+            kit_output::completions(shell, help::command_for_completions(), "loadtest");
             Ok(0)
         }
     }

@@ -22,7 +22,7 @@ use std::fmt;
 use std::io::{self, IsTerminal as _, Write};
 use std::os::fd::{AsRawFd, RawFd};
 
-pub use cli::{completions, usage};
+pub use cli::{complete_values, completions, usage};
 pub use dropped::{dropped_lines, report_drops_as_json};
 pub use exit::{Output, flush, watch_signals};
 pub use help::{Help, Summary};

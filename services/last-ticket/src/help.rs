@@ -1,7 +1,12 @@
-//! The layout of `-h` and `--help`.
+//! The layout of `-h` and `--help`, a tip for a usage error, and the values that a shell completes.
 
-use clap::{Command, CommandFactory as _};
-use kit_output::{Help, Summary};
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue};
+use clap::{Command, CommandFactory as _, ValueEnum as _};
+use exercises::{Lang, Language};
+use kit_output::{Help, Summary, complete_values};
+use ticketing_types::Strategy;
 
 use crate::cli::Args;
 
@@ -129,6 +134,31 @@ pub(crate) const HELP: Help = Help {
         ("Logging and runtime", "--log-format --otlp-endpoint --worker-threads --stop-delay-ms --page-dir"),
     ],
 };
+
+/// Adds a tip if `--lang` has a value of `--language`, or the reverse.
+pub(crate) fn suggest_other_language_flag(error: &mut clap::Error, arguments: &[OsString]) {
+    let has_both_flags = arguments.iter().any(|word| word == "workshop" || word == "exercise");
+    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let flag = context(ContextKind::InvalidArg);
+    let value = context(ContextKind::InvalidValue);
+
+    let ignore_case = true;
+    let tip = match flag.split(' ').next() {
+        Some("--lang") if has_both_flags && Language::from_str(&value, ignore_case).is_ok() => {
+            format!("for the programming language, use `--language {value}`")
+        }
+        Some("--language") if Lang::from_str(&value, ignore_case).is_ok() => {
+            format!("for the display language, use `--lang {value}`")
+        }
+        _ => return,
+    };
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+}
+
+/// Returns the command tree used for shell completions.
+pub(crate) fn command_for_completions() -> Command {
+    complete_values(Args::command(), "strategy", &Strategy::NAMES.into())
+}
 
 /// Returns the command tree used to render help. `workshop --help` only mentions the global flags in its
 /// footer, because they are meant for operators.

@@ -10,7 +10,6 @@ mod welcome;
 use std::process::ExitCode;
 use std::thread;
 
-use clap::CommandFactory as _;
 use cli::Command;
 use kit_output::Output;
 use last_ticket::lab;
@@ -30,7 +29,8 @@ fn main() -> ExitCode {
     let output = Output::start("last-ticket");
     let args = match cli::Args::read() {
         Ok(args) => args,
-        Err(error) => {
+        Err(mut error) => {
+            help::suggest_other_language_flag(&mut error, &cli::arguments());
             // Clap also reports `--help` and `--version` as errors.
             let status = help::HELP.usage(&error, help::command(), &cli::arguments(), EXIT_USAGE);
             return output.finish(status, EXIT_FAILURE);
@@ -106,7 +106,7 @@ async fn run(args: cli::Args) -> anyhow::Result<ExitCode> {
         Some(Command::Exercise(args)) => return Ok(exercises::run(args).await),
         Some(Command::Service(service)) => service.run(args.stop.on_signal()?).await?,
         Some(Command::Completions { shell }) => {
-            kit_output::completions(shell, cli::Args::command(), "last-ticket");
+            kit_output::completions(shell, help::command_for_completions(), "last-ticket");
         }
         None => {
             let shutdown = args.stop.on_signal()?;

@@ -101,6 +101,23 @@ fn the_error_for_a_wrong_value_names_its_variable() {
 }
 
 #[test]
+fn a_value_of_the_other_language_flag_gets_a_tip() {
+    for (line, expected_tip) in [
+        ("last-ticket workshop --lang python", Some("use `--language python`")),
+        ("last-ticket exercise 1 --lang=JS", Some("use `--language JS`")),
+        ("last-ticket workshop --language es", Some("use `--lang es`")),
+        ("last-ticket workshop --lang klingon", None),
+        // A lab has no `--language`.
+        ("last-ticket lab 1 --lang python", None),
+    ] {
+        let stderr = String::from_utf8(command(line).output().unwrap().stderr).unwrap();
+        assert!(stderr.contains("possible values"), "{line}: {stderr}");
+        let tip = stderr.lines().find_map(|line| Some(line.split_once("language, ")?.1));
+        assert_eq!(tip, expected_tip, "{line}: {stderr}");
+    }
+}
+
+#[test]
 fn workshop_help_hides_the_operator_flags_which_still_work() {
     let help = run("last-ticket workshop --help");
     for word in ["OpenTelemetry", "SIGTERM"] {

@@ -45,13 +45,14 @@
 //! | [`lifecycle`] | startup, restart, graceful shutdown and startup failures |
 //! | [`rush`], [`lock_timeout`] | admission queues and lock wait timeouts under overload |
 //! | [`logs`], [`logged_events`] | logging settings, and what the default log shows |
-//! | [`help`], [`exercise`] | the help texts, and the `exercise` command |
+//! | [`help`], [`completions`], [`exercise`] | the help texts, tab completion, and the `exercise` command |
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the test harness captures it")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod api_document;
 mod audit;
 mod cannot_write;
+mod completions;
 mod crash;
 mod database_urls;
 mod dns_discovery;
