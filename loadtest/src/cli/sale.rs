@@ -121,4 +121,20 @@ impl SaleArgs {
     pub(crate) fn command_line(&self) -> CommandLine {
         self.typed.command_line("sale", &Self::command())
     }
+
+    /// Returns the flag `--long` as the user spelled it, which may be an alias or its short form. clap does
+    /// not record that, so this searches the process's arguments.
+    pub(crate) fn flag_as_typed(long: &str) -> String {
+        let command = Self::command();
+        let mut other_spellings = Vec::new();
+        if let Some(flag) = command.get_arguments().find(|flag| flag.get_long() == Some(long)) {
+            other_spellings
+                .extend(flag.get_all_aliases().into_iter().flatten().map(|alias| format!("--{alias}")));
+            other_spellings.extend(flag.get_short().map(|short| format!("-{short}")));
+        }
+
+        let is_typed =
+            |spelling: &String| std::env::args_os().any(|word| word.to_string_lossy().starts_with(spelling));
+        other_spellings.into_iter().find(is_typed).unwrap_or_else(|| format!("--{long}"))
+    }
 }

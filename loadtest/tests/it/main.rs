@@ -255,6 +255,28 @@ async fn nothing_to_run_gives_status_3() {
 }
 
 #[tokio::test]
+async fn a_flag_that_contradicts_the_stages_is_named_as_typed() {
+    let script = "the stages in steady.toml";
+    let cases = [
+        ("--script steady.toml --duration 3s", script, "--duration"),
+        ("--script steady.toml --run-time=3s", script, "--run-time"),
+        ("--script steady.toml --vus 3", script, "--vus"),
+        ("--script steady.toml -u3", script, "-u"),
+        ("--script steady.toml --iterations 2", script, "--iterations"),
+        ("--script steady.toml --increase-rate 2", script, "--increase-rate"),
+        ("--test-plan 1,1s;0,0 --duration 3s", "the steps of --test-plan", "--duration"),
+    ];
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts");
+    for_each_concurrent(cases, async |(flags, source, flag)| {
+        let (status, output) = loadtest(&format!("sale {flags}"), &scripts).await;
+        assert_eq!(status, Some(exit::ERROR), "{flags}");
+        assert!(output.contains(source), "{output}");
+        assert!(output.contains(&format!("leave out {flag},")), "{output}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_missed_threshold_gives_status_4() {
     let sale = async |threshold: &str| {
         let toy = ToyShop::start(None).await;

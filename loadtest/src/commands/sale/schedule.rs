@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use goose::config::GooseConfiguration;
 use serde_json::json;
 
@@ -91,12 +91,11 @@ impl Schedule {
 /// Merges the script's stages and our defaults into goose's configuration, and enforces the user limits.
 pub(super) fn apply(args: &SaleArgs, script: Option<&Script>) -> anyhow::Result<GooseConfiguration> {
     let mut config = args.goose.clone();
-    ensure!(
-        script.is_none() || config.users.is_none(),
-        "the script's stages set the number of users: leave out --users"
-    );
     let steps = match test_plan(&config)?.or(script.map(Script::steps)) {
-        Some(steps) => Some(steps),
+        Some(steps) => {
+            reject_ramp_flags(args)?;
+            Some(steps)
+        }
         None => normalize_ramp_flags(&mut config, &Defaults::of(args))?,
     };
 
@@ -107,6 +106,32 @@ pub(super) fn apply(args: &SaleArgs, script: Option<&Script>) -> anyhow::Result<
     let mut fields = serde_json::to_value(config)?;
     fields["test_plan"] = steps.map(|steps| json!({ "steps": steps, "current": 0 })).into();
     Ok(serde_json::from_value(fields)?)
+}
+
+/// Fails if a flag sets a part of the schedule that the script or `--test-plan` defines. goose's own error
+/// would name `--test-plan` in both cases, and never an alias.
+fn reject_ramp_flags(args: &SaleArgs) -> anyhow::Result<()> {
+    let goose = &args.goose;
+    // goose treats zero as unset.
+    let has_time =
+        |time: &Option<String>| time.as_ref().is_some_and(|time| parse::seconds(time) != Ok(Duration::ZERO));
+    let flags = [
+        ("users", goose.users.is_some()),
+        ("run-time", has_time(&goose.run_time)),
+        ("iterations", goose.iterations.is_some_and(|iterations| iterations > 0)),
+        ("increase-time", has_time(&goose.increase_time)),
+        ("increase-rate", goose.increase_rate.is_some()),
+        ("decrease-time", has_time(&goose.decrease_time)),
+        ("decrease-rate", goose.decrease_rate.is_some()),
+    ];
+    let Some((flag, _)) = flags.into_iter().find(|&(_, is_set)| is_set) else { return Ok(()) };
+
+    let flag = SaleArgs::flag_as_typed(flag);
+    let source = match &args.script {
+        Some(script) if test_plan(goose)?.is_none() => format!("the stages in {}", script.display()),
+        _ => "the steps of --test-plan".to_owned(),
+    };
+    bail!("{source} set the number of users and the duration: leave out {flag}, or change them")
 }
 
 /// Whether no flag, variable or script sets the number of buyers or seats.
