@@ -6,10 +6,8 @@ import http from 'k6/http';
 import { check, fail, sleep } from 'k6';
 import { Counter } from 'k6/metrics';
 
-// The address may be copied from a browser. A path other than a page's stays: it is a reverse proxy's prefix.
-const BASE_URL = (__ENV.BASE_URL || 'http://127.0.0.1:8080')
-  .replace(/(\/index\.html)?\/*([?#].*)?$/, '')
-  .replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
+// The address may be copied from a browser, and then end in the path of a page.
+const ADDRESS = (__ENV.BASE_URL || 'http://127.0.0.1:8080').replace(/(\/index\.html)?\/*([?#].*)?$/, '');
 const BUYERS = Number(__ENV.BUYERS || 100);
 const SEATS = Number(__ENV.SEATS || 10);
 const headers = {
@@ -40,37 +38,53 @@ export const options = {
   },
 };
 
-/** @returns {string} the id of a new event */
+/**
+ * Returns the shop's URL. A page's path stays only if the API responds under it, behind a reverse proxy.
+ * @returns {string}
+ */
+function findShop() {
+  const withoutPage = ADDRESS.replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
+  if (withoutPage === ADDRESS) return ADDRESS;
+  const responseCallback = http.expectedStatuses({ min: 0, max: 599 });
+  const res = http.get(`${ADDRESS}/v1/events?limit=1`, { responseCallback });
+  return res.status === 200 && String(res.body).startsWith('{') ? ADDRESS : withoutPage;
+}
+
+/** @typedef {{ shop: string, event: string }} Sale the shop's URL, and the id of a new event */
+
+/** @returns {Sale} */
 export function setup() {
+  const shop = findShop();
   const id = `rush-${Date.now()}`;
   const event = { id, name: id, capacity: SEATS, price: { amount_minor: 4900, currency: 'EUR' } };
-  const res = http.post(`${BASE_URL}/v1/events`, JSON.stringify(event), { headers });
+  const res = http.post(`${shop}/v1/events`, JSON.stringify(event), { headers });
   if (res.status !== 201) fail(`cannot create an event in the shop at BASE_URL: ${res.error || res.body}`);
-  return id;
+  return { shop, event: id };
 }
 
 /**
  * Opens this buyer's connection, and waits until all buyers have had their turn. macOS keeps only 128 new
  * connections waiting, and may reset the others. A health check can then be repeated, but a repeated purchase
  * would change the experiment.
+ * @param {string} shop
  */
-function connectInTurn() {
+function connectInTurn(shop) {
   const TURN_S = 0.002;
   const responseCallback = http.expectedStatuses(0, 200); // 0 means no answer
   sleep(__VU * TURN_S);
   for (let tries = 0; tries < 20; tries++) {
-    if (http.get(`${BASE_URL}/healthz`, { responseCallback }).status !== 0) break;
+    if (http.get(`${shop}/healthz`, { responseCallback }).status !== 0) break;
     sleep(Math.random() / 5);
   }
   const elapsedS = (Date.now() - exec.scenario.startTime) / 1000;
   sleep(Math.max(0, BUYERS * TURN_S + 0.5 - elapsedS));
 }
 
-/** @param {string} event */
-export default function (event) {
-  if (BUYERS > 100) connectInTurn();
+/** @param {Sale} sale */
+export default function ({ shop, event }) {
+  if (BUYERS > 100) connectInTurn(shop);
   const order = { buyer: `buyer-${__VU}`, items: [{ event_id: event, quantity: 1 }], card: 'card_ok' };
-  const res = http.post(`${BASE_URL}/v1/purchases`, JSON.stringify(order), {
+  const res = http.post(`${shop}/v1/purchases`, JSON.stringify(order), {
     headers: { ...headers, 'Idempotency-Key': crypto.randomUUID() },
     tags: { name: 'purchase' },
     timeout: '115s', // an overloaded shop can take longer than the default of 60s
@@ -79,9 +93,9 @@ export default function (event) {
   sold.add(res.status === 201);
 }
 
-/** @param {string} event */
-export function teardown(event) {
-  const audit = http.get(`${BASE_URL}/v1/audit/${event}?wait=30s`);
+/** @param {Sale} sale */
+export function teardown({ shop, event }) {
+  const audit = http.get(`${shop}/v1/audit/${event}?wait=30s`);
   oversold.add(Number(audit.json('oversold')));
   auditsPassed.add(audit.json('verdict') === 'pass');
 }

@@ -7,7 +7,7 @@
 import http from 'k6/http';
 import { sleep } from 'k6';
 import { Counter, Trend } from 'k6/metrics';
-import { BASE_URL, createEvent, purchase } from './lib/shop.js';
+import { createEvent, purchase, shopUrl } from './lib/shop.js';
 
 const BUYERS = Number(__ENV.BUYERS || 8);
 const SALE_SECONDS = Number(__ENV.SALE_SECONDS || 60);
@@ -58,7 +58,7 @@ export default function (event) {
 export function teardown(event) {
   const deadline = Date.now() + REPEAT_SECONDS * 1000;
   while (Date.now() < deadline) {
-    const res = http.get(`${BASE_URL}/v1/audit/${event}?wait=10s`);
+    const res = http.get(`${shopUrl()}/v1/audit/${event}?wait=10s`);
     if (res.status === 200 && res.json('verdict') !== 'unknown') {
       audited.add(Number(res.json('sold')));
       auditsPassed.add(res.json('verdict') === 'pass');
@@ -109,5 +109,5 @@ function buy(event) {
 
 /** @returns {boolean} */
 function isEndedEarly() {
-  return Boolean(__ENV.UNTIL_EVENT) && http.get(`${BASE_URL}/v1/events/${__ENV.UNTIL_EVENT}`).status === 200;
+  return Boolean(__ENV.UNTIL_EVENT) && http.get(`${shopUrl()}/v1/events/${__ENV.UNTIL_EVENT}`).status === 200;
 }

@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use buyers::{RunId, Shop, Tether};
 use kit_output::errln;
 use kit_text::postgres_url::per_service_url;
-use service_kit::input::{shop_url, with_scheme, without_password};
+use service_kit::input::{browser_url, with_scheme, without_password};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -82,7 +82,8 @@ impl Target {
                 args.lock_pass_on.is_none(),
                 "--lock-pass-on-ms cannot change a running shop: start that shop with this flag"
             );
-            let url = shop_url(url).map_err(anyhow::Error::msg)?;
+            let url = browser_url(url).map_err(anyhow::Error::msg)?;
+            let url = Shop::new(&url)?.base_without_page().await;
             return Self::connect(args, &url, format!("the shop at {}", without_password(&url)), None);
         }
         let program = std::env::current_exe()?.with_file_name("last-ticket");

@@ -2,8 +2,10 @@
 # The functions of the labs' "By hand" blocks. Each block runs in ( ), so an error ends the block and not your shell.
 set -eo pipefail
 shop=${LAB_TARGET:-http://127.0.0.1:8080}
-# The address may have been copied from a browser.
-shop=$(sed -E 's,[?#].*,,; s,/(index\.html)?$,,; s,([^/])/(explore|notes|buy|workbench|docs|docs/services)$,\1,' <<<"$shop")
+# The address may have been copied from a browser. A page's path stays only if the API responds under it, behind a reverse proxy.
+shop=$(sed -E 's,[?#].*,,; s,/(index\.html)?$,,' <<<"$shop")
+without_page=$(sed -E 's,([^/])/(explore|notes|buy|workbench|docs|docs/services)$,\1,' <<<"$shop")
+[[ $shop == "$without_page" || $(curl -sf --noproxy '*' --max-time 40 "$shop/v1/events?limit=1") == '{'* ]] || shop=$without_page
 token=${PRESENTER_TOKEN-}
 
 send() { # send URL [OPTIONS]: curl with JSON and the token; other users could read a token in an argument

@@ -15,7 +15,7 @@ use reqwest::header::{AUTHORIZATION, HeaderValue};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use service_kit::input::without_password;
+use service_kit::input::{shop_url, without_password};
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseView;
@@ -124,6 +124,18 @@ impl Shop {
     /// Returns the base URL.
     pub fn base(&self) -> &str {
         &self.base
+    }
+
+    /// Returns the base URL without a page's path, such as `/buy`, which an address from a browser may have.
+    /// If the API responds under that path, it is a reverse proxy's prefix, and stays.
+    pub async fn base_without_page(&self) -> String {
+        let stripped = shop_url(&self.base).ok().filter(|stripped| *stripped != self.base);
+        match stripped {
+            Some(stripped) if self.get::<Value>("finding the API", "/v1/events?limit=1").await.is_err() => {
+                stripped
+            }
+            _ => self.base.clone(),
+        }
     }
 
     /// Returns the HTTP client.

@@ -27,19 +27,29 @@ pub fn http_url(text: &str) -> Result<String, String> {
     }
 }
 
-/// Parses the shop's base URL, which may have been copied from a browser's address bar. Removes the query,
-/// the fragment and the path of one of the shop's pages. Any other path is kept as a reverse proxy's prefix.
+/// Parses the shop's base URL like [`browser_url`], and also removes the path of one of the shop's pages. Any
+/// other path is kept as a reverse proxy's prefix.
 ///
 /// # Errors
 /// The same as [`http_url`].
 pub fn shop_url(text: &str) -> Result<String, String> {
     const PAGES: [&str; 6] = ["/explore", "/notes", "/buy", "/workbench", "/docs", "/docs/services"];
 
-    let mut url = Url::parse(&http_url(text)?).map_err(|error| error.to_string())?;
-    let path = url.path().trim_end_matches("/index.html").trim_end_matches('/').to_owned();
-    let proxy_prefix = PAGES.iter().find_map(|page| path.strip_suffix(page)).unwrap_or(&path);
+    let mut url = Url::parse(&browser_url(text)?).map_err(|error| error.to_string())?;
+    let path = url.path().to_owned();
+    url.set_path(PAGES.iter().find_map(|page| path.strip_suffix(page)).unwrap_or(&path));
+    Ok(url.as_str().trim_end_matches('/').to_owned())
+}
 
-    url.set_path(proxy_prefix);
+/// Parses a URL that may have been copied from a browser's address bar. Removes the query, the fragment and
+/// `/index.html`.
+///
+/// # Errors
+/// The same as [`http_url`].
+pub fn browser_url(text: &str) -> Result<String, String> {
+    let mut url = Url::parse(&http_url(text)?).map_err(|error| error.to_string())?;
+    let path = url.path().trim_end_matches("/index.html").to_owned();
+    url.set_path(&path);
     url.set_query(None);
     url.set_fragment(None);
     Ok(url.as_str().trim_end_matches('/').to_owned())

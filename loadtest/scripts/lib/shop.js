@@ -3,10 +3,11 @@ import http from 'k6/http';
 import { fail } from 'k6';
 import { Counter } from 'k6/metrics';
 
-// The address may be copied from a browser. A path other than a page's stays: it is a reverse proxy's prefix.
-export const BASE_URL = (__ENV.BASE_URL || 'http://127.0.0.1:8080')
-  .replace(/(\/index\.html)?\/*([?#].*)?$/, '')
-  .replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
+// The address may be copied from a browser, and then end in the path of a page.
+const ADDRESS = (__ENV.BASE_URL || 'http://127.0.0.1:8080').replace(/(\/index\.html)?\/*([?#].*)?$/, '');
+/** Until `shopUrl` has checked, a page's path is assumed to be no proxy prefix. */
+export let BASE_URL = ADDRESS.replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
+let isUrlKnown = BASE_URL === ADDRESS;
 const headers = {
   'Content-Type': 'application/json',
   'Lock-Strategy': __ENV.STRATEGY || 'raft',
@@ -31,13 +32,28 @@ export const correct = {
 };
 
 /**
+ * Returns the shop's URL. A page's path stays only if the API responds under it, behind a reverse proxy.
+ * @returns {string}
+ */
+export function shopUrl() {
+  if (!isUrlKnown) {
+    const responseCallback = http.expectedStatuses({ min: 0, max: 599 });
+    const res = http.get(`${ADDRESS}/v1/events?limit=1`, { responseCallback });
+    if (res.status === 200 && String(res.body).startsWith('{')) BASE_URL = ADDRESS;
+    // No response, or a 5xx from a shop that is still starting, proves nothing.
+    isUrlKnown = res.status > 0 && res.status < 500;
+  }
+  return BASE_URL;
+}
+
+/**
  * @param {number} capacity
  * @returns {string} the id of a new event
  */
 export function createEvent(capacity) {
   const id = `load-${Date.now()}`;
   const event = { id, name: id, capacity, price: { amount_minor: 4900, currency: 'EUR' } };
-  const res = http.post(`${BASE_URL}/v1/events`, JSON.stringify(event), { headers });
+  const res = http.post(`${shopUrl()}/v1/events`, JSON.stringify(event), { headers });
   if (res.status !== 201) fail(`cannot create an event in the shop at BASE_URL: ${res.error || res.body}`);
   return id;
 }
@@ -58,7 +74,7 @@ export function purchase(event) {
     tags: { name: 'purchase' },
     timeout: '115s', // an overloaded shop can take longer than the default of 60s
   };
-  return ['POST', `${BASE_URL}/v1/purchases`, JSON.stringify(order), params];
+  return ['POST', `${shopUrl()}/v1/purchases`, JSON.stringify(order), params];
 }
 
 /**
@@ -66,7 +82,7 @@ export function purchase(event) {
  * @param {string} event
  */
 export function audit(event) {
-  const res = http.get(`${BASE_URL}/v1/audit/${event}?wait=30s`);
+  const res = http.get(`${shopUrl()}/v1/audit/${event}?wait=30s`);
   if (res.status !== 200) fail(`no audit: ${res.error || res.body}`);
   for (const counter of counters) counter.add(Number(res.json(counter.name)));
   auditsPassed.add(res.json('verdict') === 'pass');

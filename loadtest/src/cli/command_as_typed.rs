@@ -9,7 +9,7 @@ use std::{env, fmt};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error};
-use service_kit::input::{shop_url, without_password};
+use service_kit::input::{browser_url, without_password};
 use service_kit::profile;
 
 /// The flags that choose the shop.
@@ -161,12 +161,12 @@ impl fmt::Display for CommandLine {
     }
 }
 
-/// Reduces a shop link that was copied from a browser to its base URL, because its query or fragment may
+/// Removes the query and fragment of a shop link that was copied from a browser, because they may
 /// contain the presenter token. Other values are returned unchanged.
 fn strip_link_secret(flag_id: &str, value: &str) -> String {
     let is_link = matches!(flag_id, "target" | "host") && value.contains(['#', '?']);
-    match shop_url(value) {
-        Ok(base_url) if is_link => base_url,
+    match browser_url(value) {
+        Ok(url) if is_link => url,
         _ => value.to_owned(),
     }
 }

@@ -18,6 +18,7 @@ mod last_screen;
 mod leader;
 mod outputs;
 mod profiles;
+mod proxy;
 mod race;
 mod sale;
 mod signals_and_env;

@@ -69,7 +69,12 @@ impl Harness {
         let pager = Pager::new(args);
 
         let mut own_shop = None;
-        let target = args.target.as_deref().map(input::shop_url).transpose().map_err(anyhow::Error::msg)?;
+        let address =
+            args.target.as_deref().map(input::browser_url).transpose().map_err(anyhow::Error::msg)?;
+        let target = match address {
+            Some(address) => Some(Shop::new(&address)?.without_retries().base_without_page().await),
+            None => None,
+        };
         let url = match &target {
             Some(url) if !needs_own_shop => url.clone(),
             target => {

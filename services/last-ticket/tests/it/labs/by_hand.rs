@@ -3,6 +3,9 @@
 
 use std::path::Path;
 
+use axum::Router;
+use axum::body::Bytes;
+use axum::http::{HeaderMap, Method, Uri};
 use exercises::plan;
 use tokio::process::Command;
 
@@ -92,6 +95,37 @@ async fn a_block_accepts_an_address_copied_from_a_browser() {
         assert!(output.status.success(), "{page}: {output:?}");
     }
     shop.stop().await;
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lab_and_its_block_keep_a_proxy_prefix_that_has_the_name_of_a_page() {
+    if !crate::support::console::can_paste() {
+        return;
+    }
+    let shop = AllInOne::on_sqlite().await;
+    let url = proxy_under_buy(shop.api.shop.clone()).await;
+
+    let output = block(6, &shop, &url).output().await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let lab = move || run_lab(&["6", "--guess", "1", "--target", &url]);
+    let output = tokio::task::spawn_blocking(lab).await.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    shop.stop().await;
+}
+
+/// Starts a reverse proxy that serves the shop under `/buy`, and returns that URL.
+async fn proxy_under_buy(shop: buyers::Shop) -> String {
+    let forward = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| async move {
+        let request = shop.http().request(method, format!("{}{uri}", shop.base()));
+        let response = request.headers(headers).body(body).send().await.unwrap();
+        (response.status(), response.headers().clone(), response.bytes().await.unwrap())
+    };
+    let routes = Router::new().nest("/buy", Router::new().fallback(forward));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/buy", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, routes).into_future());
+    url
 }
 
 /// Returns a bash command that runs a lab's block against `shop`, whose data folder replaces the default one.
