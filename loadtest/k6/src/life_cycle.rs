@@ -10,11 +10,12 @@ use std::time::{Duration, Instant};
 
 use rquickjs::Value;
 
+use crate::args::RunArgs;
 use crate::failure::{Exit, Failure};
 use crate::field::Field;
 use crate::metrics::BuiltIn;
 use crate::options::{self, Executor, Options};
-use crate::output::Outputs;
+use crate::output::{Destination, Outputs, Spec};
 use crate::recording::Recording;
 use crate::schedule::{self, Assignment};
 use crate::script::{self, Exported, Script};
@@ -41,7 +42,7 @@ pub struct Outcome {
     pub thrown_iterations: u64,
     /// Requests that had no response yet when their iteration ended. As in k6, no metric counts them.
     pub abandoned_requests: u64,
-    /// A timeline of the requests that the summary counts. `None` unless [`RunArgs`](crate::RunArgs) asks for
+    /// A timeline of the requests that the summary counts. `None` unless [`RunArgs`] asks for
     /// a report.
     pub recording: Option<Recording>,
     /// Why `handleSummary`'s files were not written, if any are missing. As in k6, the test can still pass.
@@ -57,15 +58,21 @@ pub(crate) fn run(
     test: &Arc<Test>,
     after_init: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
 ) -> Result<Outcome, Failure> {
-    // `after_init` runs even if the init code has failed.
     let options = script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Interrupt), read_options);
+
+    // `after_init` may replace files. It runs even if the init code has failed, but not for a wrong `--out`.
+    let destinations = match &options {
+        Ok(options) => Destination::open_all(&options.outputs).map_err(|why| Exit::Other.because(why))?,
+        Err(failure) if has_invalid_output(&test.args) => return Err(failure.clone()),
+        Err(_) => Vec::new(),
+    };
     after_init(&test.sources.opened())?;
     let options = options?;
     let options = test.options.get_or_init(|| options);
 
     let vus = schedule::assign(&options.scenarios);
     let vus_max = count_max_vus(test, vus.len())?;
-    let outputs = Outputs::open(&options.outputs, &options.system_tags);
+    let outputs = Outputs::start(&options.outputs, destinations, &options.system_tags);
     test.metrics.lock().outputs = outputs.map_err(|why| Exit::Other.because(why))?;
     monitor::describe(test, vus_max);
 
@@ -88,6 +95,10 @@ pub(crate) fn run(
         test.stop(failure);
     }
     Ok(Outcome { failure: test.check_not_stopped().err(), ..outcome })
+}
+
+fn has_invalid_output(args: &RunArgs) -> bool {
+    args.outputs().iter().any(|output| Spec::parse(output, args).is_err())
 }
 
 /// Flushes and closes the `--out` files, even after Ctrl-C. Like the summary, they exclude samples that

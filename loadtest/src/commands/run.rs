@@ -57,7 +57,7 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     let conclusion = conclude(&outcome, status);
 
     let Some(mut reserved) = reserved else {
-        // Reserving the files failed, and that error has already been printed.
+        // The files were not reserved because of an error, which has already been printed.
         return Ok(status);
     };
     let write_result = write_reports(outcome, &script_name, &conclusion, &reports, &mut reserved);

@@ -55,6 +55,11 @@ impl ReservedFiles {
     /// Replaces each file with a notice. Call this after validating the flags, so that a typo cannot destroy
     /// a report.
     pub(crate) fn reserve(files: Vec<ReportFile>, error_status: u8) -> anyhow::Result<Self> {
+        // A wrong path is such a typo, so look for one before the first write.
+        for file in files.iter().filter(|file| !file.is_export && !file.is_stream()) {
+            file.check_path().with_context(|| format!("cannot write {}", file.path.display()))?;
+        }
+
         let mut reserved = Self { files, error_status, is_finalized: false };
         let why = "the run has not finished: it is still in progress, or was killed";
         let result = reserved.write_notices(&Conclusion::incomplete(None, why));
@@ -156,6 +161,16 @@ impl ReportFile {
     pub(crate) fn is_stream(&self) -> bool {
         self.stream.is_some()
             || fs::metadata(&self.path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
+    }
+
+    /// Checks that the file can be opened for writing, or else that its folder exists. Changes nothing.
+    fn check_path(&self) -> io::Result<()> {
+        match File::options().append(true).open(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                fs::metadata(self.path.with_file_name(".")).map(drop)
+            }
+            opened => opened.map(drop),
+        }
     }
 
     fn write(&self, text: &str) -> io::Result<()> {

@@ -4,9 +4,7 @@
 //! sample is dropped and memory does not grow. Each chunk ends at a line break, so a process that is killed
 //! between two writes leaves no partial line in an uncompressed file.
 
-use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt as _;
 use std::sync::mpsc::{self, Receiver, SyncSender, TrySendError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,6 +12,7 @@ use std::time::{Duration, Instant};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
+use super::Destination;
 use crate::limits::{OUTPUT_CHUNK_BYTES, OUTPUT_CHUNKS, OUTPUT_STALL_TIMEOUT};
 
 /// Extra buffer capacity for the batch that crosses the chunk size.
@@ -24,8 +23,6 @@ pub(super) struct File {
     pub(super) path: String,
     /// Whether the test had to wait for room in the queue.
     pub(super) has_delayed: bool,
-    /// The device and inode numbers, or zeros for standard output.
-    id: (u64, u64),
     /// The lines that have not been queued yet.
     buffer: Vec<u8>,
     /// The queue, or why nothing more can be written.
@@ -41,14 +38,11 @@ enum Chunk {
 }
 
 impl File {
-    /// Creates the file, and starts its writer thread. A path that ends in `.gz` is compressed.
-    pub(super) fn create(path: &str) -> Result<Self, String> {
+    /// Empties the file, and starts its writer thread. A path that ends in `.gz` is compressed.
+    pub(super) fn start(destination: Destination) -> Result<Self, String> {
+        let path = destination.path.clone();
         let write_error = |error| format!("cannot write {path}: {error}");
-        // Do not open `/dev/stdout` as a file: it may be redirected to a pipe that filters goose's output.
-        let is_stdout = path == "-" || path == "/dev/stdout";
-        let file = if is_stdout { None } else { Some(fs::File::create(path).map_err(write_error)?) };
-        let metadata = file.as_ref().map(fs::File::metadata).transpose().map_err(write_error)?;
-        let id = metadata.map_or((0, 0), |metadata| (metadata.dev(), metadata.ino()));
+        let file = destination.truncate().map_err(write_error)?;
 
         let (queue, chunks) = mpsc::sync_channel(OUTPUT_CHUNKS);
         let (result_tx, result_rx) = mpsc::channel();
@@ -63,18 +57,7 @@ impl File {
         };
         thread::Builder::new().spawn(move || result_tx.send(write())).map_err(write_error)?;
 
-        Ok(Self {
-            path: path.to_owned(),
-            has_delayed: false,
-            id,
-            buffer: Vec::new(),
-            queue: Ok(queue),
-            result_rx,
-        })
-    }
-
-    pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.id == other.id
+        Ok(Self { path, has_delayed: false, buffer: Vec::new(), queue: Ok(queue), result_rx })
     }
 
     /// Returns the buffer to append lines to.

@@ -1,9 +1,10 @@
 //! [`Outputs`]: writes each sample to the files of `--out`, in the formats of k6.
 //!
 //! The thread that records a sample also formats it (`json`, `csv`), and `file` writes the text on another
-//! thread. `spec` reads the value of the flag.
+//! thread. `spec` reads the value of the flag, and `destination` opens its file.
 
 mod csv;
+mod destination;
 mod file;
 mod json;
 mod spec;
@@ -11,6 +12,7 @@ mod spec;
 use chrono::{DateTime, FixedOffset, Local, Utc};
 use serde_json::Value;
 
+pub(crate) use self::destination::Destination;
 use self::file::File;
 use self::spec::Kind;
 pub(crate) use self::spec::{DASHBOARD, Spec};
@@ -39,7 +41,7 @@ pub(crate) struct Outputs {
     /// Tags that `systemTags` disables but the runner needs internally, so they are removed only here.
     /// Disabled HTTP tags are never added.
     hidden_tags: Vec<&'static str>,
-    /// The local UTC offset, because k6 writes local times. Only [`Outputs::open`] sets it.
+    /// The local UTC offset, because k6 writes local times. Only [`Outputs::start`] sets it.
     utc_offset: Option<FixedOffset>,
 }
 
@@ -58,14 +60,15 @@ struct Batch<'a> {
 }
 
 impl Outputs {
-    /// Creates the files. `system_tags` are the enabled system tags.
-    pub(crate) fn open(specs: &[Spec], system_tags: &[String]) -> Result<Self, String> {
-        let mut files: Vec<(Format, File)> = Vec::new();
-        for spec in specs {
-            let mut file = File::create(&spec.path)?;
-            if files.iter().any(|(_, other)| other.is_same(&file)) {
-                return Err(format!("two outputs would write to {}: give each its own file", spec.path));
-            }
+    /// Empties the files, one for each of `specs`. `system_tags` are the enabled system tags.
+    pub(crate) fn start(
+        specs: &[Spec],
+        destinations: Vec<Destination>,
+        system_tags: &[String],
+    ) -> Result<Self, String> {
+        let mut files = Vec::new();
+        for (spec, destination) in specs.iter().zip(destinations) {
+            let mut file = File::start(destination)?;
             let format = match spec.kind {
                 Kind::Json => Format::Json(json::Json::default()),
                 Kind::Csv(time_format) => Format::Csv(csv::Csv::new(time_format, system_tags, file.buffer())),

@@ -120,7 +120,7 @@ async fn a_run_that_is_interrupted_or_killed_leaves_no_green_report() {
 }
 
 #[tokio::test]
-async fn a_mistyped_command_changes_no_report() {
+async fn a_mistyped_command_changes_no_file() {
     let no_shop = start_non_shop().await;
     let sale = |flags| format!("sale {REPORTS} --host {no_shop} {flags}");
     let cases = [
@@ -128,23 +128,31 @@ async fn a_mistyped_command_changes_no_report() {
         sale("--threshold soldd>1"),
         sale("--script missing.toml"),
         sale("--report-file r.docx"),
+        sale("--report-file missing/r.html"),
         sale("--iterations 1 --run-time 1s"),
         sale("--baseline-file missing.json"),
         sale("--render-report missing.json"),
         format!("run missing.js {REPORTS} --summary-export report.json"),
         format!("run s.js {REPORTS} --report-file r.txt"),
+        format!("run s.js {REPORTS} -o json=samples -o json=new -o csv=missing/samples"),
+        format!("run s.js {REPORTS} -o json=samples -o csv=./samples"),
+        format!("run s.js {REPORTS} -o json=samples -o jsno=new"),
+        format!("run s.js {REPORTS} --report-file folder.html"),
+        format!("run s.js {REPORTS} -o json=samples -o json=new --report-file missing/r.html"),
         "compare --strategies mutex".to_owned(),
         "compare --script missing.js".to_owned(),
     ];
 
     for_each_concurrent(cases, async |args| {
         let dir = folder_with_script(SLEEP_SCRIPT);
-        let names = [REPORT_FILES, &["report.json", "script.json"]].concat();
+        let names = [REPORT_FILES, &["report.json", "script.json", "samples"]].concat();
         write_old_reports(dir.path(), &names);
+        std::fs::create_dir(dir.path().join("folder.html")).unwrap();
         let (status, _) = loadtest(&args, dir.path()).await;
 
         assert!(matches!(status, Some(exit::ERROR | exit::K6_OTHER)), "{args}");
         assert!(names.iter().all(|name| read_text(dir.path(), name) == OLD_REPORT), "{args}");
+        assert!(!dir.path().join("new").exists(), "{args}");
     })
     .await;
 }
