@@ -7,7 +7,7 @@ use clap::ValueEnum as _;
 use exercises::{Lang, Language, OldRuntime, layout, plan, tr};
 
 use super::folder::{DAMAGED_FILE, Folder, PROGRESS_FILE};
-use super::progress::Progress;
+use super::progress::{Plan, Progress};
 use super::screen::{Input, Move, Screen, explain_keys, workshop_title};
 use super::view::{View, heading, keys};
 use crate::options;
@@ -83,7 +83,7 @@ async fn ask_for_language(screen: &Screen, folder: &Folder, progress: &mut Progr
             Input::Text(text) => parse_choice(&text, offered).ok_or_else(|| not_offered(lang)),
             Input::Move(_) | Input::Enter => Err(not_offered(lang)),
         };
-        match screen.ask(lang, || greeting(folder, offered, lang), parse).await {
+        match screen.ask(lang, || greeting(folder, offered, progress.plan, lang), parse).await {
             Choice::ProgrammingLanguage(language) => progress.language = Some(language),
             Choice::DisplayLanguage(lang) => progress.lang = Some(lang),
             Choice::Quit => return None,
@@ -115,7 +115,7 @@ fn not_offered(lang: Lang) -> String {
 }
 
 /// Builds the first screen: an introduction, and the programming languages to choose from.
-fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
+fn greeting(folder: &Folder, offered: &[(Language, &str)], plan: Plan, lang: Lang) -> View {
     let opening = tr!(
         lang,
         "Two buyers click \"buy\" on the last ticket at the same moment. Who gets it, and who pays?",
@@ -123,14 +123,22 @@ fn greeting(folder: &Folder, offered: &[(Language, &str)], lang: Lang) -> View {
     );
     let gap = if layout::is_low() { "\n" } else { "\n\n" };
     let folder = folder.path.display();
+    let length = match plan {
+        Plan::Whole => tr!(
+            lang,
+            "You need four hours, or 90 minutes with --plan short.",
+            "Necesitas cuatro horas, o 90 minutos con --plan short."
+        ),
+        Plan::Short => tr!(lang, "You need 90 minutes.", "Necesitas 90 minutos."),
+    };
     let introduction = tr!(
         lang,
         "In a lab, you guess what a ticket shop will do, and then watch it. In an exercise, you fix the same \
-         error in a short program, and a judge tests it each time you save.{gap}You can quit at any time, \
-         and continue later. Your files will be in:",
+         error in a short program, and a judge tests it each time you save.{gap}{length} You can quit at \
+         any time, and continue later. Your files will be in:",
         "En un laboratorio adivinas qué hará una tienda de boletos, y luego lo ves. En un ejercicio corriges \
-         el mismo error en un programa corto, y un juez lo prueba cada vez que guardas.{gap}Puedes salir \
-         cuando quieras y continuar después. Tus archivos estarán en:"
+         el mismo error en un programa corto, y un juez lo prueba cada vez que guardas.{gap}{length} \
+         Puedes salir cuando quieras y continuar después. Tus archivos estarán en:"
     );
 
     let question =

@@ -16,6 +16,20 @@ use super::workshop::{STEPS, read, save, step, take_lab};
 const STEPS_IN_PANEL: usize = 11;
 const IN_COMPOSE: (&str, &str) = ("WORKSHOP_IN_COMPOSE", "true");
 
+#[tokio::test]
+async fn the_first_screen_gives_the_length_of_the_plan() {
+    for (flags, length) in [
+        (["--lang=en", "--plan=whole"], "four hours, or 90 minutes with --plan short."),
+        (["--lang=es", "--plan=whole"], "cuatro horas, o 90 minutos con --plan short."),
+        (["--lang=en", "--plan=short"], "You need 90 minutes."),
+    ] {
+        let Some(folder) = learner_folder() else { return };
+        let screen = Learner::start_in(PANEL_SIZE, folder.path(), &[], &flags).wait_for("A. Python").await;
+        assert!(screen.contains(length), "{screen}");
+        assert!(!screen.contains("[m]"), "{screen}");
+    }
+}
+
 #[thorough::only]
 #[tokio::test]
 async fn each_question_verdict_and_hint_fits_a_panel() {
