@@ -2,14 +2,21 @@
 //! comparison's terminal output.
 
 use std::process::Stdio;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
+use axum::Router;
+use axum::extract::Request;
 use buyers::Shop;
 use loadtest::target::Target;
 use serde_json::{Value, json};
 use testkit::{DEADLINE, end_of, eventually};
 
+use crate::proxy::forward;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, exit, has_phrase, has_row, loadtest, read_report};
+use crate::{command, exit, has_phrase, has_row, loadtest, read_report, spawn_server};
+
+const SHORT_TTL: Duration = Duration::from_secs(1);
 
 /// Starts a real shop. Returns it, and the arguments that run the experiment against it.
 async fn start_shop() -> (Target, String) {
@@ -91,14 +98,63 @@ async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconn
 #[tokio::test]
 async fn a_session_that_ends_during_the_election_leaves_the_held_lock_untested() {
     let mut command = testkit::command(testkit::binary("last-ticket"));
-    command.args(["--session-ttl-ms", "1000"]);
+    command.args(["--session-ttl-ms", &SHORT_TTL.as_millis().to_string()]);
     let target = Target::start_with(&service_kit::args::defaults(), command).await.unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let args = format!("compare --experiments leader-fails --target {}", target.shop.base());
+    let proxy = expiring_proxy(&target.shop).await;
+    let args = format!("compare --experiments leader-fails --target {proxy}");
     let (status, output) = loadtest(&args, dir.path()).await;
 
     assert_eq!(status, Some(exit::OK));
     assert!(has_phrase(&output, "untested (the lock's leader fails, with lock alone)"), "{output}");
+}
+
+/// Starts a proxy that confirms the partition of a held lock's leader only after the holder's session has
+/// expired. Otherwise the experiment could finish first, and rightly pass.
+async fn expiring_proxy(shop: &Shop) -> String {
+    let shop = shop.clone();
+    // Only the side with the held lock reads a lock, and it does so before the partition.
+    let lock_path = Arc::new(OnceLock::new());
+    let handler = move |request: Request| async move {
+        let path = request.uri().path().to_owned();
+        if path.starts_with("/v1/locks/") {
+            lock_path.get_or_init(|| path.clone());
+        }
+        if let Some(leader) = path.strip_prefix("/v1/faults/raft.peer/")
+            && let Some(lock_path) = lock_path.get()
+            && request.method() == "PUT"
+        {
+            expire_holder(&shop, lock_path, leader.parse().unwrap()).await;
+        }
+        forward(shop.http().clone(), shop.base().to_owned(), request).await
+    };
+    spawn_server(Router::new().fallback(handler)).await
+}
+
+/// Partitions the leader, and prolongs the election until the lock's holder has given up its session. Then
+/// waits for the new leader to end that session.
+async fn expire_holder(shop: &Shop, lock_path: &str, leader: u64) {
+    let old_token = holder_token(shop, lock_path).await;
+
+    // With two of the three members partitioned, no keep-alive succeeds.
+    let follower = leader % 3 + 1;
+    shop.cut_off(leader, None).await.unwrap();
+    shop.cut_off(follower, None).await.unwrap();
+    tokio::time::sleep(2 * SHORT_TTL).await;
+    shop.reconnect(follower).await.unwrap();
+
+    // `eventually` is not `Send`, which a request handler must be.
+    let deadline = Instant::now() + DEADLINE;
+    while old_token.is_some() && holder_token(shop, lock_path).await == old_token {
+        assert!(Instant::now() < deadline, "the holder's session does not expire");
+        tokio::time::sleep(SHORT_TTL / 10).await;
+    }
+}
+
+/// Returns the fencing token of a lock's holder. The client retries during an election.
+async fn holder_token(shop: &Shop, lock_path: &str) -> Option<u64> {
+    let lock: Value = shop.get("reading a lock", lock_path).await.unwrap();
+    lock["holder"]["fencing_token"].as_u64()
 }
 
 #[thorough::only]
