@@ -91,6 +91,8 @@ async fn no_purchase_fails_after_the_server_has_ended_all_sessions() {
     for strategy in [Strategy::Row, Strategy::Advisory, Strategy::Raft, Strategy::Atomic] {
         assert_all_succeed(&shop.api, strategy, "before", 4).await;
         shop.db().end_sessions().await;
+        // The pool checks no connection that is in steady use, which ends after a pause of 200 ms.
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
         assert_all_succeed(&shop.api, strategy, "after", 4).await;
     }
     shop.stop().await;
