@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use parking_lot::Mutex;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -22,8 +23,9 @@ pub enum Cut {
 pub struct Relay {
     /// Where clients connect.
     pub address: SocketAddr,
-    /// Broadcasts a cut. Each connection holds a receiver for as long as it is being forwarded.
-    cut_tx: watch::Sender<Cut>,
+    /// Broadcasts a cut. Each connection holds a receiver for as long as it is being forwarded. Each cut
+    /// replaces the channel, so that it does not wait for later connections.
+    cut_tx: Arc<Mutex<watch::Sender<Cut>>>,
     /// Where new connections are forwarded to.
     server_address: watch::Sender<SocketAddr>,
     accepted: Arc<AtomicUsize>,
@@ -34,7 +36,7 @@ impl Relay {
     pub async fn start(listen_address: &str, server: SocketAddr) -> std::io::Result<Self> {
         let listener = TcpListener::bind(listen_address).await?;
         // The initial value has no effect, because connections react only to changes.
-        let cut_tx = watch::Sender::new(Cut::Close);
+        let cut_tx = Arc::new(Mutex::new(watch::Sender::new(Cut::Close)));
         let server_address = watch::Sender::new(server);
         let accepted = Arc::new(AtomicUsize::new(0));
         let relay = Self {
@@ -49,7 +51,7 @@ impl Relay {
                 accepted.fetch_add(1, Relaxed);
                 let address = *server_address.borrow();
                 let server = TcpStream::connect(address).await.expect("the server");
-                tokio::spawn(forward(client, server, cut_tx.subscribe()));
+                tokio::spawn(forward(client, server, cut_tx.lock().subscribe()));
             }
         });
         Ok(relay)
@@ -67,8 +69,9 @@ impl Relay {
 
     /// Cuts the open connections, and waits until none is being forwarded. Later connections work normally.
     pub async fn cut(&self, cut: Cut) {
-        self.cut_tx.send_replace(cut);
-        self.cut_tx.closed().await;
+        let cut_tx = std::mem::replace(&mut *self.cut_tx.lock(), watch::Sender::new(cut));
+        cut_tx.send_replace(cut);
+        cut_tx.closed().await;
     }
 }
 
@@ -83,5 +86,39 @@ async fn forward(mut client: TcpStream, mut server: TcpStream, mut cut_rx: watch
         // Let `Relay::cut` return, but keep both sockets open forever.
         drop(cut_rx);
         std::future::pending::<()>().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+
+    /// Connects through the relay, and returns both ends once a byte has passed.
+    async fn connect(relay: &Relay, listener: &TcpListener) -> [TcpStream; 2] {
+        let mut client = TcpStream::connect(relay.address).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        client.write_u8(1).await.unwrap();
+        server.read_u8().await.unwrap();
+        [client, server]
+    }
+
+    #[tokio::test]
+    async fn a_cut_does_not_wait_for_a_connection_that_arrives_during_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let relay = Relay::start("127.0.0.1:0", listener.local_addr().unwrap()).await.unwrap();
+        let [mut earlier, _server] = connect(&relay, &listener).await;
+
+        let mut cut = pin!(relay.cut(Cut::Close));
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(cut.as_mut().poll(&mut context).is_pending());
+        let _later = connect(&relay, &listener).await;
+
+        assert!(earlier.read_u8().await.is_err(), "the earlier connection is closed");
+        assert!(cut.poll(&mut context).is_ready());
     }
 }

@@ -126,7 +126,7 @@ async fn shared_server() -> anyhow::Result<String> {
     };
 
     // Check that the configured server is reachable.
-    let server_url = server_url_of(&url);
+    let server_url = configured_server_of(&url)?;
     let connection = PgConnection::connect(&format!("{server_url}/postgres"))
         .await
         .context("cannot connect to LAST_TICKET_TEST_DATABASE_URL")?;
@@ -134,10 +134,20 @@ async fn shared_server() -> anyhow::Result<String> {
     Ok(server_url.to_owned())
 }
 
-/// Removes the database and the parameters from a URL.
+/// Returns the server in a configured URL. Tests append their own database names, so parameters would be
+/// lost. Without one such as `host` or `port`, the URL would lead to another server.
+fn configured_server_of(url: &str) -> anyhow::Result<&str> {
+    ensure!(
+        !url.contains('?'),
+        "LAST_TICKET_TEST_DATABASE_URL cannot have parameters after `?`: use postgres://USER@HOST:PORT"
+    );
+    Ok(server_url_of(url))
+}
+
+/// Removes the database from a URL.
 fn server_url_of(url: &str) -> &str {
     let authority_start = url.find("://").map_or(0, |scheme_len| scheme_len + "://".len());
-    match url[authority_start..].find(['/', '?']) {
+    match url[authority_start..].find('/') {
         Some(authority_len) => &url[..authority_start + authority_len],
         None => url,
     }
@@ -348,5 +358,18 @@ fn as_user(command: &mut Command, user: Option<User>) -> &mut Command {
     match user {
         Some(user) => command.uid(user.uid).gid(user.gid),
         None => command,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configured_url_with_parameters_is_rejected() {
+        assert_eq!(configured_server_of("postgres://me@db:5433/postgres").unwrap(), "postgres://me@db:5433");
+        for url in ["postgres:///postgres?host=/tmp/other", "postgres://me@db?port=5433"] {
+            assert!(configured_server_of(url).unwrap_err().to_string().contains("parameters"), "{url}");
+        }
     }
 }
