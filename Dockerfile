@@ -4,7 +4,7 @@
 # Keeps only what decides which dependencies are built: manifests, cargo's settings, and empty programs instead of the
 # code. So an edited source file does not change the result of this stage, and Docker reuses the dependencies below.
 # Each empty file has a doc comment, or the compiler would warn about it.
-FROM rust:1-slim-trixie AS manifests
+FROM rust:1.95-slim-trixie AS manifests
 WORKDIR /src
 COPY . .
 RUN find . ! -type d ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' \
@@ -13,7 +13,7 @@ RUN find . ! -type d ! -name Cargo.toml ! -name Cargo.lock ! -path './.cargo/*' 
  && for lib in $(find . -name lib.rs); do echo '//! Empty.' >"$lib"; done \
  && for main in $(find . -name main.rs); do printf '//! Empty.\nfn main() {}\n' >"$main"; done
 
-FROM rust:1-slim-trixie AS build
+FROM rust:1.95-slim-trixie AS build
 # A folder with programs that are built already. `.ci/run` uses it, to build them only once.
 ARG PROGRAMS
 # A profile of Cargo.toml: `demo` compiles sooner, and `release` sells faster.
