@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import IO
 
 # With port 0, the system chooses a free one.
 INNER_PORTS = [
@@ -39,9 +40,15 @@ class LocalShop:
 
 @contextmanager
 def running(
-    program: str | Path, variables: Mapping[str, str], data_dir: Path | None = None, port: int = 0
+    program: str | Path,
+    variables: Mapping[str, str],
+    data_dir: Path | None = None,
+    port: int = 0,
+    log: IO[bytes] | None = None,
 ) -> Iterator[LocalShop]:
-    """Yields a shop that is ready. Without `data_dir`, its data is in a temporary folder."""
+    """Yields a shop that is ready. Without `data_dir`, its data is in a temporary folder. `log` replaces
+    the standard error.
+    """
     with tempfile.TemporaryDirectory() as folder:
         command = [
             str(program),
@@ -53,7 +60,7 @@ def running(
         output = Path(folder, "output")
         with output.open("w") as file:
             try:
-                process = subprocess.Popen(command, env=variables, stdout=file)
+                process = subprocess.Popen(command, env=variables, stdout=file, stderr=log)
             except OSError as error:
                 raise SystemExit(f"cannot start {program}: {error.strerror}") from None
         try:
