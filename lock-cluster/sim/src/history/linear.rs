@@ -4,8 +4,8 @@
 //! such that a sequential lock executing them in that order gives the same responses. `lock.rs` specifies
 //! that lock. The search is Wing and Gong's algorithm with Lowe's improvement, from the `todc-utils` crate.
 //!
-//! * Each lock is checked alone, which is sufficient (Herlihy and Wing 1990). An acquire of several names is
-//!   one operation on each.
+//! * Each lock is checked alone, which is sufficient for operations on one lock (Herlihy and Wing 1990). An
+//!   acquire of several names is one operation on each, so its atomicity is not checked.
 //! * The search time is exponential in the number of concurrent operations. So the history is cut into
 //!   windows of [`KNOWN_MAX`] operations. A later window begins with an unknown holder: it may miss a
 //!   violation, but never reports a false one.
