@@ -20,13 +20,13 @@ use crate::table::{Table, or_dash};
 
 /// How many characters of the cluster id the table shows: enough to tell clusters apart.
 const CLUSTER_ID_CHARS: usize = 8;
-/// After this time without a response, the user is told what the command is waiting for.
+/// After this time without a response, the command prints what it is waiting for.
 const SLOW_RESPONSE: Duration = Duration::from_millis(500);
 
 /// The columns of the table. Scripts split its rows, so a pipe gets all of them on one line.
 const COLUMNS: &str =
     "url id cluster role term leader log committed applied snapshot sessions locks waiters round-trip-to";
-/// A terminal gets them as several tables, each of which fits in 80 characters.
+/// A terminal gets them as several tables, which fit in 80 characters unless a URL is very long.
 const TERMINAL_COLUMNS: [&str; 3] = [
     "url id cluster role term leader",
     "id log committed applied snapshot sessions locks waiters",
