@@ -10,12 +10,11 @@ use std::time::{Duration, Instant};
 
 use rquickjs::Value;
 
-use crate::args::RunArgs;
 use crate::failure::{Exit, Failure};
 use crate::field::Field;
 use crate::metrics::BuiltIn;
 use crate::options::{self, Executor, Options};
-use crate::output::{Destination, Outputs, Spec};
+use crate::output::{Destination, Outputs};
 use crate::recording::Recording;
 use crate::schedule::{self, Assignment};
 use crate::script::{self, Exported, Script};
@@ -42,7 +41,7 @@ pub struct Outcome {
     pub thrown_iterations: u64,
     /// Requests that had no response yet when their iteration ended. As in k6, no metric counts them.
     pub abandoned_requests: u64,
-    /// A timeline of the requests that the summary counts. `None` unless [`RunArgs`] asks for
+    /// A timeline of the requests that the summary counts. `None` unless [`RunArgs`](crate::RunArgs) asks for
     /// a report.
     pub recording: Option<Recording>,
     /// Why `handleSummary`'s files were not written, if any are missing. As in k6, the test can still pass.
@@ -60,10 +59,10 @@ pub(crate) fn run(
 ) -> Result<Outcome, Failure> {
     let options = script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Interrupt), read_options);
 
-    // `after_init` may replace files. It runs even if the init code has failed, but not for a wrong `--out`.
+    // `after_init` may replace files. It runs even if the init code has failed, but not for a wrong flag.
     let destinations = match &options {
         Ok(options) => Destination::open_all(&options.outputs).map_err(|why| Exit::Other.because(why))?,
-        Err(failure) if has_invalid_output(&test.args) => return Err(failure.clone()),
+        Err(failure) if options::has_invalid_flags(&test.args, &test.sources) => return Err(failure.clone()),
         Err(_) => Vec::new(),
     };
     after_init(&test.sources.opened())?;
@@ -95,10 +94,6 @@ pub(crate) fn run(
         test.stop(failure);
     }
     Ok(Outcome { failure: test.check_not_stopped().err(), ..outcome })
-}
-
-fn has_invalid_output(args: &RunArgs) -> bool {
-    args.outputs().iter().any(|output| Spec::parse(output, args).is_err())
 }
 
 /// Flushes and closes the `--out` files, even after Ctrl-C. Like the summary, they exclude samples that

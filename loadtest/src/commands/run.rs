@@ -46,8 +46,10 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     let export = take_export(&mut args);
     let mut files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
     check_output_conflicts(&args, &files)?;
-    // A missing script is probably a typo, which must not destroy an existing report.
-    if args.script != Path::new("-") && !args.script.exists() {
+    // A missing script or configuration is probably a typo, which must not destroy an existing report.
+    let is_script_missing = args.script != Path::new("-") && !args.script.exists();
+    let is_config_missing = args.config.as_ref().is_some_and(|config| !config.exists());
+    if is_script_missing || is_config_missing {
         files.clear();
     }
 

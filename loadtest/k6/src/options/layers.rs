@@ -47,6 +47,11 @@ pub(super) fn merge<'a>(
     Ok((options, origins))
 }
 
+/// Returns the options that the flags set.
+pub(super) fn flags_only(args: &RunArgs) -> Value {
+    flags(args).into_iter().filter(|(name, value)| is_set(name, value)).collect()
+}
+
 fn layer(options: impl IntoIterator<Item = (impl Into<String>, Value)>, origin: &Origin) -> Layer {
     options
         .into_iter()

@@ -17,6 +17,7 @@ use crate::failure::{Exit, Failure};
 use crate::field::{Field, Origin, Origins};
 use crate::metrics::{BuiltIn, Metrics, Stat};
 use crate::output::{DEFAULT_TAGS, Spec};
+use crate::sources::Sources;
 use crate::threshold::{self, OPTIONAL_TAGS, Threshold};
 
 /// The options that a `K6_…` variable can set.
@@ -83,6 +84,13 @@ pub(crate) fn merge(
     warn: &dyn Fn(String),
 ) -> Result<(Value, Origins), Failure> {
     layers::merge(exported, args, VARIABLE_OPTIONS.split(' ').chain(UNSUPPORTED_OPTIONS.split(' ')), warn)
+}
+
+/// Whether the flags are invalid on their own, without the script, the variables and the configuration.
+pub(crate) fn has_invalid_flags(args: &RunArgs, sources: &Sources) -> bool {
+    let origins = Origins::new();
+    let root = Field::root(layers::flags_only(args), &origins, sources, &|_| {});
+    Options::read(root, &["default".to_owned()], args, &mut Metrics::new()).is_err()
 }
 
 impl Options {

@@ -3,7 +3,7 @@
 //! All destinations are opened before any is truncated, so that a rejected command changes no file.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 
 use super::Spec;
@@ -38,13 +38,8 @@ impl Destination {
             return Ok(Self { path: path.to_owned(), file: None, id: (0, 0), is_new: false });
         }
 
-        let (file, is_new) = match File::create_new(path) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                // `create` covers a symbolic link whose target is missing.
-                (File::options().write(true).create(true).truncate(false).open(path)?, false)
-            }
-            created => (created?, true),
-        };
+        let is_new = !fs::exists(path)?;
+        let file = File::options().write(true).create(true).truncate(false).open(path)?;
         let metadata = file.metadata()?;
         Ok(Self { path: path.to_owned(), file: Some(file), id: (metadata.dev(), metadata.ino()), is_new })
     }
@@ -65,8 +60,8 @@ impl Destination {
 impl Drop for Destination {
     fn drop(&mut self) {
         if self.is_new {
-            // An error here would only mask the reason for the rejection.
-            let _ = fs::remove_file(&self.path);
+            // The path may be a symbolic link, which stays. An error would only mask the rejection.
+            let _ = fs::canonicalize(&self.path).and_then(fs::remove_file);
         }
     }
 }

@@ -55,7 +55,7 @@ async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
 async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
     let no_shop = start_non_shop().await;
     // (arguments, report files, exit status)
-    let cases: [(String, &[&str], i32); 5] = [
+    let cases: [(String, &[&str], i32); 6] = [
         (
             format!("{SALE} {REPORTS} --pdf-print-html p.html --host {no_shop}"),
             &["r.md", "r.json", "p.html"],
@@ -69,10 +69,14 @@ async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
             exit::K6_SCRIPT,
         ),
         ("run s.js --no-summary --summary-export e.json".to_owned(), &["e.json"], exit::K6_SCRIPT),
+        // The flags are valid, and only conflict with the script's options.
+        (format!("run five-vus.js {REPORTS} --iterations 2"), REPORT_FILES, exit::K6_OPTIONS),
     ];
 
     for_each_concurrent(cases, async |(args, names, expected_status)| {
         let dir = folder_with_script("throw new Error('broken'); export default () => {};");
+        let five_vus = "export const options = { vus: 5 }; export default () => {};";
+        std::fs::write(dir.path().join("five-vus.js"), five_vus).unwrap();
         // The text of an old report also serves as invalid TOML.
         write_old_reports(dir.path(), &[names, &["wrong.toml"]].concat());
         let (status, output) = loadtest(&args, dir.path()).await;
@@ -133,10 +137,16 @@ async fn a_mistyped_command_changes_no_file() {
         sale("--baseline-file missing.json"),
         sale("--render-report missing.json"),
         format!("run missing.js {REPORTS} --summary-export report.json"),
+        format!("run s.js {REPORTS} --config missing.json"),
         format!("run s.js {REPORTS} --report-file r.txt"),
         format!("run s.js {REPORTS} -o json=samples -o json=new -o csv=missing/samples"),
         format!("run s.js {REPORTS} -o json=samples -o csv=./samples"),
         format!("run s.js {REPORTS} -o json=samples -o jsno=new"),
+        format!("run s.js {REPORTS} -o json=link-to-new -o csv=missing/samples"),
+        format!("run s.js {REPORTS} --vus 5 --iterations 2"),
+        format!("run s.js {REPORTS} --vus 9999999 --duration 1s"),
+        format!("run s.js {REPORTS} --duration 1s --stage 1s:1"),
+        format!("run s.js {REPORTS} --summary-trend-stats p95"),
         format!("run s.js {REPORTS} --report-file folder.html"),
         format!("run s.js {REPORTS} -o json=samples -o json=new --report-file missing/r.html"),
         "compare --strategies mutex".to_owned(),
@@ -148,11 +158,13 @@ async fn a_mistyped_command_changes_no_file() {
         let names = [REPORT_FILES, &["report.json", "script.json", "samples"]].concat();
         write_old_reports(dir.path(), &names);
         std::fs::create_dir(dir.path().join("folder.html")).unwrap();
+        std::os::unix::fs::symlink("new", dir.path().join("link-to-new")).unwrap();
         let (status, _) = loadtest(&args, dir.path()).await;
 
-        assert!(matches!(status, Some(exit::ERROR | exit::K6_OTHER)), "{args}");
+        assert!(matches!(status, Some(exit::ERROR | exit::K6_OPTIONS | exit::K6_OTHER)), "{args}");
         assert!(names.iter().all(|name| read_text(dir.path(), name) == OLD_REPORT), "{args}");
         assert!(!dir.path().join("new").exists(), "{args}");
+        assert!(dir.path().join("link-to-new").is_symlink(), "{args}");
     })
     .await;
 }
