@@ -90,7 +90,7 @@ pub fn run(args: RunArgs, hook: Option<Arc<dyn Hook>>, interrupted: &AtomicBool)
 
 /// Like [`run`], but calls `after_init` after the first run of the init code, even if that failed.
 /// `after_init` gets the files that the script opened, which are cached from then on. If it returns an error,
-/// the test ends. It is not called if the flags are invalid, or an `--out` file cannot be opened.
+/// the test ends. It is not called if the command is invalid, such as for a wrong flag or path.
 pub fn run_with(
     args: RunArgs,
     hook: Option<Arc<dyn Hook>>,

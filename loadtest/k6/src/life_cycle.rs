@@ -3,7 +3,7 @@
 //!
 //! From `setup` on, a failure still leads to a summary. `teardown` runs whenever `setup` has succeeded.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -59,10 +59,10 @@ pub(crate) fn run(
 ) -> Result<Outcome, Failure> {
     let options = script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Interrupt), read_options);
 
-    // `after_init` may replace files. It runs even if the init code has failed, but not for a wrong flag.
+    // `after_init` may replace files. It runs even if the init code has failed, but not after a typo.
     let destinations = match &options {
         Ok(options) => Destination::open_all(&options.outputs).map_err(|why| Exit::Other.because(why))?,
-        Err(failure) if options::has_invalid_flags(&test.args, &test.sources) => return Err(failure.clone()),
+        Err(failure) if is_command_invalid(test) => return Err(failure.clone()),
         Err(_) => Vec::new(),
     };
     after_init(&test.sources.opened())?;
@@ -94,6 +94,14 @@ pub(crate) fn run(
         test.stop(failure);
     }
     Ok(Outcome { failure: test.check_not_stopped().err(), ..outcome })
+}
+
+/// Whether the command has invalid flags, or names a script or configuration that is not a file.
+fn is_command_invalid(test: &Test) -> bool {
+    let script = Some(Path::new(&test.sources.main)).filter(|script| *script != "-");
+    let mut inputs = script.into_iter().chain(test.args.config.as_deref());
+    let is_input_missing = inputs.any(|path| !path.exists() || path.is_dir());
+    is_input_missing || options::has_invalid_flags(&test.args, &test.sources)
 }
 
 /// Flushes and closes the `--out` files, even after Ctrl-C. Like the summary, they exclude samples that

@@ -146,7 +146,7 @@ pub(crate) fn resolve_relative(base: &str, path: &str) -> String {
             part => resolved.push(part),
         }
     }
-    resolved.to_string_lossy().into_owned()
+    if resolved.as_os_str().is_empty() { ".".to_owned() } else { resolved.to_string_lossy().into_owned() }
 }
 
 fn read(path: &str, size_max: usize) -> Result<Vec<u8>, String> {

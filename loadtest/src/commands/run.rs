@@ -1,6 +1,6 @@
 //! `loadtest run`: runs a k6 script, with k6's summary and exit status.
 
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, absolute};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, mpsc};
 
@@ -44,14 +44,8 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     }
 
     let export = take_export(&mut args);
-    let mut files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
+    let files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
     check_output_conflicts(&args, &files)?;
-    // A missing script or configuration is probably a typo, which must not destroy an existing report.
-    let is_script_missing = args.script != Path::new("-") && !args.script.exists();
-    let is_config_missing = args.config.as_ref().is_some_and(|config| !config.exists());
-    if is_script_missing || is_config_missing {
-        files.clear();
-    }
 
     let script_name = args.script.file_name().unwrap_or_default().display().to_string();
     let (outcome, reserved) = run_script(args, &interrupted, files)?;
@@ -85,7 +79,8 @@ fn check_output_conflicts(args: &RunArgs, reports: &[ReportFile]) -> anyhow::Res
     for output in &args.out {
         let Some((_, path)) = output.rsplit_once('=') else { continue };
         let path = Path::new(path);
-        if reports.iter().any(|report| report.path == path && !report.is_stream()) {
+        let is_same = |report: &ReportFile| absolute(&report.path).ok() == absolute(path).ok();
+        if reports.iter().any(|report| is_same(report) && !report.is_stream()) {
             bail!("an output and a report would both write to {}: give each its own file", path.display());
         }
     }

@@ -163,14 +163,15 @@ impl ReportFile {
             || fs::metadata(&self.path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
     }
 
-    /// Checks that the file can be opened for writing, or else that its folder exists. Changes nothing.
+    /// Checks that the file can be opened for writing. Keeps an existing file, and leaves no new one behind.
     fn check_path(&self) -> io::Result<()> {
-        match File::options().append(true).open(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                fs::metadata(self.path.with_file_name(".")).map(drop)
-            }
-            opened => opened.map(drop),
+        let is_new = !fs::exists(&self.path)?;
+        File::options().append(true).create(true).open(&self.path)?;
+        if is_new {
+            // The path may be a symbolic link, which stays.
+            fs::remove_file(fs::canonicalize(&self.path)?)?;
         }
+        Ok(())
     }
 
     fn write(&self, text: &str) -> io::Result<()> {

@@ -55,7 +55,7 @@ async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
 async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
     let no_shop = start_non_shop().await;
     // (arguments, report files, exit status)
-    let cases: [(String, &[&str], i32); 6] = [
+    let cases: [(String, &[&str], i32); 7] = [
         (
             format!("{SALE} {REPORTS} --pdf-print-html p.html --host {no_shop}"),
             &["r.md", "r.json", "p.html"],
@@ -69,6 +69,8 @@ async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
             exit::K6_SCRIPT,
         ),
         ("run s.js --no-summary --summary-export e.json".to_owned(), &["e.json"], exit::K6_SCRIPT),
+        // The runner finds this script, although the file system has no such path.
+        (format!("run missing/../s.js {REPORTS}"), REPORT_FILES, exit::K6_SCRIPT),
         // The flags are valid, and only conflict with the script's options.
         (format!("run five-vus.js {REPORTS} --iterations 2"), REPORT_FILES, exit::K6_OPTIONS),
     ];
@@ -133,11 +135,15 @@ async fn a_mistyped_command_changes_no_file() {
         sale("--script missing.toml"),
         sale("--report-file r.docx"),
         sale("--report-file missing/r.html"),
+        sale("--report-file new.md --report-file missing/r.html"),
         sale("--iterations 1 --run-time 1s"),
         sale("--baseline-file missing.json"),
         sale("--render-report missing.json"),
         format!("run missing.js {REPORTS} --summary-export report.json"),
+        format!("run folder.html {REPORTS}"),
         format!("run s.js {REPORTS} --config missing.json"),
+        format!("run s.js {REPORTS} --report-file new.md/"),
+        format!("run s.js {REPORTS} -o json=./report.json --summary-export report.json"),
         format!("run s.js {REPORTS} --report-file r.txt"),
         format!("run s.js {REPORTS} -o json=samples -o json=new -o csv=missing/samples"),
         format!("run s.js {REPORTS} -o json=samples -o csv=./samples"),
@@ -163,7 +169,7 @@ async fn a_mistyped_command_changes_no_file() {
 
         assert!(matches!(status, Some(exit::ERROR | exit::K6_OPTIONS | exit::K6_OTHER)), "{args}");
         assert!(names.iter().all(|name| read_text(dir.path(), name) == OLD_REPORT), "{args}");
-        assert!(!dir.path().join("new").exists(), "{args}");
+        assert!(["new", "new.md"].iter().all(|name| !dir.path().join(name).exists()), "{args}");
         assert!(dir.path().join("link-to-new").is_symlink(), "{args}");
     })
     .await;
