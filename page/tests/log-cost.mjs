@@ -15,7 +15,7 @@ const SETTLE_MS = 1500;
 const mean = (numbers) => numbers.reduce((sum, number) => sum + number) / numbers.length;
 
 await withShop(async ({ shop, visit }) => {
-  const page = await visit("about:blank");
+  const page = await visit("/explore");
   await shop.createEvent("gala", 1_000_000);
   let [sales, isSelling, isOpen] = [0, true, undefined];
   const buyers = Array.from({ length: BUYERS }, async () => {
