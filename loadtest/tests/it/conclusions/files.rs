@@ -141,7 +141,6 @@ async fn a_mistyped_command_changes_no_file() {
         sale("--render-report missing.json"),
         format!("run missing.js {REPORTS} --summary-export report.json"),
         format!("run folder.html {REPORTS}"),
-        format!("run s.js {REPORTS} --config missing.json"),
         format!("run s.js {REPORTS} --report-file new.md/"),
         format!("run s.js {REPORTS} -o json=./report.json --summary-export report.json"),
         format!("run s.js {REPORTS} --report-file r.txt"),
@@ -149,17 +148,20 @@ async fn a_mistyped_command_changes_no_file() {
         format!("run s.js {REPORTS} -o json=samples -o csv=./samples"),
         format!("run s.js {REPORTS} -o json=samples -o jsno=new"),
         format!("run s.js {REPORTS} -o json=link-to-new -o csv=missing/samples"),
-        format!("run s.js {REPORTS} --vus 5 --iterations 2"),
-        format!("run s.js {REPORTS} --vus 9999999 --duration 1s"),
-        format!("run s.js {REPORTS} --duration 1s --stage 1s:1"),
         format!("run s.js {REPORTS} --summary-trend-stats p95"),
         format!("run s.js {REPORTS} --report-file folder.html"),
         format!("run s.js {REPORTS} -o json=samples -o json=new --report-file missing/r.html"),
         "compare --strategies mutex".to_owned(),
         "compare --script missing.js".to_owned(),
     ];
+    let invalid_options = [
+        format!("run s.js {REPORTS} --config missing.json"),
+        format!("run s.js {REPORTS} --vus 5 --iterations 2"),
+        format!("run s.js {REPORTS} --vus 9999999 --duration 1s"),
+        format!("run s.js {REPORTS} --duration 1s --stage 1s:1"),
+    ];
 
-    for_each_concurrent(cases, async |args| {
+    for_each_concurrent([&cases[..], &invalid_options].concat(), async |args| {
         let dir = folder_with_script(SLEEP_SCRIPT);
         let names = [REPORT_FILES, &["report.json", "script.json", "samples"]].concat();
         write_old_reports(dir.path(), &names);
@@ -167,7 +169,11 @@ async fn a_mistyped_command_changes_no_file() {
         std::os::unix::fs::symlink("new", dir.path().join("link-to-new")).unwrap();
         let (status, _) = loadtest(&args, dir.path()).await;
 
-        assert!(matches!(status, Some(exit::ERROR | exit::K6_OPTIONS | exit::K6_OTHER)), "{args}");
+        if invalid_options.contains(&args) {
+            assert_eq!(status, Some(exit::K6_OPTIONS), "{args}");
+        } else {
+            assert!(matches!(status, Some(exit::ERROR | exit::K6_OTHER)), "{args}");
+        }
         assert!(names.iter().all(|name| read_text(dir.path(), name) == OLD_REPORT), "{args}");
         assert!(["new", "new.md"].iter().all(|name| !dir.path().join(name).exists()), "{args}");
         assert!(dir.path().join("link-to-new").is_symlink(), "{args}");
