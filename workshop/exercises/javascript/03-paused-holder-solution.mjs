@@ -10,9 +10,12 @@ async function buy() {
   let done = false;
   while (!done) {
     const token = await shop.lock("gala");
-    const stock = await shop.read();
-    done = stock.seats === 0 || (await shop.write(stock.seats - 1, { token }));
-    await shop.unlock("gala");
+    try {
+      const stock = await shop.read();
+      done = stock.seats === 0 || (await shop.write(stock.seats - 1, { token }));
+    } finally {
+      await shop.unlock("gala");
+    }
   }
 }
 

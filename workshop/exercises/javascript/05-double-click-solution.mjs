@@ -5,12 +5,17 @@ import * as shop from "./shop.mjs";
 async function pay() {
   // en: The second click waits for the lock, and then finds the payment.
   // es: El segundo clic espera el bloqueo y luego encuentra el pago.
+  // en: Real code must charge with an idempotency key, or a retry after a crash can charge again.
+  // es: El código real debe cobrar con clave de idempotencia, o tras una caída puede cobrar otra vez.
   await shop.lock(shop.PURCHASE);
-  if (!(await shop.isPaid())) {
-    await shop.charge();
-    await shop.recordPayment();
+  try {
+    if (!(await shop.isPaid())) {
+      await shop.charge();
+      await shop.recordPayment();
+    }
+  } finally {
+    await shop.unlock(shop.PURCHASE);
   }
-  await shop.unlock(shop.PURCHASE);
 }
 
 await pay();

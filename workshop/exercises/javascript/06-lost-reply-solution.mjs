@@ -5,15 +5,20 @@ import * as shop from "./shop.mjs";
 async function pay() {
   // en: Each attempt has the same key, so only one of them charges the card.
   // es: Cada intento lleva la misma clave, así que solo uno cobra a la tarjeta.
+  // en: Real code must limit its retries, and then keep the payment pending: the buyer may have paid.
+  // es: El código real debe limitar los reintentos, y luego dejar el pago pendiente: quizá ya se cobró.
   await shop.lock(shop.PURCHASE);
-  if (!(await shop.isPaid())) {
-    let answered = false;
-    while (!answered) {
-      answered = await shop.charge({ key: shop.PURCHASE });
+  try {
+    if (!(await shop.isPaid())) {
+      let answered = false;
+      while (!answered) {
+        answered = await shop.charge({ key: shop.PURCHASE });
+      }
+      await shop.recordPayment();
     }
-    await shop.recordPayment();
+  } finally {
+    await shop.unlock(shop.PURCHASE);
   }
-  await shop.unlock(shop.PURCHASE);
 }
 
 await pay();

@@ -5,23 +5,27 @@ import * as shop from "./shop.mjs";
 async function buy() {
   // en: All buyers lock in the same order, so they cannot wait for each other in a circle.
   // es: Todos bloquean en el mismo orden, así que no pueden esperarse en círculo.
-  for (const event of [...shop.EVENTS].sort()) {
-    await shop.lock(event);
-  }
-
-  /** @type {Record<string, number>} */
-  const seats = {};
-  for (const event of shop.EVENTS) {
-    seats[event] = (await shop.read({ event })).seats;
-  }
-  if (Object.values(seats).every((left) => left > 0)) {
-    for (const event of shop.EVENTS) {
-      await shop.write(seats[event] - 1, { event });
+  // en: Real code needs checked writes in one transaction: here, a crash can sell half a cart.
+  // es: El código real controla y escribe en una transacción: aquí, una caída puede vender medio carrito.
+  try {
+    for (const event of [...shop.EVENTS].sort()) {
+      await shop.lock(event);
     }
-  }
 
-  for (const event of shop.EVENTS) {
-    await shop.unlock(event);
+    /** @type {Record<string, number>} */
+    const seats = {};
+    for (const event of shop.EVENTS) {
+      seats[event] = (await shop.read({ event })).seats;
+    }
+    if (Object.values(seats).every((left) => left > 0)) {
+      for (const event of shop.EVENTS) {
+        await shop.write(seats[event] - 1, { event });
+      }
+    }
+  } finally {
+    for (const event of shop.EVENTS) {
+      await shop.unlock(event);
+    }
   }
 }
 

@@ -10,10 +10,9 @@ def buy() -> None:
     # es: Aún no lo copies: con el token no basta, como muestra el siguiente ejercicio.
     done = False
     while not done:
-        token = shop.lock("gala")
-        stock = shop.read()
-        done = stock.seats == 0 or shop.write(stock.seats - 1, token=token)
-        shop.unlock("gala")
+        with shop.lock("gala") as token:
+            stock = shop.read()
+            done = stock.seats == 0 or shop.write(stock.seats - 1, token=token)
 
 
 buy()

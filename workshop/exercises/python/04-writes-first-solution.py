@@ -6,12 +6,13 @@ import shop
 def buy() -> None:
     # en: The shop refuses the write if the version has changed since the read.
     # es: La tienda rechaza la escritura si la versión cambió desde la lectura.
+    # en: Real code must also limit its retries, and give each purchase an idempotency key.
+    # es: El código real debe además limitar los reintentos y dar a cada compra una clave de idempotencia.
     done = False
     while not done:
-        token = shop.lock("gala")
-        stock = shop.read()
-        done = stock.seats == 0 or shop.write(stock.seats - 1, token=token, version=stock.version)
-        shop.unlock("gala")
+        with shop.lock("gala") as token:
+            stock = shop.read()
+            done = stock.seats == 0 or shop.write(stock.seats - 1, token=token, version=stock.version)
 
 
 buy()

@@ -6,11 +6,12 @@ import shop
 def pay() -> None:
     # en: The second click waits for the lock, and then finds the payment.
     # es: El segundo clic espera el bloqueo y luego encuentra el pago.
-    shop.lock(shop.PURCHASE)
-    if not shop.is_paid():
-        shop.charge()
-        shop.record_payment()
-    shop.unlock(shop.PURCHASE)
+    # en: Real code must charge with an idempotency key, or a retry after a crash can charge again.
+    # es: El código real debe cobrar con clave de idempotencia, o tras una caída puede cobrar otra vez.
+    with shop.lock(shop.PURCHASE):
+        if not shop.is_paid():
+            shop.charge()
+            shop.record_payment()
 
 
 pay()

@@ -6,13 +6,14 @@ import shop
 def pay() -> None:
     # en: Each attempt has the same key, so only one of them charges the card.
     # es: Cada intento lleva la misma clave, así que solo uno cobra a la tarjeta.
-    shop.lock(shop.PURCHASE)
-    if not shop.is_paid():
-        answered = False
-        while not answered:
-            answered = shop.charge(key=shop.PURCHASE)
-        shop.record_payment()
-    shop.unlock(shop.PURCHASE)
+    # en: Real code must limit its retries, and then keep the payment pending: the buyer may have paid.
+    # es: El código real debe limitar los reintentos, y luego dejar el pago pendiente: quizá ya se cobró.
+    with shop.lock(shop.PURCHASE):
+        if not shop.is_paid():
+            answered = False
+            while not answered:
+                answered = shop.charge(key=shop.PURCHASE)
+            shop.record_payment()
 
 
 pay()

@@ -40,6 +40,24 @@ VALUES = {
 }
 
 
+def with_plain_unlock(source):
+    """Replaces `with` and `finally` with plain calls, so that a mutant can drop or move the unlock. The model
+    also needs this: it stops a program with an exception, which must not cause another call.
+    """
+    body = r"((?:\1 .*\n|\n)+)"
+
+    def dedent(lines):
+        return re.sub(r"(?m)^    ", "", lines)
+
+    def lock_and_unlock(found):
+        indent, name, variable, lines = found.groups()
+        assignment = f"{variable} = " if variable else ""
+        return f"{indent}{assignment}shop.lock({name})\n{dedent(lines)}{indent}shop.unlock({name})\n"
+
+    source = re.sub(r"(?m)^( +)with shop\.lock\((.*)\)(?: as (\w+))?:\n" + body, lock_and_unlock, source)
+    return re.sub(r"(?m)^( +)(?:try|finally):\n" + body, lambda found: dedent(found[2]), source)
+
+
 def mutants(source):
     lines = [line for line in source.splitlines() if line.strip() and not line.strip().startswith("#")]
     changeable = [i for i, line in enumerate(lines) if not re.match(r"import|def|buy\(|pay\(", line)]
@@ -90,7 +108,7 @@ def choose(exercise, sources, limits):
 
 
 def main(exercise, seed, count, solution):
-    originals = [solution] + ["import shop" + other for other in OTHERS[exercise]]
+    originals = [with_plain_unlock(solution)] + ["import shop" + other for other in OTHERS[exercise]]
     assert all(kind(exercise, source) == "right" for source in originals)
     changed = sorted({mutant for source in originals for mutant in mutants(source)})
     limits = {"right": count, "wrong": count, "broken": count, "subtle": 3 * count}

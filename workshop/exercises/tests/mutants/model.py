@@ -123,7 +123,7 @@ class State:
         event = given.get("event") or "gala"
         numbers = [it for it in (token, version) if it is not None]
         if "stock" in route and (
-            event not in self.seats or any(type(n) is not int or n < 0 for n in numbers)
+            event not in self.seats or any(type(n) not in (int, shop.Grant) or n < 0 for n in numbers)
         ):
             raise Broken("it makes an invalid call")
         if route == "GET /stock":

@@ -15,6 +15,14 @@ class Stock:
         self.seats, self.version = seats, version
 
 
+class Grant(int):
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        unlock(self.name)
+
+
 def read(event=None, *, token=None):
     return Stock(**call("GET /stock", event=event, token=token))
 
@@ -26,7 +34,9 @@ def write(seats, *, event=None, token=None, version=None, tickets=1):
 
 
 def lock(*names):
-    return call("POST /lock", name="&name=".join(names), wait=True)["token"]
+    grant = Grant(call("POST /lock", name="&name=".join(names), wait=True)["token"])
+    grant.name = names[0]
+    return grant
 
 
 def try_lock(name):
