@@ -92,9 +92,9 @@ pub(crate) static BY_EXERCISE: [[Text; HINTS]; EXERCISES.len()] = [
         ],
         [
             "`read` also returns the version of the stock. Send that version with `write`. Or send your \
-             token with `read` too, in the same way as with `write`.",
+             token with `read` too, which works if requests share no token.",
             "`read` también devuelve la versión del inventario. Envía esa versión con `write`. O envía tu \
-             token también con `read`, igual que con `write`.",
+             token también con `read`: sirve si nadie lo comparte.",
         ],
     ],
     // 5. The double click

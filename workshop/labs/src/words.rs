@@ -138,10 +138,10 @@ words! {
         "For your own shop. Whether ours ran the checks is unknown: its inner ports did not report them.",
         "Para tu tienda. No se sabe si la nuestra usó los controles: sus puertos internos no lo dicen.";
     SQL_ADVICE:
-        "Save the ticket in the same transaction, only if this has changed a row. Otherwise lock and read \
-         again.",
-        "Guarda el boleto en la misma transacción, solo si esto cambió una fila. Si no, obtén el bloqueo y \
-         lee otra vez.";
+        "Copy it with its whole recipe, in docs/repair.md. Every program that writes this row must \
+         increment the version, and add to or subtract from the stored stock, never below 0.",
+        "Cópialo con su receta completa, en docs/repair.md. Todo programa que escriba esta fila debe \
+         incrementar la versión, y sumar o restar al inventario guardado, sin bajar de 0.";
 
     // Lab 1
     ALL_ORDERS: "The smallest race has one seat and two buyers. Each reads and writes the number of free \

@@ -262,7 +262,7 @@ fn assert_sql_of_lab_5(printed: &str) {
     assert!(sql.ends_with("and fencing_token <= $token and version = $version_read"));
     assert!(sql.contains("available = available - $quantity"), "{sql}");
     assert!(sql.contains("between 1 and available"), "{sql}");
-    assert!(printed.contains(&format!("Ours ran the last two checks: {sql} Save")), "{sql}");
+    assert!(printed.contains(&format!("Ours ran the last two checks: {sql} Copy")), "{sql}");
 }
 
 /// Checks that the page has received the four sales, and the last two with the tokens that the lab has
