@@ -39,11 +39,11 @@ words! {
     ADVICE_CONDITION: "In your own service:\n\
          1. Always change the stored value with a condition, as Ana's `update` does. Add constraints, \
          which are rules that the database enforces. Give each request a key, so that you can recognize \
-         its retry. Most shops need no more.",
+         its retry. Most shops need no more. The recipe is in docs/sql-shop.md.",
         "En tu servicio:\n\
          1. Cambia siempre el valor guardado con una condición, como el `update` de Ana. Añade \
          restricciones, que son reglas que impone la base de datos. Da una clave a cada petición, para \
-         reconocer su reintento. Suele bastar.";
+         reconocer su reintento. Suele bastar. La receta está en docs/sql-shop.md.";
     ADVICE_ROW_LOCK:
         "2. If you must read first, read with `for update`. This row lock makes the next buyer wait \
          until your transaction ends.",
