@@ -72,7 +72,7 @@ export default {
   "Bank": "Banco",
   "takes the order": "recibe el pedido",
   "counts the seats": "cuenta los asientos",
-  "charges the card": "carga la tarjeta",
+  "charges the card": "cobra a la tarjeta",
   "orders": "pedidos",
   "seats": "asientos",
   "payments": "pagos",

@@ -223,7 +223,7 @@ export default {
       {
         line: "Yes, if its condition is on the row that it changes.",
         notes:
-          "Writes to one row take turns, so the database checks and subtracts in one step. Such a write is called atomic, and you need no lock of your own. A constraint, such as a unique seat number, is just as safe. A condition that counts other rows is not: two buyers can both count zero tickets.",
+          "Writes to one row take turns, so the database checks and subtracts in one step. Such a write is called atomic, and you need no lock of your own. A unique constraint on the seat number is just as safe. A condition that counts other rows is not: two buyers can both count zero tickets.",
       },
     ],
   },
@@ -407,11 +407,11 @@ export default {
           [
             "Few shops add a distributed lock",
             "Only if work is too long for a transaction, or programs share no database.",
-            "Each write must check the version, or a token stored with the read.",
+            "Writes must check the version, or an unshared token stored with the read.",
           ],
         ],
         notes:
-          "Every shop needs number 1. Subtract from the stored value, and never write back a number that you have read. Numbers 2 and 3 add to this. A shop with one database and a payment API needs no distributed lock. No lock makes writes in two places atomic. Use a saga: steps that can be undone, as in our checkout.",
+          "Every shop needs number 1. Subtract from the stored value, and never write back a number that you have read. Numbers 2 and 3 add to this. A shop with one database and a payment API needs no distributed lock. No lock makes writes in two places atomic. Use a saga: steps that can be undone, as in docs/sql-shop.md.",
       },
       {
         question: "Where to go next",

@@ -25,12 +25,12 @@ export default {
         line: "Tres servicios se reparten el trabajo.",
         key: "Ana compra",
         notes:
-          "Caja recibe el pedido, inventario cuenta los asientos y cobros carga la tarjeta. Cada servicio se ejecuta varias veces, y a cada copia la llamamos instancia. Las instancias de un servicio comparten una base de datos. Aún no usamos los candados dorados.",
+          "Caja recibe el pedido, inventario cuenta los asientos y cobros hace el cargo a la tarjeta. Cada servicio se ejecuta varias veces, y a cada copia la llamamos instancia. Las instancias de un servicio comparten una base de datos. Aún no usamos los candados dorados.",
       },
       {
         line: "Con un comprador a la vez, toda tienda funciona.",
         notes:
-          "Caja pidió a inventario que reservara un asiento, y a cobros que cargara la tarjeta. Después, una auditoría comparó todas las bases de datos y encontró un boleto y un cargo. La mayoría de las pruebas solo comprueban este caso.",
+          "Caja pidió a inventario que reservara un asiento, y a cobros que cobrara a la tarjeta. Después, una auditoría comparó todas las bases de datos y encontró un boleto y un cargo. La mayoría de las pruebas solo comprueban este caso.",
       },
     ],
   },
@@ -223,7 +223,7 @@ export default {
       {
         line: "Sí, si su condición es sobre la fila que modifica.",
         notes:
-          "Las escrituras de una fila van por turnos, así que comprobar y restar es un solo paso. Se llama escritura atómica, y no necesitas un bloqueo propio. Una restricción, como un número de asiento único, es igual de segura. Contar otras filas no lo es: ambos pueden contar cero.",
+          "Las escrituras de una fila van por turnos, así que comprobar y restar es un solo paso. Se llama escritura atómica, y no necesitas un bloqueo propio. Una restricción de número de asiento único es igual de segura. Contar otras filas no lo es: ambos pueden contar cero.",
       },
     ],
   },
@@ -262,7 +262,7 @@ export default {
         line: "Un asiento, dos compradores y el bloqueo.",
         key: "Enviar a Ana y Ben",
         notes:
-          "Pocas tiendas necesitan un bloqueo distribuido: por ejemplo, si el trabajo es demasiado largo para una transacción. Aquí confiamos solo en el bloqueo. Un dueño caído no debe frenar a los demás, así que caduca tras unos segundos sin señales de vida.",
+          "Pocas tiendas necesitan un bloqueo distribuido: por ejemplo, si el trabajo es demasiado largo para una transacción. Aquí confiamos solo en el bloqueo. Un dueño caído no debe frenar a los demás, así que el bloqueo caduca tras unos segundos sin señales de vida.",
       },
       {
         line: "Ana tiene el bloqueo, y Ben espera.",
@@ -406,12 +406,12 @@ export default {
           ],
           [
             "Rara vez: añade un bloqueo distribuido",
-            "Si el trabajo es largo para una transacción, o no hay base de datos común.",
-            "Cada escritura debe comprobar la versión, o un token guardado al leer.",
+            "Solo si una transacción duraría demasiado, o no hay base de datos común.",
+            "La escritura debe exigir la versión, o un token no compartido, guardado al leer.",
           ],
         ],
         notes:
-          "Toda tienda necesita el punto 1. Resta del valor guardado, y nunca escribas un número ya leído. El 2 y el 3 se añaden. Con una base de datos y una API de pagos, no hace falta un bloqueo distribuido. Ningún bloqueo vuelve atómicas las escrituras en dos lugares. Usa una saga: pasos reversibles, como en nuestra caja.",
+          "Toda tienda necesita el punto 1. Resta del valor guardado, y nunca escribas un número ya leído. El 2 y el 3 se añaden. Con una base de datos y una API de pagos, no hace falta un bloqueo distribuido. Ningún bloqueo vuelve atómicas las escrituras en dos lugares. Usa una saga: pasos reversibles, como en docs/sql-shop.md.",
       },
       {
         question: "Por dónde seguir",
