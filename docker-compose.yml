@@ -13,6 +13,8 @@
 # See docs/install.md for details, including the `rivals` and `observability` profiles.
 #
 # `cpu_shares` is deliberately unset: giving inventory and PostgreSQL more CPU hides the race (docs/decisions/0027).
+#
+# All clones share this project and its volumes. For a second shop, see docs/operations.md#several-shops-on-one-machine.
 name: last-ticket
 
 x-program: &program

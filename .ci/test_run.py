@@ -73,7 +73,7 @@ class Sizes(unittest.TestCase):
         self.assertIsNone(self.chosen(thorough="all"))
 
     def test_a_release_and_the_workflow_get_all_stages(self):
-        more = {"test", "machines", "compare", "openapi", "your-service", "oscar", "clone", "go"}
+        more = {"test", "machines", "compare", "openapi", "your-service", "oscar", "clone", "go", "backups"}
         self.assertEqual(self.chosen("all"), self.ALWAYS | more | {"THOROUGH=1"})
         jobs = re.findall(r"- stages: ([a-z -]+)", (self.ROOT / ".github/workflows/ci.yml").read_text())
         self.assertLessEqual(self.ALWAYS | more, set(" ".join(jobs).split()))

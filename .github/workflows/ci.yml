@@ -31,7 +31,7 @@ jobs:
           - stages: advisories
           - stages: test machines
           - stages: page examples compare
-          - stages: compose image
+          - stages: compose backups image
           - stages: kubernetes # with kind
           - stages: openapi your-service oscar clone
           - stages: semver

@@ -176,8 +176,9 @@ async fn the_manuals_commands_back_up_and_restore_a_shop() {
     let api = ApiClient::at(&ports);
     sell_one(&dir, &ports).await;
 
-    // The restore discards the sale made after the backup, so both passes end with two sales.
-    for (commands, buyer) in [(back_up, "is-forgotten"), (restore, "ben")] {
+    // The restore discards the sale made after the backup, so all passes end with two sales.
+    let restore_without_data = format!("rm -r .last-ticket before-restore{restore}");
+    for (commands, buyer) in [(back_up, "is-forgotten"), (restore, "ben"), (&restore_without_data, "cleo")] {
         shell(commands, temp.path()).await;
         let mut shop = program::start(&dir, &ports).await;
         buy(&api, buyer).await;
