@@ -176,6 +176,9 @@ async fn the_manuals_commands_back_up_and_restore_a_shop() {
     let api = ApiClient::at(&ports);
     sell_one(&dir, &ports).await;
 
+    // An interrupted backup leaves an empty folder, which must not replace the data.
+    shell(&format!("mkdir backup; if {restore} then exit 1; fi; rmdir backup"), temp.path()).await;
+
     // The restore discards the sale made after the backup, so all passes end with two sales.
     let restore_without_data = format!("rm -r .last-ticket before-restore{restore}");
     for (commands, buyer) in [(back_up, "is-forgotten"), (restore, "ben"), (&restore_without_data, "cleo")] {
