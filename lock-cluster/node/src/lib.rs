@@ -38,8 +38,8 @@
 //! * **A lock alone does not protect a database: check the fencing token.** A holder can pause for longer
 //!   than its TTL between checking its lock and writing. By then, another session may hold the lock. The
 //!   database must reject a [fencing token](lock_core::FencingToken) that is lower than the highest it has
-//!   seen. For a read-modify-write, it must also store the token before the read, or check a version at the
-//!   write.
+//!   seen. For a read-modify-write, it must also check a version at the write. If no two requests share a
+//!   token, it can store the token before the read instead.
 //! * Without a quorum, nothing is granted and no session expires.
 //! * A member that has lost its disk is rejected until it is removed and added again, or joins under a new
 //!   id.
