@@ -145,10 +145,12 @@ async fn authorize(checkout: &Checkout, upstream: &Upstream<'_>, purchase: &Purc
         checkout.faults.at(PAYMENT_REQUEST, upstream.context).scope(purchase.id.as_str()).hit().await;
     match injected {
         // Calls use round-robin, so the duplicate goes to another instance if one is healthy.
-        Ok(Some(Effect::Duplicate)) => {
-            let (first, duplicate) = tokio::join!(send(), send());
-            first.or(duplicate)
-        }
+        Ok(Some(Effect::Duplicate)) => match tokio::join!(send(), send()) {
+            (Ok(outcome), _) | (_, Ok(outcome)) => Ok(outcome),
+            // One copy's rejection says nothing about the other, which may have reserved the money.
+            (_, Err(unknown @ CallError::Unknown { .. })) => Err(unknown),
+            (Err(first), _) => Err(first),
+        },
         Ok(_) => send().await,
         Err(problem) => Err(CallError::Busy { peer: "billing", problem }),
     }
