@@ -10,6 +10,7 @@ mod bad_input;
 mod buying;
 mod cancelling;
 mod mock;
+mod outcomes;
 mod real_services;
 mod recovery;
 mod retries;

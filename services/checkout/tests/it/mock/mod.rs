@@ -3,7 +3,7 @@
 
 mod services;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
@@ -37,6 +37,10 @@ pub(crate) enum Call {
 pub(crate) enum Fault {
     /// The call is executed, but the response is a bare 502.
     LostReply,
+    /// Nothing is done, with the same response.
+    LostRequest,
+    /// Nothing is done: billing reports that the payment gateway has refused, and will retry.
+    GatewayRefuses,
     /// Nothing is done: 503 with `Retry-After`.
     Busy,
     /// Nothing is done: 409 `stale-fencing-token`.
@@ -49,6 +53,10 @@ pub(crate) enum Fault {
     HoldExpires,
     /// The hold is released before the call arrives.
     HoldCloses,
+    /// Another driver confirms the hold before the call arrives.
+    HoldIsConfirmed,
+    /// The authorization expires before the call arrives.
+    PaymentExpires,
     /// The call waits until [`MockServices::unblock`].
     Stuck,
     /// Like `Stuck`, and then nothing is done: the call fails with a lock wait timeout.
@@ -100,6 +108,7 @@ struct Records {
     /// The free seats, which all events share.
     stock: i64,
     holds: BTreeMap<String, Hold>,
+    cancelled_tickets: BTreeSet<String>,
     payments: BTreeMap<String, Payment>,
     batch_capture_calls: u128,
     recorded_calls: Vec<RecordedCall>,
@@ -170,6 +179,15 @@ impl MockServices {
 
     pub(crate) fn payment(&self, id: &str) -> Option<PaymentState> {
         self.records().payments.get(id).map(|payment| payment.state)
+    }
+
+    pub(crate) fn has_valid_tickets(&self, id: &str) -> bool {
+        self.hold(id) == Some(HoldState::Confirmed) && !self.records().cancelled_tickets.contains(id)
+    }
+
+    /// Whether seats or money are still reserved for the purchase.
+    pub(crate) fn has_reservation(&self, id: &str) -> bool {
+        self.hold(id) == Some(HoldState::Placed) || self.payment(id) == Some(PaymentState::Authorized)
     }
 
     /// Ends an authorization, as the payment gateway does when it expires.
@@ -252,6 +270,8 @@ async fn intercept(State(mock): State<MockServices>, request: Request, next: mid
             next.run(request).await;
             StatusCode::BAD_GATEWAY.into_response()
         }
+        Some(Fault::LostRequest) => StatusCode::BAD_GATEWAY.into_response(),
+        Some(Fault::GatewayRefuses) => problem(503, "payment-unknown", json!({ "gateway_refused": true })),
         Some(Fault::Busy) => busy(),
         Some(Fault::StaleToken) => problem(409, "stale-fencing-token", json!({})),
         Some(Fault::Misrouted) => problem(404, "not-found", json!({})),
@@ -262,6 +282,14 @@ async fn intercept(State(mock): State<MockServices>, request: Request, next: mid
         }
         Some(Fault::HoldCloses) => {
             mock.end_hold(&id, HoldState::Released);
+            next.run(request).await
+        }
+        Some(Fault::HoldIsConfirmed) => {
+            mock.end_hold(&id, HoldState::Confirmed);
+            next.run(request).await
+        }
+        Some(Fault::PaymentExpires) => {
+            mock.expire_payment(&id);
             next.run(request).await
         }
         Some(fault @ (Fault::Stuck | Fault::StuckThenBusy)) => {

@@ -65,10 +65,11 @@ pub(super) async fn confirm_hold(State(mock): State<MockServices>, Path(id): Pat
 }
 
 pub(super) async fn cancel_tickets(State(mock): State<MockServices>, Path(id): Path<String>) -> Response {
-    match mock.records().holds.get(&id) {
-        Some(hold) if hold.state == HoldState::Confirmed => StatusCode::NO_CONTENT.into_response(),
-        _ => problem(404, "hold-not-found", json!({})),
+    if mock.hold(&id) != Some(HoldState::Confirmed) {
+        return problem(404, "hold-not-found", json!({}));
     }
+    mock.records().cancelled_tickets.insert(id);
+    StatusCode::NO_CONTENT.into_response()
 }
 
 /// Frees the seats. An unknown id is stored as released, so that a delayed hold is rejected.
