@@ -211,7 +211,7 @@ pub(crate) mod tests {
     use super::*;
 
     const NOW: DateTime<Utc> = DateTime::UNIX_EPOCH;
-    const ALL_STATUSES: [Status; 7] = [
+    pub(crate) const ALL_STATUSES: [Status; 7] = [
         Status::Authorizing,
         Status::Authorized,
         Status::Capturing,

@@ -212,10 +212,13 @@ async fn set_lease_expiry(db: &Db, payment_ids: &[PaymentId], until: DateTime<Ut
 
 #[cfg(test)]
 mod tests {
+    use chrono::TimeDelta;
     use testkit::{EXPLAIN_PREPARED, looks_up_by};
+    use ticketing_types::billing::RefundPayment;
+    use ticketing_types::{Money, RefundId};
 
     use super::*;
-    use crate::domain::payment::tests::row;
+    use crate::domain::payment::tests::{ALL_STATUSES, row};
     use crate::store::MIGRATIONS;
 
     testkit::for_each_engine! {
@@ -229,6 +232,41 @@ mod tests {
             let updated = update(&db, &[old, new]).await.expect("an update");
             let versions: Vec<_> = updated.iter().map(|row| row.as_ref().map(|row| row.version)).collect();
             assert_eq!(versions, [None, Some(2)]);
+        }
+
+        async fn the_reconciler_finds_every_stale_call_with_an_unknown_outcome(db: testkit::TestDb) {
+            let store = Store::new(Db::connect(db.url(), MIGRATIONS).await.unwrap());
+            for status in ALL_STATUSES {
+                let attempt_id = format!("{status:?}");
+                let payment_id = PaymentId::parse(attempt_id.to_lowercase()).unwrap();
+                let payment = Payment { attempt_id, payment_id, captured_minor: 500, ..row(status) };
+                store.insert(WriteRule::Conditional, &payment).await.unwrap();
+                store.update(payment).await.unwrap().unwrap();
+            }
+            let captured = Payment { attempt_id: "Captured".into(), ..row(Status::Captured) };
+            let currency = captured.currency.unwrap();
+            for id in ["pending", "done", "refused"] {
+                let amount = Money::new(1, currency).ok();
+                let request = RefundPayment { id: RefundId::parse(id).unwrap(), amount };
+                let refund = store.reserve_refund(&captured, &request, currency).await.unwrap().ok().unwrap();
+                if id != "pending" {
+                    store.finish_refund(&refund, (id == "done").then_some("entry")).await.unwrap();
+                }
+            }
+
+            // The scan runs a day later, at once, and after the clock was set back.
+            let unfinished = ["Authorizing", "Capturing", "Voiding", "pending"];
+            for (hours, expected) in [(24, &unfinished[..]), (0, &[]), (-24, &unfinished)] {
+                let now = Utc::now() + TimeDelta::hours(hours);
+                let recent = now - TimeDelta::hours(1)..now + TimeDelta::hours(1);
+                let payments = store.unfinished_payments(&recent, 10).await.unwrap();
+                let refunds = store.pending_refunds(&recent, &recent, 10).await.unwrap();
+
+                let mut found: Vec<_> = payments.iter().map(|payment| payment.attempt_id.as_str()).collect();
+                found.extend(refunds.iter().map(|refund| refund.refund_id.as_str()));
+                found.sort_unstable();
+                assert_eq!(found, expected, "the calls to repeat after {hours} hours");
+            }
         }
 
         async fn a_batch_extends_held_leases_but_not_released_ones(db: testkit::TestDb) {

@@ -3,6 +3,7 @@
 mod cards;
 mod input;
 mod lifecycle;
+mod outcomes;
 mod race;
 mod reconciliation;
 mod refunds;

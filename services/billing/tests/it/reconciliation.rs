@@ -11,7 +11,7 @@ use testkit::{Breakpoint, DEADLINE, TestDb, break_commits, mend_commits};
 use crate::support::{CHARGED_ONCE, Fixture, RequestExt, is_retryable_503};
 
 /// Makes the reconciler take over an unfinished call almost at once.
-fn reconcile_quickly(config: &mut billing::Config) {
+pub(crate) fn reconcile_quickly(config: &mut billing::Config) {
     config.settle_after = Duration::from_millis(50);
     config.settle_every = Duration::from_millis(20);
 }
@@ -75,37 +75,6 @@ testkit::for_each_engine! {
         fixture.stop().await;
     }
 
-    async fn the_reconciler_resolves_calls_that_no_client_retries(db: TestDb) {
-        let fixture = Fixture::start_with(&db, reconcile_quickly).await;
-        assert_eq!(fixture.authorize("p-cap", "card_ok").strategy("atomic").reply().await.status, 201);
-        assert_eq!(fixture.authorize("p-void", "card_ok").strategy("atomic").reply().await.status, 201);
-        fixture.authorize_and_capture("p-ref").await;
-
-        // Leave one call of each kind with an unknown outcome.
-        fixture.inject_gateway_fault("gateway.after-charge", "drop-reply").await;
-        assert_eq!(fixture.authorize("p-auth", "card_ok").strategy("atomic").reply().await.status, 503);
-        assert_eq!(fixture.authorize("p-dec", "card_declined").strategy("atomic").reply().await.status, 503);
-        assert_eq!(fixture.capture("p-cap").strategy("atomic").reply().await.status, 503);
-        assert_eq!(fixture.void("p-void").strategy("atomic").reply().await.status, 503);
-        assert_eq!(fixture.refund("p-ref", "r-1", 200).reply().await.status, 503);
-        fixture.clear_gateway_fault("gateway.after-charge").await;
-
-        // The reconciler finishes all of them.
-        for (id, status) in [("p-auth", "authorized"), ("p-dec", "declined"), ("p-cap", "captured")] {
-            wait_for_status(&fixture, id, status).await;
-        }
-        let voided = async || {
-            let url = format!("{}/v1/ledger/p-void", fixture.gateway_url);
-            let entries = fixture.http.get(url).reply().await;
-            (entries.body.as_array()?.last()?["kind"] == "void").then_some(())
-        };
-        testkit::eventually(DEADLINE, "the void at the gateway", voided).await;
-        wait_for_refunded_total(&fixture, "p-ref", 200).await;
-        assert_eq!(fixture.ledger("p-cap").await, CHARGED_ONCE);
-        assert_eq!(fixture.ledger("p-auth").await.authorizations, 1);
-        fixture.stop().await;
-    }
-
     async fn failing_refunds_do_not_starve_other_refunds(db: TestDb) {
         let fixture = Fixture::start_with(&db, reconcile_quickly).await;
         for id in ["p-stuck", "p-ref", "p-later"] {
@@ -166,31 +135,6 @@ testkit::for_each_engine! {
 
         assert_eq!(fixture.void("p-1").strategy("atomic").reply().await.outcome(), (409, "payment-captured"));
         assert_eq!(fixture.get("p-1").await.state(), "captured");
-        assert_eq!(fixture.ledger("p-1").await, CHARGED_ONCE);
-        fixture.stop().await;
-    }
-
-    async fn a_void_that_finds_an_unrecorded_capture_leaves_it_to_the_reconciler(db: TestDb) {
-        let fixture = Fixture::start_with(&db, |config| {
-            // Longer than the void takes, so that the reconciler does not race with it.
-            config.settle_after = Duration::from_secs(3);
-            config.settle_every = Duration::from_millis(20);
-        })
-        .await;
-        assert_eq!(fixture.authorize("p-1", "card_ok").reply().await.status, 201);
-
-        // Simulate the result of a race: the gateway has a capture that billing has not recorded.
-        let entries = fixture.http.get(format!("{}/v1/ledger/p-1", fixture.gateway_url)).reply().await.body;
-        let capture = serde_json::json!({
-            "key": "p-1:capture", "reference": "p-1", "authorization_id": entries[0]["id"],
-            "amount": entries[0]["amount"]
-        });
-        let captured =
-            fixture.http.post(format!("{}/v1/captures", fixture.gateway_url)).json(&capture).reply().await;
-        assert_eq!(captured.status, 201);
-
-        assert_eq!(fixture.void("p-1").reply().await.outcome(), (409, "payment-captured"));
-        wait_for_status(&fixture, "p-1", "captured").await;
         assert_eq!(fixture.ledger("p-1").await, CHARGED_ONCE);
         fixture.stop().await;
     }
