@@ -2,6 +2,7 @@
 //!
 //! "I1" to "I12" are the invariants that the parent module lists.
 
+mod boundaries;
 mod sale;
 mod staggered_reads;
 
@@ -65,7 +66,7 @@ fn a_correct_sale_passes_with_the_right_counts() {
 #[test]
 fn each_violation_fails_its_invariant() {
     // (the invariant that must fail, description, corruption)
-    let cases: [(&str, &str, Corruption); 18] = [
+    let cases: [(&str, &str, Corruption); _] = [
         ("I1", "the counter was overwritten with an old value", |records| {
             inventory(records).event.available = 1;
         }),
@@ -73,6 +74,15 @@ fn each_violation_fails_its_invariant() {
             let event = &mut inventory(records).event;
             event.available = -1;
             event.held = 1;
+        }),
+        ("I1", "fewer than 0 seats are held", |records| {
+            let event = &mut inventory(records).event;
+            event.available = 1;
+            event.held = -1;
+        }),
+        ("I2", "two purchases have the same ticket", |records| {
+            let holds = &mut inventory(records).holds;
+            holds[OTHER_COMPLETED].details = holds[COMPLETED].details.clone();
         }),
         ("I2", "a third ticket for two seats", |records| inventory(records).event.sold = 3),
         ("I2", "a ticket that belongs to no purchase", |records| {
@@ -93,6 +103,18 @@ fn each_violation_fails_its_invariant() {
             totals.captured_minor = PRICE;
         }),
         ("I3", "charged the wrong amount", |records| ledger(records).totals[COMPLETED].captured_minor = 1),
+        ("I3", "a rejected purchase's money stays reserved", |records| {
+            ledger(records).totals[DECLINED].authorizations = 1;
+        }),
+        ("I4", "one purchase, two charges", |records| ledger(records).totals[COMPLETED].authorizations = 2),
+        ("I4", "one key, a completed and an uncharged purchase", |records| {
+            let purchases = &mut checkout(records).purchases;
+            purchases[SOLD_OUT].buyer = purchases[COMPLETED].buyer.clone();
+            purchases[SOLD_OUT].idempotency_key = purchases[COMPLETED].idempotency_key.clone();
+        }),
+        ("I4", "a retry would not find its purchase", |records| {
+            checkout(records).purchases[COMPLETED].details.as_mut().expect("details").key_owner = None;
+        }),
         ("I4", "one key, two purchases", |records| {
             let purchases = &mut checkout(records).purchases;
             purchases[OTHER_COMPLETED].buyer = purchases[COMPLETED].buyer.clone();
@@ -118,6 +140,14 @@ fn each_violation_fails_its_invariant() {
         ("I6", "a payment stays authorized forever", |records| {
             billing(records).payments[DECLINED].status = PaymentStatus::Authorized;
             checkout(records).purchases[DECLINED].updated_at = now() - TimeDelta::minutes(5);
+        }),
+        ("I6", "a purchase needs an operator", |records| {
+            let purchase = &mut checkout(records).purchases[COMPLETED];
+            purchase.status = PurchaseStatus::Pending;
+            purchase.reason = Some("needs-decision".to_owned());
+        }),
+        ("I7", "a rejected purchase has tickets", |records| {
+            checkout(records).purchases[COMPLETED].status = PurchaseStatus::Rejected;
         }),
         ("I7", "a released hold has a ticket", |records| inventory(records).holds[DECLINED].tickets = 1),
         ("I7", "a completed purchase has an expired hold", |records| {
