@@ -54,13 +54,15 @@ const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOW_START_WARNING_AFTER: Duration = Duration::from_secs(3);
 /// How long to wait for each service when looking for the one that delays startup.
 const SERVICE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-/// At shutdown, how long checkout can still call the other services, to capture its last payments.
-const CHECKOUT_HEAD_START: Duration = Duration::from_millis(300);
+/// At shutdown, the longest that the other services wait for checkout to capture its last payments.
+const CHECKOUT_HEAD_START_MAX: Duration = Duration::from_secs(2);
 
 /// A running shop.
 #[derive(Debug)]
 pub struct Shop {
     shutdown: CancellationToken,
+    /// Stops the services that checkout depends on: inventory, billing and the payment gateway.
+    upstream_shutdown: CancellationToken,
     /// The members of the lock cluster.
     nodes: Vec<HostedNode>,
     /// The running instances, each with its name for error messages.
@@ -103,8 +105,14 @@ impl Shop {
             check_stores(&config, &nodes).await?;
             lost_database::warn(&config).await;
 
-            let mut shop =
-                Self { shutdown, nodes: Vec::new(), services: Vec::new(), threads: Vec::new(), resources };
+            let mut shop = Self {
+                upstream_shutdown: cancel_after(shutdown.clone(), CHECKOUT_HEAD_START_MAX),
+                shutdown,
+                nodes: Vec::new(),
+                services: Vec::new(),
+                threads: Vec::new(),
+                resources,
+            };
             let Err(error) = shop.start_components(&config, &nodes).await else { return Ok(shop) };
 
             let (services_result, nodes_result) = shop.stop_components().await;
@@ -124,7 +132,7 @@ impl Shop {
         format!("http://127.0.0.1:{}", self.resources.config.ports.front_door)
     }
 
-    /// Stops the shop within 5 s. In-flight requests may finish. The lock cluster stops last, because the
+    /// Stops the shop within 7 s. In-flight requests may finish. The lock cluster stops last, because the
     /// services close their sessions there.
     ///
     /// # Errors
@@ -134,14 +142,19 @@ impl Shop {
         nodes_result.and(services_result)
     }
 
-    /// Stops the services and then the lock cluster, and returns their results in that order.
+    /// Stops checkout, the other services and the lock cluster in turn. Returns the services' result first.
     async fn stop_components(self) -> (anyhow::Result<()>, anyhow::Result<()>) {
         self.shutdown.cancel();
 
-        let stopping_services = self.services.into_iter().map(async |(name, service)| {
+        let join = async |(name, service): (&str, Running)| {
             service.join().await.with_context(|| format!("{name} did not stop cleanly"))
-        });
-        let service_results = join_all(stopping_services).await;
+        };
+        let (checkouts, others): (Vec<_>, Vec<_>) =
+            self.services.into_iter().partition(|(name, _)| name.starts_with("checkout"));
+        let mut service_results = join_all(checkouts.into_iter().map(join)).await;
+        self.upstream_shutdown.cancel();
+        service_results.extend(join_all(others.into_iter().map(join)).await);
+
         let node_results = join_all(self.nodes.into_iter().map(HostedNode::stop)).await;
         (service_results.into_iter().collect(), node_results.into_iter().collect())
     }
@@ -189,8 +202,7 @@ impl Shop {
         let main_runtime = Handle::current();
 
         let stop = || self.shutdown.clone();
-        let delayed_shutdown = cancel_after(stop(), CHECKOUT_HEAD_START);
-        let stop_later = || delayed_shutdown.clone();
+        let stop_later = || self.upstream_shutdown.clone();
         // The data folder's lock does not cover external databases. A run id keeps a second shop out of them.
         let run_id = config.server_url().map(|_| ShopRun::random());
 

@@ -8,10 +8,13 @@ use super::*;
 use crate::support::client::local_url;
 
 impl ShopLog {
-    async fn execute(&self, service: &str, sql: &'static str) {
+    async fn connect(&self, service: &str) -> SqliteConnection {
         let url = format!("sqlite://{}/{service}.db", self.dir.path().display());
-        let mut connection = SqliteConnection::connect(&url).await.unwrap();
-        sqlx::raw_sql(sql).execute(&mut connection).await.unwrap();
+        SqliteConnection::connect(&url).await.unwrap()
+    }
+
+    async fn execute(&self, service: &str, sql: &'static str) {
+        sqlx::raw_sql(sql).execute(&mut self.connect(service).await).await.unwrap();
     }
 }
 
@@ -101,18 +104,23 @@ async fn the_reconciler_names_a_refund_mismatch() {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_start_a_purchase_and_ctrl_c_log_no_warning() {
-    testkit::repeat_until("the log has no warning", async || {
+async fn ctrl_c_after_a_purchase_captures_its_payment_and_logs_no_warning() {
+    testkit::repeat_until("all payments are captured, and the log has no warning", async || {
         let (log, api) = ShopLog::start("warn").await;
         api.event("gala", 5).await;
-        // Captures are batched, so the last ones are still queued at the signal.
-        for key in ["a", "b", "c", "d", "e"] {
+        // The capture follows the response, so the last one reaches the gateway well after the signal.
+        api.arm("billing.critical-section", "delay=500ms").await;
+        for key in ["a", "b"] {
             send_retrying(api.purchase(key, &cart("ana", "card_ok", &["gala"]))).await.is(201);
         }
 
+        let mut ledger = log.connect("gateway").await;
         let warnings = log.shop.interrupt().await;
-        eprint!("{warnings}");
-        warnings.is_empty().then_some(())
+        let count = sqlx::query_scalar("select count(*) from entry where kind = 'capture'");
+        let captures: i64 = count.fetch_one(&mut ledger).await.unwrap();
+        eprintln!("{captures} of 2 payments are captured\n{warnings}");
+        let has_other_warning = warnings.lines().any(|line| !line.contains(r#""message":"fault "#));
+        (captures == 2 && !has_other_warning).then_some(())
     })
     .await;
 }
