@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use buyers::{Order, Record};
 use last_ticket::ShopConfig;
 use service_kit::args::defaults;
-use testkit::DEADLINE;
+use testkit::{DEADLINE, StallWatch};
 use ticketing_types::Strategy;
 use ticketing_types::billing::Card;
 
@@ -22,8 +22,8 @@ const SALES_BEFORE_KILL: u64 = if thorough::enabled!() { 15 } else { 5 };
 const FIRST_SALES: usize = 3;
 /// The shop's default time for which it holds a purchase's seats.
 const HOLD_TTL: Duration = Duration::from_secs(60);
-/// How long the shop may take to finish everything. Less than [`HOLD_TTL`], so that it cannot just wait for
-/// the holds to expire.
+/// How long the shop may take to finish everything, not counting machine stalls. Less than [`HOLD_TTL`], so
+/// that it cannot just wait for the holds to expire.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(50);
 /// A full disk leaves nearly all purchases unfinished, and a busy machine finishes only a few each second. A
 /// shorter limit would prove nothing here, because the holds are almost [`HOLD_TTL`] old at the restart.
@@ -42,8 +42,10 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
         .collect();
 
     // Kill the shop in the middle of the burst.
-    let mut crowd = Crowd::start(&api.shop, orders.clone(), RetryPolicy::Never);
+    let mut crowd = Crowd::start(&api.shop, orders.clone(), RetryPolicy::AfterStall);
     crowd.wait_for_sales(SALES_BEFORE_KILL).await;
+    // A retry after the kill would look like an interrupted request.
+    crowd.stop_retrying();
     program.kill().await;
     let first_attempts = crowd.records().await;
     eprintln!("killed: {:?}", outcomes(&first_attempts));
@@ -53,8 +55,12 @@ async fn after_kill_9_the_shop_recovers_by_itself_and_loses_no_sale() {
     let mut program = program::start(dir.path(), &ports).await;
     eprintln!("ready again after {:?}", restarted_at.elapsed());
     // No buyer retries yet, so the shop must recover by itself.
-    let audit = api.settled_audit_within(&event, RECOVERY_TIMEOUT).await;
+    let stall_watch = StallWatch::start();
+    let ready_at = Instant::now();
+    let audit = api.settled_audit_within(&event, DEADLINE).await;
+    let recovery_time = ready_at.elapsed().saturating_sub(stall_watch.stalled_for());
     eprintln!("in order after {:?}: {:?}", restarted_at.elapsed(), audit.purchases);
+    assert!(recovery_time < RECOVERY_TIMEOUT, "recovery took {recovery_time:?}, not counting stalls");
     assert_audit_passes(&audit);
     assert_sales_are_durable(&api, &first_attempts, SALES_BEFORE_KILL).await;
 

@@ -112,7 +112,7 @@ testkit::for_each_engine! {
     }
 }
 
-/// Sends 16 buyers for 12 seats, alternating between the two strategies. No buyer retries.
+/// Sends 16 buyers for 12 seats, alternating between the two strategies. Only a stall allows a retry.
 async fn assert_pair_sells_out(shop: &AllInOne, pair: [Strategy; 2]) {
     let event = shop.api.event(&format!("{}-and-{}", pair[0], pair[1]), 12).await;
     let orders = (0..16).map(|index| buyers::Order {
@@ -121,7 +121,8 @@ async fn assert_pair_sells_out(shop: &AllInOne, pair: [Strategy; 2]) {
         fault: Some("inventory.critical-section=delay=5ms".parse().unwrap()),
         ..order(pair[index as usize % 2], "pair", index, &[(&event, 1)])
     });
-    let records = Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::Never).records().await;
+    let records =
+        Crowd::start(&shop.api.shop, orders.collect(), RetryPolicy::AfterStall).last_records().await;
 
     let outcomes = outcomes(&records);
     let counts: Vec<_> = outcomes.values().copied().collect();

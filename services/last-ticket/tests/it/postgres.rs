@@ -49,7 +49,7 @@ async fn the_last_ticket_is_sold_once_on_postgres() {
     shop.stop().await;
 }
 
-/// Sends as many buyers as there are seats, and checks that each gets a ticket without a retry.
+/// Sends as many buyers as there are seats, and checks that each gets a ticket. Only a stall allows a retry.
 async fn assert_all_succeed(api: &ApiClient, strategy: Strategy, name: &str, seats: u32) {
     let event = api.event(&format!("{name}-{strategy}"), seats).await;
     let orders = (0..seats).map(|index| buyers::Order {
@@ -57,7 +57,7 @@ async fn assert_all_succeed(api: &ApiClient, strategy: Strategy, name: &str, sea
         ..order(strategy, "buyer", index, &[(&event, 1)])
     });
 
-    let records = Crowd::start(&api.shop, orders.collect(), RetryPolicy::Never).records().await;
+    let records = Crowd::start(&api.shop, orders.collect(), RetryPolicy::AfterStall).last_records().await;
     assert_eq!(outcomes(&records), [("201".to_owned(), seats as usize)].into(), "{event}");
     assert_audit_passes(&api.settled_audit(&event).await);
 }

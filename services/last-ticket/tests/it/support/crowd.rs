@@ -13,6 +13,7 @@ use ticketing_types::billing::Card;
 use ticketing_types::{Buyer, Cart, EventId, Line, Quantity, Strategy};
 use tokio::sync::{Barrier, watch};
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
 /// Longer than the services' own timeouts, so that they can report the outcome.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(75);
@@ -42,6 +43,7 @@ pub(crate) struct Crowd {
     buyers: JoinSet<Vec<Record>>,
     /// The number of completed purchases so far.
     sold: watch::Receiver<u64>,
+    no_more_retries: CancellationToken,
 }
 
 impl Crowd {
@@ -49,33 +51,58 @@ impl Crowd {
     pub(crate) fn start(shop: &Shop, orders: Vec<Order>, policy: RetryPolicy) -> Self {
         let barrier = Arc::new(Barrier::new(orders.len()));
         let (sold_tx, sold) = watch::channel(0);
+        let no_more_retries = CancellationToken::new();
         let mut buyers = JoinSet::new();
         for order in orders {
             let shop = shop.clone();
             let barrier = Arc::clone(&barrier);
             let sold_tx = sold_tx.clone();
+            let no_more_retries = no_more_retries.clone();
             buyers.spawn(async move {
                 barrier.wait().await;
-                buy(&shop, &order, policy, &sold_tx).await
+                buy(&shop, &order, policy, &sold_tx, &no_more_retries).await
             });
         }
-        Self { buyers, sold }
+        Self { buyers, sold, no_more_retries }
     }
 
     /// Waits until this many buyers have a ticket.
     pub(crate) async fn wait_for_sales(&mut self, tickets: u64) {
-        let result = tokio::time::timeout(DEADLINE, self.sold.wait_for(|&sold| sold >= tickets)).await;
-        assert!(matches!(result, Ok(Ok(_))), "fewer than {tickets} sales within {DEADLINE:?}");
+        let enough_sales = async { self.sold.wait_for(|&sold| sold >= tickets).await.is_ok() };
+        match tokio::time::timeout(DEADLINE, enough_sales).await {
+            Ok(true) => {}
+            Ok(false) => {
+                let records = std::mem::take(&mut self.buyers).join_all().await.concat();
+                panic!("all buyers finished with fewer than {tickets} sales: {:?}", outcomes(&records));
+            }
+            Err(_) => panic!("fewer than {tickets} sales within {DEADLINE:?}"),
+        }
+    }
+
+    /// Makes each buyer's current request its last.
+    pub(crate) fn stop_retrying(&self) {
+        self.no_more_retries.cancel();
     }
 
     /// Waits for all buyers, and returns a record of each request.
     pub(crate) async fn records(self) -> Vec<Record> {
         self.buyers.join_all().await.into_iter().flatten().collect()
     }
+
+    /// Waits for all buyers, and returns the record of each one's last request.
+    pub(crate) async fn last_records(self) -> Vec<Record> {
+        self.buyers.join_all().await.into_iter().filter_map(|mut attempts| attempts.pop()).collect()
+    }
 }
 
 /// Sends one buyer's order, retrying as `policy` says. Returns a record of each attempt.
-async fn buy(shop: &Shop, order: &Order, policy: RetryPolicy, sold: &watch::Sender<u64>) -> Vec<Record> {
+async fn buy(
+    shop: &Shop,
+    order: &Order,
+    policy: RetryPolicy,
+    sold: &watch::Sender<u64>,
+    no_more_retries: &CancellationToken,
+) -> Vec<Record> {
     let started_at = Instant::now();
     let mut records = Vec::new();
     let mut retries = Retries::start();
@@ -90,7 +117,7 @@ async fn buy(shop: &Shop, order: &Order, policy: RetryPolicy, sold: &watch::Send
         let record = Record::new(order, attempt, sent_at - started_at, sent_at.elapsed(), response);
         let must_retry = started_at.elapsed() < DEADLINE && should_retry(policy, &record, &mut retries).await;
         records.push(record);
-        if !must_retry {
+        if !must_retry || no_more_retries.is_cancelled() {
             break;
         }
     }
