@@ -14,6 +14,7 @@ pub(crate) mod timeline;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use lock_api::LogTail;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
@@ -135,12 +136,36 @@ async fn replace_leader(
     timeline.cut = Some(Leader { member: old_leader, term: old_term, at_ms: arrivals.now_ms() });
     arrivals.permits.add_permits(BUYERS_PER_PHASE);
 
-    let (member, term) = wait_for_successor(shop, old_leader, old_term).await?;
-    timeline.elected = Some(Leader { member, term, at_ms: arrivals.now_ms() });
+    // The topology names the successor, but can be a second late, because it waits for each service's
+    // readiness check. It gives the time only if the logs cannot be read.
+    tokio::select! {
+        () = wait_for_later_term(shop, old_leader, old_term) => {}
+        successor = wait_for_successor(shop, old_leader, old_term) => {
+            successor?;
+        }
+    }
+    let at_ms = arrivals.now_ms();
+    timeline.seats_left = shop.event(&plan.event_id(0)).await.ok().map(|event| event.available);
+    arrivals.permits.add_permits(BUYERS_PER_PHASE);
 
-    let event = shop.event(&plan.event_id(0)).await.ok()?;
-    timeline.seats_left = Some(event.available);
+    let (member, term) = wait_for_successor(shop, old_leader, old_term).await?;
+    timeline.elected = Some(Leader { member, term, at_ms });
     Some(())
+}
+
+/// Waits until the Raft logs show that the partitioned leader has been replaced.
+async fn wait_for_later_term(shop: &Shop, old_leader: u64, old_term: u64) {
+    while !shop.raft_logs().await.is_ok_and(|logs| has_later_term(&logs, old_leader, old_term)) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Whether a log has an entry of a term that the old leader has not seen. Only an elected leader writes one.
+fn has_later_term(logs: &[LogTail], old_leader: u64, old_term: u64) -> bool {
+    let last_term = |log: &LogTail| log.entries.last().map_or(0, |entry| entry.term);
+    // The old leader may have been re-elected just before the partition.
+    let seen_term = logs.iter().find(|log| log.id == old_leader).map_or(0, last_term).max(old_term);
+    logs.iter().any(|log| last_term(log) > seen_term)
 }
 
 /// Returns the leader and its term, once there is one and `is_ready` holds, or `None` after `wait_max`.
@@ -219,6 +244,25 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_a_term_that_the_old_leader_has_not_seen_marks_the_election() {
+        // The last term in each member's log. Member 1 was the leader in term 4.
+        let cases = [
+            ([4, 4, 4], false),
+            ([3, 4, 3], false),
+            ([5, 5, 4], false),
+            ([4, 5, 4], true),
+            ([5, 6, 6], true),
+        ];
+        for (terms, is_elected) in cases {
+            let logs = (1..).zip(terms).map(|(id, term)| {
+                let entry = json!({ "index": 9, "term": term, "committed": true, "more": 0 });
+                serde_json::from_value(json!({ "id": id, "entries": [entry] })).unwrap()
+            });
+            assert_eq!(has_later_term(&Vec::from_iter(logs), 1, 4), is_elected, "{terms:?}");
+        }
+    }
 
     #[test]
     fn the_leader_is_cut_off_only_if_a_majority_can_replace_it() {

@@ -54,7 +54,9 @@ async fn wait_for_network(shop: &Shop, expected: Network) {
 #[thorough::only]
 #[tokio::test]
 async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconnected() {
-    let (target, args) = start_shop().await;
+    let target = crate::real_shop().await;
+    let args =
+        format!("compare --experiments leader-fails --target {}", late_topology_proxy(&target.shop).await);
     let dir = tempfile::tempdir().unwrap();
     // These buyers must wait for an election, so even `--max-p99-ms 1` must not fail the run.
     let output = testkit::repeat_until("the holder's session outlasts the election", async || {
@@ -92,6 +94,26 @@ async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconn
     assert!(page.contains("reported the same holder and token"));
 
     wait_for_network(&target.shop, Network::Connected).await;
+}
+
+/// Starts a proxy that withholds the topology from the first partition until the seats left are read. So the
+/// experiment must learn of that election from the Raft logs.
+async fn late_topology_proxy(shop: &Shop) -> String {
+    let shop = shop.clone();
+    let partitioned = Arc::new(OnceLock::new());
+    let seats_read = Arc::new(tokio::sync::SetOnce::new());
+    let handler = move |request: Request| async move {
+        let path = request.uri().path().to_owned();
+        if path.starts_with("/v1/faults/raft.peer/") && request.method() == "PUT" {
+            _ = partitioned.set(());
+        } else if partitioned.get().is_some() && path.starts_with("/v1/events/") {
+            _ = seats_read.set(());
+        } else if partitioned.get().is_some() && path == "/v1/topology" {
+            seats_read.wait().await;
+        }
+        forward(shop.http().clone(), shop.base().to_owned(), request).await
+    };
+    spawn_server(Router::new().fallback(handler)).await
 }
 
 #[thorough::only]

@@ -12,7 +12,7 @@ pub struct Failover {
     pub cut: Option<Leader>,
     /// The new leader, if the shop reported one in time.
     pub elected: Option<Leader>,
-    /// The free seats after the election.
+    /// The free seats at the election.
     pub seats_left: Option<i64>,
     /// When each buyer arrived, in ascending order.
     pub arrivals_ms: Vec<f64>,
@@ -29,7 +29,7 @@ pub struct Leader {
     pub member: u64,
     /// Its term.
     pub term: u64,
-    /// When the shop confirmed the partition, or reported the election.
+    /// When the shop confirmed the partition, or a Raft log first showed a later term.
     pub at_ms: f64,
 }
 
