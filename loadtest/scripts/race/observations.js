@@ -1,5 +1,5 @@
 // Finds what a user should know beside the verdict. Nothing here changes the verdict.
-import { BODY, HEADERS, SEATS, URLS } from './settings.js';
+import { BODY, HEADERS, SEATS, SOLD_TEXT, URLS } from './settings.js';
 import { soldOutTest } from './shapes.js';
 import { buyersOf, ofKind } from './tickets.js';
 
@@ -22,6 +22,16 @@ export function mayHitUserLimit(shop) {
   const headers = Object.entries(HEADERS).filter(([name]) => !name.endsWith('idempotency-key'));
   const requestsDiffer = shop.prepare || /{(buyer|key)}/.test([URLS, BODY, headers].join());
   return SEATS === 1 && !requestsDiffer;
+}
+
+/**
+ * Whether the user's text for a sale may also match a rejection, such as "booked on the waiting list".
+ * @param {Reading[]} readings
+ */
+export function mayMatchRejections(readings) {
+  const matches = ofKind(readings, 'sale', 'order').filter(({ isNamed }) => isNamed);
+  const shapes = new Set(matches.map(({ shape }) => shape));
+  return Boolean(SOLD_TEXT) && shapes.size > 1 && !ofKind(readings, 'refusal').some(soldOutTest(readings));
 }
 
 /**

@@ -1,6 +1,6 @@
 // Prints the evidence and the verdict, for a terminal of 80 columns.
 import { isLost } from './answer.js';
-import { mayHitUserLimit } from './observations.js';
+import { mayHitUserLimit, mayMatchRejections } from './observations.js';
 import { aboutComparedSeats } from './seats.js';
 import { ROUND, SEATS, TWICE, VERDICT_FILE, setting } from './settings.js';
 import { lastOf } from './shapes.js';
@@ -27,6 +27,9 @@ const GROUPS_OF_A_KIND_MAX = 5;
 const USER_LIMIT_WARNING =
   'Warning: all buyers sent the same request, so a per-user limit can hide the race. ' +
   'Use {buyer} to make them different users, or use more seats than one user may buy.';
+const SOLD_TEXT_WARNING =
+  `Warning: ${setting('SOLD_TEXT', 'TEXT')} matched responses of different shapes, and no buyer got "sold out". ` +
+  'If one of the examples above is not a sale, choose a text that only sales contain.';
 
 /** @param {Summary} data @param {Shop} shop */
 export function report(data, shop) {
@@ -44,8 +47,10 @@ export function report(data, shop) {
       meetsThresholds !== (result === 'pass') &&
       'The exit status comes from thresholds, which disagree with this verdict. Use `loadtest race`.',
   ];
+  const textWarning = mayMatchRejections(verdict.readings) && SOLD_TEXT_WARNING;
   const sentences = [
     aboutSeats(verdict),
+    textWarning,
     result === 'pass' && mayHitUserLimit(shop) && USER_LIMIT_WARNING,
     aboutRateLimit(verdict),
     aboutRepeats(verdict),
@@ -63,7 +68,7 @@ export function report(data, shop) {
   ];
   const paragraphs = [
     table(verdict),
-    ...(ROUND === 0 ? [[...advice, aboutCheck(verdict)]] : [aboutRun(verdict), advice, sentences]).map(wrap),
+    ...(ROUND === 0 ? [[...advice, aboutCheck(verdict), textWarning]] : [aboutRun(verdict), advice, sentences]).map(wrap),
   ];
   const stdout = paragraphs
     .filter((lines) => lines.length)

@@ -1,10 +1,13 @@
-//! The warnings that `loadtest race` prints beside its verdict: for a rate limit, a per-user limit, and an
-//! early "sold out".
+//! The warnings that `loadtest race` prints beside its verdict: for a rate limit, a per-user limit, an
+//! early "sold out", and an ambiguous `--sold-text`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use super::shop::{CORRECT, Shop, ShopSpec, Stock, Trouble};
 use super::verdicts::{Evidence, race};
 use super::worker_shop::{self, Plan, RACY, Write};
-use crate::{exit, for_each_concurrent, has_phrase, loadtest};
+use crate::{exit, for_each_concurrent, has_phrase, loadtest, spawn_server};
 
 /// Part of the warning for a shop that returned 429 or 503.
 pub(super) const RATE_LIMIT: &str = "A rate limit can hide the race";
@@ -92,6 +95,30 @@ async fn a_pass_with_one_seat_and_identical_requests_warns_of_a_per_user_limit()
             has_warning,
             "{flags}\n{output}"
         );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_sold_text_that_also_matches_the_waiting_list_gets_a_warning() {
+    // (the response after three sales, whether that counts as oversold, whether the warning appears)
+    let cases = [
+        ("fully booked, so you are on the waiting list", true, true),
+        ("booked", true, false),
+        ("sold out", false, false),
+    ];
+
+    for_each_concurrent(cases, async |(late_response, is_oversold, has_warning)| {
+        let requests = Arc::new(AtomicU32::new(0));
+        let handler = move |_body: String| async move {
+            if requests.fetch_add(1, Relaxed) < 3 { "booked" } else { late_response }
+        };
+        let url = spawn_server(axum::Router::new().fallback(handler)).await;
+        let args = format!("race {url} --seats 3 --buyers 6 --twice 0 -d {{buyer}} --sold-text booked");
+        let (status, output) = loadtest(&args, "/".as_ref()).await;
+
+        assert_eq!(status == Some(exit::VIOLATION), is_oversold, "{output}");
+        assert_eq!(has_phrase(&output, "responses of different shapes"), has_warning, "{output}");
     })
     .await;
 }
