@@ -13,7 +13,10 @@ use crate::report::goose_files::{GooseReports, TableCorrector};
 /// so that the whole summary fits on one screen, if possible.
 pub(super) fn text(args: &SaleArgs, finished: &FinishedSale, reports: &GooseReports) -> String {
     let conclusion = &finished.conclusion;
-    let stats = format_stats(finished, reports.baseline.as_ref());
+    let mut stats = format_stats(finished, reports.baseline.as_ref());
+    if reports.files.is_empty() && !args.goose.no_metrics {
+        stats += "For an HTML report with charts, add --report-file sale.html.\n";
+    }
     if args.details || !kit_output::stdout().is_terminal() {
         return format!(
             "{}\n{}\n{stats}",

@@ -30,7 +30,7 @@ const COUNT_COLUMNS: [CountColumn; 6] = [
         is_audited: true,
         read: |round| round.double_charged + round.storm.as_ref().map_or(0, |storm| storm.double_charged),
     },
-    CountColumn { header: "\"sold\nout\"", is_audited: false, read: |round| round.sold_out },
+    CountColumn { header: "\"sold out\"\nresponses", is_audited: false, read: |round| round.sold_out },
     CountColumn { header: "503", is_audited: false, read: |round| round.unavailable },
     CountColumn { header: "not\nserved", is_audited: false, read: |round| round.unserved },
 ];

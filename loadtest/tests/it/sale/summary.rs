@@ -36,6 +36,8 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
         assert!(file.find(headline).unwrap() < file.find("Result: DAMAGE").unwrap(), "{name}");
     }
 
+    assert!(!output.contains("add --report-file"), "{output}");
+
     // Run the suggested command. The program's path may be quoted in it.
     assert!(
         suggestion.ends_with(&format!("loadtest sale {flags} --strategy raft"))
@@ -46,6 +48,7 @@ async fn a_sale_first_says_what_happened_and_the_command_that_it_suggests_works(
     let (status, output) = run(testkit::command("sh").args(["-c", suggestion]).current_dir(dir.path())).await;
     assert_eq!(status, Some(exit::VIOLATION), "this shop's lock is broken");
     assert!(has_phrase(&output, "2 too many. This was not expected"), "this shop's lock is broken");
+    assert!(output.contains("add --report-file sale.html"), "{output}");
 }
 
 #[thorough::only]
