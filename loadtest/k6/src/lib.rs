@@ -81,6 +81,7 @@ pub use life_cycle::Outcome;
 pub use metrics::percentile;
 pub use recording::{Group, Recording, Sample};
 pub use summary::ThresholdResult;
+pub use summary::results::{CheckResult, CustomMetric};
 pub use web_dashboard::WebDashboard;
 
 /// Runs a script, and blocks until it has ended. Setting `interrupted` stops it as Ctrl-C stops k6.

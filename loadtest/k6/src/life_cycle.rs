@@ -18,6 +18,7 @@ use crate::output::{Destination, Outputs};
 use crate::recording::Recording;
 use crate::schedule::{self, Assignment};
 use crate::script::{self, Exported, Script};
+use crate::summary::results::{self, CheckResult, CustomMetric};
 use crate::test::{self, Test, Worker};
 use crate::threshold::Verdict;
 use crate::vu::{OnStop, Vu};
@@ -48,6 +49,10 @@ pub struct Outcome {
     pub missing_files: Option<String>,
     /// The verdict on each threshold.
     pub thresholds: Vec<summary::ThresholdResult>,
+    /// The script's checks. As in k6, a failed one does not fail the test.
+    pub checks: Vec<CheckResult>,
+    /// The metrics that the script has declared.
+    pub custom_metrics: Vec<CustomMetric>,
     /// What `--summary-export` writes. `None` if the test has no summary.
     pub export: Option<serde_json::Value>,
 }
@@ -316,6 +321,8 @@ fn evaluate(test: &Arc<Test>) -> Outcome {
         recording,
         missing_files,
         thresholds,
+        checks: results::checks(&data["root_group"], &[]),
+        custom_metrics: results::custom_metrics(&data),
         export,
     }
 }

@@ -123,8 +123,8 @@ fn run_script(
 
 /// Builds the conclusion, and prints any problems that k6's summary has no place for.
 ///
-/// k6 passes a test even if iterations threw exceptions or `handleSummary` failed to write its files. The
-/// exit status follows k6, but the conclusion records these problems.
+/// k6 passes a test even if checks failed, iterations threw exceptions or `handleSummary` could not write its
+/// files. The exit status follows k6, but the conclusion records these problems.
 fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
     let thrown = outcome.thrown_iterations;
     let iterations = plural(outcome.iterations, "iteration");
@@ -146,6 +146,11 @@ fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
 
     let problem_text: String = problems.iter().map(|problem| format!("{}. ", problem.observed)).collect();
     let mut conclusion = Conclusion::of_script(status, [problems, k6_outcome::checks(outcome)].concat());
+    let passes: u64 = outcome.checks.iter().map(|check| check.passes).sum();
+    let fails: u64 = outcome.checks.iter().map(|check| check.fails).sum();
+    if fails > 0 {
+        conclusion.reason.insert_str(0, &format!("{fails} of {} failed. ", plural(passes + fails, "check")));
+    }
     conclusion.reason.insert_str(0, &problem_text);
     if !problem_text.is_empty() {
         errln!("{}", conclusion.result());
@@ -164,6 +169,8 @@ fn write_reports(
     let stats = outcome.recording.as_ref().map(|recording| RunStats {
         title: format!("The k6 script {script}"),
         settings: format!("The script ran {}.", plural(outcome.iterations, "iteration")),
+        script_checks: outcome.checks,
+        custom_metrics: outcome.custom_metrics,
         ..RunStats::from_script(recording)
     });
     let mut contents = reports.render(conclusion, stats.as_ref())?;

@@ -76,7 +76,7 @@ pub(crate) enum State {
     /// The run did not finish.
     Incomplete,
     Pass,
-    /// A race caused damage that the strategy does not claim to prevent.
+    /// There was damage that the settings do not claim to prevent.
     Damage,
     /// Nothing went wrong, but the run did not exercise the condition.
     Untested,
@@ -240,24 +240,27 @@ fn best_verdict(checks: &[Check], deciding_kind: Kind) -> State {
     }
 }
 
-/// Counts the checks of a k6 script by their verdicts: "3 checks: 1 failed, 2 passed."
+/// Says how a k6 script ended, and counts its thresholds by verdict: "3 thresholds: 1 failed, 2 passed."
 fn summarize_checks(checks: &[Check]) -> String {
-    if checks.is_empty() {
-        return "The script has no thresholds.".to_owned();
+    let (thresholds, others): (Vec<_>, Vec<_>) =
+        checks.iter().partition(|check| check.kind == Kind::Threshold);
+    let ending = others.iter().find_map(|check| match check.verdict {
+        State::Incomplete => Some(NOT_FINISHED_REASON),
+        State::Fail => Some("The run failed."),
+        _ => None,
+    });
+    if thresholds.is_empty() {
+        return ending.unwrap_or("The script has no thresholds.").to_owned();
     }
-    let words = [
-        (State::Fail, "failed"),
-        (State::Unknown, "unknown"),
-        (State::Incomplete, "incomplete"),
-        (State::Pass, "passed"),
-        (State::Untested, "untested"),
-    ];
+
+    let words = [(State::Fail, "failed"), (State::Pass, "passed"), (State::Untested, "untested")];
     let mut counts = Vec::new();
     for (state, word) in words {
-        let count = checks.iter().filter(|check| check.verdict == state).count();
+        let count = thresholds.iter().filter(|check| check.verdict == state).count();
         if count > 0 {
             counts.push(format!("{count} {word}"));
         }
     }
-    format!("{}: {}.", plural(checks.len(), "check"), counts.join(", "))
+    let ending = ending.map(|sentence| format!("{sentence} ")).unwrap_or_default();
+    format!("{ending}{}: {}.", plural(thresholds.len(), "threshold"), counts.join(", "))
 }

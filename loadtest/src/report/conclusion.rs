@@ -179,7 +179,7 @@ impl State {
 pub(crate) fn markdown_cell(text: &str) -> String {
     let escape = |c| match c {
         '\n' | '\r' => " ".to_owned(),
-        '\\' | '<' | '>' | '|' | '`' | '*' | '_' | '[' | ']' | '&' => format!("\\{c}"),
+        '\\' | '<' | '>' | '|' | '`' | '*' | '_' | '[' | ']' | '&' | '~' | '$' => format!("\\{c}"),
         c => c.to_string(),
     };
     text.chars().map(escape).collect()

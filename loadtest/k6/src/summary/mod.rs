@@ -3,6 +3,7 @@
 
 mod json;
 mod meetings;
+pub(crate) mod results;
 pub(crate) mod text;
 
 use std::path::Path;

@@ -168,7 +168,7 @@ fn format_metrics(data: &Value, indent: &str, marks: Marks, is_shown: impl Fn(&s
 }
 
 /// Formats the part of a metric's line after its label.
-fn format_stats(data: &Value, metric: &Value) -> String {
+pub(super) fn format_stats(data: &Value, metric: &Value) -> String {
     let raw = |stat: &str| number(&metric["values"][stat]);
     // JSON has `null` for a number that is not finite.
     let formatted = |stat: &str| match metric["values"].get(stat) {
@@ -220,11 +220,16 @@ fn format_time(ms: f64, unit: Option<&str>) -> String {
 /// Returns the heading under which a metric appears.
 fn section(metric: &str) -> &'static str {
     match metric.split('_').next() {
-        _ if BUILT_IN.iter().all(|&(name, ..)| name != metric) => "CUSTOM",
+        _ if is_custom(metric) => "CUSTOM",
         Some("http") => "HTTP",
         Some("data") => "NETWORK",
         _ => "EXECUTION",
     }
+}
+
+/// Whether the script has declared this series' metric.
+pub(super) fn is_custom(series: &str) -> bool {
+    BUILT_IN.iter().all(|&(name, ..)| name != metric_name(series))
 }
 
 /// Returns a series' metric name, without the tag filter.
@@ -244,6 +249,6 @@ fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or(0.0)
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }

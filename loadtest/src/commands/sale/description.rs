@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use buyers::{Answer, Burst, Evidence, RoundReport};
-use ticketing_types::audit::AuditReport;
 use ticketing_types::plural;
 
 use super::advice::Load;
 use super::contention;
 use super::schedule::Schedule;
 use crate::drive_goose::purchases;
-use crate::measurements::stats::{Latencies, PercentileMethod, RunStats, TicketStats};
+use crate::measurements::stats::{Latencies, PercentileMethod, RunStats, TicketStats, sold_but_offered};
 use crate::report::{Profiles, Surroundings};
 
 /// Combines the audit's counts with the buyers' latencies. Counts that the audit lacks are `None`.
@@ -38,12 +37,6 @@ pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats 
 pub(super) fn latencies_ms(burst: &Burst, predicate: fn(&Answer) -> bool) -> Vec<f64> {
     let matching = burst.requests().filter(|request| predicate(request.answer));
     matching.map(|request| request.latency_ms).collect()
-}
-
-/// Counts the seats that the stock still lists as available although they are sold or held.
-fn sold_but_offered(audit: &AuditReport) -> i64 {
-    let free = (audit.capacity - audit.sold - audit.held).max(0);
-    (audit.available - free).max(0)
 }
 
 /// Fills in the title, and the event and shop settings.

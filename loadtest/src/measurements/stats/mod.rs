@@ -16,6 +16,7 @@ use goose::metrics::{GooseMetrics, GooseRequestMetricAggregate};
 use goose_k6::Recording;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use ticketing_types::audit::AuditReport;
 
 pub(crate) use self::percentile::PercentileMethod;
 pub(crate) use self::text::{Column, LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, count, rate, time};
@@ -49,8 +50,19 @@ pub(crate) struct RunStats {
     pub(crate) total: RequestStats,
     /// The requests by their method and name.
     pub(crate) kinds: Vec<RequestStats>,
+    /// A k6 script's own checks and metrics.
+    #[serde(default)]
+    pub(crate) script_checks: Vec<goose_k6::CheckResult>,
+    #[serde(default)]
+    pub(crate) custom_metrics: Vec<goose_k6::CustomMetric>,
     #[serde(rename = "course")]
     pub(crate) series: TimeSeries,
+}
+
+/// Counts the seats that the stock still lists as available although they are sold or held.
+pub(crate) fn sold_but_offered(audit: &AuditReport) -> i64 {
+    let free = (audit.capacity - audit.sold - audit.held).max(0);
+    (audit.available - free).max(0)
 }
 
 /// A sale's ticket statistics.

@@ -34,6 +34,7 @@ impl RunReport<'_> {
         if let Some(notes) = self.notes {
             text += &format!("\nNotes: {}\n", markdown_cell(notes));
         }
+        text += &self.script_tables();
         text += "\n## Summary\n\n";
         text += &bullet_list(&self.lines());
         text += &format!("\n{}\n", markdown_cell(&stats.settings));
@@ -51,6 +52,26 @@ impl RunReport<'_> {
             // An indented code block needs no escaping.
             text += "\n## The tables of goose\n";
             text.extend(tables.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
+        }
+        text
+    }
+
+    /// Renders a k6 script's own checks and metrics, if it has any.
+    fn script_tables(&self) -> String {
+        let mut text = String::new();
+        if !self.stats.script_checks.is_empty() {
+            text += "\n## Checks\n\n| Check | Passed | Failed |\n| --- | ---: | ---: |\n";
+        }
+        for check in &self.stats.script_checks {
+            text += &format!("| {} | {} | {} |\n", markdown_cell(&check.label()), check.passes, check.fails);
+        }
+
+        if !self.stats.custom_metrics.is_empty() {
+            text += "\n## Custom Metrics\n\n| Metric | Type | Values |\n| --- | --- | --- |\n";
+        }
+        for metric in &self.stats.custom_metrics {
+            let cells = [&metric.name, &metric.kind, &metric.text].map(|cell| markdown_cell(cell));
+            text += &format!("| {} |\n", cells.join(" | "));
         }
         text
     }

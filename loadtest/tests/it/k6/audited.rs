@@ -169,6 +169,7 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
         let body = format!("{setup} export default () => {{ {purchase}; }};");
         let (_, output) = compare(&url, strategy, &body).await;
         assert!(has_phrase(&output, note), "{output}");
+        assert!(!has_phrase(&output, "a race"), "the audit observes no cause: {output}");
     })
     .await;
 }

@@ -12,6 +12,7 @@ mod out;
 mod own_shop;
 mod parity;
 mod recorded;
+mod reports;
 mod settings;
 mod shop;
 mod together;

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use super::parity::assert_same;
+use super::reports::{REPORT_FLAGS, assert_reports_match_summary};
 use super::{OVERTAKE, write_script};
 use crate::stalls::retrying_proxy;
 use crate::toy::{Defect, ToyShop};
@@ -65,23 +66,31 @@ async fn the_scripts_of_this_repository_give_the_same_results_as_under_k6() {
 }
 
 #[tokio::test]
-async fn the_scripts_of_this_repository_show_their_purchases_as_a_submetric() {
+async fn the_scripts_of_this_repository_report_their_checks_metrics_and_purchases() {
     let cases = [
         ("last-ticket.js", "-e BUYERS=3"),
         ("double-click.js", "-e BUYERS=1"),
         ("arrival-rate.js", "-e RATE=1 -e DURATION=1s"),
         ("ramp.js", "--vus 1 --iterations 1"),
         ("steady-buyers.js", "-e BUYERS=1 -e SALE_SECONDS=0.1"),
+        ("ready.js", ""),
+        ("own-shop.js", "-e BUYERS=2"),
     ];
+    let files = std::fs::read_dir(SCRIPTS).unwrap().map(|entry| entry.unwrap().path());
+    assert_eq!(files.filter(|path| path.extension() == Some("js".as_ref())).count(), cases.len());
+
     let count = if thorough::enabled!() { cases.len() } else { 2 };
     for_each_concurrent(cases.into_iter().take(count), async |(name, flags)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
-        let args = format!("run {flags} --summary-export report.json -e BASE_URL={}", toy.base());
-        run(command(&args, dir.path()).arg(Path::new(SCRIPTS).join(name))).await;
-        let purchases = &crate::read_report(dir.path())["metrics"]["http_req_duration{name:purchase}"];
+        let args = format!("run {flags} {REPORT_FLAGS} -e BASE_URL={0} -e URL={0}/readyz", toy.base());
+        let (_, output) = run(command(&args, dir.path()).arg(Path::new(SCRIPTS).join(name))).await;
+        assert_reports_match_summary(dir.path(), &output);
 
-        assert!(purchases["med"].as_f64() > Some(0.0), "{name}: {purchases}");
+        if !matches!(name, "ready.js" | "own-shop.js") {
+            let purchases = &crate::read_report(dir.path())["metrics"]["http_req_duration{name:purchase}"];
+            assert!(purchases["med"].as_f64() > Some(0.0), "{name}: {purchases}");
+        }
     })
     .await;
 }
@@ -111,9 +120,7 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
     // Columns: verdict, strategy, seats, tickets sold, seats oversold, extra charges, thresholds.
     assert!(has_row(&output, "damage none 1"));
     assert!(has_row(&output, "pass raft 1 1 0 0 met"));
-    assert!(
-        output.contains("\nWith the strategy none, a race caused damage, as expected. With the strategy")
-    );
+    assert!(output.contains("\nWith the strategy none, the audit found damage: 1 oversold seat."));
     // The script has logged its strategy and the token's length.
     assert!(output.contains("] none 23\n"));
     assert!(!output.contains("hunter2"));

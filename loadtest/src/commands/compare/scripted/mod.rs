@@ -7,6 +7,7 @@
 //!
 //! In `script.json`, each run has its own `checks`, and a copy of the command's overall `result`.
 
+mod damage;
 mod events;
 mod explanation;
 mod request_watcher;
@@ -28,6 +29,7 @@ use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::plural;
 
+use self::events::AuditedEvent;
 use self::explanation::RunVerdict;
 use self::request_watcher::{Observations, RequestWatcher};
 use self::verdict::AuditDelta;
@@ -42,6 +44,7 @@ use crate::target::Target;
 
 const UNSAFE_CHARGES_NOTE: &str = "purchases had fresh payment keys or an unsafe charge strategy, which can \
     charge twice regardless of inventory's lock";
+const CARTS_NOTE: &str = "the table counts a cart's extra charge once for each of its events";
 const NO_OVERLAP_NOTE: &str =
     "no two purchases of one event overlapped, so this run did not test the lock: give each event more VUs";
 
@@ -61,6 +64,10 @@ struct Run {
     checks: Vec<Check>,
     /// The conclusion of all runs together, without their checks.
     result: Option<Conclusion>,
+    #[serde(skip)]
+    events: Vec<AuditedEvent>,
+    #[serde(skip)]
+    has_multi_event_cart: bool,
 }
 
 impl Run {
@@ -76,6 +83,8 @@ impl Run {
             checks: vec![Check::audit(format!("audit ({strategy})"), State::Skipped, reason.clone())],
             notes: vec![reason],
             result: None,
+            events: Vec::new(),
+            has_multi_event_cart: false,
         }
     }
 
@@ -151,8 +160,15 @@ fn conclude(args: &CompareArgs, runs: &[Run], surroundings: Surroundings) -> Con
     let checks = runs.iter().flat_map(|run| run.checks.clone()).collect();
     let conclusion = Conclusion::of_shop(&reports, checks);
 
-    let verdicts: Vec<_> =
-        runs.iter().map(|run| RunVerdict { strategy: run.strategy, state: run.state() }).collect();
+    let verdicts: Vec<_> = runs
+        .iter()
+        .map(|run| RunVerdict {
+            strategy: run.strategy,
+            state: run.state(),
+            events: &run.events,
+            has_multi_event_cart: run.has_multi_event_cart,
+        })
+        .collect();
     let caveats = explanation::caveats(&verdicts, surroundings);
     let command_line = args.command_line().with_reports_in(&args.out);
     let explanation = explanation::explanation(&verdicts, &caveats, command_line);
@@ -195,6 +211,9 @@ async fn run_and_audit(
     if added.double_charged > 0 && observations.allows_double_charge {
         notes.push(UNSAFE_CHARGES_NOTE.to_owned());
     }
+    if added.double_charged > 0 && observations.has_multi_event_cart {
+        notes.push(CARTS_NOTE.to_owned());
+    }
     let is_untested = added.sold > 0 && !observations.responses.has_overlap;
     if is_untested {
         notes.push(NO_OVERLAP_NOTE.to_owned());
@@ -216,6 +235,8 @@ async fn run_and_audit(
         notes,
         checks,
         result: None,
+        events,
+        has_multi_event_cart: observations.has_multi_event_cart,
     })
 }
 

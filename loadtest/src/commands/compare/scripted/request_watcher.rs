@@ -39,6 +39,8 @@ pub(super) struct Observations {
     pub(super) purchases_elsewhere: u64,
     /// Whether any purchase used a setting that does not guarantee a single charge.
     pub(super) allows_double_charge: bool,
+    /// Whether any purchase was for several events.
+    pub(super) has_multi_event_cart: bool,
     /// A header from the script that conflicts with the comparison's settings.
     pub(super) conflict: Option<String>,
 }
@@ -110,6 +112,7 @@ impl Hook for RequestWatcher {
         for event in &events {
             self.events.before_purchase(event.clone());
         }
+        self.observations().has_multi_event_cart |= events.len() > 1;
         self.observations().responses.record_request(events);
     }
 

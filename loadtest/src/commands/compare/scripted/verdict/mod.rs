@@ -75,7 +75,7 @@ impl AuditedEvent {
     }
 
     /// Returns how much one of the audit's counts rose during the run, or 0 if it fell.
-    fn increase(&self, count: fn(&AuditReport) -> i64) -> i64 {
+    pub(super) fn increase(&self, count: fn(&AuditReport) -> i64) -> i64 {
         let before = self.audit_before().map_or(0, count);
         (count(&self.after) - before).max(0)
     }
@@ -91,7 +91,7 @@ impl AuditedEvent {
     }
 
     /// Returns an invariant's verdict, or `Unknown` if it cannot be attributed to this run.
-    fn invariant_verdict(&self, invariant: &str) -> Verdict {
+    pub(super) fn invariant_verdict(&self, invariant: &str) -> Verdict {
         let current_verdict = self.after.invariants[invariant].verdict;
         let before = match &self.before {
             Baseline::New | Baseline::Absent => return current_verdict,

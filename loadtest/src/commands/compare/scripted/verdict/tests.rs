@@ -152,3 +152,30 @@ fn a_ticket_whose_seat_has_returned_counts_as_sold() {
 
     assert_eq!(AuditDelta::sum_over(&[event]).sold, 10);
 }
+
+#[test]
+fn each_kind_of_damage_is_named_once() {
+    use crate::commands::compare::scripted::damage::describe;
+
+    let damaged = |oversold, double_charged| {
+        let mut after = audit(AuditDelta { sold: 5 + oversold, oversold, double_charged }, false);
+        let overall = after.invariants.remove("I99").expect("an invariant");
+        after.invariants.insert(if oversold > 0 { "I1" } else { "I3" }.to_owned(), overall);
+        AuditedEvent { before: Baseline::New, after }
+    };
+    assert_eq!(describe(&[&damaged(0, 0)], false), [""; 0]);
+    assert_eq!(describe(&[&damaged(0, 1)], true), ["1 extra charge"]);
+    let both = [&damaged(2, 1), &damaged(1, 2)];
+    assert_eq!(describe(&both, false), ["3 oversold seats", "3 extra charges"]);
+    assert_eq!(describe(&both, true), ["3 oversold seats", "at least 2 extra charges"]);
+
+    let mut event = damaged(2, 0);
+    event.after.available = 1;
+    event.after.invariants.insert("I8".to_owned(), event.after.invariants["I2"].clone());
+    let expected = ["2 oversold seats", "1 sold seat still on offer", "a violation of invariant I8"];
+    assert_eq!(describe(&[&event], false), expected);
+
+    let before = Baseline::Audited(Box::new(damaged(1, 1).after));
+    let event = AuditedEvent { before, ..damaged(4, 2) };
+    assert_eq!(describe(&[&event], false), ["1 extra charge"], "the stock was already wrong");
+}
