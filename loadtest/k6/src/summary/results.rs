@@ -38,7 +38,7 @@ pub struct CustomMetric {
     pub kind: String,
     /// The statistics, as `handleSummary` receives them.
     pub values: Value,
-    /// The statistics, as the summary prints them.
+    /// The statistics, in the summary's units.
     pub text: String,
 }
 
@@ -62,7 +62,14 @@ pub(crate) fn custom_metrics(data: &Value) -> Vec<CustomMetric> {
             name: name.to_owned(),
             kind: metric["type"].as_str().unwrap_or_default().to_owned(),
             values: metric["values"].clone(),
-            text: format_stats(data, metric),
+            text: describe(data, metric),
         })
         .collect()
+}
+
+/// Formats a metric's statistics without the summary's padding, which a rendered report would collapse.
+fn describe(data: &Value, metric: &Value) -> String {
+    let text = format_stats(data, metric).split_whitespace().collect::<Vec<_>>().join(" ");
+    // Only a trend labels its first value.
+    if metric["type"] == "trend" { text } else { text.replacen(' ', ", ", 1) }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::write_script;
-use crate::{exit, loadtest, read_report};
+use crate::{exit, has_phrase, loadtest, read_report};
 
 pub(super) const REPORT_FLAGS: &str =
     "--summary-export report.json --report-file r.json --report-file r.md --report-file r.html";
@@ -51,7 +51,7 @@ pub(super) fn assert_reports_match_summary(dir: &Path, output: &str) {
         assert_eq!(metric.values["count"], export["metrics"][&metric.name]["count"], "{metric:?}");
         // A script's `handleSummary` replaces the terminal's summary.
         if output.contains("TOTAL RESULTS") {
-            assert!(output.contains(&format!(": {}\n", metric.text)), "{metric:?}");
+            assert!(has_phrase(output, &metric.text.replace(',', "")), "{metric:?}");
         }
         rows.push([metric.name, metric.kind, metric.text]);
     }
