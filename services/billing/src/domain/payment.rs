@@ -306,6 +306,21 @@ pub(crate) mod tests {
     }
 
     #[test]
+    fn an_extended_lease_is_held_but_one_from_before_a_clock_change_is_not() {
+        for (seconds, expected) in [(16, "in progress"), (3600, "capture")] {
+            let claimed_until = Some(NOW + Duration::from_secs(seconds));
+            let rows = [Payment { claimed_until, ..row(Status::Capturing) }];
+            assert_eq!(label(&Operation::Capture, &rows, NOW), expected, "{seconds} s");
+        }
+    }
+
+    #[test]
+    fn the_reconciler_continues_its_own_row_of_a_duplicated_payment() {
+        let rows = [row(Status::Captured), Payment { attempt_id: "a-2".into(), ..row(Status::Voiding) }];
+        assert_eq!(label(&Operation::Reconcile { attempt_id: "a-2".into() }, &rows, NOW), "void");
+    }
+
+    #[test]
     fn another_body_is_a_mismatch_in_every_status() {
         let other_card = authorize(Card::CardSlow);
         for status in ALL_STATUSES {

@@ -210,3 +210,48 @@ testkit::for_each_engine! {
         assert_reconciled(&db, &rows, &FAULTS.map(|(fault, _)| fault)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_authorization_that_the_gateway_will_never_accept_is_final() {
+    let db = testkit::sqlite();
+    let (fixture, _) = start(&db).await;
+    // An earlier call at the gateway, its key, and billing's response and status.
+    let cases = [
+        ("voids", "staff", "payment-voided", "voided"),
+        ("authorizations", "authorize", "payment-mismatch", "declined"),
+    ];
+    for (id, key, slug, status) in cases {
+        let body =
+            json!({ "key": format!("{id}:{key}"), "reference": id, "card": "card_ok", "amount": eur(1) });
+        fixture.http.post(format!("{}/v1/{id}", fixture.gateway_url)).json(&body).reply().await.is(201);
+
+        assert_eq!(fixture.authorize(id, "card_ok").reply().await.slug(), slug, "after {id}");
+        assert_eq!(fixture.get(id).await.state(), status, "after {id}");
+    }
+    fixture.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_after_a_timeout_gets_more_time_under_a_longer_lease() {
+    let db = testkit::sqlite();
+    let timeout = Some(Duration::from_millis(50));
+    let fixture = Fixture::start_with(&db, |config| config.gateway_timeout = timeout).await;
+    let rows = Db::connect(&db.url_for("billing"), billing::MIGRATIONS).await.expect("billing's database");
+    // Record each lease, because the call's end releases it.
+    let sql = "create table lease (seconds real);
+        create trigger leases after update on payment begin
+        insert into lease values ((julianday(new.claimed_until) - julianday(new.created_at)) * 86400); end";
+    with_writer!(rows, c => sqlx::raw_sql(sql).execute(c).await.map(drop)).expect(sql);
+
+    fixture.inject_gateway_fault("gateway.before-charge", "delay=700ms").await;
+    let mut ids = (0..).map(|attempt| format!("p-{attempt}"));
+    testkit::repeat_until("the lease covers the 15-second attempt, so no duplicate calls too", async || {
+        let reply = fixture.authorize(&ids.next()?, "card_ok").reply().await;
+        let sql = "select count(*) from lease where seconds > 15";
+        let long_leases: i64 =
+            with_reader!(rows, c => sqlx::query_scalar(sql).fetch_one(c).await).expect(sql);
+        (reply.status == 201 && long_leases > 0).then_some(())
+    })
+    .await;
+    fixture.stop().await;
+}

@@ -70,6 +70,17 @@ testkit::for_each_engine! {
         fixture.stop().await;
     }
 
+    async fn a_refund_of_the_remainder_subtracts_an_unseen_refund_at_the_gateway(db: TestDb) {
+        let fixture = Fixture::start(&db).await;
+        fixture.authorize_and_capture("p-1").await;
+        refund_at_gateway(&fixture, "p-1", "staff", 200).await;
+
+        let request = fixture.request(reqwest::Method::POST, "/v1/payments/p-1/refunds");
+        request.json(&json!({ "id": "rest" })).reply().await.is(201);
+        assert_eq!(fixture.ledger("p-1").await.refunded_minor, 500);
+        fixture.stop().await;
+    }
+
     async fn two_attempts_of_a_rejected_refund_free_its_amount_once(db: TestDb) {
         let fixture = Fixture::start(&db).await;
         fixture.authorize_and_capture("p-1").await;
