@@ -91,6 +91,10 @@ pub struct RunArgs {
     #[arg(skip)]
     pub records: bool,
 
+    /// The files that the caller writes itself. Like any output, they must not be the script.
+    #[arg(skip)]
+    pub other_outputs: Vec<PathBuf>,
+
     /// Serve goose's live dashboard on 127.0.0.1
     #[arg(long, env = "LOADTEST_DASHBOARD")]
     pub dashboard: bool,

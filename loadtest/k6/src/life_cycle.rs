@@ -3,6 +3,7 @@
 //!
 //! From `setup` on, a failure still leads to a summary. `teardown` runs whenever `setup` has succeeded.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -63,6 +64,7 @@ pub(crate) fn run(
     after_init: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
 ) -> Result<Outcome, Failure> {
     let options = script::load(Vu::new(test, LIFE_CYCLE_VU, OnStop::Interrupt), read_options);
+    check_inputs_are_kept(test, options.as_ref().ok())?;
 
     // `after_init` may replace files. It runs even if the init code has failed, but not after a typo.
     let destinations = match &options {
@@ -99,6 +101,27 @@ pub(crate) fn run(
         test.stop(failure);
     }
     Ok(Outcome { failure: test.check_not_stopped().err(), ..outcome })
+}
+
+/// Fails if an output is the script, one of its modules or its `--config`, under any name.
+fn check_inputs_are_kept(test: &Test, options: Option<&Options>) -> Result<(), Failure> {
+    let file_id = |path: &Path| {
+        let file = path.metadata().ok().filter(std::fs::Metadata::is_file)?;
+        Some((file.dev(), file.ino()))
+    };
+    let args = &test.args;
+    let inputs: Vec<_> =
+        test.sources.code_files().iter().chain(&args.config).filter_map(|path| file_id(path)).collect();
+
+    let samples = options.iter().flat_map(|options| &options.outputs).map(|output| Path::new(&output.path));
+    let reports = args.other_outputs.iter().chain(&args.summary_export).map(PathBuf::as_path);
+    match samples.chain(reports).find(|path| file_id(path).is_some_and(|id| inputs.contains(&id))) {
+        Some(path) => Err(Exit::Other.because(format!(
+            "writing to {} would overwrite the script, a module or the configuration: choose another file",
+            path.display()
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Whether the command has invalid flags, or names a script or configuration that is not a file.

@@ -70,6 +70,13 @@ impl Sources {
         self.data.lock().keys().map(PathBuf::from).collect()
     }
 
+    /// Returns the script, and the modules that it has imported so far.
+    pub(crate) fn code_files(&self) -> Vec<PathBuf> {
+        let modules = self.modules.lock();
+        let paths = modules.keys().chain([&self.main]);
+        paths.map(|path| if path == "-" { "/dev/stdin" } else { path }.into()).collect()
+    }
+
     /// Searches the sources for these words in order, and returns `file:line` of the last. The engine keeps
     /// no position for imports or object keys. If a word is missing because the script computes it, the
     /// previous word's position is used.

@@ -46,6 +46,7 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     let export = take_export(&mut args);
     let files: Vec<_> = reports.files.iter().chain(&export).cloned().collect();
     check_output_conflicts(&args, &files)?;
+    args.other_outputs = files.iter().map(|file| file.path.clone()).collect();
 
     let script_name = args.script.file_name().unwrap_or_default().display().to_string();
     let (outcome, reserved) = run_script(args, &interrupted, files)?;

@@ -10,7 +10,7 @@ pub(crate) const DASHBOARD: &str = "web-dashboard";
 
 pub(crate) struct Spec {
     /// `-` is the standard output.
-    pub(super) path: String,
+    pub(crate) path: String,
     pub(super) kind: Kind,
 }
 

@@ -283,3 +283,36 @@ async fn reports_without_a_path_get_a_new_folder_with_the_logs_of_their_run() {
     assert_eq!(read_text(dir.path(), "runs-2/requests.csv.gz").lines().count(), 3, "header and 2 rows");
     assert_eq!(read_text(dir.path(), "runs/report.json"), OLD_REPORT);
 }
+
+#[tokio::test]
+async fn an_output_cannot_overwrite_the_script_its_module_or_its_configuration() {
+    let inputs = [
+        ("s.js", "import './lib.js'; export default () => {};"),
+        ("lib.js", "export const seats = 1;"),
+        ("broken.js", "export default ("),
+        ("config.json", "{}"),
+    ];
+    let cases = [
+        "s.js --summary-export s.js",
+        "s.js --report-file link.html",
+        "s.js --out csv=fileName=./s.js,timeFormat=unix",
+        "s.js --out json=lib.js",
+        "s.js --config config.json --report-file config.json",
+        "broken.js --summary-export broken.js",
+    ];
+    for_each_concurrent(cases, async |flags| {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, content) in inputs {
+            std::fs::write(dir.path().join(name), content).unwrap();
+        }
+        std::os::unix::fs::symlink("s.js", dir.path().join("link.html")).unwrap();
+        let (status, output) = loadtest(&format!("run {flags}"), dir.path()).await;
+
+        for (name, content) in inputs {
+            assert_eq!(std::fs::read_to_string(dir.path().join(name)).unwrap(), content, "{flags}");
+        }
+        assert_eq!(status, Some(exit::K6_OTHER), "{flags}");
+        assert!(output.contains("would overwrite the script"), "{flags}: {output}");
+    })
+    .await;
+}
