@@ -3,13 +3,16 @@
 //! An experiment runs one scenario in several variants, called *sides*, such as with and without a lock. It
 //! counts each side's *damage*: oversold seats or double charges.
 //!
-//! This module names the experiments and says what each one tests. `commands/compare/round_plans.rs` turns an
-//! experiment and the flags into its sides.
+//! One table says what each experiment tests, and how. Its sides, the flags that it uses and the rules of its
+//! verdict all follow from that row. CONTRIBUTING.md explains how to add one.
 
 use buyers::judge::Race;
 use clap::ValueEnum as _;
 use serde::Serialize;
 use ticketing_types::{PaymentKey, Strategy};
+
+use self::Method::{Arrivals, Burst, Partition, Pause};
+use self::Subject::{BillingLock, CheckoutLock, Failover, GatewayKey, SeatStrategy, WriteCheck};
 
 /// An experiment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
@@ -31,29 +34,78 @@ pub enum Experiment {
     Traffic,
 }
 
+/// What an experiment tests, and therefore what differs between its sides.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    /// Inventory's strategy, against buyers who want the same seats.
+    SeatStrategy,
+    /// Checkout's lock, against a buyer's concurrent requests with one key.
+    CheckoutLock,
+    /// Billing's lock, against concurrent copies of a payment request.
+    BillingLock,
+    /// Billing's idempotency key at the payment gateway, against retries.
+    GatewayKey,
+    /// The check of inventory's write, against a holder that has lost its lock.
+    WriteCheck,
+    /// The lock cluster. The sides are separate tests, not a comparison.
+    Failover,
+}
+
+/// How an experiment's rounds run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Method {
+    /// `--buyers` arrive at once, `--rounds` times.
+    Burst,
+    /// A lock holder waits at a breakpoint until its lock expires.
+    Pause,
+    /// The lock cluster's leader is partitioned.
+    Partition,
+    /// Buyers arrive at random, in one round for each of `--rates`.
+    Arrivals,
+}
+
+struct Properties {
+    subject: Subject,
+    method: Method,
+    title: &'static str,
+}
+
 impl Experiment {
+    fn properties(self) -> Properties {
+        let (subject, method, title) = match self {
+            Self::LastTickets => (SeatStrategy, Burst, "The last tickets"),
+            Self::DoubleClick => (CheckoutLock, Burst, "A double click"),
+            Self::DeliveredTwice => (BillingLock, Burst, "A payment request that is delivered twice"),
+            Self::LostReply => (GatewayKey, Burst, "A lost reply"),
+            Self::PausedHolder => (WriteCheck, Pause, "A paused lock holder"),
+            Self::LeaderFails => (Failover, Partition, "The lock's leader fails"),
+            Self::Traffic => (SeatStrategy, Arrivals, "Everyday traffic"),
+        };
+        Properties { subject, method, title }
+    }
+
+    pub(crate) fn subject(self) -> Subject {
+        self.properties().subject
+    }
+
+    pub(crate) fn method(self) -> Method {
+        self.properties().method
+    }
+
     /// Returns the human-readable title.
     pub fn title(self) -> &'static str {
-        match self {
-            Self::LastTickets => "The last tickets",
-            Self::DoubleClick => "A double click",
-            Self::DeliveredTwice => "A payment request that is delivered twice",
-            Self::LostReply => "A lost reply",
-            Self::PausedHolder => "A paused lock holder",
-            Self::LeaderFails => "The lock's leader fails",
-            Self::Traffic => "Everyday traffic",
-        }
+        self.properties().title
     }
 
     /// Returns what differs between the sides.
     pub fn differs(self) -> &'static str {
-        match self {
-            Self::LastTickets | Self::Traffic => "inventory's strategy",
-            Self::DoubleClick => "checkout's lock",
-            Self::DeliveredTwice => "billing's lock",
-            Self::LostReply => "the payment key",
-            Self::PausedHolder => "the check of inventory's write",
-            Self::LeaderFails => "the workload and the protection",
+        match self.subject() {
+            SeatStrategy => "inventory's strategy",
+            CheckoutLock => "checkout's lock",
+            BillingLock => "billing's lock",
+            GatewayKey => "the payment key",
+            WriteCheck => "the check of inventory's write",
+            Failover => "the workload and the protection",
         }
     }
 
@@ -64,44 +116,64 @@ impl Experiment {
 
     /// Returns the service whose protection is tested.
     pub(crate) fn service(self) -> &'static str {
-        match self {
-            Self::LastTickets | Self::PausedHolder | Self::LeaderFails | Self::Traffic => "inventory",
-            Self::DoubleClick => "checkout",
-            Self::DeliveredTwice | Self::LostReply => "billing",
+        match self.subject() {
+            SeatStrategy | WriteCheck | Failover => "inventory",
+            CheckoutLock => "checkout",
+            BillingLock | GatewayKey => "billing",
         }
     }
 
     /// Whether the damage is oversold seats, and not double charges.
     pub(crate) fn is_about_seats(self) -> bool {
-        self.service() == "inventory"
+        match self.subject() {
+            SeatStrategy | WriteCheck | Failover => true,
+            CheckoutLock | BillingLock | GatewayKey => false,
+        }
+    }
+
+    /// Whether the result is credited to a lock that the charge strategy selects.
+    pub(crate) fn tests_charge_lock(self) -> bool {
+        match self.subject() {
+            CheckoutLock | BillingLock => true,
+            SeatStrategy | GatewayKey | WriteCheck | Failover => false,
+        }
+    }
+
+    /// Whether the sides are payment keys, and not locks.
+    pub(crate) fn tests_payment_key(self) -> bool {
+        self.subject() == GatewayKey
+    }
+
+    /// Whether the sides are bursts with each of `--strategies`.
+    pub(crate) fn compares_strategies(self) -> bool {
+        self.subject() == SeatStrategy && self.method() == Burst
     }
 
     /// Whether the experiment pauses or partitions part of the shop at a chosen step. It then does not depend
     /// on chance, and its buyers are delayed on purpose.
     pub(crate) fn is_staged(self) -> bool {
-        matches!(self, Self::PausedHolder | Self::LeaderFails)
+        match self.method() {
+            Pause | Partition => true,
+            Burst | Arrivals => false,
+        }
     }
 
     /// Returns the setting under which damage is expected. A run need not have such a side, and
     /// `leader-fails` never does.
     pub(crate) fn unprotected(self) -> &'static str {
-        match self {
-            Self::LastTickets
-            | Self::DoubleClick
-            | Self::DeliveredTwice
-            | Self::LeaderFails
-            | Self::Traffic => Strategy::None.name(),
-            Self::LostReply => PaymentKey::Fresh.name(),
-            Self::PausedHolder => Strategy::RaftUnfenced.name(),
+        match self.subject() {
+            SeatStrategy | CheckoutLock | BillingLock | Failover => Strategy::None.name(),
+            GatewayKey => PaymentKey::Fresh.name(),
+            WriteCheck => Strategy::RaftUnfenced.name(),
         }
     }
 
     /// Returns which requests race in this experiment's bursts.
     pub(crate) fn race(self) -> Race {
-        match self {
-            Self::LastTickets | Self::PausedHolder | Self::LeaderFails | Self::Traffic => Race::Buyers,
-            Self::DoubleClick => Race::Clicks,
-            Self::DeliveredTwice | Self::LostReply => Race::Repeats,
+        match self.subject() {
+            SeatStrategy | WriteCheck | Failover => Race::Buyers,
+            CheckoutLock => Race::Clicks,
+            BillingLock | GatewayKey => Race::Repeats,
         }
     }
 }

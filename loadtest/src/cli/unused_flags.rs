@@ -4,21 +4,25 @@
 //! exempt, because a shell or container sets them for all its runs.
 
 use anyhow::bail;
+use clap::ValueEnum as _;
 
 use super::compare::CompareArgs;
-use crate::experiment::Experiment::{self, *};
+use crate::experiment::Experiment::{self, Traffic};
+use crate::experiment::{Method, Subject};
+
+type UsesFlag = fn(Experiment) -> bool;
 
 /// The flags that only some experiments use.
-const EXPERIMENTS_BY_FLAG: [(&str, &[Experiment]); 9] = [
-    ("strategies", &[LastTickets]),
-    ("events", &[LastTickets]),
-    ("capacity", &[LastTickets, Traffic]),
-    ("widen-ms", &[LastTickets, Traffic]),
-    ("rates", &[Traffic]),
-    ("buyers", &[LastTickets, DoubleClick, DeliveredTwice, LostReply]),
-    ("rounds", &[LastTickets, DoubleClick, DeliveredTwice, LostReply]),
-    ("retry-ms", &[LastTickets, DoubleClick, DeliveredTwice, LostReply, LeaderFails]),
-    ("payment-key", &[LastTickets, DoubleClick, DeliveredTwice, PausedHolder, LeaderFails, Traffic]),
+const FLAGS: [(&str, UsesFlag); 9] = [
+    ("strategies", Experiment::compares_strategies),
+    ("events", Experiment::compares_strategies),
+    ("capacity", |experiment| experiment.subject() == Subject::SeatStrategy),
+    ("widen-ms", |experiment| experiment.subject() == Subject::SeatStrategy),
+    ("rates", |experiment| experiment.method() == Method::Arrivals),
+    ("buyers", |experiment| experiment.method() == Method::Burst),
+    ("rounds", |experiment| experiment.method() == Method::Burst),
+    ("retry-ms", |experiment| matches!(experiment.method(), Method::Burst | Method::Partition)),
+    ("payment-key", |experiment| !experiment.tests_payment_key()),
 ];
 
 impl CompareArgs {
@@ -35,7 +39,9 @@ impl CompareArgs {
         }
 
         let mut warnings = Vec::new();
-        for (flag, used_by) in EXPERIMENTS_BY_FLAG {
+        for (flag, uses_flag) in FLAGS {
+            let mut used_by = Experiment::value_variants().to_vec();
+            used_by.retain(|&experiment| uses_flag(experiment));
             let is_used = used_by.iter().any(|experiment| self.experiments.contains(experiment));
             if is_used || !line.has(flag) {
                 continue;

@@ -13,7 +13,7 @@ use ticketing_types::plural;
 use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
 use crate::cli::CompareArgs;
-use crate::experiment::Experiment;
+use crate::experiment::{Experiment, Method, Subject};
 use crate::measurements::traffic;
 
 /// Maximum buyers in a double-charge experiment. Each of them gets a seat, and can be charged twice.
@@ -21,10 +21,10 @@ const PAYING_BUYERS_MAX: u32 = 50;
 
 /// Returns the number of rounds per side.
 pub(crate) fn rounds(experiment: Experiment, args: &CompareArgs) -> u32 {
-    match experiment {
-        Experiment::Traffic => args.rates.len() as u32,
-        _ if experiment.is_staged() => 1,
-        _ => args.rounds,
+    match experiment.method() {
+        Method::Burst => args.rounds,
+        Method::Pause | Method::Partition => 1,
+        Method::Arrivals => args.rates.len() as u32,
     }
 }
 
@@ -53,9 +53,12 @@ pub(crate) fn scenario(experiment: Experiment, args: &CompareArgs) -> String {
 pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static str, Plan)> {
     let plan = base_plan(experiment, args);
     let with_strategy = |&strategy: &Strategy| (strategy.name(), Plan { strategy, ..plan.clone() });
-    match experiment {
-        Experiment::LastTickets => args.strategies.iter().map(with_strategy).collect(),
-        Experiment::LeaderFails => {
+    match experiment.subject() {
+        Subject::SeatStrategy if experiment.compares_strategies() => {
+            args.strategies.iter().map(with_strategy).collect()
+        }
+        Subject::SeatStrategy => [Strategy::None, Strategy::Raft].iter().map(with_strategy).collect(),
+        Subject::Failover => {
             let held_lock = Plan {
                 strategy: Strategy::RaftUnfenced,
                 // Other locks would push the holder's grant out of the visible part of the Raft log.
@@ -67,11 +70,8 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
             // Programs that read the JSON expect the sale first.
             vec![with_strategy(&Strategy::Raft), (held_lock.strategy.name(), held_lock)]
         }
-        Experiment::Traffic => [Strategy::None, Strategy::Raft].iter().map(with_strategy).collect(),
-        Experiment::PausedHolder => {
-            [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect()
-        }
-        Experiment::DoubleClick | Experiment::DeliveredTwice => {
+        Subject::WriteCheck => [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect(),
+        Subject::CheckoutLock | Subject::BillingLock => {
             let charge_strategies = match plan.charge_strategy() {
                 ChargeStrategy::None => vec![ChargeStrategy::None],
                 ChargeStrategy::Raft => {
@@ -84,7 +84,7 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
             };
             charge_strategies.into_iter().map(side).collect()
         }
-        Experiment::LostReply => {
+        Subject::GatewayKey => {
             let side = |key: PaymentKey| (key.name(), Plan { payment_key: Some(key), ..plan.clone() });
             vec![side(PaymentKey::Fresh), side(PaymentKey::Stable)]
         }
@@ -97,17 +97,14 @@ pub(crate) fn shared_settings(experiment: Experiment, args: &CompareArgs) -> Str
     let inventory = format!("inventory's strategy {}", plan.strategy);
     let charges = format!("charge strategy {}", plan.charge_strategy());
     let keys = format!("{} payment keys", plan.payment_key());
-    let settings = match experiment {
-        Experiment::LastTickets
-        | Experiment::PausedHolder
-        | Experiment::LeaderFails
-        | Experiment::Traffic => [charges, keys],
-        Experiment::DoubleClick | Experiment::DeliveredTwice => [inventory, keys],
-        Experiment::LostReply => [inventory, charges],
+    let settings = match experiment.subject() {
+        Subject::SeatStrategy | Subject::WriteCheck | Subject::Failover => [charges, keys],
+        Subject::CheckoutLock | Subject::BillingLock => [inventory, keys],
+        Subject::GatewayKey => [inventory, charges],
     };
 
     let seats = plural(plan.events * plan.capacity, "seat");
-    let each = if experiment == Experiment::Traffic { " for each event" } else { "" };
+    let each = if experiment.method() == Method::Arrivals { " for each event" } else { "" };
     format!("{}, {seats}{each}, {}", plural(plan.buyers, "buyer"), settings.join(", "))
 }
 
@@ -120,12 +117,10 @@ fn base_plan(experiment: Experiment, args: &CompareArgs) -> Plan {
         charge_strategy: Some(args.charge_strategy()),
         payment_key: args.payment_key,
         buyers,
-        // A duplicate purchase needs its own seat, or it is rejected before payment.
-        capacity: 2 * buyers,
         storm: None,
         ..Plan::new(RunId::fresh(), Strategy::Raft)
     };
-    match experiment {
+    let mut plan = match experiment {
         Experiment::LastTickets => Plan {
             // `--quick` skips checkout's and billing's locks, which account for half the run time and have
             // their own experiments.
@@ -159,7 +154,13 @@ fn base_plan(experiment: Experiment, args: &CompareArgs) -> Plan {
             fault: args.widening_fault(),
             ..plan
         },
+    };
+
+    if !experiment.is_about_seats() {
+        // Each duplicate purchase needs its own seat, or it is rejected before payment.
+        plan.capacity = plan.clicks.max(2) * plan.buyers;
     }
+    plan
 }
 
 #[cfg(test)]
@@ -186,6 +187,24 @@ mod tests {
                 let differences = differs.into_iter().filter(|&differs| differs).count();
                 assert_eq!(differences, 1, "{experiment:?}, {name}");
             }
+        }
+    }
+
+    #[test]
+    fn an_experiment_uses_the_size_flags_that_its_row_claims() {
+        let flags = "compare --experiments all,traffic --buyers 7 --events 3 --capacity 9 --widen-ms 5";
+        let args = testkit::parse_flags::<CompareArgs>(flags.split(' '));
+        for &experiment in &args.experiments {
+            let plan = base_plan(experiment, &args);
+            let varies_seat_strategy = experiment.subject() == Subject::SeatStrategy;
+            assert_eq!(plan.buyers == 7, experiment.method() == Method::Burst, "{experiment:?}: --buyers");
+            assert_eq!(plan.events == 3, experiment.compares_strategies(), "{experiment:?}: --events");
+            assert_eq!(plan.capacity == 9, experiment.compares_strategies(), "{experiment:?}: --capacity");
+            assert_eq!(
+                plan.fault == args.widening_fault(),
+                varies_seat_strategy,
+                "{experiment:?}: --widen-ms"
+            );
         }
     }
 

@@ -15,7 +15,7 @@ use super::progress_meter::ProgressMeter;
 use super::round_plans;
 use crate::cli::CompareArgs;
 use crate::drive_goose::send_buyers;
-use crate::experiment::Experiment;
+use crate::experiment::{Experiment, Method};
 use crate::report::{ExperimentReport, SideReport, Surroundings, Timeline};
 
 /// An experiment in progress.
@@ -56,14 +56,14 @@ impl Rounds<'_> {
         let mut timelines = Vec::new();
         let mut failover = None;
         let mut traffic = None;
-        match experiment {
-            Experiment::LeaderFails => {
+        match experiment.method() {
+            Method::Partition => {
                 failover = self.partition_leader(&mut sides[0]).await?;
                 self.hold_lock_across_election(&mut sides[1]).await?;
             }
-            Experiment::PausedHolder => self.pause_holders(&mut sides).await?,
-            Experiment::Traffic => traffic = self.send_traffic(&mut sides).await?,
-            _ => timelines = self.send_bursts(&mut sides).await?,
+            Method::Pause => self.pause_holders(&mut sides).await?,
+            Method::Arrivals => traffic = self.send_traffic(&mut sides).await?,
+            Method::Burst => timelines = self.send_bursts(&mut sides).await?,
         }
 
         let report = ExperimentReport {
@@ -139,7 +139,7 @@ impl Rounds<'_> {
     /// Whether the shop used a different protection than the lock under test. The result would then be
     /// wrongly credited to that lock.
     fn used_other_protection(&self, evidence: &Evidence) -> bool {
-        if !matches!(self.experiment, Experiment::DoubleClick | Experiment::DeliveredTwice) {
+        if !self.experiment.tests_charge_lock() {
             return false;
         }
         let used_other_strategy = evidence.charge_strategy() != evidence.plan.charge_strategy();

@@ -12,7 +12,7 @@ use crate::cli::CommandLine;
 use crate::evaluation::caveats::{Caveats, Retries, list};
 use crate::evaluation::conclusion::State;
 use crate::evaluation::explanation::Explanation;
-use crate::experiment::Experiment;
+use crate::experiment::{Experiment, Method};
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 
 /// Maximum experiments that a sentence lists by name. More are easier to read in the table.
@@ -36,7 +36,7 @@ impl Comparison {
 
             // `lost-reply` provokes such charges on purpose, so they need no warning there.
             let by_retries = experiment.rounds().map(|round| round.charged_by_retries).sum();
-            if by_retries > 0 && experiment.name != Experiment::LostReply {
+            if by_retries > 0 && !experiment.name.tests_payment_key() {
                 caveats.charged_by_retries.push((experiment.scenario.clone(), by_retries));
             }
         }
@@ -149,18 +149,16 @@ fn describe_no_damage(experiments: &[&ExperimentReport]) -> String {
 
 /// Explains why each kind of damage is expected, in the order of the table.
 fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> {
-    use Experiment::{DeliveredTwice, DoubleClick, LastTickets, LostReply, PausedHolder};
-    let reports_of = |name| experiments.iter().filter(move |report| report.name == name);
-    let has_damage = |name| reports_of(name).any(|report| report.damaged_sides().next().is_some());
-    let has_charge_race = |name| {
-        reports_of(name)
-            .flat_map(|report| report.rounds())
-            .any(|round| round.double_charged > round.charged_by_retries)
-    };
-    let has_race = has_damage(LastTickets) || has_charge_race(DoubleClick) || has_charge_race(DeliveredTwice);
+    let has_race = experiments.iter().any(|report| {
+        if report.name.tests_charge_lock() {
+            report.rounds().any(|round| round.double_charged > round.charged_by_retries)
+        } else {
+            report.name.compares_strategies() && report.damaged_sides().next().is_some()
+        }
+    });
 
     let has_pauses = |report: &ExperimentReport| {
-        report.name == PausedHolder || caveats.surroundings.pauses_holders_in(report.name.service())
+        report.name.method() == Method::Pause || caveats.surroundings.pauses_holders_in(report.name.service())
     };
     let damage_of = |experiment: &ExperimentReport, setting: &str| {
         experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
@@ -183,7 +181,8 @@ fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> 
             "The {cell} under \"lock alone\" is expected: only a write check stops a paused holder."
         ));
     }
-    if let Some(cell) = reports_of(LostReply).find_map(|report| damage_of(report, LostReply.unprotected())) {
+    let mut key_reports = experiments.iter().filter(|report| report.name.tests_payment_key());
+    if let Some(cell) = key_reports.find_map(|report| damage_of(report, report.name.unprotected())) {
         lessons.push(format!(
             "The {cell} for lost replies is expected: a retry needs a stable key, not a lock."
         ));

@@ -9,7 +9,7 @@ use buyers::RoundReport;
 use ticketing_types::{PaymentKey, Strategy, plural};
 
 use crate::evaluation::conclusion::State;
-use crate::experiment::Experiment;
+use crate::experiment::{Experiment, Subject};
 use crate::measurements::comparison::ExperimentReport;
 
 /// The wording for an experiment that did not pass, most important first.
@@ -157,11 +157,8 @@ impl ExperimentReport {
     /// Returns the lesson in short and long form, if this run demonstrated it.
     fn lesson(&self) -> Option<Lesson> {
         let has_no_damage = |setting| self.side(setting).is_some_and(|side| self.is_protected(side));
-        let protection = if self.name == Experiment::LostReply {
-            PaymentKey::Stable.name()
-        } else {
-            Strategy::Raft.name()
-        };
+        let protection =
+            if self.name.tests_payment_key() { PaymentKey::Stable.name() } else { Strategy::Raft.name() };
         if !has_no_damage(protection) {
             return None;
         }
@@ -178,10 +175,10 @@ impl ExperimentReport {
             Some(Lesson { short, answer })
         };
 
-        let (short, answer) = match self.name {
-            Experiment::LastTickets | Experiment::Traffic => return lock_helps("overselling"),
-            Experiment::DoubleClick | Experiment::DeliveredTwice => return lock_helps("the second charge"),
-            Experiment::LostReply => (
+        let (short, answer) = match self.name.subject() {
+            Subject::SeatStrategy => return lock_helps("overselling"),
+            Subject::CheckoutLock | Subject::BillingLock => return lock_helps("the second charge"),
+            Subject::GatewayKey => (
                 "no lock helps here; a stable payment key does",
                 format!(
                     "A stable payment key. This is not a race, so no lock helps. With a new key for each \
@@ -189,14 +186,14 @@ impl ExperimentReport {
                     self.describe_unprotected_damage()?
                 ),
             ),
-            Experiment::PausedHolder => (
+            Subject::WriteCheck => (
                 "the lock alone is not enough; it needs the check",
                 format!(
                     "No. With the lock alone, {}. With the check, the database rejected the stale write.",
                     self.describe_unprotected_damage()?
                 ),
             ),
-            Experiment::LeaderFails => return self.failover_lesson(),
+            Subject::Failover => return self.failover_lesson(),
         };
         Some(Lesson { short: short.to_owned(), answer })
     }

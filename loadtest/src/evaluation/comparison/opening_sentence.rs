@@ -70,7 +70,7 @@ impl ExperimentReport {
             "raft-unfenced" if self.has_damage(side) => "with the lock alone".to_owned(),
             "raft-unfenced" => "with the lock".to_owned(),
             "raft" => "with the lock and check".to_owned(),
-            _ if self.name == Experiment::LostReply => format!("with {}", side.name()),
+            _ if self.name.tests_payment_key() => format!("with {}", side.name()),
             strategy => format!("with the strategy {strategy}"),
         }
     }

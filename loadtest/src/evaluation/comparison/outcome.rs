@@ -8,7 +8,6 @@ use ticketing_types::audit::Verdict;
 
 use crate::evaluation::conclusion::State;
 use crate::evaluation::explanation::{truncate_reason, why_unknown};
-use crate::experiment::Experiment;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 
 /// A side's result. Each `damage` is the range over its rounds, such as `24–30`.
@@ -145,7 +144,7 @@ impl ExperimentReport {
     /// Whether this experiment tests a lock against double charges, but retries caused all of the round's
     /// extra charges.
     fn is_damage_only_from_retries(&self, round: &RoundReport) -> bool {
-        matches!(self.name, Experiment::DoubleClick | Experiment::DeliveredTwice)
+        self.name.tests_charge_lock()
             && round.double_charged > 0
             && round.double_charged == round.charged_by_retries
     }

@@ -42,7 +42,7 @@ pub fn experiment(report: &ExperimentReport) -> String {
         Experiment::LastTickets => {
             table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
         }
-        Experiment::LostReply => counts_table("payment key", &sides),
+        name if name.tests_payment_key() => counts_table("payment key", &sides),
         _ => counts_table("lock", &sides),
     };
     if let Some((seconds, election)) = report.longest_pause_s().zip(report.election()) {

@@ -9,7 +9,6 @@ use service_kit::table_of_numbers;
 
 use super::cells::{NOT_RUN, refused_writes};
 use crate::evaluation::conclusion::State;
-use crate::experiment::Experiment;
 use crate::measurements::comparison::{ExperimentReport, SideReport};
 use crate::measurements::traffic::Curve;
 use crate::report::colors::Colors;
@@ -143,7 +142,7 @@ impl ExperimentReport {
     /// Returns each row's label and sides. The `lost-reply` sides use the same lock, and thus the same
     /// column, so each gets its own row.
     fn sides_by_row(&self) -> Vec<(String, &[SideReport])> {
-        if self.name != Experiment::LostReply {
+        if !self.name.tests_payment_key() {
             return vec![(self.scenario.clone(), &self.sides)];
         }
         let label = |side: &SideReport| format!("{}, {} keys", self.scenario, side.setting);
@@ -195,7 +194,7 @@ impl ExperimentReport {
 
     /// Returns the strategy of the service that this experiment tests.
     fn protection(&self, side: &SideReport) -> &'static str {
-        if self.name != Experiment::LostReply {
+        if !self.name.tests_payment_key() {
             return side.setting;
         }
         // These sides differ in their payment key, so only their rounds know billing's strategy.

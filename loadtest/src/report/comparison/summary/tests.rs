@@ -15,6 +15,7 @@ use crate::commands::compare::round_plans;
 use crate::evaluation::caveats::test_support::explanation_of;
 use crate::evaluation::comparison::gaps::reasons;
 use crate::evaluation::threshold::Threshold;
+use crate::experiment::Experiment;
 use crate::measurements::stats::RunStats;
 
 const CASES: u64 = 300;
