@@ -44,10 +44,19 @@ macro_rules! bounded {
             type Error = Invalid;
             fn try_from(value: Value) -> Result<Self, Invalid> {
                 // Map anything that is not a `u64` to 0, which every range rejects with its usual message.
-                Self::try_from(value.as_u64().unwrap_or(0))
+                Self::try_from(value.as_u64().unwrap_or(0)).map_err(|error| explain_notation(error, &value))
             }
         }
     };
+}
+
+/// Adds the cause if `value` can look like a valid number, as `"2"` and `2.0` do.
+fn explain_notation(error: Invalid, value: &Value) -> Invalid {
+    match value {
+        Value::String(_) => Invalid::expected(format!("{error}, not a string: send it without quotes")),
+        _ if value.is_f64() => Invalid::expected(format!("{error}, without a decimal point or exponent")),
+        _ => error,
+    }
 }
 
 bounded!(
@@ -70,6 +79,15 @@ bounded!(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_number_in_the_wrong_notation_gets_that_as_its_cause() {
+        for (json, ending) in [("\"2\"", "without quotes"), ("2.0", "or exponent"), ("11", "from 1 to 10")] {
+            let value: Value = json.parse().expect(json);
+            let error = Quantity::try_from(value).expect_err(json).to_string();
+            assert!(error.ends_with(ending), "{json}: {error}");
+        }
+    }
 
     #[test]
     fn a_quantity_is_a_whole_number_from_1_to_10() {
