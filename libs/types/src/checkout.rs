@@ -26,6 +26,9 @@ pub const EVENT_PERMITS: usize = 32;
 /// An order for tickets.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct BuyTickets {
+    // Checkout stores a hash of this struct's JSON to recognize retries, so an existing order must always
+    // serialize the same. Keep the fields' names and order, also in the cart. Make a new field an `Option`
+    // with `#[serde(default, skip_serializing_if = "Option::is_none")]`.
     pub buyer: Buyer,
     /// The cart. Either all of its tickets are bought, or none.
     pub items: Cart,

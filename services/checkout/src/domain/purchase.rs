@@ -64,13 +64,9 @@ pub struct Terms {
 
 impl Order {
     pub fn new(request: BuyTickets, key: &IdempotencyKey) -> Self {
-        Self {
-            fingerprint: fingerprint(&request),
-            buyer: request.buyer,
-            idempotency_key: key.as_str().to_owned(),
-            items: request.items,
-            card: request.card,
-        }
+        let fingerprint = fingerprint(&request);
+        let BuyTickets { buyer, items, card } = request;
+        Self { buyer, idempotency_key: key.as_str().to_owned(), fingerprint, items, card }
     }
 
     /// Whether the fingerprint matches the buyer, cart and card.
@@ -231,6 +227,16 @@ mod tests {
         assert_eq!(order("ann", "k", 1).fingerprint, order("ann", "other", 1).fingerprint);
         assert_ne!(order("ann", "k", 1).fingerprint, order("ann", "k", 2).fingerprint);
         assert_ne!(order("ann", "k", 1).fingerprint, order("bob", "k", 1).fingerprint);
+    }
+
+    #[test]
+    fn the_fingerprint_of_a_stored_order_never_changes() {
+        assert_eq!(
+            order("ann", "k", 1).fingerprint,
+            "b11879371fbb026176816bcc51a4d679fca5634f1b7a740c5fe6ee2bfee5f38b",
+            "retries of stored purchases would get \"key reused\". Do not update this hash: leave a new \
+             field out of the JSON when it is absent, as the comment in `BuyTickets` explains"
+        );
     }
 
     #[test]

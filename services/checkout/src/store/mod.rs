@@ -19,7 +19,7 @@ use guard::{WriteRule, fence};
 use service_db::{Batch, Db, Migrations, NewRow, UniqueIndex, Value, is_outcome_unknown, with_reader};
 use ticketing_types::PurchaseId;
 
-use crate::domain::purchase::{Order, Purchase, now};
+use crate::domain::purchase::{Order, Purchase, Terms, now};
 pub(crate) use keys::Batching;
 use keys::KeyReader;
 pub use progress::PurchaseWrite;
@@ -112,26 +112,41 @@ impl Store {
 
     /// Attempts the insert once. Repeating it for the same purchase is safe.
     async fn try_insert(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<fence::Write> {
-        let Purchase { id, order, terms, .. } = purchase;
+        // Name every field, so that a new one does not compile until it is stored.
+        let Purchase {
+            id,
+            order,
+            terms,
+            saga,
+            timings,
+            claim_no,
+            created_at,
+            cancel_requested: _,
+            answer_status: _,
+            answer_body: _,
+        } = purchase;
+        let Order { buyer, idempotency_key, fingerprint, items, card } = order;
+        let Terms { strategy, charge_strategy, payment_key, traceparent } = terms;
+
         let inserted_at = now();
         let row = NewRow::of("purchase")
             .set("purchase_id", id.as_str())
-            .set("buyer", order.buyer.as_str())
-            .set("idempotency_key", order.idempotency_key.as_str())
-            .set("fingerprint", order.fingerprint.as_str())
-            .set("items", Value::json(&order.items))
-            .set("card", order.card.name())
-            .set("strategy", terms.strategy.name())
-            .set("charge_strategy", terms.charge_strategy.name())
-            .set("payment_key", terms.payment_key.name())
-            .set("traceparent", terms.traceparent.as_deref())
+            .set("buyer", buyer.as_str())
+            .set("idempotency_key", idempotency_key.as_str())
+            .set("fingerprint", fingerprint.as_str())
+            .set("items", Value::json(items))
+            .set("card", card.name())
+            .set("strategy", strategy.name())
+            .set("charge_strategy", charge_strategy.name())
+            .set("payment_key", payment_key.name())
+            .set("traceparent", traceparent.as_deref())
             .set("status", "pending")
-            .set("saga", Value::json(&purchase.saga))
-            .set("timings", Value::json(&purchase.timings))
+            .set("saga", Value::json(saga))
+            .set("timings", Value::json(timings))
             .set("claimed_by", self.lease_settings.claimed_by.as_str())
             .set("claimed_until", inserted_at + self.lease_settings.claim_ttl)
-            .set("claim_no", purchase.claim_no)
-            .set("created_at", purchase.created_at)
+            .set("claim_no", *claim_no)
+            .set("created_at", *created_at)
             .set("updated_at", inserted_at);
 
         // If an earlier attempt inserted this purchase, either the fence or the primary key rejects this one.

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use ticketing_types::EventId;
 use ticketing_types::inventory::{HoldStatus, HoldView, PlaceHold};
+use ticketing_types::{EventId, Line};
 
 use super::error::{InventoryError, NotPlaced};
 use super::request::HoldRequest;
@@ -59,12 +59,12 @@ impl Inventory {
 
 /// Whether a request has the same buyer, TTL and cart as a stored hold.
 fn matches_stored_hold(request: &PlaceHold, hold: &Hold, hold_lines: &[(EventId, i64)]) -> bool {
+    // Name every field, so that a new one does not compile until it is compared.
+    let PlaceHold { buyer, items, ttl_ms } = request;
     let requested_lines =
-        request.items.lines().iter().map(|line| (&line.event_id, i64::from(line.quantity.get())));
+        items.lines().iter().map(|Line { event_id, quantity }| (event_id, i64::from(quantity.get())));
     let stored_lines = hold_lines.iter().map(|(event_id, quantity)| (event_id, *quantity));
-    let requested_ttl_ms = request.ttl_ms.map(|ttl| i64::from(ttl.get()));
+    let requested_ttl_ms = ttl_ms.map(|ttl| i64::from(ttl.get()));
 
-    hold.buyer.as_ref() == Some(&request.buyer)
-        && hold.ttl_ms == requested_ttl_ms
-        && stored_lines.eq(requested_lines)
+    hold.buyer.as_ref() == Some(buyer) && hold.ttl_ms == requested_ttl_ms && stored_lines.eq(requested_lines)
 }
