@@ -62,11 +62,13 @@ where
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
+    // The function that has defined the job, such as `checkout::renew_leases`.
+    let name = std::any::type_name_of_val(&job).trim_end_matches("::{{closure}}");
     let job_loop = async {
         loop {
             ticks.tick().await;
             if let Err(error) = job().await {
-                tracing::warn!(%error, "a background job failed, and will be retried");
+                tracing::warn!(%error, job = name, "a background job failed, and will be retried");
             }
         }
     };

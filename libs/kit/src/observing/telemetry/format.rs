@@ -47,7 +47,9 @@ impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> fo
             if message.as_deref() == Some(HARMLESS_ROLLBACK) {
                 return Ok(());
             }
-            if !self.limiter.allows(kind, Source { instance, message }, Instant::now()) {
+            let job = if kind == Kind::Warning { Fields::find(event, context, "job") } else { None };
+            let level = *event.metadata().level();
+            if !self.limiter.allows(kind, Source { instance, message, job, level }, Instant::now()) {
                 return Ok(());
             }
         }
@@ -246,6 +248,9 @@ fn escape_controls(message: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::future::{Ready, ready};
+
+    use tokio_util::sync::CancellationToken;
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
@@ -254,9 +259,13 @@ mod tests {
 
     /// Returns the lines that `log` writes during a request.
     fn capture_log(format: LogFormat, filter: &str, log: impl FnOnce()) -> Vec<String> {
+        capture_limited_log(format, Arc::new(RateLimiter::new(filter.parse().unwrap())), log)
+    }
+
+    fn capture_limited_log(format: LogFormat, limiter: Arc<RateLimiter>, log: impl FnOnce()) -> Vec<String> {
         let is_json = format == LogFormat::Json;
         let file = tempfile::NamedTempFile::new().unwrap();
-        let format = LineFormat { is_json, limiter: Arc::new(RateLimiter::new(filter.parse().unwrap())) };
+        let format = LineFormat { is_json, limiter };
         let layer = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(file.reopen().unwrap());
         let layer = layer.fmt_fields(JsonFields::new()).event_format(format);
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
@@ -309,6 +318,51 @@ mod tests {
         let warning: Value = serde_json::from_str(&lines[1]).unwrap();
         assert_eq!(warning["span"]["trace.id"], "t");
         assert_eq!(warning["spans"][0]["name"], "request");
+    }
+
+    #[test]
+    fn a_count_has_the_level_of_its_omitted_lines() {
+        let limiter = Arc::new(RateLimiter::new("info".parse().unwrap()));
+        let lines = capture_limited_log(LogFormat::Json, limiter.clone(), || {
+            for _ in 0..100 {
+                tracing::error!("trouble");
+                tracing::warn!("trouble");
+                tracing::error!(target: LOCK_ERRORS, "outage");
+            }
+            limiter.report();
+        });
+
+        for (level, message) in
+            [("ERROR", "warnings omitted"), ("WARN", "warnings omitted"), ("ERROR", "lock errors omitted")]
+        {
+            let counts = lines.iter().filter(|line| line.contains(level) && line.contains(message));
+            assert_eq!(counts.count(), 1, "{level} {message}: {lines:#?}");
+        }
+    }
+
+    #[test]
+    fn one_failing_background_job_does_not_hide_another() {
+        const PERIOD: std::time::Duration = std::time::Duration::from_millis(1);
+        fn fail_once(stop: &CancellationToken, error: &'static str) -> Ready<Result<(), &'static str>> {
+            stop.cancel();
+            ready(Err(error))
+        }
+        async fn frequent(stop: CancellationToken) {
+            crate::repeat(PERIOD, stop.clone(), || fail_once(&stop, "the first error")).await;
+        }
+        async fn rare(stop: CancellationToken) {
+            crate::repeat(PERIOD, stop.clone(), || fail_once(&stop, "the second error")).await;
+        }
+
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let lines = capture_log(LogFormat::Json, "info", || {
+            for _ in 0..20 {
+                runtime.block_on(frequent(CancellationToken::new()));
+            }
+            runtime.block_on(rare(CancellationToken::new()));
+        });
+        assert!(lines.len() < 20, "{lines:#?}");
+        assert!(lines.last().unwrap().contains("the second error"), "{lines:#?}");
     }
 
     #[test]

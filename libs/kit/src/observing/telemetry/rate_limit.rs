@@ -39,6 +39,13 @@ const UNLIMITED: [&str; 7] = [
     "log",
 ];
 
+/// Logs an error or a warning. `tracing`'s own macros need a constant level.
+macro_rules! log_at {
+    ($level:expr, $($line:tt)+) => {
+        if $level == Level::ERROR { tracing::error!($($line)+) } else { tracing::warn!($($line)+) }
+    };
+}
+
 /// The lines that are limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -66,6 +73,10 @@ pub(super) struct Source {
     pub(super) instance: Option<String>,
     /// Set for [`Kind::Warning`], so that a frequent warning cannot hide a rare one.
     pub(super) message: Option<String>,
+    /// The background job, because all of them log the same message.
+    pub(super) job: Option<String>,
+    /// The count gets the same level, so that a level filter keeps both or neither.
+    pub(super) level: Level,
 }
 
 #[derive(Debug)]
@@ -157,8 +168,8 @@ impl RateLimiter {
                 target: PURCHASES, omitted, hint, service.instance = name, "purchase lines omitted"
             );
         }
-        for (Source { instance: name, .. }, omitted) in self.take_omitted(Kind::LockError) {
-            tracing::warn!(target: LOCK_ERRORS, omitted, service.instance = name, "lock errors omitted");
+        for (Source { instance: name, level, .. }, omitted) in self.take_omitted(Kind::LockError) {
+            log_at!(level, target: LOCK_ERRORS, omitted, service.instance = name, "lock errors omitted");
         }
         for (Source { instance: name, .. }, omitted) in self.take_omitted(Kind::InjectedFault) {
             tracing::warn!(target: INJECTED_FAULTS, omitted, service.instance = name, "fault lines omitted");
@@ -166,8 +177,8 @@ impl RateLimiter {
     }
 
     fn report_warnings(&self) {
-        for (Source { instance, message }, omitted) in self.take_omitted(Kind::Warning) {
-            tracing::warn!(omitted, warning = message, service.instance = instance, "warnings omitted");
+        for (Source { instance, message, job, level }, omitted) in self.take_omitted(Kind::Warning) {
+            log_at!(level, omitted, warning = message, job, service.instance = instance, "warnings omitted");
         }
     }
 
@@ -186,7 +197,7 @@ mod tests {
     use super::*;
 
     fn source(instance: &str) -> Source {
-        Source { instance: Some(instance.to_owned()), message: None }
+        Source { instance: Some(instance.to_owned()), message: None, job: None, level: Level::WARN }
     }
 
     #[test]
