@@ -111,6 +111,13 @@ impl EventLog {
         }
     }
 
+    /// Logs that this many instances did not confirm the clearing. The point still counts as armed.
+    pub(crate) fn fault_partly_cleared(&self, point: &str, unreachable: usize) {
+        if self.armed_points.lock().contains(point) {
+            log_news!(self, News::Bad, fault.point = point, unreachable, "fault may still be set");
+        }
+    }
+
     /// Logs each instance whose readiness has changed, and then the whole shop's.
     pub(crate) fn checked(&self, topology: &Topology) {
         let mut readiness = self.readiness.lock();

@@ -208,8 +208,10 @@ async fn send_to_all(
     }
 
     if success.is_some() {
-        if request.method == Method::DELETE {
+        if request.method == Method::DELETE && unreachable.is_empty() {
             state.log.fault_cleared(&point);
+        } else if request.method == Method::DELETE {
+            state.log.fault_partly_cleared(&point, unreachable.len());
         } else if let Ok(rule) = service_kit::extract::parse(&request.body) {
             state.log.fault_set(&point, &rule);
         }

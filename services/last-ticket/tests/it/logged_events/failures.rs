@@ -143,3 +143,33 @@ async fn a_fatal_error_is_json_only_if_that_format_was_requested() {
         assert!(line["error"].as_str().unwrap().contains(not_a_folder.path().to_str().unwrap()), "{line}");
     }
 }
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fault_is_not_logged_as_cleared_while_an_instance_may_still_have_it() {
+    // A second front door knows one real inventory instance, and one that does not respond.
+    let (shop, shop_api) = ShopLog::start("off").await;
+    let ports = free_ports();
+    let mut command = testkit::command(testkit::binary("last-ticket"));
+    command.args(["boxoffice", "--listen", &format!("127.0.0.1:{}", ports.front_door)]);
+    let instances = [shop_api.ports().inventory[0], ports.inventory[0]];
+    command.env("INVENTORY_URLS", instances.map(local_url).join(","));
+    for name in ["CHECKOUT_URLS", "BILLING_URLS", "GATEWAY_URL", "LOCK_URLS"] {
+        command.env(name, local_url(ports.gateway));
+    }
+    let path = shop.dir.path().join("front-door.log");
+    command.stdout(std::process::Stdio::null()).stderr(std::fs::File::create(&path).unwrap());
+    let _front_door = command.kill_on_drop(true).spawn().unwrap();
+
+    let api = ApiClient::at(&ports);
+    let log = eventually(DEADLINE, "a line about the clearing", async || {
+        for method in [Method::PUT, Method::DELETE] {
+            let request = api.request(method, "/v1/faults/inventory.after-hold");
+            testkit::try_send(request.json(&json!({ "effect": "error=503" }))).await?.is(503);
+        }
+        let log = std::fs::read_to_string(&path).unwrap();
+        (log.contains("fault may still be set") || log.contains("fault cleared")).then_some(log)
+    })
+    .await;
+    assert!(!log.contains("fault cleared"), "{log}");
+}
