@@ -34,6 +34,9 @@ pub(crate) struct Statement {
     /// The total refunded. Absent if nothing was refunded.
     #[serde(skip_serializing_if = "Option::is_none")]
     refunded: Option<Money>,
+    /// The total of voided or expired authorizations, which the buyer does not pay. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    voided: Option<Money>,
 }
 
 impl Statements {
@@ -48,6 +51,7 @@ impl Statements {
 
         let mut charges_by_buyer: BTreeMap<&Buyer, Vec<Money>> = BTreeMap::new();
         let mut refunded_by_buyer: BTreeMap<&Buyer, i64> = BTreeMap::new();
+        let mut voided_by_buyer: BTreeMap<&Buyer, i64> = BTreeMap::new();
         for purchase in index.purchases() {
             // The card may be charged before checkout has saved the amount. Then use the event's price.
             let amount = match purchase.amount_minor {
@@ -63,13 +67,18 @@ impl Statements {
                 let sum = refunded_by_buyer.entry(&purchase.buyer).or_default();
                 *sum = sum.saturating_add(totals.refunded_minor);
             }
+            for _ in 0..index.ledger(purchase).map_or(0, |totals| totals.voided_authorizations) {
+                let sum = voided_by_buyer.entry(&purchase.buyer).or_default();
+                *sum = sum.saturating_add(amount.map_or(0, |amount| amount.amount_minor()));
+            }
         }
 
+        let to_money = |sum: &i64| Money::new(*sum, price.currency()).ok();
         let mut statements = Vec::new();
         for (buyer, charges) in charges_by_buyer.into_iter().take(LISTED_BUYERS_MAX) {
-            let refunded =
-                refunded_by_buyer.get(buyer).and_then(|&sum| Money::new(sum, price.currency()).ok());
-            statements.push(Statement { buyer: buyer.clone(), charges, refunded });
+            let refunded = refunded_by_buyer.get(buyer).and_then(to_money);
+            let voided = voided_by_buyer.get(buyer).and_then(to_money);
+            statements.push(Statement { buyer: buyer.clone(), charges, refunded, voided });
         }
         Some(Self { statements })
     }
