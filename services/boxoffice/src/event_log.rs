@@ -86,6 +86,8 @@ impl EventLog {
             storm_extra_charges = storm.map(|storm| storm.double_charged),
             failed_checks = report.and_then(failed_checks),
             fault = plan.fault.as_ref().map(ToString::to_string),
+            // The lock alone never passes, and its verdict "race not reproduced" sounds like luck.
+            audit = is_clean.then_some("no damage"),
             verdict = report.map(|report| report.verdict.name()),
             status,
             detail,

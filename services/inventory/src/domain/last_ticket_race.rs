@@ -84,6 +84,7 @@ impl Inventory {
                 }
                 // Go back to step 2 after a short pause, unless the deadline has passed.
                 HoldWrite::StockChanged => {
+                    self.log_write_conflict(request, &entry);
                     if !attempts.again().await {
                         return Err(InventoryError::Contended.into());
                     }

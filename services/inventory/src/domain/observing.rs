@@ -60,6 +60,22 @@ impl Inventory {
         }
     }
 
+    /// Logs a write that was rejected because the stock changed after its read. Unlike a stale write, that is
+    /// routine for strategies without a lock, so the line is rate-limited.
+    pub(super) fn log_write_conflict(&self, request: &HoldRequest, entry: &Entry) {
+        log_purchase!(
+            INFO,
+            self.guards.instance(),
+            request.context.trace_id(),
+            buyer = request.body.buyer.as_str(),
+            event = request.first_event().as_str(),
+            reason = "stock-changed",
+            strategy = request.strategy.name(),
+            token = entry.fencing_token(),
+            "write rejected"
+        );
+    }
+
     /// Logs a write that was rejected after its lock was lost, counts it for the audit, and returns its
     /// error.
     pub(super) async fn reject_stale_write(&self, request: &HoldRequest, event_id: &EventId) -> NotPlaced {

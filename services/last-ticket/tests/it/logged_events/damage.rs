@@ -30,6 +30,7 @@ async fn the_default_log_shows_a_second_charge_an_expired_hold_and_the_counts_of
         assert_eq!(line["oversold"], audit["oversold"]);
         assert_eq!(line["extra_charges"], audit["double_charged"]);
         assert_eq!(line["level"], if audit["verdict"] == "pass" { "INFO" } else { "WARN" });
+        assert_eq!(line["audit"] == "no damage", audit["verdict"] == "pass", "{line}");
         assert_eq!(line["failed_checks"].is_string(), audit["verdict"] == "fail", "{line}");
     }
 }

@@ -64,6 +64,24 @@ async fn a_stale_write_without_a_newer_token_blames_the_version() {
     assert_eq!(stale["newer_token"], Value::Null);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_version_conflict_is_a_purchase_line_and_no_stale_write() {
+    let (mut log, api) = ShopLog::start("").await;
+    api.event("gala", 1).await;
+    let breakpoint = api.breakpoint("inventory.critical-section").await;
+    let purchase = api.purchase("k", &cart("ana", "card_ok", &["gala"]));
+    tokio::spawn(breakpoint.holds(purchase.header("lock-strategy", "optimistic")).send());
+    breakpoint.reached_by(1).await;
+    log.execute("inventory", "update event set version = version + 1").await;
+    breakpoint.release().await;
+
+    let first = log.wait_for("inventory-", json!({ "buyer": "ana" })).await;
+    assert_eq!(first["message"], "write rejected");
+    // The rate limit applies to this level and target.
+    assert_eq!(first["level"], "INFO");
+    assert_eq!(first["target"], "last_ticket::purchases");
+}
+
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sale_that_is_saved_only_when_its_driver_gives_up_is_logged() {
