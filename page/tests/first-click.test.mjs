@@ -194,11 +194,13 @@ test("the first click", (t) =>
         await fits(phone, "steps-es");
       });
 
-      await t.test("Play along has a way back to the same slide", async () => {
+      await t.test("Play along has a way back to the same slide, and a guest has none", async () => {
+        await phone.goto("/buy");
+        await shows(phone, "header a", "EN");
         await phone.goto("/");
         await play(phone, "mutex");
         await openTab(phone, "Participa");
-        await phone.waitForURL("**/buy");
+        await phone.waitForURL("**/buy#from-talk");
         await fits(phone, "play-along-es");
         await openTab(phone, "Volver a la charla");
         assert.equal((await settled(phone)).beat, "mutex");

@@ -106,6 +106,8 @@ function showLobby() {
 }
 
 translate();
+// The talk would take a guest out of the game, and ask for the presenter's token.
+find("#back").hidden = location.hash !== "#from-talk";
 find("#lobby .emblem").append(sign("ticket"));
 // Separate loops, so that a slow inventory delays no question.
 whileShown(document.body, POLL_EVERY_MS, readAudience);
