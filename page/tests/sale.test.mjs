@@ -127,6 +127,18 @@ test("seats and money", (t) =>
         "With the lock",
         "Every buyer pays once. Tickets sold: 16.",
       ]);
+    });
+
+    await t.test("a unique constraint charges no card twice either", async () => {
+      await page.selectOption("#money select", "unique");
+      await sendBuyers(page, "Send the double clicks");
+      const [{ request }] = await shop.rounds();
+      assert.equal(request.charge_strategy, "unique");
+      await shows(page, "#money .side:last-child :is(.title, .finding, .status)", [
+        "With a unique constraint",
+        "No card is charged twice",
+        "Every buyer pays once. Tickets sold: 16.",
+      ]);
       await checkScreens("money");
       await press(page, "Clear");
       await eventually(async () => assert.deepEqual([await shop.armed(), await shop.rounds()], [[], []]));

@@ -1,4 +1,4 @@
-// The money: buyers click twice, without and with a lock on their purchase key.
+// The money: buyers click twice, without and with a lock or a unique constraint on their purchase key.
 
 import { ask } from "../api.js";
 import { say } from "../dom.js";
@@ -16,9 +16,15 @@ import { t } from "../words.js";
 const BUYERS = 16;
 const REFRESH_MS = 300;
 /** @type {Record<string, string>} By charge strategy. A round with `raft` can come from a shell. */
-const TITLES = { none: "Without the lock", [LOCK_ALONE]: "With the lock", raft: "With lock and check" };
+const TITLES = {
+  none: "Without protection",
+  [LOCK_ALONE]: "With the lock",
+  raft: "With lock and check",
+  unique: "With a unique constraint",
+};
+const menu = /** @type {HTMLSelectElement} */ (find("#money select"));
 
-/** One half of the view: the newest round without a lock, or with one. */
+/** One half of the view: the newest round without protection, or with it. */
 class Side {
   /** @type {Round | undefined} */
   round;
@@ -36,7 +42,7 @@ class Side {
       const eventId = round?.event_id;
       const doubleCharged = round?.result?.double_charged;
       return drawCards({
-        title: t(TITLES[round?.request.charge_strategy ?? strategy]),
+        title: t(TITLES[round?.request.charge_strategy ?? this.strategy]),
         eventId,
         buyers: BUYERS,
         statements,
@@ -91,6 +97,11 @@ export function show(rounds) {
 }
 
 export function start() {
+  menu.addEventListener("change", () => {
+    const [, protectedSide] = sides;
+    protectedSide.strategy = menu.value;
+    protectedSide.showCards();
+  });
   const button = find("#double-click");
   onPress(button, async () => {
     enable(button, false);
