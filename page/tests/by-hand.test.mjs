@@ -229,7 +229,8 @@ test("buying by hand, the locks and the audit", (t) =>
         const { invariants } = await shop.audit(id);
         assert.deepEqual(
           new Set(await page.locator("#promises [data-look=good] small").allTextContents()),
-          new Set(Object.keys(invariants)),
+          // The lock alone writes no token.
+          new Set(Object.keys(invariants).filter((name) => name !== "I8")),
         );
         await page.getByText("No more tickets than seats").click();
         await shows(page, "#promises p", invariants.I2.detail);

@@ -120,6 +120,9 @@ function findFaults() {
         top: y + height / 2 - 0.4 * size,
         bottom: y + height / 2 + 0.4 * size,
       };
+      // The list of audits scrolls.
+      const list = element.closest("#audited")?.getBoundingClientRect();
+      if (list && (line.top < list.top || line.bottom > list.bottom)) continue;
       for (const frame of [box, element.closest(".card") ?? box].map((outer) =>
         outer.getBoundingClientRect(),
       )) {

@@ -29,6 +29,7 @@ const PRESSES_MAX = 55;
  * A slide is the same drawing in each size, so the large one is only for people who look at the screenshots.
  */
 const SIZES = process.env.SCREENSHOTS ? [{ width: 1920, height: 1080 }, PROJECTOR] : [PROJECTOR];
+const LAPTOP = { width: 1366, height: 768 };
 const over = (least) => (number) => number > least;
 
 /**
@@ -74,12 +75,17 @@ const RESULTS = {
 const AUDITED = [
   ["Lost bank reply (fresh payment keys)", "fail"],
   ["Lost bank reply (stable payment key)", "pass"],
+  ["Leader failure (seat lock and check)", "pass"],
+  ["One purchase (no seat lock)", "pass"],
   ["Step by step (no fencing token to stop a paused holder)", "fail"],
   ["Step by step (seat lock and check)", "pass"],
+  ["Step by step (atomic: conditional update)", "pass"],
+  ["Step by step (no seat lock)", "fail"],
   ["Double clicks (no checkout lock)", "fail"],
   ["Double clicks (checkout lock alone)", "pass"],
   ["Many buyers (seat lock alone)", "pass"],
   ["Many buyers (process: a local mutex)", "fail"],
+  ["Many buyers (no seat lock)", "fail"],
   ["Sale to the phones (no seat lock)", "fail"],
   ["Sale to the phones (seat lock alone)", "pass"],
 ];
@@ -92,8 +98,13 @@ async function checkAuditLabels(shop, page, language) {
   if (language === "es") await checkSpanish(page);
   else {
     await shows(page, "#audited b", AUDITED.flat());
+    await shows(page, "#promises [data-look=bad] summary", /I4One purchase and one charge per key/);
     await checkLayout(page, "audit-after-talk");
   }
+  await checkLayout(page, `audit-after-talk-${language}`, [LAPTOP]);
+  await page.locator("#audited button", { hasText: "fencing token" }).click();
+  await shows(page, "#promises [data-look=plain] summary", /^–I8.*: (no write had a|ninguna .*) token\|/);
+  await checkLayout(page, `audit-paused-${language}`, [LAPTOP]);
 }
 
 async function checkResult(shop, page, { figures = [], audit, texts }) {

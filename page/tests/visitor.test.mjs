@@ -124,7 +124,7 @@ test("a visitor's clicks in Explore", (t) =>
       },
     );
 
-    await t.test("of a load test's three sides, Audit keeps the unprotected one", async () => {
+    await t.test("of a load test's three sides, Audit puts the unprotected one first", async () => {
       const events = ["raft", "raft-unfenced", "none"].map((name) => ({
         id: `round0-${name}-1`,
         name: `Round 1 raft a: double-click seats=raft charges=${name} keys=stable`,
@@ -134,7 +134,7 @@ test("a visitor's clicks in Explore", (t) =>
         async (events) => (await import("/assets/explore/catalog.js")).lastExperiments(events, []),
         events,
       );
-      assert.deepEqual(listed, [[events[2], events[0]]]);
+      assert.deepEqual(listed, [[events[2], events[0]], [events[1]]]);
     });
 
     await t.test("of a sale's events, Audit keeps the most damaged one", async () => {
@@ -216,6 +216,21 @@ test("a visitor's clicks in Explore", (t) =>
       await shows(page, OPENED, ["Opening gala", "unknown"]);
       await shop.call("DELETE", "/v1/faults/gateway.before-charge");
       await shows(page, "#audited b", [...BOTH_SIDES, "Opening gala", "pass"]);
+    });
+
+    await t.test("an unknown id leaves the list of Audit as it was", async () => {
+      await page.fill("#audit-form input", "typo");
+      // The notice disappears after ten seconds.
+      await eventually(async () => {
+        await press(page, "Run the audit");
+        await page.locator("#report").waitFor();
+        assert.equal(await page.textContent("#notice"), "No event has the id “typo”.");
+      });
+      await shows(page, "#audited b", [...BOTH_SIDES, "Opening gala", "pass"]);
+      await page.fill("#audit-form input", GALA);
+      await press(page, "Run the audit");
+      await shows(page, `#notice, ${OPENED}`, ["Opening gala", "pass"]);
+      await shows(page, "#promises [data-look=good] summary", /I8Fencing tokens never decrease\|/);
     });
 
     await t.test("after Money and Step by step, Audit opens their damage", async () => {

@@ -1,5 +1,5 @@
-// The view "Audit": the verdicts on the last experiment of each kind, and on the user's own event. For one
-// of them, it shows the figures and each promise. A promise opens to show the evidence.
+// The view "Audit": the verdicts on the latest run of each experiment and protection, and on the user's own
+// event. For one of them, it shows the figures and each promise. A promise opens to show the evidence.
 
 import { ask } from "../api.js";
 import { figure, look, make, say } from "../dom.js";
@@ -21,7 +21,7 @@ import {
 } from "./catalog.js";
 import { chosen, menu } from "./events.js";
 import { onSubmit } from "./forms.js";
-import { sayWhy } from "./notice.js";
+import { dismiss, sayWhy, succeeded } from "./notice.js";
 
 /**
  * @typedef {import("./catalog.js").Event} Event
@@ -35,7 +35,7 @@ const PROMISES = {
   I1: "The seats add up",
   I2: "No more tickets than seats",
   I3: "Each purchase is charged once",
-  I4: "One purchase per purchase key",
+  I4: "One purchase and one charge per key",
   I5: "No refund is too high",
   I6: "Nothing stays unfinished",
   I7: "Each hold ends once",
@@ -50,11 +50,15 @@ const SUMMARIES = {
   fail: "The records show that it was broken.",
   unknown: "Records are missing, or purchases are in progress.",
 };
+/** The audit's detail if I8 passes only because there was nothing to check. */
+const NO_TOKENS = "no write had a fencing token";
 const field = /** @type {HTMLInputElement} */ (find("#audit-form input"));
 /** @type {{ audits?: Audit[], mustRepeat?: boolean }} The newest reading, which is on the screen. */
 let newest = {};
 /** The event that the user has named, or has bought from. */
 let own = "";
+/** The value of `own` in the last list. A mistyped id does not replace it. */
+let listedOwn = "";
 /** The event whose details the user wants. Without one, the view opens the damage. */
 let opened = "";
 
@@ -63,6 +67,7 @@ export function start() {
   field.value = chosen;
   onSubmit("#audit-form", ({ event }) => {
     if (event) own = opened = event;
+    dismiss("other");
     run();
   });
   menu.addEventListener("change", () => prefer(chosen));
@@ -110,6 +115,7 @@ function showState({ words, status = 200 }) {
   sayWhy(find("#audit-state"), { status, words });
 }
 
+/** @returns {Promise<void>} */
 async function read() {
   newest = { audits: newest.audits };
   const reading = newest;
@@ -124,9 +130,16 @@ async function read() {
   );
   if (reading !== newest) return;
 
-  // A mistyped id is reported only while it is the user's question.
-  const failure = answers.find(({ ok, status }, at) => !ok && (status !== 404 || subjects[at].id === opened));
+  const failure = answers.find(({ ok, status }) => !ok && status !== 404);
   if (failure) return showState(failure);
+  // A mistyped id is reported only while it is the user's question.
+  if (answers.some(({ ok }, at) => !ok && subjects[at].id === opened)) {
+    succeeded({ ok: false, status: 404, words: t("No event has the id “{0}”.", opened) });
+    own = listedOwn;
+    opened = "";
+    return read();
+  }
+  listedOwn = own;
   const readAt = new Date().toLocaleTimeString(LANGUAGE);
   const audits = answers.flatMap(({ ok, body }, at) => {
     if (!ok) return [];
@@ -143,8 +156,10 @@ async function read() {
     return showState(list.ok ? { words: t(why) } : list);
   }
   reading.audits = audits;
+  const wasHidden = find("#report").hidden;
   showState({ words: "" });
   draw();
+  if (wasHidden) find("#audited [aria-pressed=true]").scrollIntoView({ block: "nearest" });
 }
 
 /** @type {(events: Event[], rounds: import("./rounds.js").Round[], isRunning: boolean) => Promise<Subject[]>} */
@@ -238,9 +253,17 @@ function findingOf(report) {
 
 /** @type {(id: string, promise: string, audit: Audit) => HTMLElement} */
 function drawPromise(id, promise, { report, isOld }) {
-  const { verdict = "", detail = "" } = report.invariants[id] ?? {};
+  const { verdict: reported = "", detail = "" } = report.invariants[id] ?? {};
+  const hasNoTokens = detail === NO_TOKENS;
+  const verdict = hasNoTokens ? "" : reported;
+  const whySkipped = hasNoTokens
+    ? t("There was nothing to check.")
+    : t("Checked only in rounds, by the buyers.");
   // If I3 holds, each extra charge has its own purchase.
   const hasSecondPurchases = id === "I3" && verdict === "pass" && report.double_charged > 0;
+  let title = t(promise);
+  if (hasSecondPurchases) title = t("{0}, but double clicks created second purchases", title);
+  if (hasNoTokens) title = t("{0}: no write had a token", title);
   const mark =
     verdict === "pass" || verdict === "fail"
       ? icon(verdict === "pass" ? "yes" : "no", 0, 0)
@@ -253,13 +276,9 @@ function drawPromise(id, promise, { report, isOld }) {
       {},
       picture(t(verdict || "skipped"), [mark], [-14, -14, 28, 28]),
       make("small", {}, id),
-      hasSecondPurchases ? t("{0}, but double clicks created second purchases", t(promise)) : t(promise),
+      title,
     ),
-    make(
-      "p",
-      {},
-      verdict ? (ifEnglish(detail) ?? t(SUMMARIES[verdict])) : t("Checked only in rounds, by the buyers."),
-    ),
+    make("p", {}, verdict ? (ifEnglish(detail) ?? t(SUMMARIES[verdict])) : whySkipped),
     verdict && !ifEnglish(detail)
       ? make("p", {}, t("The numbers, in English: "), make("q", { lang: "en" }, detail))
       : null,

@@ -130,7 +130,8 @@ function worstOfEachSale(events) {
 }
 
 /**
- * Returns the events of the last experiment of each kind that had buyers, the newest experiment first.
+ * Returns the latest run with buyers of each experiment and protection. The first group has the sides of the
+ * newest experiment.
  * @type {(newestFirst: Event[], rounds: Round[]) => Event[][]}
  */
 export function lastExperiments(newestFirst, rounds) {
@@ -150,13 +151,17 @@ export function lastExperiments(newestFirst, rounds) {
   const races = sales.filter((event) => !experimentOf(event)?.hasNoRace);
   const events = races.length ? races : sales.slice(0, 1);
   const kinds = [...new Set(events.map(kindOf))];
-  return kinds.map((kind) =>
-    lastSides(
-      events.filter((event) => kindOf(event) === kind),
-      roundOf,
-    ),
-  );
+  const latest = new Map([...events].reverse().map((event) => [setupOf(event), event]));
+  return kinds.flatMap((kind) => {
+    const runs = events.filter((event) => kindOf(event) === kind);
+    const sides = lastSides(runs, roundOf);
+    const others = runs.filter((event) => latest.get(setupOf(event)) === event && !sides.includes(event));
+    return others.length ? [sides, others] : [sides];
+  });
 }
+
+/** @type {(event: Event) => string} Includes the payment keys, which can cause damage under any lock. */
+const setupOf = (event) => [titleOf(event), experimentOf(event)?.settings?.keys].join();
 
 /**
  * Returns the newest of these events, or both sides if its experiment compares two.

@@ -22,6 +22,9 @@ Object.assign(SPANISH, {
   "Strategy": "Estrategia",
   "Switch between light and dark": "Cambiar entre claro y oscuro",
   "Without a lock": "Sin bloqueo",
+  "Without protection": "Sin protección",
+  "With a unique constraint": "Con restricción de unicidad",
+  "Unique constraint, no lock": "Unicidad, sin bloqueo",
   "With lock and check": "Con bloqueo y control",
   "ticket sold": "vendido",
   "tickets sold": "vendidos",
@@ -196,7 +199,7 @@ Object.assign(SPANISH, {
   "The seats add up": "Los asientos cuadran",
   "No more tickets than seats": "No hay más boletos que asientos",
   "Each purchase is charged once": "Cada compra se cobra una vez",
-  "One purchase per purchase key": "Una compra por clave de compra",
+  "One purchase and one charge per key": "Una compra y un cobro por clave",
   "No refund is too high": "Ningún reembolso es demasiado alto",
   "Nothing stays unfinished": "Nada queda sin terminar",
   "Each hold ends once": "Cada reserva termina una vez",
@@ -225,6 +228,9 @@ Object.assign(SPANISH, {
   "{0}, but double clicks created second purchases": "{0}, pero los dobles clics duplicaron compras",
   "Wrong stock: {0} taken + {1} free = {2}, not {3}.":
     "Inventario erróneo: {0} ocupados + {1} libres = {2}, no {3}.",
+  "{0}: no write had a token": "{0}: ninguna escritura llevó token",
+  "There was nothing to check.": "No había nada que comprobar.",
+  "No event has the id “{0}”.": "Ningún evento tiene el id «{0}».",
   "Earlier:": "Antes:",
   "No damage.": "Sin daños.",
   // an order and its ticket
