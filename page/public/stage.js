@@ -165,7 +165,7 @@ function receiveCleared(at) {
   }
   for (const lane of lanes) lane.empty(lane.preset, 0);
   byId("send").reset();
-  for (const view of [buy, distance, log, steps]) view.clear();
+  for (const view of [buy, distance, log, money, steps]) view.clear();
   dismiss();
   faults.refresh();
   showRounds();

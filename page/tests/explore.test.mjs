@@ -93,7 +93,7 @@ test("Explore", (t) =>
         const clicks = { capacity: 32, buyers: 16, clicks: 2, retry_storm: false, probe: false };
         await shop.call("POST", "/v1/rounds", { strategy: "raft", charge_strategy: "raft", ...clicks });
         await shows(page, ".side [data-look=unsure] :is(.finding, .count)", [NO_QUORUM, "?"]);
-        await shows(page, ".side .title", ["Without the lock", "With lock and check"]);
+        await shows(page, ".side .title", ["Without protection", "With lock and check"]);
         const spanish = await visit("/explore?lang=es");
         await shows(spanish, ".lane [data-look=unsure] .finding", "El clúster no tiene quórum");
         await checkLayout(spanish, "unknown-es");

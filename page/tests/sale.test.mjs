@@ -141,6 +141,7 @@ test("seats and money", (t) =>
       ]);
       await checkScreens("money");
       await press(page, "Clear");
+      await shows(page, ".side .title", ["Without protection", "With the lock"]);
       await eventually(async () => assert.deepEqual([await shop.armed(), await shop.rounds()], [[], []]));
     });
 

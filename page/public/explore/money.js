@@ -96,12 +96,19 @@ export function show(rounds) {
   sides.forEach((side, at) => side.show(shown[at]));
 }
 
+function followMenu() {
+  const [, protectedSide] = sides;
+  protectedSide.strategy = menu.value;
+  protectedSide.showCards();
+}
+
+export function clear() {
+  menu.value = LOCK_ALONE;
+  followMenu();
+}
+
 export function start() {
-  menu.addEventListener("change", () => {
-    const [, protectedSide] = sides;
-    protectedSide.strategy = menu.value;
-    protectedSide.showCards();
-  });
+  menu.addEventListener("change", followMenu);
   const button = find("#double-click");
   onPress(button, async () => {
     enable(button, false);
