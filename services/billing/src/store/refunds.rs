@@ -274,3 +274,26 @@ async fn insert(tx: &mut Tx, refund: &Refund, gateway_entry_id: Option<&str>) ->
         .map(|_| ())
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::payment::tests::row;
+    use crate::store::MIGRATIONS;
+
+    #[tokio::test]
+    async fn a_late_rejection_does_not_end_the_smaller_refund_that_has_reused_its_id() {
+        let db = testkit::sqlite();
+        let store = Store::new(service_db::Db::connect(db.url(), MIGRATIONS).await.unwrap());
+        let payment = Payment { captured_minor: 300, ..row(Status::Captured) };
+        store.insert(guard::WriteRule::Conditional, &payment).await.unwrap();
+        store.update(payment.clone()).await.unwrap().unwrap();
+        let currency = payment.currency.unwrap();
+        let request = RefundPayment { id: RefundId::parse("rest").unwrap(), amount: None };
+        let pending = store.reserve_refund(&payment, &request, currency).await.unwrap().ok().unwrap();
+
+        let earlier = Refund { amount: Money::new(500, currency).unwrap(), ..pending };
+        store.finish_refund(&earlier, None).await.expect("a late rejection frees no money");
+        assert_eq!(store.find(&payment.payment_id).await.unwrap()[0].refunded_minor, 300);
+    }
+}

@@ -81,6 +81,19 @@ testkit::for_each_engine! {
         fixture.stop().await;
     }
 
+    async fn a_refund_with_a_lost_response_is_not_copied_as_one_made_at_the_gateway(db: TestDb) {
+        let fixture = Fixture::start(&db).await;
+        fixture.authorize_and_capture("p-1").await;
+        fixture.inject_gateway_fault("gateway.after-charge", "drop-reply").await;
+        fixture.refund("p-1", "lost", 100).reply().await.is(503);
+        fixture.clear_gateway_fault("gateway.after-charge").await;
+        refund_at_gateway(&fixture, "p-1", "staff", 200).await;
+
+        let rejected = fixture.refund("p-1", "too-much", 400).reply().await;
+        assert_eq!(rejected.body["refundable"], 200, "each refund counts once: {}", rejected.text);
+        fixture.stop().await;
+    }
+
     async fn two_attempts_of_a_rejected_refund_free_its_amount_once(db: TestDb) {
         let fixture = Fixture::start(&db).await;
         fixture.authorize_and_capture("p-1").await;

@@ -47,7 +47,9 @@ fn a_purchase_in_progress_may_reserve_seats_and_money() {
 
 #[test]
 fn an_event_that_resells_must_return_its_cancelled_seats() {
-    let mut records = correct_sale(3, &[(2, Outcome::Cancelled), (1, Outcome::Completed)]);
+    // The last buyer was rightly rejected, before the cancellation.
+    let mut records =
+        correct_sale(3, &[(2, Outcome::Cancelled), (1, Outcome::Completed), (1, Outcome::SoldOut)]);
     inventory(&mut records).event.resell_cancelled = true;
     assert_eq!(verdict(&records, "I7"), Verdict::Fail);
 
