@@ -52,11 +52,18 @@ macro_rules! bounded {
 
 /// Adds the cause if `value` can look like a valid number, as `"2"` and `2.0` do.
 fn explain_notation(error: Invalid, value: &Value) -> Invalid {
-    match value {
-        Value::String(_) => Invalid::expected(format!("{error}, not a string: send it without quotes")),
-        _ if value.is_f64() => Invalid::expected(format!("{error}, without a decimal point or exponent")),
-        _ => error,
-    }
+    let is_plausible = |number: f64| (1.0..=u32::MAX.into()).contains(&number);
+    let cause = match value {
+        Value::String(text) if text.trim().parse().is_ok_and(is_plausible) => {
+            "not a string: send it without quotes"
+        }
+        Value::String(_) => "not a string",
+        _ if value.is_f64() && value.as_f64().is_some_and(is_plausible) => {
+            "without a decimal point or exponent"
+        }
+        _ => return error,
+    };
+    Invalid::expected(format!("{error}, {cause}"))
 }
 
 bounded!(
@@ -82,7 +89,13 @@ mod tests {
 
     #[test]
     fn a_number_in_the_wrong_notation_gets_that_as_its_cause() {
-        for (json, ending) in [("\"2\"", "without quotes"), ("2.0", "or exponent"), ("11", "from 1 to 10")] {
+        for (json, ending) in [
+            ("\"2\"", "without quotes"),
+            ("2.0", "or exponent"),
+            ("\"two\"", "not a string"),
+            ("11", "from 1 to 10"),
+            ("-0", "from 1 to 10"),
+        ] {
             let value: Value = json.parse().expect(json);
             let error = Quantity::try_from(value).expect_err(json).to_string();
             assert!(error.ends_with(ending), "{json}: {error}");

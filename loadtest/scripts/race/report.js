@@ -28,7 +28,7 @@ const USER_LIMIT_WARNING =
   'Warning: all buyers sent the same request, so a per-user limit can hide the race. ' +
   'Use {buyer} to make them different users, or use more seats than one user may buy.';
 const SOLD_TEXT_WARNING =
-  `Warning: ${setting('SOLD_TEXT', 'TEXT')} matched responses of different shapes, and no buyer got "sold out". ` +
+  `Warning: ${setting('SOLD_TEXT')} matched responses of different shapes, and no buyer got "sold out". ` +
   'If one of the examples above is not a sale, choose a text that only sales contain.';
 
 /** @param {Summary} data @param {Shop} shop */

@@ -250,7 +250,7 @@ fn summarize_checks(checks: &[Check]) -> String {
         _ => None,
     });
     if thresholds.is_empty() {
-        return ending.unwrap_or("The script has no thresholds.").to_owned();
+        return ending.unwrap_or("No threshold was evaluated.").to_owned();
     }
 
     let words = [(State::Fail, "failed"), (State::Pass, "passed"), (State::Untested, "untested")];

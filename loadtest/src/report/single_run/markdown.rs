@@ -60,7 +60,8 @@ impl RunReport<'_> {
     fn script_tables(&self) -> String {
         let mut text = String::new();
         if !self.stats.script_checks.is_empty() {
-            text += "\n## Checks\n\n| Check | Passed | Failed |\n| --- | ---: | ---: |\n";
+            text += "\n## Checks\n\nAs in k6, a failed check fails the run only through a threshold.\n";
+            text += "\n| Check | Passed | Failed |\n| --- | ---: | ---: |\n";
         }
         for check in &self.stats.script_checks {
             text += &format!("| {} | {} | {} |\n", markdown_cell(&check.label()), check.passes, check.fails);

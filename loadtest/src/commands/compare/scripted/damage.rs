@@ -65,23 +65,23 @@ const KINDS: [Kind; 6] = [
     },
 ];
 
-/// Returns a phrase such as "2 extra charges" for each kind of damage that these events' runs are responsible
-/// for. `has_multi_event_cart` says whether one purchase may appear in several audits.
-pub(super) fn describe(events: &[&AuditedEvent], has_multi_event_cart: bool) -> Vec<String> {
+/// Returns a phrase such as "2 extra charges" for each kind of damage that these rounds are responsible for.
+/// `has_multi_event_cart` says whether one purchase may appear in several audits of its round.
+pub(super) fn describe(rounds: &[&[AuditedEvent]], has_multi_event_cart: bool) -> Vec<String> {
     let mut phrases = Vec::new();
     for kind in &KINDS {
-        let counts: Vec<_> = events.iter().map(|event| kind.caused_in(event)).collect();
-        let sum: i64 = counts.iter().sum();
-        let max = counts.into_iter().max().unwrap_or(0);
-        if kind.is_per_payment && has_multi_event_cart && max < sum {
-            phrases.push(format!("at least {}{}", plural(max, kind.noun), kind.qualifier));
+        let counts = rounds.iter().map(|events| events.iter().map(|event| kind.caused_in(event)));
+        let sum: i64 = counts.clone().flatten().sum();
+        let lower_bound: i64 = counts.filter_map(Iterator::max).sum();
+        if kind.is_per_payment && has_multi_event_cart && lower_bound < sum {
+            phrases.push(format!("at least {}{}", plural(lower_bound, kind.noun), kind.qualifier));
         } else if sum > 0 {
             phrases.push(plural(sum, kind.noun) + kind.qualifier);
         }
     }
 
     let mut uncounted = BTreeSet::new();
-    for event in events {
+    for event in rounds.iter().copied().flatten() {
         let counted_kinds = KINDS.iter().filter(|kind| kind.caused_in(event) > 0);
         let counted: Vec<_> = counted_kinds.flat_map(|kind| kind.invariants).collect();
         uncounted.extend(violations(event).filter(|name| !counted.contains(&name)));

@@ -69,7 +69,7 @@ pub(super) fn explanation(
 /// Lists the damage of all rounds with this strategy.
 fn damage_of(strategy: Strategy, runs: &[RunVerdict<'_>]) -> String {
     let rounds: Vec<_> = runs.iter().filter(|run| run.strategy == strategy).collect();
-    let events: Vec<_> = rounds.iter().flat_map(|run| run.events).collect();
+    let events: Vec<_> = rounds.iter().map(|run| run.events).collect();
     let damage = list(&damage::describe(&events, rounds.iter().any(|run| run.has_multi_event_cart)));
     if rounds.len() > 1 { format!("{damage}, in {} rounds", rounds.len()) } else { damage }
 }

@@ -163,19 +163,19 @@ fn each_kind_of_damage_is_named_once() {
         after.invariants.insert(if oversold > 0 { "I1" } else { "I3" }.to_owned(), overall);
         AuditedEvent { before: Baseline::New, after }
     };
-    assert_eq!(describe(&[&damaged(0, 0)], false), [""; 0]);
-    assert_eq!(describe(&[&damaged(0, 1)], true), ["1 extra charge"]);
-    let both = [&damaged(2, 1), &damaged(1, 2)];
-    assert_eq!(describe(&both, false), ["3 oversold seats", "3 extra charges"]);
-    assert_eq!(describe(&both, true), ["3 oversold seats", "at least 2 extra charges"]);
+    assert_eq!(describe(&[&[damaged(0, 0)]], false), [""; 0]);
+    assert_eq!(describe(&[&[damaged(0, 1)]], true), ["1 extra charge"]);
+    let both = [damaged(2, 1), damaged(1, 2)];
+    assert_eq!(describe(&[&both], false), ["3 oversold seats", "3 extra charges"]);
+    assert_eq!(describe(&[&both, &both], true), ["6 oversold seats", "at least 4 extra charges"]);
 
     let mut event = damaged(2, 0);
     event.after.available = 1;
     event.after.invariants.insert("I8".to_owned(), event.after.invariants["I2"].clone());
     let expected = ["2 oversold seats", "1 sold seat still on offer", "a violation of invariant I8"];
-    assert_eq!(describe(&[&event], false), expected);
+    assert_eq!(describe(&[&[event]], false), expected);
 
     let before = Baseline::Audited(Box::new(damaged(1, 1).after));
     let event = AuditedEvent { before, ..damaged(4, 2) };
-    assert_eq!(describe(&[&event], false), ["1 extra charge"], "the stock was already wrong");
+    assert_eq!(describe(&[&[event]], false), ["1 extra charge"], "the stock was already wrong");
 }
