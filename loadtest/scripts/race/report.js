@@ -68,7 +68,10 @@ export function report(data, shop) {
   ];
   const paragraphs = [
     table(verdict),
-    ...(ROUND === 0 ? [[...advice, aboutCheck(verdict), textWarning]] : [aboutRun(verdict), advice, sentences]).map(wrap),
+    ...(ROUND === 0
+      ? [[...advice, aboutCheck(verdict), textWarning]]
+      : [aboutRun(verdict), advice, sentences]
+    ).map(wrap),
   ];
   const stdout = paragraphs
     .filter((lines) => lines.length)
