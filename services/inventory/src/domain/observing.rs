@@ -68,7 +68,8 @@ impl Inventory {
             self.guards.instance(),
             request.context.trace_id(),
             buyer = request.body.buyer.as_str(),
-            event = request.first_event().as_str(),
+            // In a cart, any event's stock may have changed.
+            event = (request.body.items.lines().len() == 1).then(|| request.first_event().as_str()),
             reason = "stock-changed",
             strategy = request.strategy.name(),
             token = entry.fencing_token(),
