@@ -145,6 +145,13 @@ test("seats and money", (t) =>
       await eventually(async () => assert.deepEqual([await shop.armed(), await shop.rounds()], [[], []]));
     });
 
+    await t.test("the audit shows the extra charges of a round's repeated requests", async () => {
+      const round = { strategy: "atomic", payment_key: "fresh", capacity: 1, buyers: 2, retry_storm: true };
+      await shop.call("POST", "/v1/rounds", round);
+      await openTab(page, "Audit");
+      await shows(page, "#audited [aria-pressed=true]", /fresh payment keys.*Extra charges: \d+/s);
+    });
+
     await t.test("the pictures hold the smallest, the largest and unknown sales", async () => {
       await checkHalves(page, "en");
       await checkHalves(spanish, "es");

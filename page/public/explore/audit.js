@@ -168,7 +168,9 @@ async function findSubjects(events, rounds, isRunning) {
   const subjectOf = (event) => ({ id: event.id, event, time: experimentOf(event) ? timeOf(event) : "" });
   if (isRunning && !opened) return [];
   const sides = (isRunning ? [] : lastExperiments(events, rounds)).flatMap((experiment, at) =>
-    experiment.map((event) => ({ ...subjectOf(event), isEarlier: at > 0 })),
+    experiment.flatMap((event) =>
+      auditedIds(event, rounds).map((id) => ({ ...subjectOf(event), id, isEarlier: at > 0 })),
+    ),
   );
   const id = own || events.find((event) => isListed(event) && !experimentOf(event))?.id;
   if (!id || sides.some((side) => side.id === id)) return sides;
@@ -176,6 +178,15 @@ async function findSubjects(events, rounds, isRunning) {
   if (ok && body === EXAMPLE) return sides;
   // The audit also answers while inventory is down.
   return [...sides, ok ? subjectOf(body) : { id, time: "" }];
+}
+
+/**
+ * A round repeats requests on a second event. That one is listed if it has damage, which a pass would hide.
+ * @type {(event: Event, rounds: import("./rounds.js").Round[]) => string[]}
+ */
+function auditedIds({ id }, rounds) {
+  const storm = rounds.find((round) => round.event_id === id)?.result?.storm;
+  return storm?.double_charged ? [id, id.replace(/^round0-/, "storm-")] : [id];
 }
 
 /**

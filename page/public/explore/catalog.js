@@ -56,7 +56,7 @@ export function experimentOf({ id, name }) {
   return undefined;
 }
 
-/** @type {(event: Event) => boolean} Rounds create more events for repeated requests. No list shows them. */
+/** @type {(event: Event) => boolean} Rounds create more events for repeated requests. Menus omit them. */
 export const isListed = ({ id }) => !/^(storm|probe)-/.test(id);
 
 /** @param {Event} event */

@@ -21,7 +21,10 @@ import { succeeded } from "./notice.js";
  *   expected: number,
  *   outcomes: Record<string, number>,
  * }} progress
- * @property {import("../verdicts.js").Result & { purchases_per_s: number }} [result]
+ * @property {import("../verdicts.js").Result & {
+ *   purchases_per_s: number,
+ *   storm?: { double_charged: number },
+ * }} [result]
  * @property {string} [detail]
  * @property {string} [next] the second round that `request.then` has started
  */
