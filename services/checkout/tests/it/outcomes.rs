@@ -46,7 +46,7 @@ enum Handling {
 
 fn expected_handling(step: State, fault: Fault) -> Handling {
     match (step, fault) {
-        (_, Fault::LostRequest | Fault::LostReply) => Handling::Retry,
+        (_, Fault::LostRequest | Fault::LostReply | Fault::UnknownOutcome) => Handling::Retry,
         (PlacingHold, Fault::Busy | Fault::Misrouted) => Handling::Delete,
         // The step itself retries a hold whose lock was lost.
         (PlacingHold, Fault::StaleToken) => Handling::End(Completed),
@@ -170,14 +170,21 @@ for_each_engine! {
 
 #[tokio::test]
 async fn a_failed_call_is_retried_unless_it_decides_its_step() {
-    use Fault::{GatewayRefuses, InvalidRequest, LostReply, LostRequest, Misrouted, StaleToken};
+    let faults = [
+        Fault::Busy,
+        Fault::StaleToken,
+        Fault::LostRequest,
+        Fault::LostReply,
+        Fault::UnknownOutcome,
+        Fault::Misrouted,
+        Fault::InvalidRequest,
+        Fault::GatewayRefuses,
+    ];
 
     let db = testkit::sqlite();
     let instance = Instance::new(&db).await;
     for (step, call, end_after_retry) in STEPS {
-        for fault in
-            [Fault::Busy, StaleToken, LostRequest, LostReply, Misrouted, InvalidRequest, GatewayRefuses]
-        {
+        for fault in faults {
             let case = format!("{fault:?} at {call:?} in {step:?}");
             let purchase = instance.purchase_in(step).await;
             instance.mock.inject(call, fault);

@@ -410,6 +410,19 @@ fn a_payment_is_stray_only_if_the_purchases_of_all_events_were_read() {
     }
 }
 
+#[test]
+fn no_invariant_of_the_whole_shop_passes_while_an_event_is_unread() {
+    let records = small_sale();
+    let mut shop = ShopAudit::default();
+    shop.add_event(audit(&records), &records);
+    assert_eq!(shop.evaluate().verdict, Verdict::Pass);
+
+    shop.add_gap("another event could not be read".to_owned());
+    for (name, invariant) in shop.evaluate().invariants {
+        assert_eq!(invariant.verdict, Verdict::Unknown, "{name} has no evidence about the unread event");
+    }
+}
+
 /// Fixes the seed, so that each run tests the same cases.
 fn seeded_config() -> ProptestConfig {
     ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() }

@@ -39,6 +39,8 @@ pub(crate) enum Fault {
     LostReply,
     /// Nothing is done, with the same response.
     LostRequest,
+    /// The call is executed, but the service itself reports 503 `outcome-unknown`.
+    UnknownOutcome,
     /// Nothing is done: billing reports that the payment gateway has refused, and will retry.
     GatewayRefuses,
     /// Nothing is done: 503 with `Retry-After`.
@@ -271,6 +273,10 @@ async fn intercept(State(mock): State<MockServices>, request: Request, next: mid
             StatusCode::BAD_GATEWAY.into_response()
         }
         Some(Fault::LostRequest) => StatusCode::BAD_GATEWAY.into_response(),
+        Some(Fault::UnknownOutcome) => {
+            next.run(request).await;
+            problem(503, "outcome-unknown", json!({}))
+        }
         Some(Fault::GatewayRefuses) => problem(503, "payment-unknown", json!({ "gateway_refused": true })),
         Some(Fault::Busy) => busy(),
         Some(Fault::StaleToken) => problem(409, "stale-fencing-token", json!({})),
