@@ -244,7 +244,7 @@ pub(crate) fn read_json(path: &Path) -> io::Result<Value> {
 }
 
 /// Whether `path` refers to `file`, directly or through links.
-fn is_same_file(path: &Path, file: io::Result<Metadata>) -> bool {
+pub(super) fn is_same_file(path: &Path, file: io::Result<Metadata>) -> bool {
     let (Ok(at_path), Ok(file)) = (fs::metadata(path), file) else { return false };
     at_path.dev() == file.dev() && at_path.ino() == file.ino()
 }

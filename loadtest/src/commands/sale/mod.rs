@@ -59,7 +59,7 @@ use crate::drive_goose::{purchases, runner};
 use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::evaluation::threshold::Threshold;
 use crate::measurements::stats::{RunStats, TicketStats};
-use crate::report::goose_files::{GooseReports, TableCorrector};
+use crate::report::goose_files::{GooseReports, TableCorrector, check_inputs_are_kept};
 use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Profiles, Surroundings};
 use crate::target::Target;
@@ -112,6 +112,8 @@ async fn check_and_sell(args: SaleArgs, buyers_started: Arc<AtomicU32>) -> anyho
         GooseReports::render_again(goose.clone(), Path::new(source)).await?;
         return Ok(0);
     }
+
+    check_inputs_are_kept(goose, args.script.as_deref())?;
 
     // An invalid flag or a missing script leaves existing reports untouched. An error inside a script must
     // replace them, so it is deferred until the files are reserved.

@@ -5,6 +5,7 @@
 //! our statistics and corrected [`rates`]. We render HTML and Markdown ourselves: goose's versions would have
 //! uncorrected rates, and its HTML loads charts from the internet.
 
+mod inputs;
 mod rates;
 mod run_folder;
 
@@ -19,6 +20,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+pub(crate) use self::inputs::check_inputs_are_kept;
 pub(crate) use self::rates::TableCorrector;
 use super::reserved_files::{self, Format, ReportFile};
 use super::single_run::RunReport;

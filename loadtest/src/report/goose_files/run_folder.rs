@@ -13,20 +13,12 @@ use anyhow::Context as _;
 use goose::config::{GooseConfiguration, RUN_FOLDER};
 use goose::logger::GooseLogFormat;
 
+use super::inputs::logs;
+
 /// Whether the reports go into a run folder: either `--report-file` has no path, or the dashboard saves a
 /// report and `--output-dir` or a log needs the folder anyway.
 pub(super) fn is_wanted(config: &GooseConfiguration) -> bool {
-    let GooseConfiguration {
-        goose_log,
-        request_log,
-        transaction_log,
-        scenario_log,
-        error_log,
-        debug_log,
-        ..
-    } = config;
-    let logs = [goose_log, request_log, transaction_log, scenario_log, error_log, debug_log];
-    let has_folder = config.output_dir.is_some() || logs.iter().any(|log| log.as_deref() == Some(RUN_FOLDER));
+    let has_folder = config.output_dir.is_some() || logs(config).any(|log| log == RUN_FOLDER);
     let has_report_without_path = config.report_file.iter().any(|path| path == RUN_FOLDER);
     let saves_dashboard = config.dashboard && !config.no_metrics;
     has_report_without_path || (saves_dashboard && has_folder)

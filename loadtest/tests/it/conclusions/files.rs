@@ -316,3 +316,28 @@ async fn an_output_cannot_overwrite_the_script_its_module_or_its_configuration()
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_sales_outputs_cannot_overwrite_its_script_and_its_logs_cannot_overwrite_its_baseline() {
+    let inputs = [("s.toml", r#"stages = [{ duration = "1s", target = 2 }]"#), ("report.json", OLD_REPORT)];
+    let cases = [
+        ("--script s.toml --request-log ./s.toml", "script"),
+        ("--script s.toml --pdf-print-html s.toml", "script"),
+        ("--script report.json --report-file report.json", "script"),
+        ("--baseline-file . --error-log report.json", "baseline"),
+    ];
+    let url = start_non_shop().await;
+    for_each_concurrent(cases, async |(flags, role)| {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, content) in inputs {
+            std::fs::write(dir.path().join(name), content).unwrap();
+        }
+        let (_, output) = loadtest(&format!("sale --target {url} {flags}"), dir.path()).await;
+
+        assert!(output.contains(&format!("would overwrite the {role}")), "{flags}: {output}");
+        for (name, content) in inputs {
+            assert_eq!(read_text(dir.path(), name), content, "{flags}");
+        }
+    })
+    .await;
+}
