@@ -83,7 +83,7 @@ async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
     // The tickets of the first run are not counted again.
     let (status, output) = compare(&url, "atomic", "export default () => buy(['old']);").await;
     assert_eq!(status, Some(exit::OK));
-    assert!(has_row(&output, "pass atomic 40 10 0 0"));
+    assert!(has_row(&output, "pass atomic 40 10 0 0 none"));
 
     let (status, output) = compare(&url, "atomic", "export default () => buy(['old']);").await;
     assert_eq!(status, Some(exit::UNKNOWN));

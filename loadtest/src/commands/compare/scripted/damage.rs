@@ -20,7 +20,7 @@ struct Kind {
     count: fn(&AuditReport) -> i64,
 }
 
-const KINDS: [Kind; 6] = [
+const KINDS: [Kind; 7] = [
     Kind {
         noun: "oversold seat",
         qualifier: "",
@@ -33,7 +33,14 @@ const KINDS: [Kind; 6] = [
         qualifier: " still on offer",
         invariants: &["I1"],
         is_per_payment: false,
-        count: sold_but_offered,
+        count: |audit| sold_but_offered(audit) - excess_stock(audit),
+    },
+    Kind {
+        noun: "nonexistent seat",
+        qualifier: " on offer",
+        invariants: &["I1"],
+        is_per_payment: false,
+        count: excess_stock,
     },
     Kind {
         noun: "free seat",
@@ -95,6 +102,11 @@ impl Kind {
         let is_due_to_run = violations(event).any(|name| self.invariants.contains(&name));
         if is_due_to_run { event.increase(self.count) } else { 0 }
     }
+}
+
+/// Counts the available seats beyond the capacity, as when released holds return seats that were never taken.
+fn excess_stock(audit: &AuditReport) -> i64 {
+    (audit.available - audit.capacity).max(0)
 }
 
 /// Returns the invariants that the run has violated.

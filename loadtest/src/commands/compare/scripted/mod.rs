@@ -36,7 +36,7 @@ use self::verdict::AuditDelta;
 use crate::cli::CompareArgs;
 use crate::commands::health_probe;
 use crate::drive_goose::output_filter::OutputFilter;
-use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, Kind, State};
 use crate::evaluation::k6_outcome;
 use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
 use crate::report::{self, Surroundings};
@@ -336,7 +336,13 @@ fn table(runs: &[Run]) -> String {
                 }
                 None => row.extend(["?"; 4].map(str::to_owned)),
             }
-            row.push(if run.script_passed { "met" } else { "missed" }.to_owned());
+            let has_thresholds = run.checks.iter().any(|check| check.kind == Kind::Threshold);
+            let thresholds = match (run.script_passed, has_thresholds) {
+                (false, _) => "missed",
+                (true, true) => "met",
+                (true, false) => "none",
+            };
+            row.push(thresholds.to_owned());
         }
         table.add_row(row);
         notes.extend(run.notes.iter().map(|note| report::wrap(&format!("{}: {note}", run.strategy), 2)));

@@ -175,6 +175,13 @@ fn each_kind_of_damage_is_named_once() {
     let expected = ["2 oversold seats", "1 sold seat still on offer", "a violation of invariant I8"];
     assert_eq!(describe(&[&[event]], false), expected);
 
+    let mut event = damaged(2, 0);
+    event.after.invariants.remove("I2");
+    event.after.oversold = 0;
+    event.after.sold = 0;
+    event.after.available = event.after.capacity + 7;
+    assert_eq!(describe(&[&[event]], false), ["7 nonexistent seats on offer"]);
+
     let before = Baseline::Audited(Box::new(damaged(1, 1).after));
     let event = AuditedEvent { before, ..damaged(4, 2) };
     assert_eq!(describe(&[&[event]], false), ["1 extra charge"], "the stock was already wrong");
