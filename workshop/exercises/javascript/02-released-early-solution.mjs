@@ -5,8 +5,10 @@ import * as shop from "./shop.mjs";
 async function buy() {
   // en: One lock covers the read, the decision and the write.
   // es: Un solo bloqueo cubre la lectura, la decisión y la escritura.
-  // en: Real code must also check each write, because a lock can expire: see docs/repair.md.
-  // es: El código real debe además controlar cada escritura: el bloqueo puede caducar (docs/repair.md).
+  // en: Real code must also check each write,
+  // en: because a lock can expire: see docs/repair.md.
+  // es: El código real debe además controlar cada escritura:
+  // es: el bloqueo puede caducar (docs/repair.md).
   await shop.lock("gala");
   try {
     const stock = await shop.read();

@@ -3,10 +3,14 @@
 import * as shop from "./shop.mjs";
 
 async function buy() {
-  // en: The shop refuses a write with an old token. Then begin again, with a new token.
-  // es: La tienda rechaza una escritura con un token antiguo. Entonces se repite con un token nuevo.
-  // en: Do not copy this yet: the token alone is not enough, as the next exercise shows.
-  // es: Aún no lo copies: con el token no basta, como muestra el siguiente ejercicio.
+  // en: The shop refuses a write with an old token.
+  // en: Then begin again, with a new token.
+  // es: La tienda rechaza una escritura con un token antiguo.
+  // es: Entonces se repite con un token nuevo.
+  // en: Do not copy this yet: the token alone is not enough,
+  // en: as the next exercise shows.
+  // es: Aún no lo copies: con el token no basta,
+  // es: como muestra el siguiente ejercicio.
   let done = false;
   while (!done) {
     const token = await shop.lock("gala");

@@ -6,8 +6,10 @@ import shop
 def buy() -> None:
     # en: The shop refuses the write if the version has changed since the read.
     # es: La tienda rechaza la escritura si la versión cambió desde la lectura.
-    # en: Real code must also limit its retries, and give each purchase an idempotency key.
-    # es: El código real debe además limitar los reintentos y dar a cada compra una clave de idempotencia.
+    # en: Real code must also limit its retries,
+    # en: and give each purchase an idempotency key.
+    # es: El código real debe además limitar los reintentos y dar
+    # es: a cada compra una clave de idempotencia.
     done = False
     while not done:
         with shop.lock("gala") as token:

@@ -3,10 +3,13 @@
 mod shop;
 
 fn main() {
-    // en: All buyers lock in the same order, so they cannot wait for each other in a circle.
+    // en: All buyers lock in the same order,
+    // en: so they cannot wait for each other in a circle.
     // es: Todos bloquean en el mismo orden, así que no pueden esperarse en círculo.
-    // en: Real code needs checked writes in one transaction: here, a crash can sell half a cart.
-    // es: El código real controla y escribe en una transacción: aquí, una caída puede vender medio carrito.
+    // en: Real code needs checked writes in one transaction:
+    // en: here, a crash can sell half a cart.
+    // es: El código real controla y escribe en una transacción:
+    // es: aquí, una caída puede vender medio carrito.
     let mut events = shop::events();
     events.sort();
     for event in &events {
