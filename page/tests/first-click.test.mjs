@@ -106,7 +106,8 @@ test("the first click", (t) =>
         });
         await screen.reload();
         await checkLane(shop, screen, "none");
-        const damage = "[data-look=bad] text:not(.title)";
+        // A hall draws its captions (`.t24`) only if they fit, and the two halls can differ in height.
+        const damage = "[data-look=bad] text:not(.title, .t24)";
         const expected = await screen.locator(`.lane:first-child ${damage}`).allTextContents();
         await shows(screen, `.lane[aria-label=raft-unfenced] ${damage}`, expected);
         await shows(screen, ".lane:last-child .status", /^More tickets than seats|^Seats stay empty/);
