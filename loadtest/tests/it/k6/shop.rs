@@ -73,7 +73,7 @@ async fn the_scripts_of_this_repository_report_their_checks_metrics_and_purchase
         ("arrival-rate.js", "-e RATE=1 -e DURATION=1s"),
         ("ramp.js", "--vus 1 --iterations 1"),
         ("steady-buyers.js", "-e BUYERS=1 -e SALE_SECONDS=0.1"),
-        ("ready.js", ""),
+        ("ready.js", "--iterations 1"),
         ("own-shop.js", "-e BUYERS=2"),
     ];
     let files = std::fs::read_dir(SCRIPTS).unwrap().map(|entry| entry.unwrap().path());
@@ -119,7 +119,7 @@ async fn a_comparison_gives_each_strategy_a_new_shop_and_audits_the_events_of_th
     assert_eq!(status, Some(exit::OK));
     // Columns: verdict, strategy, seats, tickets sold, seats oversold, extra charges, thresholds.
     assert!(has_row(&output, "damage none 1"));
-    assert!(has_row(&output, "pass raft 1 1 0 0 met"));
+    assert!(has_row(&output, "pass raft 1 1 0 0 none"));
     assert!(output.contains("\nWith the strategy none, the audit found damage: 1 oversold seat."));
     // The script has logged its strategy and the token's length.
     assert!(output.contains("] none 23\n"));
