@@ -8,7 +8,7 @@ use super::reports::{REPORT_FLAGS, assert_reports_match_summary};
 use super::{OVERTAKE, write_script};
 use crate::stalls::retrying_proxy;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, exit, for_each_concurrent, has_row, loadtest, run};
+use crate::{command, exit, for_each_concurrent, has_row, loadtest, run, spawn_server};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
 
@@ -83,7 +83,10 @@ async fn the_scripts_of_this_repository_report_their_checks_metrics_and_purchase
     for_each_concurrent(cases.into_iter().take(count), async |(name, flags)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
-        let args = format!("run {flags} {REPORT_FLAGS} -e BASE_URL={0} -e URL={0}/readyz", toy.base());
+        // The toy shop has no readiness check.
+        let ready_server = spawn_server(axum::Router::new().fallback(async || "ready")).await;
+        let url = if name == "ready.js" { ready_server } else { toy.base() };
+        let args = format!("run {flags} {REPORT_FLAGS} -e BASE_URL={url} -e URL={url}/buy");
         let (_, output) = run(command(&args, dir.path()).arg(Path::new(SCRIPTS).join(name))).await;
         assert_reports_match_summary(dir.path(), &output);
 
