@@ -106,9 +106,10 @@ test("the first click", (t) =>
         });
         await screen.reload();
         await checkLane(shop, screen, "none");
-        // A hall draws its captions (`.t24`) only if they fit, and the two halls can differ in height.
-        const damage = "[data-look=bad] text:not(.title, .t24)";
+        // A hall draws its caption only if it fits, and the two halls can differ in height.
+        const damage = "[data-look=bad] :is(.finding, .count, .times)";
         const expected = await screen.locator(`.lane:first-child ${damage}`).allTextContents();
+        assert.match(expected.join("|"), /too many\|\d+\|\d+×/);
         await shows(screen, `.lane[aria-label=raft-unfenced] ${damage}`, expected);
         await shows(screen, ".lane:last-child .status", /^More tickets than seats|^Seats stay empty/);
         assert.equal(await screen.locator("#score-rows a").first().textContent(), "race reproduced");
