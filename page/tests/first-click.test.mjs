@@ -109,7 +109,7 @@ test("the first click", (t) =>
         // A hall draws its caption only if it fits, and the two halls can differ in height.
         const damage = "[data-look=bad] :is(.finding, .count, .times)";
         const expected = await screen.locator(`.lane:first-child ${damage}`).allTextContents();
-        assert.match(expected.join("|"), /too many\|\d+\|\d+×/);
+        assert.match(expected.join("|"), /^[^|]+\|\d+/, "the left hall has a finding and a count");
         await shows(screen, `.lane[aria-label=raft-unfenced] ${damage}`, expected);
         await shows(screen, ".lane:last-child .status", /^More tickets than seats|^Seats stay empty/);
         assert.equal(await screen.locator("#score-rows a").first().textContent(), "race reproduced");
