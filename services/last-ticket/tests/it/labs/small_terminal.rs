@@ -5,8 +5,10 @@
 //! and `q` quits.
 
 use std::fs::{self, File};
+use std::time::Duration;
 
 use exercises::plan::{self, Part::Exercise};
+use exercises::{Lang, Language, Task};
 
 use super::answer_first::assert_answers_first;
 use super::learner::{Learner, PANEL_SIZE, learner_folder};
@@ -33,9 +35,11 @@ async fn the_first_screen_gives_the_length_of_the_plan() {
 #[thorough::only]
 #[tokio::test]
 async fn each_question_verdict_and_hint_fits_a_panel() {
-    for (lang, not_yet, hint) in [("en", "not yet:", "Hint"), ("es", "todavía no:", "Pista")] {
+    for (lang, flag, not_yet, hint) in
+        [(Lang::En, "--lang=en", "not yet:", "Hint"), (Lang::Es, "--lang=es", "todavía no:", "Pista")]
+    {
         let Some(folder) = learner_folder() else { return };
-        let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &["--lang", lang]);
+        let mut learner = Learner::start_in(PANEL_SIZE, folder.path(), &[], &[flag]);
         learner.wait_for("A. Python").await;
 
         // Page through the list of steps.
@@ -60,10 +64,12 @@ async fn each_question_verdict_and_hint_fits_a_panel() {
                 assert!(learner.enter("h", &format!("{hint} {step}")).await.contains(not_yet));
             }
             learner.enter("m", &format!("{hint} 3")).await;
-            let solution = learner.enter_for_code("!", "import shop").await;
+            let screen = learner.enter_for_code("!", "import shop").await;
             // If a comment were wrapped, its second line would be a syntax error in the learner's copy.
-            let comment = solution.lines().find(|line| line.starts_with("    #"));
-            assert!(comment.is_none_or(|line| line.ends_with('.')), "{solution}");
+            let solution = Task::new(exercise, Language::Python, lang, Duration::ZERO).solution();
+            for comment in screen.lines().filter(|line| line.starts_with("    #")) {
+                assert!(solution.lines().any(|line| line == comment), "{screen}");
+            }
             learner.enter("l", "→").await;
         }
 
