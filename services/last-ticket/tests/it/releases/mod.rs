@@ -82,4 +82,5 @@ release!(format_9_v0_8_0, "format-9-v0.8.0");
 release!(format_10_v0_9_0, "format-10-v0.9.0", interface: #[thorough::only]);
 release!(format_11_v0_10_0, "format-11-v0.10.0", interface: #[thorough::only]);
 release!(format_12_v0_11_0, "format-12-v0.11.0", interface: #[thorough::only]);
-release!(format_13_v0_12_0, "format-13-v0.12.0");
+release!(format_13_v0_12_0, "format-13-v0.12.0", interface: #[thorough::only]);
+release!(format_14_v0_13_0, "format-14-v0.13.0");
