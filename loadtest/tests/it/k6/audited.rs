@@ -176,6 +176,21 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
 
 #[thorough::only]
 #[tokio::test]
+async fn a_buyer_who_exceeds_the_limit_is_named_beside_the_wrong_stock() {
+    let target = crate::real_shop().await;
+    let url = retrying_proxy(target.shop.base()).await;
+    let body = "export const setup = () => { post('/v1/events',
+          { id: 'one-each', name: 'Gala', capacity: 9, max_per_buyer: 1, price: { amount_minor: 1, currency: 'EUR' } }); };
+        const order = { buyer: 'ana', items: [{ event_id: 'one-each', quantity: 1 }], card: 'card_ok' };
+        export default () => { overtake((more) => post('/v1/purchases', order, more)); };";
+    let (_, output) = compare(&url, "none", body).await;
+
+    assert!(has_phrase(&output, "none: one-each: I2: ana has 2 seats, but the limit per buyer is 1"));
+    assert_eq!(output.matches("none: one-each: I1: ").count(), 1, "{output}");
+}
+
+#[thorough::only]
+#[tokio::test]
 async fn a_shop_that_dies_is_named_as_the_cause_in_a_few_lines() {
     let target = crate::real_shop().await;
     let folder = write_script(

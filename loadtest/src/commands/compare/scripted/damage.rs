@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use ticketing_types::audit::{AuditReport, Verdict};
+use ticketing_types::audit::AuditReport;
 use ticketing_types::plural;
 
 use super::events::AuditedEvent;
@@ -91,7 +91,7 @@ pub(super) fn describe(rounds: &[&[AuditedEvent]], has_multi_event_cart: bool) -
     for event in rounds.iter().copied().flatten() {
         let counted_kinds = KINDS.iter().filter(|kind| kind.caused_in(event) > 0);
         let counted: Vec<_> = counted_kinds.flat_map(|kind| kind.invariants).collect();
-        uncounted.extend(violations(event).filter(|name| !counted.contains(&name)));
+        uncounted.extend(event.violations().filter(|name| !counted.contains(&name)));
     }
     phrases.extend(uncounted.iter().map(|name| format!("a violation of invariant {name}")));
     phrases
@@ -99,7 +99,7 @@ pub(super) fn describe(rounds: &[&[AuditedEvent]], has_multi_event_cart: bool) -
 
 impl Kind {
     fn caused_in(&self, event: &AuditedEvent) -> i64 {
-        let is_due_to_run = violations(event).any(|name| self.invariants.contains(&name));
+        let is_due_to_run = event.violations().any(|name| self.invariants.contains(&name));
         if is_due_to_run { event.increase(self.count) } else { 0 }
     }
 }
@@ -107,10 +107,4 @@ impl Kind {
 /// Counts the available seats beyond the capacity, as when released holds return seats that were never taken.
 fn excess_stock(audit: &AuditReport) -> i64 {
     (audit.available - audit.capacity).max(0)
-}
-
-/// Returns the invariants that the run has violated.
-fn violations(event: &AuditedEvent) -> impl Iterator<Item = &str> {
-    let names = event.after.invariants.keys().map(String::as_str);
-    names.filter(|name| event.invariant_verdict(name) == Verdict::Fail)
 }

@@ -319,7 +319,7 @@ async fn run_script(
     Ok((outcome, watcher))
 }
 
-/// Formats one row per run, followed by the runs' notes.
+/// Formats one row per run, followed by the runs' notes and the findings of their audits.
 fn table(runs: &[Run]) -> String {
     let headers = ["verdict", "strategy", "seats", "sold", "oversold", "extra charges", "thresholds"];
     let text_columns = 2;
@@ -345,7 +345,12 @@ fn table(runs: &[Run]) -> String {
             row.push(thresholds.to_owned());
         }
         table.add_row(row);
-        notes.extend(run.notes.iter().map(|note| report::wrap(&format!("{}: {note}", run.strategy), 2)));
+
+        let mut findings = verdict::findings(&run.events);
+        findings.retain(|finding| !run.notes.contains(finding));
+        for note in run.notes.iter().chain(&findings) {
+            notes += &report::wrap(&format!("{}: {note}", run.strategy), 2);
+        }
     }
     format!("{}\n\n{notes}", table.trim_fmt())
 }

@@ -4,6 +4,8 @@
 //! reported, and makes the affected invariants *unknown*: even a correct strategy oversells if the stock is
 //! already wrong. New double charges still count.
 
+use std::collections::BTreeMap;
+
 use buyers::StrategyVerdict;
 use buyers::judge::{Promises, Subject};
 use serde::Serialize;
@@ -66,6 +68,17 @@ pub(super) fn judge(
     (verdict, notes)
 }
 
+/// Returns the audit's finding for each invariant that the run violated, from the first event that has one.
+pub(super) fn findings(events: &[AuditedEvent]) -> Vec<String> {
+    let mut by_invariant = BTreeMap::new();
+    for event in events {
+        for invariant in event.violations() {
+            by_invariant.entry(invariant).or_insert_with(|| event.finding(invariant));
+        }
+    }
+    by_invariant.into_values().collect()
+}
+
 impl AuditedEvent {
     pub(super) fn audit_before(&self) -> Option<&AuditReport> {
         match &self.before {
@@ -91,7 +104,7 @@ impl AuditedEvent {
     }
 
     /// Returns an invariant's verdict, or `Unknown` if it cannot be attributed to this run.
-    pub(super) fn invariant_verdict(&self, invariant: &str) -> Verdict {
+    fn invariant_verdict(&self, invariant: &str) -> Verdict {
         let current_verdict = self.after.invariants[invariant].verdict;
         let before = match &self.before {
             Baseline::New | Baseline::Absent => return current_verdict,
@@ -111,6 +124,16 @@ impl AuditedEvent {
             && before.invariants.get(invariant).is_some_and(|result| result.verdict != Verdict::Unknown)
             && self.increase(|audit| audit.double_charged) > 0;
         if was_clean || has_charged_twice { current_verdict } else { Verdict::Unknown }
+    }
+
+    /// Returns the invariants that the run has violated.
+    pub(super) fn violations(&self) -> impl Iterator<Item = &str> {
+        let names = self.after.invariants.keys().map(String::as_str);
+        names.filter(|name| self.invariant_verdict(name) == Verdict::Fail)
+    }
+
+    fn finding(&self, invariant: &str) -> String {
+        format!("{}: {invariant}: {}", self.after.event_id, self.after.invariants[invariant].detail)
     }
 
     /// Returns up to two notes: the invariant that caused the verdict, and any problem with the baseline.
@@ -146,9 +169,7 @@ impl AuditedEvent {
                 result.verdict != Verdict::Pass
                     && promises.verdict(invariant, self.invariant_verdict(invariant)) == verdict
             });
-            if let Some((invariant, result)) = cause {
-                notes.push(format!("{id}: {invariant}: {}", result.detail));
-            }
+            notes.extend(cause.map(|(invariant, _)| self.finding(invariant)));
         }
         notes.extend(baseline_note);
         notes

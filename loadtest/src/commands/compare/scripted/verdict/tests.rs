@@ -154,6 +154,23 @@ fn a_ticket_whose_seat_has_returned_counts_as_sold() {
 }
 
 #[test]
+fn each_invariant_that_the_run_violated_has_one_finding() {
+    let damaged = |oversold, double_charged| {
+        let mut after = audit(AuditDelta { sold: 5, oversold, double_charged }, false);
+        after.invariants.remove("I99");
+        for result in after.invariants.values_mut() {
+            result.detail = format!("{oversold} and {double_charged}");
+        }
+        AuditedEvent { before: Baseline::New, after }
+    };
+    let events = [damaged(0, 0), damaged(3, 0), damaged(4, 2)];
+    assert_eq!(findings(&events), ["gala: I2: 3 and 0", "gala: I4: 4 and 2"]);
+
+    let before = Baseline::Audited(Box::new(damaged(1, 0).after));
+    assert_eq!(findings(&[AuditedEvent { before, ..damaged(1, 0) }]), [""; 0], "the damage is old");
+}
+
+#[test]
 fn each_kind_of_damage_is_named_once() {
     use crate::commands::compare::scripted::damage::describe;
 
