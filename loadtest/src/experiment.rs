@@ -9,7 +9,7 @@
 use buyers::judge::Race;
 use clap::ValueEnum as _;
 use serde::Serialize;
-use ticketing_types::{PaymentKey, Strategy};
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 use self::Method::{Arrivals, Burst, Partition, Pause};
 use self::Subject::{BillingLock, CheckoutLock, Failover, GatewayKey, SeatStrategy, WriteCheck};
@@ -166,6 +166,11 @@ impl Experiment {
             GatewayKey => PaymentKey::Fresh.name(),
             WriteCheck => Strategy::RaftUnfenced.name(),
         }
+    }
+
+    /// Returns the strategy that protects the tested service with its database alone.
+    pub(crate) fn database_alone(self) -> &'static str {
+        if self.is_about_seats() { Strategy::Atomic.name() } else { ChargeStrategy::Unique.name() }
     }
 
     /// Returns which requests race in this experiment's bursts.

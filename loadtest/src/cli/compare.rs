@@ -42,7 +42,8 @@ const EXPERIMENTS_HELP: &str = "Experiments to run, comma-separated. `all` is th
 
 const CHARGE_STRATEGY_HELP: &str = "Protection against double charges, which the experiments double-click \
     and delivered-twice compare with `none`. The default is `raft`, but `unique` in the traffic experiment \
-    or if nothing else needs the lock cluster";
+    or if nothing else needs the lock cluster. Without this flag and --strategies, both experiments also run \
+    `unique`";
 
 const PAYMENT_KEY_HELP: &str =
     "Idempotency keys for the payment gateway [default: stable; fresh for delivered-twice]";
@@ -92,8 +93,8 @@ pub struct CompareArgs {
     )]
     pub env: Vec<String>,
 
-    /// Run one round with fewer strategies (none, raft-unfenced and raft) and no retry storm. last-tickets
-    /// then uses the charge strategy unique, and traffic sends fewer buyers
+    /// Run one round with fewer strategies (none, raft-unfenced, raft and atomic) and no retry storm.
+    /// last-tickets then uses the charge strategy unique, and traffic sends fewer buyers
     #[arg(long, env = "LOADTEST_QUICK", value_parser = clap::builder::FalseyValueParser::new())]
     pub quick: bool,
 
@@ -124,7 +125,7 @@ pub struct CompareArgs {
         long,
         env = "LOADTEST_STRATEGIES",
         default_value = "none,process,raft-unfenced,raft,atomic,optimistic",
-        default_value_if("quick", "true", "none,raft-unfenced,raft"),
+        default_value_if("quick", "true", "none,raft-unfenced,raft,atomic"),
         value_parser = strategies,
         value_name = "LIST",
         help = Strategy::help("Strategies for last-tickets or --script, comma-separated, or `all`")

@@ -14,13 +14,22 @@ pub struct Given {
     pub events: bool,
     /// `--capacity`
     pub capacity: bool,
+    /// `--strategies`, which only `compare` has
+    pub strategies: bool,
 }
 
 impl clap::FromArgMatches for Given {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let is_given =
-            |id| matches.value_source(id).is_some_and(|source| source != ValueSource::DefaultValue);
-        Ok(Self { events: is_given("events"), capacity: is_given("capacity") })
+        // clap panics if asked about a flag that the command does not have.
+        let is_given = |id| {
+            matches.ids().any(|known| known == id)
+                && matches.value_source(id) != Some(ValueSource::DefaultValue)
+        };
+        Ok(Self {
+            events: is_given("events"),
+            capacity: is_given("capacity"),
+            strategies: is_given("strategies"),
+        })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {

@@ -127,7 +127,7 @@ mod tests {
     fn a_quick_comparison_has_all_experiments_at_their_full_size() {
         let args = testkit::parse_flags::<CompareArgs>(["compare", "--quick"]);
         assert_eq!(args.experiments.len(), 6);
-        assert_eq!(args.strategies.len(), 3);
+        assert_eq!(args.strategies.len(), 4);
         assert_eq!(args.capacity, 100);
         assert_eq!(args.buyers, 1000);
         assert_eq!(args.rounds, 1);

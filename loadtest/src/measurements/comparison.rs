@@ -50,6 +50,9 @@ pub struct ExperimentReport {
     pub same: String,
     /// The result of each side (variant).
     pub sides: Vec<SideReport>,
+    /// Whether the user selected the sides with a flag. The summary then gives each of them a line.
+    #[serde(skip)]
+    pub has_chosen_sides: bool,
     /// The times of the partition, the election and the sales, if the experiment partitioned the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
@@ -105,6 +108,9 @@ impl ExperimentReport {
                  election: 1 seat, charge strategy unique.",
                 self.same
             ),
+            name if name.tests_charge_lock() && self.side(name.database_alone()).is_some() => {
+                text + " unique replaces the lock with a unique constraint."
+            }
             _ => text,
         }
     }
@@ -138,9 +144,11 @@ impl SideReport {
 /// Returns the name that the table and the charts give to a strategy.
 pub(crate) fn side_name(strategy: &str) -> &str {
     match strategy {
-        "none" => "no lock",
+        "none" => "no protection",
         "raft-unfenced" => "lock alone",
         "raft" => "lock + check",
+        "atomic" => "conditional update",
+        "unique" => "unique constraint",
         other => other,
     }
 }

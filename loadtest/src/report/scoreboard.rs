@@ -120,9 +120,10 @@ impl ExperimentReport {
     /// Builds one side's card, whose pictogram shows its worst round.
     fn card(&self, side: &SideReport) -> Card {
         let title = match side.setting {
-            "none" => "Without the lock".to_owned(),
+            "none" => "Without protection".to_owned(),
             "raft-unfenced" => "With the lock alone".to_owned(),
             "raft" => "With the lock and check".to_owned(),
+            "atomic" | "unique" => format!("With a {}", side.name()),
             _ => format!("With {}", side.name()),
         };
         let count = self.outcome(side).count().to_owned();

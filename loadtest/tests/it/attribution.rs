@@ -153,7 +153,8 @@ async fn assert_lock_alone_fails(service: &str, experiment: &str, damage: &str) 
     assert_eq!(lock_alone["verdict"], json!("fail"));
     assert!(count > 0);
     assert_eq!(lock_alone["rounds"][0]["refused_writes"][service], 0, "the lock alone has no write check");
-    assert!(output.lines().any(|line| line.contains(service) && line.contains(&format!(" {count} fail "))));
+    assert!(has_phrase(&output, &format!(" {count} fail ")), "{output}");
+    assert!(has_phrase(&output, ", with lock alone"), "{output}");
     shop
 }
 
@@ -202,7 +203,7 @@ async fn a_shop_without_faults_skips_the_experiments_that_need_one() {
     let (status, output) = shop.compare("--experiments delivered-twice,paused-holder,leader-fails").await;
     let details = output.split_once("The shop cannot run any of these experiments.").unwrap().0;
     assert_eq!(status, Some(exit::ERROR));
-    assert_eq!(details.matches(": this shop does not allow faults").count(), 7);
+    assert_eq!(details.matches(": this shop does not allow faults").count(), 8);
     assert!(has_row(&output, "a lock holder is paused – skipped skipped –"), "{output}");
     assert!(!output.contains("did not respond"), "{output}");
 }
@@ -232,20 +233,21 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
     assert!(output.contains("too old to partition its leader"));
     assert_eq!(read_side(dir.path(), 1, "raft")["verdict"], "skipped");
     assert!(output.contains("too old to pause a lock holder"));
-    // Columns: experiment, service, no lock, lock alone, lock and check, refused writes.
-    assert!(has_row(&output, "20 buyers want 5 seats inventory – – 0 unknown"), "{output}");
+    assert!(has_row(&output, "raft Raft lock with a fencing token 0 pass"), "{output}");
+    let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
+    assert!(page.contains("(writes refused: unknown)"), "{page}");
 }
 
 #[tokio::test]
 async fn a_comparison_without_contention_does_not_pass() {
-    // (flags, exit status, row of the summary table)
+    // (flags, exit status, scenario, verdict)
     let cases = [
-        ("--buyers 1 --capacity 1", exit::UNKNOWN, "1 buyer wants 1 seat inventory – – unknown"),
-        ("--buyers 3 --capacity 1 --events 3", exit::UNKNOWN, "3 buyers want 3 seats inventory – – unknown"),
-        ("--buyers 9 --capacity 9", exit::OK, "9 buyers want 9 seats inventory – – untested"),
+        ("--buyers 1 --capacity 1", exit::UNKNOWN, "1 buyer wants 1 seat", "unknown"),
+        ("--buyers 3 --capacity 1 --events 3", exit::UNKNOWN, "3 buyers want 3 seats", "unknown"),
+        ("--buyers 9 --capacity 9", exit::OK, "9 buyers want 9 seats", "untested"),
     ];
 
-    for_each_concurrent(cases, async |(buyers, expected_status, row)| {
+    for_each_concurrent(cases, async |(buyers, expected_status, scenario, verdict)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
         let args =
@@ -253,7 +255,8 @@ async fn a_comparison_without_contention_does_not_pass() {
         let (status, output) = loadtest(&args, dir.path()).await;
 
         assert_eq!(status, Some(expected_status), "{buyers}");
-        assert!(has_row(&output, row), "{buyers}");
+        let line = format!("({scenario}): raft Raft lock with a fencing token {verdict}");
+        assert!(has_phrase(&output, &line), "{buyers}");
     })
     .await;
 }

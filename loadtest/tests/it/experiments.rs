@@ -1,8 +1,8 @@
 //! Each experiment of `loadtest compare` shows its intended effect, and reports correct counts.
 //!
 //! An experiment has *sides* that differ in one setting. Only the unprotected side should show *damage*:
-//! oversold seats or double charges. The summary table's columns are: experiment, service, the damage with no
-//! lock, with the lock alone and with lock and check, and the refused writes.
+//! oversold seats or double charges. The summary table's columns are the damage with no protection, the lock
+//! alone, lock and check, and the database alone. A column in which no side ran is omitted.
 
 use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
@@ -32,7 +32,7 @@ async fn a_lost_reply_and_a_paused_holder_do_damage_only_without_their_protectio
         assert_eq!(protected["verdict"], "pass");
         assert_eq!(protected[damage], 0);
     }
-    assert!(has_row(&output, "a lock holder is paused inventory – 1 0"), "{output}");
+    assert!(has_row(&output, "a lock holder is paused 1 0"), "{output}");
 
     let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
     // As in the summary table, the paused holder comes before the lost reply.
@@ -105,6 +105,10 @@ fn assert_only_unprotected_sides_have_damage(report: &serde_json::Value, page: &
             let lock_alone = round("raft-unfenced");
             assert_eq!(lock_alone[damage], 0, "{differs}");
             assert_eq!(lock_alone["verdict"], "pass", "{differs}");
+
+            let database_alone = round(if damage == "oversold" { "atomic" } else { "unique" });
+            assert_eq!(database_alone[damage], 0, "{differs}");
+            assert_eq!(database_alone["verdict"], "pass", "{differs}");
         }
         assert!(unprotected[damage].as_i64().unwrap() > 0, "{differs}");
         assert_eq!(unprotected["verdict"], "race reproduced", "{differs}");
@@ -132,15 +136,17 @@ fn assert_summary_table(report: &serde_json::Value, output: &str) {
     let charged_twice = report["experiments"][3]["sides"][0]["rounds"][0]["double_charged"].as_u64().unwrap();
     assert!(charged_twice >= 30, "{output}");
     for row in [
-        "experiment service lock alone check refused",
-        "a lock holder is paused inventory – 1 0 1",
-        &format!("30 replies lost, fresh keys billing – – {charged_twice} 0"),
-        "30 replies lost, stable keys billing – – 0 0",
+        "protection alone check alone",
+        "a lock holder is paused – 1 0 –",
+        &format!("30 replies lost, fresh keys – – {charged_twice} –"),
+        "30 replies lost, stable keys – – 0 –",
+        "optimistic Optimistic locking: version check and retry 0 pass",
+        "The lock alone cannot stop a paused holder. The check can: it refused 1 write.",
     ] {
         assert!(has_row(&last_screen, row), "{row}: {output}");
     }
 
-    // From the right, the cells are: refused writes, lock and check, lock alone, no lock.
+    // From the right, the cells are: database alone, lock and check, lock alone, no protection.
     for row in ["30 buyers want 5 seats", "30 buyers click twice", "30 payments sent twice, fresh keys"] {
         let cells: Vec<_> =
             last_screen.lines().find(|line| line.contains(row)).unwrap().split_whitespace().rev().collect();

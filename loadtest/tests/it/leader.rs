@@ -65,8 +65,8 @@ async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconn
         has_row(&output, "pass raft-unfenced").then_some(output)
     })
     .await;
-    // Columns: experiment, service, and the damage with no lock, the lock alone, and lock and check.
-    assert!(has_row(&output, "the lock's leader fails inventory – 0 0"), "{output}");
+    // The columns are the lock alone, and lock and check.
+    assert!(has_row(&output, "the lock's leader fails 0 0"), "{output}");
     assert!(has_row(&output, "longest pause:"), "{output}");
     assert!(has_phrase(&output, "a held lock kept its holder and token"), "{output}");
 
@@ -227,7 +227,7 @@ async fn a_terminal_gets_one_screen_with_the_reason_of_a_failure() {
     let summary = &brief[brief.find("The shop violated").unwrap()..];
     assert!(summary.lines().count() <= SCREEN_LINES);
     assert!(!brief.contains("Build profiles"));
-    assert!(has_row(&brief, "20 buyers want 5 seats"));
+    assert!(has_row(&brief, "raft Raft lock with a fencing token 15"));
     assert!(brief.contains("report.html"));
     assert!(!brief.contains("verdict"));
     assert!(has_row(&details, "fail raft 20 15"));

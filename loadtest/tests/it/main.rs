@@ -131,8 +131,9 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert!(has_row(&output, "pass raft 10 0"), "{output}");
 
     let sold = read_report(dir.path())["strategies"][0]["rounds"][0]["sold"].take();
-    let summary: &str =
-        &format!("Without a lock, the shop sold {sold} tickets for 10 seats; with the lock and check, 10.");
+    let summary: &str = &format!(
+        "Without protection, the shop sold {sold} tickets for 10 seats; with the lock and check, 10."
+    );
     assert!(has_phrase(&output, summary), "{output}");
     assert!(!output.contains("race reproduced"), "{output}");
 
@@ -161,7 +162,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
 /// Checks that the HTML report puts the result before the details, and loads nothing from elsewhere.
 fn assert_comparison_page(page: &str, summary: &str) {
     let position = |part: &str| page.find(part).unwrap();
-    assert!(position("with goose</h1>") < position("Without the lock"));
+    assert!(position("with goose</h1>") < position("Without protection"));
     assert!(position("With the lock") < position(summary));
     assert!(position("Result: PASS") < position("<table"));
     assert!(position("<table") < position("how many were sold"));
@@ -174,12 +175,12 @@ fn assert_comparison_page(page: &str, summary: &str) {
 
     // The latency and cost charts leave out the strategy that oversells.
     let latencies = &page[position("Time until a ticket")..];
-    let has_bar =
-        ["no lock", "lock + check", "atomic"].map(|name| latencies.contains(&format!("<strong>{name}<")));
+    let has_bar = ["no protection", "lock + check", "conditional update"]
+        .map(|name| latencies.contains(&format!("<strong>{name}<")));
     assert_eq!(has_bar, [false, true, true], "`none` sells more, so the lock would look fast");
 
     let costs = &page[position("What does a protection cost?")..];
-    assert!(!costs.contains("<strong>no lock<"), "overselling would make `none` look slow");
+    assert!(!costs.contains("<strong>no protection<"), "overselling would make `none` look slow");
 }
 
 #[tokio::test]

@@ -1,9 +1,9 @@
 //! Turns an experiment and the flags of `loadtest compare` into round plans.
 //!
 //! An experiment has a base plan, and *sides* (variants) that differ in one setting. By default, each
-//! service's lock is tested in three steps: `none`, the lock alone (`raft-unfenced`), and the lock with its
-//! write check (`raft`). The *charge strategy* controls both checkout's and billing's locks: `double-click`
-//! sends its duplicates to checkout, and `delivered-twice` to billing.
+//! service's race runs with `none`, the lock alone (`raft-unfenced`), the lock with its write check (`raft`),
+//! and the database alone (`atomic` or `unique`). The *charge strategy* controls both checkout's and
+//! billing's locks: `double-click` sends its duplicates to checkout, and `delivered-twice` to billing.
 //!
 //! `leader-fails` is not a comparison: its sides are two separate tests, each with its own election.
 
@@ -72,13 +72,16 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
         }
         Subject::WriteCheck => [Strategy::RaftUnfenced, Strategy::Raft].iter().map(with_strategy).collect(),
         Subject::CheckoutLock | Subject::BillingLock => {
-            let charge_strategies = match plan.charge_strategy() {
+            let mut charge_strategies = match plan.charge_strategy() {
                 ChargeStrategy::None => vec![ChargeStrategy::None],
                 ChargeStrategy::Raft => {
                     vec![ChargeStrategy::None, ChargeStrategy::RaftUnfenced, ChargeStrategy::Raft]
                 }
                 other => vec![ChargeStrategy::None, other],
             };
+            if args.charge_strategy.is_none() && !args.given.strategies {
+                charge_strategies.push(ChargeStrategy::Unique);
+            }
             let side = |strategy: ChargeStrategy| {
                 (strategy.name(), Plan { charge_strategy: Some(strategy), ..plan.clone() })
             };
@@ -89,6 +92,12 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
             vec![side(PaymentKey::Fresh), side(PaymentKey::Stable)]
         }
     }
+}
+
+/// Whether the user gave the flag that selects this experiment's sides.
+pub(crate) fn has_chosen_sides(experiment: Experiment, args: &CompareArgs) -> bool {
+    (experiment.compares_strategies() && args.given.strategies)
+        || (experiment.tests_charge_lock() && args.charge_strategy.is_some())
 }
 
 /// Describes the settings that all sides share. For `leader-fails`, these are the settings of its sale.
@@ -205,6 +214,29 @@ mod tests {
                 varies_seat_strategy,
                 "{experiment:?}: --widen-ms"
             );
+        }
+    }
+
+    #[test]
+    fn the_database_alone_runs_last_unless_the_user_chooses_the_sides() {
+        const LOCKS: &str = "none,raft-unfenced,raft";
+        const DEFAULT_CHARGES: &str = "none,raft-unfenced,raft,unique";
+        // (flags, the sides of `last-tickets`, those of each race about money)
+        for (flags, seat_sides, charge_sides) in [
+            ("", "none,process,raft-unfenced,raft,atomic,optimistic", DEFAULT_CHARGES),
+            ("--quick", "none,raft-unfenced,raft,atomic", DEFAULT_CHARGES),
+            ("--quick --strategies none,raft", "none,raft", LOCKS),
+            ("--quick --charge-strategy raft", "none,raft-unfenced,raft,atomic", LOCKS),
+            ("--strategies atomic --charge-strategy unique", "atomic", "none,unique"),
+        ] {
+            let words = ["compare", "--experiments", "all"].into_iter().chain(flags.split_whitespace());
+            let args = testkit::parse_flags::<CompareArgs>(words);
+            let settings = |experiment| {
+                sides(experiment, &args).into_iter().map(|(setting, _)| setting).collect::<Vec<_>>().join(",")
+            };
+            assert_eq!(settings(Experiment::LastTickets), seat_sides, "{flags}");
+            assert_eq!(settings(Experiment::DoubleClick), charge_sides, "{flags}");
+            assert_eq!(settings(Experiment::DeliveredTwice), charge_sides, "{flags}");
         }
     }
 

@@ -72,6 +72,7 @@ impl Rounds<'_> {
             differs: experiment.differs(),
             same: round_plans::shared_settings(experiment, args),
             sides: sides.into_iter().map(|side| side.judge(experiment)).collect(),
+            has_chosen_sides: round_plans::has_chosen_sides(experiment, args),
             failover,
             traffic,
         };

@@ -6,8 +6,9 @@
 //! A *side* is one variant of an experiment, and *damage* means oversold seats or extra charges.
 
 use buyers::Account;
-use ticketing_types::plural;
+use ticketing_types::{Strategy, plural};
 
+use super::opening_sentence::{damage_in_numbers, database_result};
 use crate::cli::CommandLine;
 use crate::evaluation::caveats::{Caveats, Retries, list};
 use crate::evaluation::conclusion::State;
@@ -57,6 +58,10 @@ impl Comparison {
             sentences.push(describe_outcome(&others));
         }
         if !others.iter().any(|report| report.finding().outcome.is_problem()) {
+            // The opening is never shortened, so it must leave room for the caveats.
+            let is_smooth = caveats.warnings().is_empty() && caveats.untested.is_empty();
+            let place = if is_smooth { &mut sentences } else { &mut reasons };
+            place.extend(database_result(&others));
             reasons.extend(lessons(&others, caveats));
         }
         let mut remarks = Vec::from_iter(describe_served(caveats));
@@ -116,8 +121,7 @@ fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
         return "The shop cannot run any of these experiments.".to_owned();
     }
 
-    let damage = super::opening_sentence::damage_in_numbers(experiments)
-        .unwrap_or_else(|| describe_no_damage(experiments));
+    let damage = damage_in_numbers(experiments).unwrap_or_else(|| describe_no_damage(experiments));
     let is_partly_tested = |report: &&ExperimentReport| {
         report.finding().outcome == State::Untested
             && report.sides.iter().any(|side| report.is_protected(side))
@@ -157,30 +161,31 @@ fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> 
         }
     });
 
-    let has_pauses = |report: &ExperimentReport| {
-        report.name.method() == Method::Pause || caveats.surroundings.pauses_holders_in(report.name.service())
-    };
-    let damage_of = |experiment: &ExperimentReport, setting: &str| {
-        experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
-    };
-    let paused_holder_cells: Vec<_> = experiments
-        .iter()
-        .filter(|report| has_pauses(report))
-        .filter_map(|report| damage_of(report, "raft-unfenced"))
-        .collect();
-
+    // The database's result already names the race, and a screen has no room to repeat that.
+    let has_other_unsafe_strategy = experiments.iter().any(|report| {
+        report.name.compares_strategies() && report.damaged_sides().any(|side| side.setting != "none")
+    });
     let mut lessons = Vec::new();
-    if has_race {
+    if has_race && (has_other_unsafe_strategy || database_result(experiments).is_none()) {
         lessons.push(
             "Damage is expected with an unsafe strategy: two requests race on the same data.".to_owned(),
         );
     }
-    if let [first, others @ ..] = &paused_holder_cells[..] {
-        let cell = if others.is_empty() { first } else { "damage" };
-        lessons.push(format!(
-            "The {cell} under \"lock alone\" is expected: only a write check stops a paused holder."
-        ));
+
+    let damage_of = |experiment: &ExperimentReport, setting: &str| {
+        experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
+    };
+    let has_pauses = |report: &ExperimentReport| {
+        report.name.method() == Method::Pause || caveats.surroundings.pauses_holders_in(report.name.service())
+    };
+    if experiments.iter().any(|report| has_pauses(report) && damage_of(report, "raft-unfenced").is_some()) {
+        let remedy = match experiments.iter().find_map(|report| report.refused_late_writes()) {
+            Some(count) => format!("The check can: it refused {}.", plural(count, "write")),
+            None => "Only a write check can.".to_owned(),
+        };
+        lessons.push(format!("The lock alone cannot stop a paused holder. {remedy}"));
     }
+
     let mut key_reports = experiments.iter().filter(|report| report.name.tests_payment_key());
     if let Some(cell) = key_reports.find_map(|report| damage_of(report, report.name.unprotected())) {
         lessons.push(format!(
@@ -194,6 +199,13 @@ impl ExperimentReport {
     fn has_injected_delay(&self) -> bool {
         // A fault is recorded as text, in the form `POINT=delay=TIME` for a delay.
         self.rounds().flat_map(|round| &round.fault).any(|fault| fault.contains("=delay="))
+    }
+
+    /// Counts the writes that the check refused in `paused-holder`, if that side passed and has the count.
+    fn refused_late_writes(&self) -> Option<u64> {
+        let side = self.side(Strategy::Raft.name())?;
+        let count = *side.result.rounds.first()?.refused_writes.get(self.name.service())?;
+        (self.name.method() == Method::Pause && self.is_protected(side) && count > 0).then_some(count)
     }
 
     /// Counts the served buyers who had to retry, if there are any.

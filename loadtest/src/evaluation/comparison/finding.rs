@@ -10,7 +10,7 @@ use ticketing_types::{PaymentKey, Strategy, plural};
 
 use crate::evaluation::conclusion::State;
 use crate::experiment::{Experiment, Subject};
-use crate::measurements::comparison::ExperimentReport;
+use crate::measurements::comparison::{ExperimentReport, side_name};
 
 /// The wording for an experiment that did not pass, most important first.
 const NOT_PASSED_SENTENCES: [(State, &str); 3] = [
@@ -120,7 +120,7 @@ impl ExperimentReport {
         Finding { outcome, answer: format!("{sentence} {first_word} {short}."), short }
     }
 
-    /// Lists the sides' table cells, as in "oversold: 900 with no lock, 0 with lock alone".
+    /// Lists the sides' table cells, as in "oversold: 900 with no protection, 0 with lock alone".
     fn list_results(&self) -> String {
         let sides: Vec<_> =
             self.sides.iter().map(|side| format!("{} with {}", self.cell(side), side.name())).collect();
@@ -171,7 +171,10 @@ impl ExperimentReport {
         let lock_helps = |prevented: &str| {
             let short = format!("{}'s {lock} {prevents} {prevented}", self.name.service());
             let damage = self.describe_unprotected_damage()?;
-            let answer = format!("Yes. Without the lock, {damage}. With the {lock}, none.");
+            let mut answer = format!("Yes. Without protection, {damage}. With the {lock}, none.");
+            if self.is_database_enough() == Some(true) {
+                answer += &format!(" With a {} instead, none.", side_name(self.name.database_alone()));
+            }
             Some(Lesson { short, answer })
         };
 

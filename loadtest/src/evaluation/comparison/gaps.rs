@@ -1,6 +1,6 @@
 //! Explains why sides of a comparison failed or have no result, and lists what was not tested.
 //!
-//! A *side* is one variant of an experiment, such as "no lock". A *gap* is a part without a conclusive
+//! A *side* is one variant of an experiment, such as "lock alone". A *gap* is a part without a conclusive
 //! result.
 
 use ticketing_types::plural;

@@ -1,15 +1,17 @@
-//! Writes the opening sentence for a comparison with expected damage: the counts without and with protection.
+//! Writes the opening of a comparison with expected damage: the counts without and with protection, and the
+//! result of the database alone.
 //!
 //! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment.
 
 use buyers::RoundReport;
-use ticketing_types::plural;
+use ticketing_types::{ChargeStrategy, Strategy, plural};
 
 use super::outcome::range;
+use crate::evaluation::caveats::list;
 use crate::experiment::Experiment;
-use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::measurements::comparison::{ExperimentReport, SideReport, side_name};
 
-/// Describes the most basic experiment that has damage, for example: "Without a lock, the shop sold 1000
+/// Describes the most basic experiment that has damage, for example: "Without protection, the shop sold 1000
 /// tickets for 100 seats; with the lock, 100."
 pub(super) fn damage_in_numbers(experiments: &[&ExperimentReport]) -> Option<String> {
     let candidates =
@@ -19,14 +21,41 @@ pub(super) fn damage_in_numbers(experiments: &[&ExperimentReport]) -> Option<Str
     let (experiment, damaged) = candidates
         .min_by_key(|(report, side)| (report.name as u8, side.setting != report.name.unprotected()))?;
 
-    let mut text = match experiment.name {
+    Some(capitalize(match experiment.name {
         Experiment::LastTickets => format!("{}.", experiment.contrast(damaged)),
         _ => format!("{}: {}.", experiment.scenario, experiment.contrast(damaged)),
-    };
-    if let Some(initial) = text.get_mut(..1) {
-        initial.make_ascii_uppercase();
+    }))
+}
+
+/// Credits each database mechanism that stopped all the races in which it ran.
+///
+/// The warning about retries is part of the claim, so that a shortened summary cannot omit it: a column of
+/// zeros would suggest that nothing else is needed.
+pub(super) fn database_result(experiments: &[&ExperimentReport]) -> Option<String> {
+    let mut mechanisms = Vec::new();
+    let mut races = 0;
+    for strategy in [Strategy::Atomic.name(), ChargeStrategy::Unique.name()] {
+        let candidates = experiments.iter().filter(|report| report.name.database_alone() == strategy);
+        let results: Vec<_> = candidates.filter_map(|report| report.is_database_enough()).collect();
+        if !results.is_empty() && !results.contains(&false) {
+            mechanisms.push(format!("a {}", side_name(strategy)));
+            races += results.len();
+        }
     }
-    Some(text)
+    if races == 0 {
+        return None;
+    }
+
+    let has_other_protection = experiments.iter().any(|report| {
+        report.protected_side().is_some_and(|side| side.setting != report.name.database_alone())
+    });
+    let also = if has_other_protection { " also" } else { "" };
+    let races = if races == 1 { "race" } else { "races" };
+    Some(capitalize(format!(
+        "{}{also} stopped the {races}, but retries still need a stable key. For when to add a lock, see \
+         docs/strategies.md.",
+        list(&mechanisms)
+    )))
 }
 
 impl ExperimentReport {
@@ -63,10 +92,10 @@ impl ExperimentReport {
         })
     }
 
-    /// Names a side in a phrase such as "without a lock".
+    /// Names a side in a phrase such as "with the lock".
     fn describe_protection(&self, side: &SideReport) -> String {
         match side.setting {
-            "none" => "without a lock".to_owned(),
+            "none" => "without protection".to_owned(),
             "raft-unfenced" if self.has_damage(side) => "with the lock alone".to_owned(),
             "raft-unfenced" => "with the lock".to_owned(),
             "raft" => "with the lock and check".to_owned(),
@@ -79,6 +108,13 @@ impl ExperimentReport {
 /// Whether tickets minus seats equals the oversold count. One event's free seats can hide another's oversell.
 fn tickets_show_damage(round: &RoundReport) -> bool {
     round.is_counted() && round.oversold == (round.sold - round.capacity).max(0)
+}
+
+fn capitalize(mut text: String) -> String {
+    if let Some(initial) = text.get_mut(..1) {
+        initial.make_ascii_uppercase();
+    }
+    text
 }
 
 /// Formats the range of sold tickets over a side's rounds.

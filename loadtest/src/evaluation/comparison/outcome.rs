@@ -102,6 +102,14 @@ impl ExperimentReport {
         self.outcome(side) == Outcome::Protected
     }
 
+    /// Whether the race did damage without protection, and the side with the database alone passed. `None` if
+    /// that side did not run.
+    pub(super) fn is_database_enough(&self) -> Option<bool> {
+        let side = self.side(self.name.database_alone()).filter(|side| !side.result.rounds.is_empty())?;
+        let has_race = self.side(self.name.unprotected()).is_some_and(|control| self.has_damage(control));
+        Some(has_race && self.verdict(side) == State::Pass)
+    }
+
     /// Counts the round's damage of the kind that this experiment tests.
     pub(crate) fn damage(&self, round: &RoundReport) -> i64 {
         if is_held_lock_untested(round) {
@@ -151,7 +159,7 @@ impl ExperimentReport {
 }
 
 impl Outcome {
-    pub(super) fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         match self {
             Self::Protected => State::Pass,
             Self::Damage { .. } => State::Damage,
@@ -162,15 +170,19 @@ impl Outcome {
         }
     }
 
-    /// Returns the damage, or else the verdict's name. A 0 claims that the protection worked.
-    pub(crate) fn count(&self) -> &str {
-        let word = self.state().name();
+    /// Returns the damage, if there is a count to show. A 0 claims that the protection worked.
+    pub(crate) fn damage(&self) -> Option<&str> {
         match self {
-            Self::Protected => "0",
-            Self::Damage { damage } => damage,
-            Self::Fail { damage, .. } | Self::Unknown { damage, .. } => damage.as_deref().unwrap_or(word),
-            Self::Untested { .. } | Self::Skipped { .. } => word,
+            Self::Protected => Some("0"),
+            Self::Damage { damage } => Some(damage),
+            Self::Fail { damage, .. } | Self::Unknown { damage, .. } => damage.as_deref(),
+            Self::Untested { .. } | Self::Skipped { .. } => None,
         }
+    }
+
+    /// Returns the damage, or else the verdict's name.
+    pub(crate) fn count(&self) -> &str {
+        self.damage().unwrap_or(self.state().name())
     }
 
     pub(super) fn into_reason(self) -> Option<String> {

@@ -208,6 +208,7 @@ mod tests {
             differs: "",
             same: String::new(),
             sides,
+            has_chosen_sides: false,
             failover: None,
             traffic,
         }

@@ -42,8 +42,10 @@ pub fn experiment(report: &ExperimentReport) -> String {
         Experiment::LastTickets => {
             table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
         }
-        name if name.tests_payment_key() => counts_table("payment key", &sides),
-        _ => counts_table("lock", &sides),
+        name => {
+            let header = if name.tests_payment_key() { "payment key" } else { "strategy" };
+            counts_table(header, &sides) + &list_refused_writes(&sides, name.service())
+        }
     };
     if let Some((seconds, election)) = report.longest_pause_s().zip(report.election()) {
         results += &wrap(&format!("longest pause: {seconds:.1} s; {election}"), 2);
@@ -97,6 +99,17 @@ fn counts_table(setting_header: &str, sides: &[(&str, &StrategyReport)]) -> Stri
         }
     }
     format!("{}\n{reasons}", table.trim_fmt())
+}
+
+/// Lists the writes that `service` refused on each side that ran.
+fn list_refused_writes(sides: &[(&str, &StrategyReport)], service: &str) -> String {
+    let sides = sides.iter().filter(|(_, report)| !report.rounds.is_empty());
+    let counts: Vec<_> =
+        sides.map(|(name, report)| format!("{name} {}", refused_writes(report, service))).collect();
+    if counts.is_empty() {
+        return String::new();
+    }
+    wrap(&format!("writes refused by {service}: {}", counts.join(", ")), 2)
 }
 
 /// Bottom-aligns a one-line header in the two-line header row.

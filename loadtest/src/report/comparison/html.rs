@@ -4,6 +4,7 @@
 
 use askama::Template;
 
+use super::cells::refused_writes;
 use super::details::cost_command;
 use super::summary::Summary;
 use crate::evaluation::conclusion::{Conclusion, Kind, State};

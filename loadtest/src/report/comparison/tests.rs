@@ -99,6 +99,7 @@ fn random_comparison(seed: u64, args: &CompareArgs) -> Comparison {
             differs: "",
             same: String::new(),
             sides: sides.collect(),
+            has_chosen_sides: false,
             failover: (name == Experiment::LeaderFails)
                 .then(|| Failover { longest_pause, ..Failover::default() }),
             traffic: None,

@@ -46,11 +46,11 @@ async fn a_comparison_counts_the_unserved_buyers_of_each_side() {
     let (status, output) = loadtest(&args, dir.path()).await;
 
     assert_eq!(status, Some(exit::OK));
-    // Each of the three sides serves 10 of its 20 buyers. They sell 10, 4 and 4 tickets.
-    assert!(has_phrase(&output, "Of 60 buyers, 18 got a ticket, 12 got \"sold out\" and 30 were not served"));
-    // The last three columns are the sides: no lock, lock alone, lock and check.
-    assert!(has_row(&output, "20 buyers want 4 seats inventory 6 0 0"));
-    assert!(has_row(&output, "(buyers not served) (10) (10) (10)"));
+    // Each of the four sides serves 10 of its 20 buyers. They sell 10, 4, 4 and 4 tickets.
+    assert!(has_phrase(&output, "Of 80 buyers, 22 got a ticket, 18 got \"sold out\" and 40 were not served"));
+    // The columns are the sides: no protection, lock alone, lock and check, database alone.
+    assert!(has_row(&output, "20 buyers want 4 seats 6 0 0 0"));
+    assert!(has_row(&output, "(buyers not served) (10) (10) (10) (10)"));
     assert!(!output.contains("(median"));
 
     let page = read_page(dir.path());
@@ -141,7 +141,7 @@ async fn the_lock_alone_may_oversell_only_if_a_fault_pauses_its_holders() {
 
         assert_eq!(status, Some(expected_status), "{strategy}, {service}, {rule}");
         assert_eq!(
-            has_phrase(&output, "only a write check stops a paused holder"),
+            has_phrase(&output, "The lock alone cannot stop a paused holder. Only a write check can."),
             expected_status == exit::OK
         );
     })
@@ -160,10 +160,7 @@ async fn extra_charges_are_not_reported_as_a_number_of_cards() {
     let dir = tempfile::tempdir().unwrap();
     let cases = [
         (format!("{SALE} --users 2 --report-file report.html"), "made 56 extra charges"),
-        (
-            "compare --quick --experiments lost-reply --buyers 2".to_owned(),
-            "Extra charges when 2 replies lost",
-        ),
+        ("compare --quick --experiments lost-reply --buyers 2".to_owned(), "2 replies lost, fresh keys 56"),
     ];
 
     for (args, message) in cases {
@@ -280,7 +277,7 @@ async fn the_table_is_printed_although_the_folder_of_the_report_has_gone() {
     let (status, output) = loadtest(&args, dir.path()).await;
 
     assert_eq!(status, Some(exit::ERROR));
-    assert!(has_row(&output, "9 buyers want 4 seats inventory 5 0 0"));
+    assert!(has_row(&output, "9 buyers want 4 seats 5 0 0 0"));
     assert!(output.contains("cannot write reports/report.json"));
     assert!(!output.contains("Result: "));
     assert!(!output.contains("Charts: "));

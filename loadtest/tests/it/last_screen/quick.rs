@@ -3,30 +3,46 @@
 use std::process::Stdio;
 
 use super::{COMPARE, ShopProxy, read_page};
-use crate::{command, for_each_concurrent, repeat_until_contested, run};
+use crate::{command, for_each_concurrent, has_row, repeat_until_contested, run};
 
 fn compare_args(proxy: &ShopProxy) -> String {
     format!("{COMPARE} --buyers 20 --capacity 5 --target {}", proxy.url)
 }
 
 #[tokio::test]
-async fn the_counts_precede_the_table_and_the_report_charts_no_cost_of_a_single_strategy() {
+async fn the_counts_and_the_result_of_the_database_precede_the_table() {
     let proxy = ShopProxy::start(None).await;
     let dir = tempfile::tempdir().unwrap();
     let (_, output) =
         repeat_until_contested(command(&compare_args(&proxy), dir.path()).env("TERM", "xterm")).await;
-    let lead = "\nWithout a lock, the shop sold 20 tickets for 5 seats; with the lock, 5.\n\n";
+    let lead = "\nWithout protection, the shop sold 20 tickets for 5 seats; with the lock, 5. A\n\
+                conditional update also stopped the race, but retries still need a stable key.\n\
+                For when to add a lock, see docs/strategies.md.\n\n";
     let (_, rest) = output.split_once(lead).expect("the summary's first sentence");
     let (table, notes) = rest.split_once("\n\n").unwrap();
 
-    assert!(table.contains("20 buyers want 5 seats"));
-    assert!(notes.starts_with("Damage is expected with an unsafe strategy"));
+    assert!(has_row(table, "seats oversold (database alone: a conditional update):"));
+    assert!(has_row(table, "20 buyers want 5 seats 15 0 0 0"));
+    assert!(notes.starts_with("All 80 buyers were served."));
     assert!(!output.contains('\x1b'), "a pipe gets no colors");
 
     let page = read_page(dir.path());
     assert!(page.contains("The damage in red was intended"));
     assert!(page.contains("<strong>lock alone</strong>"));
     assert!(!page.contains("<strong>raft"));
+    assert!(page.contains("<th>no protection<th>lock alone<th>lock + check<th>database alone<"));
+}
+
+#[tokio::test]
+async fn the_report_lists_chosen_strategies_and_charts_no_cost_of_a_single_safe_one() {
+    let proxy = ShopProxy::start(None).await;
+    let dir = tempfile::tempdir().unwrap();
+    let args = format!("{} --strategies none,raft", compare_args(&proxy));
+    let (_, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
+    assert!(has_row(&output, "Damage is expected with an unsafe strategy:"));
+
+    let page = read_page(dir.path());
+    assert!(page.contains("<code>none</code><td>No protection: shows the race condition<td>15\n"));
     assert!(!page.contains("What does a protection cost?"));
     assert!(page.contains(" throughput --strategies raft,atomic --charge-strategy unique</code>"));
 }
@@ -46,7 +62,7 @@ async fn a_terminal_gets_colors_unless_a_variable_disables_them() {
             .args(compare_args(&proxy).split(' '));
         command.current_dir(dir.path()).stdin(Stdio::null()).env("TERM", "xterm").env(name, value);
         let (_, output) = run(&mut command).await;
-        let (_, table) = output.split_once("seats oversold:").unwrap();
+        let (_, table) = output.split_once("seats oversold (").unwrap();
 
         assert_eq!(table.contains('\x1b'), has_colors, "{name}={value}");
     })

@@ -1,205 +1,224 @@
-//! The table at the end of a comparison: the damage without a lock, with the lock alone, and with the lock
-//! and its check. `evaluation/comparison/outcome.rs` decides what each cell says.
+//! The results at the end of a comparison, shared by the terminal and the HTML report.
 //!
-//! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment, and fills one
-//! cell.
+//! A table shows the *damage* (oversold seats or extra charges) under four protections. A *side*, which is
+//! one variant of an experiment, fills one cell. If the user chose its strategy, or it has no column, it gets
+//! a line of its own instead. `evaluation/comparison/outcome.rs` decides what a side has shown, and `text`
+//! formats the summary for a terminal.
 
-use comfy_table::ContentArrangement;
-use service_kit::table_of_numbers;
+mod text;
 
-use super::cells::{NOT_RUN, refused_writes};
+use ticketing_types::{ChargeStrategy, Strategy};
+
+pub(super) use self::text::colored_summary;
+pub use self::text::summary;
+use super::cells::NOT_RUN;
+use crate::evaluation::caveats::list;
 use crate::evaluation::conclusion::State;
-use crate::measurements::comparison::{ExperimentReport, SideReport};
-use crate::measurements::traffic::Curve;
-use crate::report::colors::Colors;
-use crate::report::wrap::{WIDTH, wrap};
-
-/// The strategies that have a column: no lock, the lock alone, and the lock with its write check.
-const COLUMNS: [&str; 3] = ["none", "raft-unfenced", "raft"];
+use crate::measurements::comparison::{ExperimentReport, SideReport, side_name};
 
 /// The main result of a comparison.
 pub(super) struct Summary {
-    /// The rows, grouped by kind of damage. Empty groups are omitted.
-    pub(super) groups: Vec<(&'static str, Vec<Row>)>,
-    /// The results of sides that have no column.
-    pub(super) notes: Vec<String>,
+    /// The columns in which a side ran.
+    pub(super) columns: Vec<Column>,
+    /// The table's rows, grouped by kind of damage. Empty groups are omitted.
+    pub(super) groups: Vec<Group>,
+    /// The sides that are not in the table.
+    pub(super) lists: Vec<List>,
 }
 
-/// One scenario's cells, shared by the terminal and the HTML report.
+/// How a row's race is protected. The other services may take their locks in any column.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Column {
+    NoProtection,
+    LockAlone,
+    LockAndCheck,
+    DatabaseAlone,
+}
+
+/// The rows that count one kind of damage.
+pub(super) struct Group {
+    pub(super) heading: String,
+    pub(super) rows: Vec<Row>,
+}
+
+/// One scenario's cells, one per column.
 pub(super) struct Row {
     pub(super) label: String,
     pub(super) service: &'static str,
-    /// The damage under each of the [`COLUMNS`].
-    pub(super) damage: [String; 3],
-    /// Writes that `raft`'s write check rejected.
-    pub(super) refused: String,
-    /// Unserved buyers per column, or `None` if all were served.
-    pub(super) unserved: Option<[String; 3]>,
+    pub(super) damage: Vec<String>,
+    /// `None` if all buyers were served.
+    pub(super) unserved: Option<Vec<String>>,
 }
 
-/// Whether the terminal table names each row's service.
-#[derive(PartialEq)]
-enum ServiceColumn {
-    Shown,
-    Hidden,
+/// One scenario's sides, one per line.
+pub(super) struct List {
+    pub(super) heading: String,
+    pub(super) lines: Vec<Line>,
+    pub(super) note: Option<String>,
+}
+
+/// One side's result.
+pub(super) struct Line {
+    pub(super) strategy: &'static str,
+    pub(super) description: &'static str,
+    /// Empty if the side has no count to show.
+    pub(super) damage: String,
+    pub(super) verdict: State,
+    pub(super) unserved: i64,
+}
+
+/// The sides that share a row or a list.
+struct Scenario<'a> {
+    experiment: &'a ExperimentReport,
+    label: String,
+    sides: &'a [SideReport],
 }
 
 impl Summary {
     pub(super) fn of(experiments: &[ExperimentReport]) -> Self {
-        let mut seat_rows = Vec::new();
-        let mut charge_rows = Vec::new();
-        let mut notes = Vec::new();
         // The experiment `traffic` has its own table.
-        for experiment in experiments.iter().filter(|experiment| experiment.traffic.is_none()) {
-            let group = if experiment.name.is_about_seats() { &mut seat_rows } else { &mut charge_rows };
-            for (label, sides) in experiment.sides_by_row() {
-                group.extend(experiment.row(&label, sides));
-                notes.extend(experiment.note(&label, sides));
-            }
-        }
+        let experiments = experiments.iter().filter(|experiment| experiment.traffic.is_none());
+        let scenarios: Vec<_> = experiments.flat_map(Scenario::all_of).collect();
+        let is_used = |column: &Column| scenarios.iter().any(|scenario| scenario.side_in(*column).is_some());
+        let columns: Vec<_> = Column::ALL.into_iter().filter(is_used).collect();
 
-        let mut groups = vec![("seats oversold", seat_rows), ("extra charges on cards", charge_rows)];
-        groups.retain(|(_, rows)| !rows.is_empty());
-        Self { groups, notes }
+        let (seats, charges): (Vec<_>, Vec<_>) =
+            scenarios.iter().partition(|scenario| scenario.experiment.name.is_about_seats());
+        let groups = [&seats, &charges].into_iter().filter_map(|kind| Group::of(kind, &columns)).collect();
+        let lists = seats.iter().chain(&charges).filter_map(|scenario| scenario.list()).collect();
+        Self { columns, groups, lists }
     }
 }
 
-/// Formats the `traffic` table, the main table and its notes for an 80-column terminal.
-pub fn summary(experiments: &[ExperimentReport]) -> String {
-    colored_summary(experiments, Colors::Off)
-}
+impl Column {
+    const ALL: [Self; 4] = [Self::NoProtection, Self::LockAlone, Self::LockAndCheck, Self::DatabaseAlone];
 
-pub(super) fn colored_summary(experiments: &[ExperimentReport], colors: Colors) -> String {
-    let Summary { groups, notes } = Summary::of(experiments);
-    let curves = experiments.iter().filter_map(|experiment| experiment.traffic.as_ref().map(Curve::text));
-    let curves: String = curves.collect();
-    let notes: String = notes.iter().map(|note| wrap(note, 2)).collect();
-    if groups.is_empty() {
-        return curves + &notes;
-    }
-
-    let mut table = format_table(&groups, ServiceColumn::Shown);
-    if table.lines().any(|line| line.chars().count() > WIDTH) {
-        // Drop the service column to make space for words such as "untested".
-        table = format_table(&groups, ServiceColumn::Hidden);
-    }
-    let table: String = table.lines().map(|line| color_damage(line, colors) + "\n").collect();
-    format!("{curves}\n{table}{notes}")
-}
-
-/// Colors the damage cells in a finished table line. Coloring them earlier would distort the column widths.
-fn color_damage(line: &str, colors: Colors) -> String {
-    // At least two spaces separate the cells, and the experiments' rows are indented.
-    let mut pieces: Vec<_> = line.split("  ").map(str::to_owned).collect();
-    let mut cells: Vec<_> = pieces.iter_mut().filter(|piece| !piece.is_empty()).collect();
-    if line.starts_with(' ')
-        && let [_label, .., no_lock, lock_alone, with_check, _refused] = &mut cells[..]
-    {
-        for cell in [no_lock, lock_alone, with_check] {
-            let text = cell.trim();
-            let verdict = match text {
-                NOT_RUN => continue,
-                "0" => State::Pass,
-                _ if text.ends_with("fail") => State::Fail,
-                _ if text.starts_with(|c: char| c.is_ascii_digit()) => State::Damage,
-                _ => State::Unknown,
-            };
-            **cell = cell.replace(text, &colors.verdict(verdict, text));
+    pub(super) fn header(self) -> &'static str {
+        match self {
+            Self::NoProtection => "no protection",
+            Self::LockAlone => "lock alone",
+            Self::LockAndCheck => "lock + check",
+            Self::DatabaseAlone => "database alone",
         }
     }
-    pieces.join("  ")
 }
 
-fn format_table(groups: &[(&str, Vec<Row>)], service_column: ServiceColumn) -> String {
-    let has_services = service_column == ServiceColumn::Shown;
-    let text_columns = if has_services { 2 } else { 1 };
-    let row_cells = |label: &str, service: &str, numbers: &[String]| {
-        let words = [label].into_iter().chain(has_services.then_some(service));
-        words.map(str::to_owned).chain(numbers.iter().cloned()).collect::<Vec<_>>()
-    };
+impl Group {
+    /// Builds the rows of `scenarios`, which count the same kind of damage. `None` if none has a row.
+    fn of(scenarios: &[&Scenario<'_>], columns: &[Column]) -> Option<Self> {
+        let rows: Vec<_> = scenarios.iter().filter_map(|scenario| scenario.row(columns)).collect();
+        let first = scenarios.first().filter(|_| !rows.is_empty())?;
 
-    let headers = ["no\nlock", "lock\nalone", "lock +\ncheck", "writes\nrefused"].map(str::to_owned);
-    let mut table = table_of_numbers(row_cells("\nexperiment", "\nservice", &headers), text_columns);
-    if !has_services {
-        // The padding of the last column is not printed.
-        table.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH as u16 + 2);
-    }
-
-    for (heading, rows) in groups {
-        table.add_row([format!("{heading}:")]);
-        for Row { label, service, damage, refused, unserved } in rows {
-            let numbers = [damage.as_slice(), std::slice::from_ref(refused)].concat();
-            table.add_row(row_cells(&format!("  {label}"), service, &numbers));
-            if let Some(unserved) = unserved {
-                table.add_row(row_cells("    (buyers not served)", "", unserved));
-            }
+        let mut heading = first.damage_name().to_owned();
+        if scenarios.iter().any(|scenario| scenario.side_in(Column::DatabaseAlone).is_some()) {
+            let mechanism = side_name(first.experiment.name.database_alone());
+            heading += &format!(" ({}: a {mechanism})", Column::DatabaseAlone.header());
         }
+        Some(Self { heading, rows })
     }
-    table.trim_fmt()
 }
 
-impl ExperimentReport {
-    /// Returns each row's label and sides. The `lost-reply` sides use the same lock, and thus the same
-    /// column, so each gets its own row.
-    fn sides_by_row(&self) -> Vec<(String, &[SideReport])> {
-        if !self.name.tests_payment_key() {
-            return vec![(self.scenario.clone(), &self.sides)];
+impl<'a> Scenario<'a> {
+    /// The `lost-reply` sides use the same lock, and thus the same column, so each is a scenario.
+    fn all_of(experiment: &'a ExperimentReport) -> Vec<Self> {
+        let ExperimentReport { name, scenario, sides, .. } = experiment;
+        if !name.tests_payment_key() {
+            return vec![Self { experiment, label: scenario.clone(), sides }];
         }
-        let label = |side: &SideReport| format!("{}, {} keys", self.scenario, side.setting);
-        self.sides.iter().map(|side| (label(side), std::slice::from_ref(side))).collect()
+        let of_side = |side: &'a SideReport| Self {
+            experiment,
+            label: format!("{scenario}, {} keys", side.setting),
+            sides: std::slice::from_ref(side),
+        };
+        sides.iter().map(of_side).collect()
     }
 
-    /// Builds the table row for `sides`, unless none of them has a column.
-    fn row(&self, label: &str, sides: &[SideReport]) -> Option<Row> {
-        let side_in = |column| sides.iter().find(|side| self.protection(side) == column);
-        let columns = COLUMNS.map(side_in);
-        if columns.iter().all(Option::is_none) {
+    /// Builds the table row, unless no side has a column.
+    fn row(&self, columns: &[Column]) -> Option<Row> {
+        let sides: Vec<_> = columns.iter().map(|&column| self.side_in(column)).collect();
+        if sides.iter().all(Option::is_none) {
             return None;
         }
 
-        let service = self.name.service();
-        let damage = columns.map(|side| side.map_or(NOT_RUN.into(), |side| self.cell(side)));
-        let refused = side_in("raft").map_or(NOT_RUN.into(), |side| refused_writes(&side.result, service));
-        let has_unserved = columns.iter().flatten().any(|side| side.unserved() > 0);
-        let unserved =
-            columns.map(|side| side.map_or(NOT_RUN.into(), |side| format!("({})", side.unserved())));
+        let cells = |text: &dyn Fn(&SideReport) -> String| -> Vec<String> {
+            sides.iter().map(|side| side.map_or(NOT_RUN.to_owned(), text)).collect()
+        };
+        let has_unserved = sides.iter().flatten().any(|side| side.unserved() > 0);
         Some(Row {
-            label: label.to_owned(),
-            service,
-            damage,
-            refused,
-            unserved: has_unserved.then_some(unserved),
+            label: self.label.clone(),
+            service: self.experiment.name.service(),
+            damage: cells(&|side| self.experiment.cell(side)),
+            unserved: has_unserved.then(|| cells(&|side| format!("({})", side.unserved()))),
         })
     }
 
-    /// Lists the results of those `sides` that have no column, if there are any.
-    fn note(&self, label: &str, sides: &[SideReport]) -> Option<String> {
-        let without_column = sides.iter().filter(|side| !COLUMNS.contains(&self.protection(side)));
-        let results: Vec<_> = without_column.map(|side| self.describe_side(side)).collect();
-        if results.is_empty() {
+    /// Lists the sides that have no column, if there are any.
+    fn list(&self) -> Option<List> {
+        let sides = self.sides.iter().filter(|side| self.column_of(side).is_none());
+        let lines: Vec<_> = sides.map(|side| self.line(side)).collect();
+        if lines.is_empty() {
             return None;
         }
-        let damage = if self.name.is_about_seats() { "Oversold" } else { "Extra charges" };
-        Some(format!("{damage} when {label}: {}.", results.join(", ")))
+
+        let lucky = lines.iter().filter(|line| line.damage == "0" && line.verdict == State::Untested);
+        let lucky: Vec<_> = lucky.map(|line| line.strategy.to_owned()).collect();
+        let note = (!lucky.is_empty())
+            .then(|| format!("{} had no damage, but these settings do not guarantee that.", list(&lucky)));
+        Some(List { heading: format!("{}, by strategy ({})", self.damage_name(), self.label), lines, note })
     }
 
-    /// Describes a side that has no column.
-    fn describe_side(&self, side: &SideReport) -> String {
-        let damage = format!("{} {}", self.protection(side), self.cell(side));
-        match side.unserved() {
-            0 => damage,
-            count => format!("{damage} ({count} not served)"),
+    fn line(&self, side: &SideReport) -> Line {
+        let strategy = self.strategy(side);
+        let description = if self.experiment.name.is_about_seats() {
+            strategy.parse().map(Strategy::description)
+        } else {
+            strategy.parse().map(ChargeStrategy::description)
+        };
+
+        let outcome = self.experiment.outcome(side);
+        // A count of 0 is a pass only if the settings guarantee it.
+        let verdict = match outcome.state() {
+            State::Pass => self.experiment.verdict(side),
+            other => other,
+        };
+        Line {
+            strategy,
+            description: description.unwrap_or_default(),
+            damage: outcome.damage().unwrap_or_default().to_owned(),
+            verdict,
+            unserved: side.unserved(),
+        }
+    }
+
+    fn side_in(&self, column: Column) -> Option<&'a SideReport> {
+        self.sides.iter().find(|side| self.column_of(side) == Some(column))
+    }
+
+    fn column_of(&self, side: &SideReport) -> Option<Column> {
+        if self.experiment.has_chosen_sides {
+            return None;
+        }
+        match self.strategy(side) {
+            "none" => Some(Column::NoProtection),
+            "raft-unfenced" => Some(Column::LockAlone),
+            "raft" => Some(Column::LockAndCheck),
+            other if other == self.experiment.name.database_alone() => Some(Column::DatabaseAlone),
+            _ => None,
         }
     }
 
     /// Returns the strategy of the service that this experiment tests.
-    fn protection(&self, side: &SideReport) -> &'static str {
-        if !self.name.tests_payment_key() {
+    fn strategy(&self, side: &SideReport) -> &'static str {
+        if !self.experiment.name.tests_payment_key() {
             return side.setting;
         }
         // These sides differ in their payment key, so only their rounds know billing's strategy.
         let strategy = side.result.rounds.first().and_then(|round| round.charge_strategy);
         strategy.map_or("raft", |strategy| strategy.name())
+    }
+
+    fn damage_name(&self) -> &'static str {
+        if self.experiment.name.is_about_seats() { "seats oversold" } else { "extra charges on cards" }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Checks that table cells, findings and thresholds claim no more than the rounds showed.
 //!
-//! The tests build reports by hand. A *side* is one variant of an experiment, such as `none` (no lock), and
+//! The tests build reports by hand. A *side* is one variant of an experiment, such as `none`, and
 //! its *damage* is its oversold seats or extra charges.
 
 use buyers::failover::{Failover, Pause};
@@ -9,14 +9,18 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 
+use super::text::{color_damage, format_table};
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
-use crate::evaluation::caveats::test_support::explanation_of;
+use crate::evaluation::caveats::test_support::{explanation_of, prose};
 use crate::evaluation::comparison::gaps::reasons;
 use crate::evaluation::threshold::Threshold;
 use crate::experiment::Experiment;
 use crate::measurements::stats::RunStats;
+use crate::report::colors::Colors;
+
+mod protections;
 
 const CASES: u64 = 300;
 
@@ -71,8 +75,17 @@ fn round(experiment: Experiment, outcome: Outcome, damage: i64, refused: Option<
 }
 
 /// Returns a default experiment whose sides have these rounds.
-fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>) -> ExperimentReport {
-    let args = testkit::parse_flags::<CompareArgs>(["compare"]);
+fn experiment(name: Experiment, rounds: impl FnMut(&str) -> Vec<RoundReport>) -> ExperimentReport {
+    experiment_with_flags("", name, rounds)
+}
+
+/// Like [`experiment`], with the sides that `flags` select.
+fn experiment_with_flags(
+    flags: &str,
+    name: Experiment,
+    mut rounds: impl FnMut(&str) -> Vec<RoundReport>,
+) -> ExperimentReport {
+    let args = testkit::parse_flags::<CompareArgs>(["compare"].into_iter().chain(flags.split_whitespace()));
     let side = |(setting, plan): (_, buyers::Plan)| SideReport {
         setting,
         result: judge::strategy(plan.strategy, rounds(setting)),
@@ -84,6 +97,7 @@ fn experiment(name: Experiment, mut rounds: impl FnMut(&str) -> Vec<RoundReport>
         differs: "",
         same: String::new(),
         sides,
+        has_chosen_sides: round_plans::has_chosen_sides(name, &args),
         failover: None,
         traffic: None,
     }
@@ -119,8 +133,7 @@ fn random_experiment(rng: &mut StdRng, name: Experiment) -> (ExperimentReport, V
 
 /// Returns the first row of the summary table.
 fn first_row(reports: &[ExperimentReport]) -> Row {
-    let (_, mut rows) = Summary::of(reports).groups.remove(0);
-    rows.remove(0)
+    Summary::of(reports).groups.remove(0).rows.remove(0)
 }
 
 #[thorough::only]
@@ -158,12 +171,11 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
             reports.push(report);
         }
 
-        // Without its notes, the table fits a terminal of 80 by 24.
+        // Without the other sides' lines, the table fits a terminal of 80 by 24.
         let text = summary(&reports);
-        let notes: String = Summary::of(&reports).notes.iter().map(|note| wrap(note, 2)).collect();
-        let table = text.strip_suffix(&notes).unwrap();
+        let table = format_table(&Summary::of(&reports), Colors::Off);
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
-        assert!(table.lines().count() < 24, "{text}");
+        assert!(table.lines().count() < 23, "{text}");
     }
     assert!(zeros > 100, "the seeds produced only {zeros} cells with a 0");
 }
@@ -200,6 +212,13 @@ fn check_finding(report: &ExperimentReport, cases: &[SideCase]) {
     // A protection gets credit only if its cell is 0.
     let has_zero = report.sides.iter().any(|side| report.cell(side) == "0");
     assert_eq!(opening_contains("; with "), has_counts && has_zero, "{explanation:?}");
+    // The database gets credit only for a race that did damage without it, and never without the warning.
+    let database_side = report.side(report.name.database_alone());
+    let is_database_enough = database_side.is_some_and(|side| report.cell(side) == "0") && !has_problem;
+    for words in [" stopped the race", "retries still need a stable key"] {
+        assert_eq!(prose(&explanation).contains(words), is_database_enough, "{explanation:?}");
+    }
+
     let is_untested = finding.outcome.name() == "untested";
     assert_eq!(opening_contains("tested no protection"), is_untested && !has_zero, "{explanation:?}");
     assert_eq!(
@@ -234,7 +253,7 @@ fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not
     let sale = round(name, Clean, 0, None);
     let report = [experiment(name, |side| vec![if side == "raft" { sale.clone() } else { expired.clone() }])];
 
-    assert_eq!(first_row(&report).damage, ["–", "untested", "0"]);
+    assert_eq!(first_row(&report).damage, ["untested", "0"]);
     let explanation = explanation_of(&report);
     assert!(
         explanation.happened.starts_with("The shop oversold only in an inconclusive test."),
@@ -278,6 +297,7 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
         let report = experiment(name, |side| match side {
             "none" => vec![round(name, Damage, 5, None)],
             "raft-unfenced" if !ran_alone => Vec::new(),
+            "unique" => Vec::new(),
             _ => vec![round(name, Clean, 0, None)],
         });
 
@@ -290,7 +310,7 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
 fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
     let name = Experiment::LastTickets;
 
-    // (sold and oversold tickets per round without a lock, the only other side that ran, expected sentence)
+    // (sold and oversold tickets per round without protection, the only other side that ran, expected sentence)
     let cases: [(&[_], &str, &str); 6] = [
         (&[(1000, 900)], "raft-unfenced", "sold 1000 tickets for 100 seats; with the lock, 100."),
         (&[(1000, 900)], "raft", "sold 1000 tickets for 100 seats; with the lock and check, 100."),
@@ -312,7 +332,7 @@ fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
             _ if side == protected => vec![round(name, Clean, 0, None)],
             _ => Vec::new(),
         });
-        assert_eq!(explanation_of(&[report]).happened, format!("Without a lock, the shop {expected}"));
+        assert_eq!(explanation_of(&[report]).happened, format!("Without protection, the shop {expected}"));
     }
 }
 
@@ -320,7 +340,7 @@ fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
 fn expected_damage_under_a_lock_is_explained_with_its_count() {
     let reports = [(Experiment::PausedHolder, 1), (Experiment::LostReply, 47)].map(|(name, damage)| {
         let outcome = |side: &str| if side == name.unprotected() { Damage } else { Clean };
-        experiment(name, |side| vec![round(name, outcome(side), damage, None)])
+        experiment(name, |side| vec![round(name, outcome(side), damage, Some(1))])
     });
 
     let explanation = explanation_of(&reports);
@@ -328,15 +348,18 @@ fn expected_damage_under_a_lock_is_explained_with_its_count() {
         explanation.happened,
         "50 replies lost: with fresh keys, the shop made 47 extra charges; with stable keys, none."
     );
-    assert!(explanation.why[0].starts_with("The 1 under \"lock alone\" is expected"), "{explanation:?}");
+    assert_eq!(
+        explanation.why[0],
+        "The lock alone cannot stop a paused holder. The check can: it refused 1 write."
+    );
     assert!(explanation.why[1].starts_with("The 47 for lost replies is expected"), "{explanation:?}");
 }
 
 #[test]
 fn expected_damage_is_yellow_a_failure_red_and_a_zero_green() {
     assert_eq!(
-        color_damage("  9 buyers  inventory   5  2 fail    0   7", Colors::On),
-        "  9 buyers  inventory   \x1b[33m5\x1b[0m  \x1b[31m2 fail\x1b[0m    \x1b[32m0\x1b[0m   7"
+        ["5", "2 fail", "0", "–"].map(|cell| color_damage(cell, Colors::On)),
+        ["\x1b[33m5\x1b[0m", "\x1b[31m2 fail\x1b[0m", "\x1b[32m0\x1b[0m", "–"]
     );
 }
 
@@ -359,7 +382,8 @@ fn refused_writes_are_unknown_if_one_round_lacks_them() {
         [([Some(0), Some(0)], "0"), ([Some(2), Some(7)], "2–7"), ([Some(0), None], "unknown")]
     {
         let report = experiment(name, |_| counts.map(|count| round(name, Clean, 0, count)).into());
-        assert_eq!(first_row(&[report]).refused, expected);
+        let details = crate::report::experiment(&report);
+        assert!(details.contains(&format!("writes refused by checkout: none {expected}, ")), "{details}");
     }
 }
 
@@ -389,7 +413,7 @@ fn a_race_that_oversells_nothing_is_not_called_harmless() {
         vec![RoundReport { sold_out: 0, ..round(name, if side == "none" { Damage } else { Clean }, 0, None) }]
     });
     let notes = reasons(&[&report]).join("\n");
-    assert!(notes.contains("with no lock): the shop's records are wrong"), "{notes}");
+    assert!(notes.contains("with no protection): the shop's records are wrong"), "{notes}");
     assert!(!notes.contains("either"), "{notes}");
 }
 
@@ -419,12 +443,12 @@ fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges
     });
     assert_eq!(
         report.sides.iter().map(|side| report.cell(side)).collect::<Vec<_>>(),
-        ["35", "untested", "untested"]
+        ["35", "untested", "untested", "untested"]
     );
     assert_eq!(report.gap().as_deref(), Some("50 buyers click twice"));
 
-    // The warning sums the 8 charges of each of the three sides.
-    assert!(explanation_of(&[report]).warnings[0].contains("24 extra charges"));
+    // The warning sums the 8 charges of each of the four sides.
+    assert!(explanation_of(&[report]).warnings[0].contains("32 extra charges"));
 }
 
 #[test]

@@ -1,0 +1,118 @@
+//! Formats a comparison's [`Summary`] for an 80-column terminal.
+//!
+//! `comfy_table` has no headings that span columns, and would count color codes as text. So [`format_rows`]
+//! aligns the cells itself.
+
+use console::measure_text_width;
+use textwrap::Options;
+
+use super::{Group, Line, List, Row, Summary};
+use crate::evaluation::conclusion::State;
+use crate::measurements::comparison::ExperimentReport;
+use crate::measurements::traffic::Curve;
+use crate::report::colors::Colors;
+use crate::report::comparison::cells::NOT_RUN;
+use crate::report::wrap::{WIDTH, wrap};
+
+/// The spaces before each cell.
+const GAP: usize = 2;
+
+const UNSERVED_LABEL: &str = "    (buyers not served)";
+
+/// A label and its right-aligned cells. A row without cells is a heading, which may span all columns.
+type TextRow = (String, Vec<String>);
+
+/// Formats the `traffic` table, the main table and the other sides' lines for an 80-column terminal.
+pub fn summary(experiments: &[ExperimentReport]) -> String {
+    colored_summary(experiments, Colors::Off)
+}
+
+pub(in crate::report::comparison) fn colored_summary(
+    experiments: &[ExperimentReport],
+    colors: Colors,
+) -> String {
+    let curves = experiments.iter().filter_map(|experiment| experiment.traffic.as_ref().map(Curve::text));
+    let mut text: String = curves.collect();
+
+    let summary = Summary::of(experiments);
+    if !summary.groups.is_empty() {
+        text += &format!("\n{}", format_table(&summary, colors));
+    }
+    for list in &summary.lists {
+        text += &format!("\n{}", format_list(list, colors));
+    }
+    text
+}
+
+pub(super) fn format_table(summary: &Summary, colors: Colors) -> String {
+    let headers = summary.columns.iter().map(|column| column.header().rsplit_once(' ').unwrap_or_default());
+    let (upper, lower) = headers.map(|(upper, lower)| (upper.to_owned(), lower.to_owned())).unzip();
+    let mut text_rows = vec![(String::new(), upper), (String::new(), lower)];
+
+    for Group { heading, rows } in &summary.groups {
+        text_rows.push((format!("{heading}:"), Vec::new()));
+        for Row { label, damage, unserved, .. } in rows {
+            let cells = damage.iter().map(|cell| color_damage(cell, colors)).collect();
+            text_rows.push((format!("  {label}"), cells));
+            text_rows.extend(unserved.clone().map(|cells| (UNSERVED_LABEL.to_owned(), cells)));
+        }
+    }
+    format_rows(&text_rows, 4)
+}
+
+fn format_list(List { heading, lines, note }: &List, colors: Colors) -> String {
+    let strategy_width = lines.iter().map(|line| line.strategy.len()).max().unwrap_or(0);
+    let mut text_rows = vec![(format!("{heading}:"), Vec::new())];
+    for Line { strategy, description, damage, verdict, unserved } in lines {
+        let cells = vec![damage.clone(), colors.verdict(*verdict, verdict.name())];
+        text_rows.push((format!("  {strategy:strategy_width$}  {description}"), cells));
+        if *unserved > 0 {
+            text_rows.push((UNSERVED_LABEL.to_owned(), vec![format!("({unserved})")]));
+        }
+    }
+
+    let note = note.as_ref().map(|note| wrap(note, 0)).unwrap_or_default();
+    format_rows(&text_rows, strategy_width + 4) + &note
+}
+
+/// Aligns the cells of `rows`. A label that is too long continues on the next line, after `indent` spaces.
+fn format_rows(rows: &[TextRow], indent: usize) -> String {
+    let mut cell_widths = Vec::new();
+    let mut label_width = 0;
+    for (label, cells) in rows.iter().filter(|(_, cells)| !cells.is_empty()) {
+        label_width = label_width.max(measure_text_width(label));
+        cell_widths.resize(cell_widths.len().max(cells.len()), 0);
+        for (width, cell) in cell_widths.iter_mut().zip(cells) {
+            *width = (GAP + measure_text_width(cell)).max(*width);
+        }
+    }
+    let label_width = label_width.min(WIDTH.saturating_sub(cell_widths.iter().sum()));
+
+    let mut text = String::new();
+    for (label, cells) in rows {
+        if cells.is_empty() {
+            text += &wrap(label, 0);
+            continue;
+        }
+        let indent = " ".repeat(indent);
+        let label_lines = textwrap::wrap(label, Options::new(label_width).subsequent_indent(&indent));
+        text += &format!("{:label_width$}", label_lines[0]);
+        for (cell, &width) in cells.iter().zip(&cell_widths) {
+            text += &console::pad_str(cell, width, console::Alignment::Right, None);
+        }
+        text += "\n";
+        text.extend(label_lines[1..].iter().map(|line| format!("{line}\n")));
+    }
+    text
+}
+
+pub(super) fn color_damage(cell: &str, colors: Colors) -> String {
+    let verdict = match cell {
+        NOT_RUN => return cell.to_owned(),
+        "0" => State::Pass,
+        _ if cell.ends_with("fail") => State::Fail,
+        _ if cell.starts_with(|c: char| c.is_ascii_digit()) => State::Damage,
+        _ => State::Unknown,
+    };
+    colors.verdict(verdict, cell)
+}
