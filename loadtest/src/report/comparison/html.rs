@@ -65,7 +65,7 @@ fn intended_damage_note(comparison: &Comparison, conclusion: &Conclusion) -> Opt
     let has_damage = comparison.experiments.iter().any(|report| report.damaged_sides().next().is_some());
     (conclusion.verdict == State::Pass && has_damage).then_some(
         "The full protections held where they were tested. The damage in red was intended: those runs used \
-         a weaker protection, or none.",
+         fresh payment keys, a weaker protection, or none.",
     )
 }
 

@@ -17,7 +17,7 @@ async fn the_counts_and_the_result_of_the_database_precede_the_table() {
         repeat_until_contested(command(&compare_args(&proxy), dir.path()).env("TERM", "xterm")).await;
     let lead = "\nWithout protection, the shop sold 20 tickets for 5 seats; with the lock, 5. A\n\
                 conditional update also stopped the race, but retries still need a stable key.\n\
-                For when to add a lock, see docs/strategies.md.\n\n";
+                For when to add a lock, see docs/strategies.md.\n";
     let (_, rest) = output.split_once(lead).expect("the summary's first sentence");
     let (table, notes) = rest.split_once("\n\n").unwrap();
 

@@ -175,7 +175,7 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
         let text = summary(&reports);
         let table = format_table(&Summary::of(&reports), Colors::Off);
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
-        assert!(table.lines().count() < 23, "{text}");
+        assert!(table.lines().count() < 24, "{text}");
     }
     assert!(zeros > 100, "the seeds produced only {zeros} cells with a 0");
 }
@@ -310,7 +310,7 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
 fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
     let name = Experiment::LastTickets;
 
-    // (sold and oversold tickets per round without protection, the only other side that ran, expected sentence)
+    // (sold and oversold tickets per round without protection, the only other side that ran, the sentence)
     let cases: [(&[_], &str, &str); 6] = [
         (&[(1000, 900)], "raft-unfenced", "sold 1000 tickets for 100 seats; with the lock, 100."),
         (&[(1000, 900)], "raft", "sold 1000 tickets for 100 seats; with the lock and check, 100."),

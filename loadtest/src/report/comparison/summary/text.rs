@@ -36,7 +36,11 @@ pub(in crate::report::comparison) fn colored_summary(
 
     let summary = Summary::of(experiments);
     if !summary.groups.is_empty() {
-        text += &format!("\n{}", format_table(&summary, colors));
+        // The header's empty corner sets the table off from a sentence, and a screen has no row to spare.
+        if !text.is_empty() {
+            text += "\n";
+        }
+        text += &format_table(&summary, colors);
     }
     for list in &summary.lists {
         text += &format!("\n{}", format_list(list, colors));

@@ -33,7 +33,7 @@ seats oversold, by strategy (1000 buyers want 100 seats):
   process     In-process mutex: unsafe with two instances  22  damage
   optimistic  Optimistic locking: version check and retry   0    pass
 ";
-    assert_eq!(summary(&RACES.map(|name| race("", name, None))), expected);
+    assert_eq!(format!("\n{}", summary(&RACES.map(|name| race("", name, None)))), expected);
 }
 
 #[test]
