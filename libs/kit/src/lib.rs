@@ -43,7 +43,7 @@ pub use calling::peer::{Answer, CallError, Peer, http_client, http_client_builde
 pub use calling::retries::{Attempts, pause_after};
 pub use experiments::fault_syntax::{Effect, FaultSpec};
 pub use experiments::faults::{Faults, RequestFault};
-pub use kit_text::{Secret, input, secret, table, table_of_numbers};
+pub use kit_text::{Secret, address, input, secret, table, table_of_numbers};
 pub use observing::machine::Machine;
 pub use observing::metrics::Metrics;
 pub use observing::overload::{OverloadClock, report_overload};

@@ -11,8 +11,25 @@ use url::Url;
 /// # Errors
 /// The text is not such a duration. The message shows the accepted forms.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(&text.trim().to_lowercase())
-        .map_err(|_| "a duration is a number with a unit, such as 500ms, 1.5s or 1m30s".to_owned())
+    sum_of_spans(&text.trim().to_lowercase())
+        .ok_or_else(|| "a duration is a number with a unit, such as 500ms, 1.5s or 1m30s".to_owned())
+}
+
+/// Adds up spans such as `1m` and `30s`. humantime does that too, but panics if the sum is 2^64 seconds.
+fn sum_of_spans(mut text: &str) -> Option<Duration> {
+    let mut sum = Duration::ZERO;
+    loop {
+        let unit_start = text.find(char::is_alphabetic).unwrap_or(text.len());
+        let unit_length = text[unit_start..].find(|c: char| c.is_ascii_digit());
+        let (span, rest) = text.split_at(unit_length.map_or(text.len(), |length| unit_start + length));
+        #[expect(clippy::disallowed_methods, reason = "one span cannot overflow")]
+        let time = humantime::parse_duration(span).ok()?;
+        sum = sum.checked_add(time)?;
+        if rest.is_empty() {
+            return Some(sum);
+        }
+        text = rest;
+    }
 }
 
 /// Parses the base URL of an HTTP server. Adds `http://` if there is no scheme, and removes a trailing slash.
@@ -118,10 +135,12 @@ mod tests {
 
     #[test]
     fn a_duration_may_have_a_fraction_or_several_units() {
-        for (text, ms) in [("500ms", 500), ("1.5s", 1_500), ("1m30s", 90_000), (" 2 S ", 2_000)] {
+        for (text, ms) in
+            [("500ms", 500), ("1.5s", 1_500), ("1m30s", 90_000), (" 2 S ", 2_000), ("1m 2s 3ms", 62_003)]
+        {
             assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
         }
-        for text in ["", "5", "-1s", "1,5s", "soon"] {
+        for text in ["", "5", "-1s", "1,5s", "soon", "1m30", "1m-1s", "18446744073709551615s1000ms"] {
             assert!(duration(text).is_err(), "{text}");
         }
     }

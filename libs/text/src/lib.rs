@@ -2,6 +2,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | [`address`] | parses `HOST:PORT` |
 //! | [`input`] | parses durations and URLs, and hides the passwords of URLs |
 //! | [`postgres_url`] | reads a `postgres://` URL as psql does |
 //! | [`secret`] | reads secrets from files or the environment |
@@ -9,6 +10,7 @@
 //!
 //! This is a separate crate so that a command line tool can use it without an HTTP server or a database.
 
+pub mod address;
 pub mod input;
 pub mod postgres_url;
 pub mod secret;

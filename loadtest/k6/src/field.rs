@@ -189,7 +189,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     // Scripts compute times such as `${10 / 3}s`, which have too many digits for `humantime`.
     let time = match seconds {
         Some(seconds) => Duration::try_from_secs_f64(seconds).ok(),
-        None => humantime::parse_duration(&text.to_lowercase()).ok(),
+        None => kit_text::input::duration(text).ok(),
     };
     time.filter(|time| *time <= limits::DURATION)
         .ok_or_else(|| format!("`{text:.60}` is not a duration of at most 30 days, such as 500ms or 1m30s"))

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
+use kit_text::address::host_and_port;
 use kit_text::{Secret, input};
 use lock_client::ClientConfig;
 
@@ -148,10 +149,10 @@ pub(crate) enum MembersCommand {
         /// Id of the new member
         id: u64,
         /// Address that other members connect to
-        #[arg(long, env = "LOCKCTL_PEER_ADDR", value_name = "HOST:PORT")]
+        #[arg(long, env = "LOCKCTL_PEER_ADDR", value_name = "HOST:PORT", value_parser = host_and_port)]
         peer_addr: String,
         /// Address that clients connect to
-        #[arg(long, env = "LOCKCTL_CLIENT_ADDR", value_name = "HOST:PORT")]
+        #[arg(long, env = "LOCKCTL_CLIENT_ADDR", value_name = "HOST:PORT", value_parser = host_and_port)]
         client_addr: String,
         /// Add the member as a learner, which receives the log but does not vote
         #[arg(long, env = "LOCKCTL_LEARNER", value_parser = clap::builder::FalseyValueParser::new())]

@@ -12,6 +12,7 @@ use std::path::PathBuf;
 
 use service_kit::Hosts;
 pub use service_kit::Secret;
+use service_kit::address::host_and_port;
 
 use crate::timing::Timing;
 
@@ -42,22 +43,32 @@ impl std::str::FromStr for Member {
     type Err = ConfigError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let malformed = || ConfigError::MalformedMember(text.to_owned());
-        let (id, addresses) = text.split_once('=').ok_or_else(malformed)?;
-        let (peer_addr, client_addr) = addresses.split_once(',').ok_or_else(malformed)?;
-
-        // Tolerate a space after the comma, and a pasted URL.
-        let [peer_addr, client_addr] = [peer_addr, client_addr]
-            .map(|addr| addr.trim().trim_start_matches("http://").trim_end_matches('/'));
-        if !is_host_and_port(peer_addr) || !is_host_and_port(client_addr) {
-            return Err(malformed());
-        }
-        Ok(Self {
-            id: id.trim().parse().map_err(|_| malformed())?,
-            peer_addr: peer_addr.to_owned(),
-            client_addr: client_addr.to_owned(),
-        })
+        parse_member(text).map_err(|_cause| ConfigError::MalformedMember(text.to_owned()))
     }
+}
+
+/// Parses a member, or says what is wrong with it. Only for input: a stored address must load as it is.
+fn parse_member(text: &str) -> Result<Member, String> {
+    let (id, addresses) = text.split_once('=').ok_or("the id is missing")?;
+    if addresses.contains('=') {
+        // etcd separates its members with commas.
+        return Err(
+            "this lists several members: repeat --member for each, or separate them with spaces".into()
+        );
+    }
+    let [peer_addr, client_addr] = addresses.split(',').collect::<Vec<_>>()[..] else {
+        return Err("a member has two addresses, with one comma between them".into());
+    };
+    Ok(Member {
+        id: id.trim().parse().map_err(|_| format!("the id {id:?} is not a number"))?,
+        peer_addr: host_and_port(peer_addr)?,
+        client_addr: host_and_port(client_addr)?,
+    })
+}
+
+/// Returns a clause on what is wrong with `text`. [`ConfigError::MalformedMember`] has no field for it.
+fn cause_of_malformed(text: &str) -> String {
+    parse_member(text).err().map(|cause| format!(" ({cause})")).unwrap_or_default()
 }
 
 /// The configuration of a member.
@@ -219,11 +230,6 @@ pub(crate) fn is_unspecified(addr: &str) -> bool {
     host(addr).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
-fn is_host_and_port(addr: &str) -> bool {
-    let Some((host, port)) = addr.rsplit_once(':') else { return false };
-    !host.is_empty() && port.parse::<u16>().is_ok()
-}
-
 /// Returns the host of `host:port` or of a URL, without the brackets around an IPv6 address.
 fn host(addr: &str) -> &str {
     let addr = addr.trim_start_matches("http://");
@@ -235,7 +241,7 @@ fn host(addr: &str) -> &str {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
     /// The text is not `ID=PEER_HOST:PORT,CLIENT_HOST:PORT`.
-    #[error("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT, not {0:?}")]
+    #[error("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT, not {:?}{}", .0, cause_of_malformed(.0))]
     MalformedMember(String),
     /// The same id is listed twice.
     #[error("member {0} is listed twice")]
@@ -319,6 +325,25 @@ mod tests {
 
         for text in ["", "3", "3=a:1", "x=a:1,b:2", "3=a,b:2", "3=a:1,b:notaport", "3=:1,b:2"] {
             assert!(text.parse::<Member>().is_err(), "{text:?} was accepted");
+        }
+    }
+
+    #[test]
+    fn a_mistyped_list_is_not_one_member() {
+        let cases = [
+            ("1=a:8601,a:8501,2=b:8602,b:8502", "repeat --member for each"),
+            ("1=a:8601,a:8501;2=b:8602,b:8502", "repeat --member for each"),
+            ("1=a:8601,b:8601,c:8601", "two addresses"),
+            ("1=a:8601,a:8501;b:8502", r#""a:8501;b" is not a host name"#),
+            ("1=a:8601;b:8602,a:8501", r#""a:8601;b" is not a host name"#),
+            ("one=a:8601,a:8501", "is not a number"),
+        ];
+        for (text, cause) in cases {
+            let error = text.parse::<Member>().unwrap_err();
+            assert_eq!(error, ConfigError::MalformedMember(text.to_owned()));
+            let message = error.to_string();
+            assert!(message.starts_with("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT"), "{message}");
+            assert!(message.contains(cause), "{message}");
         }
     }
 

@@ -4,12 +4,13 @@ use axum::Json;
 use axum::extract::State;
 use lock_api::{AddMember, Backup, ClusterStatus, LogTail, NodeStatus, Restored};
 use serde::Deserialize;
+use service_kit::address::host_and_port;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use utoipa::IntoParams;
 
 use super::access::Admin;
 use super::{Api, ApiError};
-use crate::config::{ConfigError, Member};
+use crate::config::Member;
 
 /// Get cluster status
 ///
@@ -68,12 +69,10 @@ pub(crate) async fn add_member(
     _admin: Admin,
     ApiJson(AddMember { id, peer_addr, client_addr, voter }): ApiJson<AddMember>,
 ) -> Result<Json<ClusterStatus>, ApiError> {
-    // Go through `Member`'s parser, which validates the addresses.
-    let member: Member = format!("{id}={peer_addr},{client_addr}")
-        .parse()
-        .map_err(|error: ConfigError| Problem::invalid("", error.to_string()))?;
+    let peer_addr = host_and_port(&peer_addr).map_err(|cause| Problem::invalid("/peer_addr", cause))?;
+    let client_addr = host_and_port(&client_addr).map_err(|cause| Problem::invalid("/client_addr", cause))?;
 
-    api.service.add_learner(member).await?;
+    api.service.add_learner(Member { id, peer_addr, client_addr }).await?;
     if voter {
         api.service.promote(id).await?;
     }

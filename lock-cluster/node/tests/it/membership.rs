@@ -190,6 +190,19 @@ async fn a_change_that_would_stop_the_cluster_is_refused() {
     assert_eq!(cluster.voters().await.len(), 2);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_a_mistyped_address_is_not_added() {
+    let cluster = Cluster::start(1).await;
+    let (right, wrong) = ("127.0.0.1:1", "127.0.0.1:1;127.0.0.1:2");
+    for (peer, client, field) in [(wrong, right, "peer_addr"), (right, wrong, "client_addr")] {
+        let member =
+            lock_api::AddMember { id: 2, peer_addr: peer.into(), client_addr: client.into(), voter: false };
+        let error = cluster.admin().add_member(&member).await.unwrap_err().to_string();
+        assert!(error.contains(field) && error.contains("is not a host name"), "{error}");
+    }
+    assert_eq!(cluster.admin().status_of(&cluster.url(0)).await.unwrap().members.len(), 1);
+}
+
 /// Single-threaded, because tokio can pause its clock only on that runtime.
 #[tokio::test]
 async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {

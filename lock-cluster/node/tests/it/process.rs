@@ -136,6 +136,19 @@ fn help_lists_the_main_flags_and_an_open_peer_port_needs_a_secret() {
 }
 
 #[test]
+fn members_that_are_separated_by_commas_are_rejected_before_anything_is_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let entry = |member: &Member| format!("{}={},{}", member.id, member.peer_addr, member.client_addr);
+    let list = lock_members(2).iter().map(entry).collect::<Vec<_>>().join(",");
+    let mut node = testkit::blocking_command(PROGRAM);
+    let output = node.args(["--id", "1", "--member", &list]).current_dir(&dir).output().unwrap();
+
+    let log = String::from_utf8(output.stderr).unwrap();
+    assert!(log.contains("repeat --member for each"), "{log}");
+    assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0);
+}
+
+#[test]
 fn a_failed_start_names_the_flag_of_a_taken_port_and_the_common_variables_in_use() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let dir = tempfile::tempdir().unwrap();

@@ -236,7 +236,7 @@ fn overview(lang: Lang) -> String {
 
 /// Reads the value of `--timeout`. A number without a unit means seconds.
 pub fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
-    let time = humantime::parse_duration(text).or_else(|_| humantime::parse_duration(&format!("{text}s")));
+    let time = kit_text::input::duration(text).or_else(|_| kit_text::input::duration(&format!("{text}s")));
     let allowed = Duration::from_millis(1)..=Duration::from_hours(1);
     time.ok().filter(|time| allowed.contains(time)).ok_or("expected a duration from 1ms to 1h, such as 30s")
 }

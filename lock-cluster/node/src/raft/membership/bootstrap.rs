@@ -64,6 +64,15 @@ impl Bootstrap {
     }
 
     async fn bootstrap_and_maintain(self) {
+        if self.is_alone_despite_configuration() {
+            tracing::warn!(
+                "--member lists several members, but this data directory has a cluster of only this one, \
+                 which grants locks without the others. If you are adding them, run `lockctl members add`. \
+                 If --member was mistyped at the first start, see \
+                 docs/reference/failures.md#a-member-leads-alone"
+            );
+        }
+
         let wants_bootstrap = self.has_bootstrap_flag && self.identity.cluster().is_none();
         if wants_bootstrap && matches!(self.consensus.may_found().await, Ok(true)) {
             self.bootstrap_unless_cluster_exists().await;
@@ -117,6 +126,12 @@ impl Bootstrap {
         disks.insert(me.member, me.disk);
         self.consensus.record_addresses().await;
         self.consensus.record_disks(&disks).await;
+    }
+
+    /// Whether the log has only this member, and the configuration has others. Any other difference between
+    /// the two is normal after a membership change.
+    fn is_alone_despite_configuration(&self) -> bool {
+        self.consensus.configured.len() > 1 && self.consensus.logged_members().keys().eq([&self.consensus.id])
     }
 
     /// Whether this configuration would bootstrap a second cluster if the disk were lost.
