@@ -1,5 +1,6 @@
 // Turns an HTTP response into plain data that can be compared with other answers, and printed.
 import { problemOf } from './problem.js';
+import { moveOf } from './redirects.js';
 import { seatsIn } from './seats.js';
 import { REFUSED_TEXT, SOLD_TEXT } from './settings.js';
 import { leavesOf, oneLine, parseJson } from './text.js';
@@ -15,6 +16,7 @@ import { leavesOf, oneLine, parseJson } from './text.js';
  * @property {boolean} isNamed whether the user says so
  * @property {'sold out' | 'login' | 'rate limit'} [reason] why the shop refuses, if that is known
  * @property {string} [problem] the same for rejections with one RFC 9457 problem type
+ * @property {import('./redirects.js').Redirect} [move] where the shop sent the purchase instead
  * @property {number} [retry] 0 for the purchase, 1 for its first retry
  * @property {string} [batch] the same for purchases that may have been in flight together
  * @property {string} form the status, the names of the JSON fields, and which of them are true, false or null
@@ -70,8 +72,10 @@ export function answerOf(res, { number, seat, key }, step, isSale) {
   const buyer = { number, seat };
   const seats = seatsIn(json);
   const problem = problemOf(res, json);
+  // A redirect to the login page has its own advice.
+  const move = cause === 'login' ? undefined : moveOf(res);
   const { status } = res;
-  return { buyer, step, status, stated, isNamed, reason, problem, form, words, seats, text, echoes };
+  return { buyer, step, status, stated, isNamed, reason, problem, move, form, words, seats, text, echoes };
 }
 
 /**

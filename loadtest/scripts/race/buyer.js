@@ -3,7 +3,8 @@ import http from 'k6/http';
 import { sleep } from 'k6';
 import { answerOf, isLost, show } from './answer.js';
 import { note } from './notes.js';
-import { BODY, HEADERS, METHOD, URLS } from './settings.js';
+import { aboutMove, moveOf } from './redirects.js';
+import { BODY, HEADERS, METHOD, ROUND, URLS } from './settings.js';
 import { unknown } from './thresholds.js';
 
 /**
@@ -39,8 +40,12 @@ export function newBuyer(number, seat, key = crypto.randomUUID()) {
    * @param {Params} [params]
    * @returns {Response}
    */
-  const request = (method, path, body, params) =>
-    http.request(method, path.startsWith('/') ? origin + path : path, body, { jar, ...params });
+  const request = (method, path, body, params) => {
+    const res = http.request(method, path.startsWith('/') ? origin + path : path, body, { jar, ...params });
+    const move = ROUND > 0 && params?.tags?.together && moveOf(res);
+    if (move) doubt(aboutMove('the steps with the tag `together`', move));
+    return res;
+  };
   return {
     number,
     seat,

@@ -158,10 +158,12 @@ function example({ status, text }, mark = '') {
 function aboutRun({ meetings, count, readings, competitors }) {
   const rush = readings.filter(({ step }) => step === 'rush');
   const time = meetings?.[0]?.sent ? ` within ${meetings[0].within_ms.toFixed(1)} ms` : '';
+  const moved = buyersOf(rush.filter(({ move }) => move));
+  const contest = moved
+    ? `. ${moved} of them were redirected to another URL.`
+    : `${time}. ${competitors} of them competed for a free seat.`;
   return [
-    rush.length
-      ? `Final burst: ${buyersOf(rush)} buyers${time}. ${competitors} of them competed for a free seat.`
-      : 'No buyer reached the final burst.',
+    rush.length ? `Final burst: ${buyersOf(rush)} buyers${contest}` : 'No buyer reached the final burst.',
     count && `Ticket count: ${count.before} before the run, and ${count.after} after it.`,
     meetings?.some((point) => point.incomplete_groups) &&
       'Warning: some buyers were too slow to join the final burst.',

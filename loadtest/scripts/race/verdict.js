@@ -4,6 +4,7 @@
 import { isLost, isSuccess } from './answer.js';
 import { notesIn } from './notes.js';
 import { refusedBeforeSale, throttledIn } from './observations.js';
+import { aboutMove } from './redirects.js';
 import { doubtAboutSeats, provenSharedSeat } from './seats.js';
 import {
   BUYERS,
@@ -97,6 +98,9 @@ export function judge(data, shop) {
     tickets.conflict = '';
   }
   const isExact = !doubt && tickets.least === tickets.most;
+  // The check of a reset has no burst. In the other rounds, a redirect also explains the doubts below.
+  const move = readings.find((answer) => answer.move)?.move;
+  if (move && ROUND > 0) doubt ??= aboutMove('the purchases', move);
   doubt ??= hasSucceeded ? tickets.doubt : whyNoSuccess(readings);
   if (ROUND > 0) {
     if (TWICE > 0 && !wasRepeated) {

@@ -28,6 +28,7 @@ pub(super) fn module<'js>(call: &Call<'js>) -> Result<Object<'js>> {
         ("request", |call| request(call, &call.text(0)?, request_args(call, 1))),
         ("asyncRequest", async_request),
         ("batch", batch),
+        ("redirectsOf", response::redirects_of),
         ("url", url),
         ("file", body::file),
         ("cookieJar", |call| {

@@ -23,6 +23,8 @@ use crate::vu::ResponseClass;
 const JSON_CACHE_KEY: &str = "__json";
 /// The hidden function that builds one of the [`LAZY_MEMBERS`], given its index.
 const BUILD_KEY: &str = "__build";
+/// The index with which that function builds the list of redirects, which is not a member.
+const REDIRECTS_INDEX: usize = LAZY_MEMBERS.len();
 
 type BuildMember = for<'js> fn(&Call<'js>, &Transfer) -> Result<Value<'js>>;
 
@@ -74,12 +76,35 @@ pub(crate) fn response<'js>(call: &Call<'js>, mut transfer: Transfer) -> Result<
     let response = Object::new_proto(call.ctx.clone(), Some(&prototype))?;
     response.set("status", reply.status)?;
     response.set("body", body?)?;
-    let build = call.function(move |call| match LAZY_MEMBERS.get(call.number(0)? as usize) {
-        Some((_, member)) => member(call, &transfer),
-        None => call.to_js(()),
+    let build = call.function(move |call| match call.number(0)? as usize {
+        index @ ..REDIRECTS_INDEX => LAZY_MEMBERS[index].1(call, &transfer),
+        REDIRECTS_INDEX => redirects(call, &transfer),
+        _ => call.to_js(()),
     });
     response.prop(BUILD_KEY, Property::from(build?))?;
     call.proxy(response, traps)
+}
+
+/// `http.redirectsOf(response)`, which k6 lacks. `loadtest race` needs it, and a new member would make the
+/// response differ from k6's. Returns `undefined` for any other value.
+pub(super) fn redirects_of<'js>(call: &Call<'js>) -> Result<Value<'js>> {
+    let Some(response) = call.arg(0).into_object() else { return call.to_js(()) };
+    match response.get::<_, Option<Function>>(BUILD_KEY)? {
+        Some(build) => build.call((REDIRECTS_INDEX,)),
+        None => call.to_js(()),
+    }
+}
+
+/// Lists the redirects that were followed, each as `{ status, url }`.
+fn redirects<'js>(call: &Call<'js>, transfer: &Transfer) -> Result<Value<'js>> {
+    let mut list = Vec::new();
+    for (status, url) in &transfer.redirects {
+        let redirect = Object::new(call.ctx.clone())?;
+        redirect.set("status", *status)?;
+        redirect.set("url", url)?;
+        list.push(redirect);
+    }
+    call.to_js(list)
 }
 
 /// Redacts the user and password, even in an invalid URL.

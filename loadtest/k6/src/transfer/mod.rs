@@ -31,6 +31,8 @@ pub(crate) struct Transfer {
     pub(crate) first_url: String,
     /// The first request, and one for each redirect.
     pub(crate) sent: Vec<Request>,
+    /// The status and the target of each redirect that was followed.
+    pub(crate) redirects: Vec<(u16, String)>,
     pub(crate) reply: Reply,
     outbox: Rc<Outbox>,
     /// The reply channel and the connection of the request in flight.
@@ -53,7 +55,9 @@ impl Transfer {
         let first_url = params.url.clone();
         let sent = Vec::with_capacity(1);
         let outbox = Rc::clone(outbox);
-        let mut transfer = Self { params, first_url, sent, reply: Reply::default(), outbox, pending: None };
+        let reply = Reply::default();
+        let mut transfer =
+            Self { params, first_url, sent, redirects: Vec::new(), reply, outbox, pending: None };
         match transfer.params.argument_error.take() {
             Some(argument_error) => transfer.reply = argument_error.into(),
             None => transfer.send(test),
@@ -68,7 +72,10 @@ impl Transfer {
                 Next::Wait => return false,
                 // A retry waits neither for the rate limit nor at a meeting point.
                 Next::Retry => self.submit(test, None, None),
-                Next::Redirect => self.send(test),
+                Next::Redirect => {
+                    self.redirects.push((self.reply.status, self.params.url.clone()));
+                    self.send(test);
+                }
                 Next::End => return true,
             }
         }

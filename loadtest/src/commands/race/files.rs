@@ -19,6 +19,7 @@ const MODULES: &[(&str, &str)] = &[
     ("notes.js", include_str!("../../../scripts/race/notes.js")),
     ("observations.js", include_str!("../../../scripts/race/observations.js")),
     ("problem.js", include_str!("../../../scripts/race/problem.js")),
+    ("redirects.js", include_str!("../../../scripts/race/redirects.js")),
     ("report.js", include_str!("../../../scripts/race/report.js")),
     ("run.js", include_str!("../../../scripts/race/run.js")),
     ("seats.js", include_str!("../../../scripts/race/seats.js")),

@@ -10,6 +10,7 @@ mod named_seats;
 mod observations;
 mod pass_criteria;
 mod problem_types;
+mod redirects;
 mod rounds;
 mod seats;
 pub(crate) mod shop;

@@ -42,6 +42,8 @@ pub(super) enum Reset {
     Late,
     /// The first two calls work. The others do nothing, and return this status.
     Stops(u16),
+    /// The second call, which precedes round 1, does nothing.
+    SkipsOnce,
 }
 
 /// The behaviour of a [`Shop`].
@@ -106,6 +108,7 @@ impl Shop {
         });
         let routes = axum::Router::new()
             .route("/buy/{buyer}/{seat}", post(handle_purchase))
+            .route("/redirect/{status}/{*target}", post(handle_redirect))
             .route("/reset", post(handle_reset))
             .route("/count", get(async |State(shop): State<Arc<Self>>| shop.sold().to_string()));
         tokio::spawn(axum::serve(listener, routes.with_state(Arc::clone(&shop))).into_future());
@@ -200,6 +203,10 @@ async fn handle_purchase(
     }
 }
 
+async fn handle_redirect(Path((status, target)): Path<(u16, String)>, _body: String) -> Response {
+    (StatusCode::from_u16(status).unwrap(), [("location", format!("/{target}"))]).into_response()
+}
+
 async fn handle_reset(State(shop): State<Arc<Shop>>) -> StatusCode {
     let mut records = shop.records.lock().unwrap();
     records.resets += 1;
@@ -208,7 +215,8 @@ async fn handle_reset(State(shop): State<Arc<Shop>>) -> StatusCode {
         Reset::Late if records.resets > 1 => {
             records.refusals_until_reset = shop.plan.seats + shop.plan.workers
         }
-        Reset::Works | Reset::Late | Reset::Stops(_) => {
+        Reset::SkipsOnce if records.resets == 2 => {}
+        Reset::Works | Reset::Late | Reset::Stops(_) | Reset::SkipsOnce => {
             records.free = shop.plan.seats;
             records.tickets.clear();
         }
