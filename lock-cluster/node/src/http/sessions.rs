@@ -105,9 +105,9 @@ pub(crate) async fn close(
 
 /// Acquire locks
 ///
-/// Acquires all of the locks or none, blocking for up to `wait_ms`. Disconnecting cancels the request. A
-/// retry with the same `acquire_id` refers to the same acquisition, even after a leader change, until the
-/// client acknowledges that id in a keep-alive.
+/// Acquires all of the locks or none, blocking for up to `wait_ms`. Disconnecting normally cancels the
+/// request, but it may still be granted, so retry or release it. A retry with the same `acquire_id` refers to
+/// the same acquisition, even after a leader change, until the client acknowledges that id in a keep-alive.
 ///
 /// `lock-held` occurs only if `wait_ms` is 0. `already-released` includes a `reason`: `released`, `abandoned`
 /// or `broken`.

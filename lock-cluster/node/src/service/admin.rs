@@ -92,8 +92,8 @@ impl<R: ServiceRt> LockService<R> {
         self.raise_token_floor(FencingToken::new(floor)).await
     }
 
-    /// Makes all later tokens higher than one that a client has seen. This has an effect only on a cluster
-    /// that has lost its data. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is clamped to it.
+    /// Makes all later tokens higher than one that a client has seen. A cluster that has lost its data
+    /// needs this. A token above [`CLIENT_TOKEN_FLOOR_MAX`] is clamped to it.
     pub(super) async fn ensure_tokens_above(&self, seen: FencingToken) -> Result<(), Problem> {
         let floor = seen.min(FencingToken::new(CLIENT_TOKEN_FLOOR_MAX));
         if floor <= self.inner.replica.look(LockState::last_token) {

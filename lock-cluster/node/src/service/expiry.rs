@@ -25,7 +25,7 @@ use crate::replica::{ClusterClock, Replica};
 use crate::runtime::ServiceRt;
 
 /// How often deadlines are checked. This counts towards the guarantee that a session expires within a second
-/// after its TTL.
+/// after its TTL, plus any election.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long cluster time may stand still before the leader advances it, while sessions are open. An election
 /// can lose this much, so it also counts towards that guarantee.
@@ -67,7 +67,8 @@ impl<R: ServiceRt> Expiry<R> {
     /// Proposes `Expire` if this member leads and one is needed. Starts the orphan cleanup once per term.
     async fn check(&mut self) {
         let Ok(term) = self.consensus.leader_term() else {
-            // Discard the failed `Abandon` commands: the next leader abandons orphaned acquires itself.
+            // Discard the failed `Abandon` commands. The next leader abandons the acquires that are still
+            // waiting. One that was granted holds its locks until it is released, or its session ends.
             self.queue.retries.commands().clear();
             return;
         };
@@ -131,7 +132,8 @@ async fn abandon_orphans<R: ServiceRt>(replica: Arc<Replica>, queue: Arc<Queue>,
     let cleanup = replica.orphan_cleanup();
     R::sleep(retry_window).await;
     for commands in cleanup.chunks(ABANDON_BATCH_SIZE) {
-        // This has no effect if this member has lost leadership, but the next leader does the same.
+        // This has no effect if this member has lost leadership, but the next leader does the same for
+        // the acquires that are still waiting.
         for abandon in commands {
             queue.push_without_reply(abandon.clone());
         }

@@ -225,7 +225,7 @@ impl<R: ServiceRt> LockService<R> {
         };
 
         match &result {
-            // A stopping member cannot propose, so the next leader must abandon the acquire.
+            // A stopping member cannot propose, so the next leader abandons the acquire if it still waits.
             Err(error) if error.reason == Reason::ShuttingDown => abandon_guard.disarm(),
             Err(error) if error.reason.outcome_unknown() => abandon_guard.defer_for_retry(consensus.clone()),
             _ => abandon_guard.disarm(),
