@@ -92,8 +92,10 @@ impl Schedule {
 pub(super) fn apply(args: &SaleArgs, script: Option<&Script>) -> anyhow::Result<GooseConfiguration> {
     let mut config = args.goose.clone();
     let steps = match test_plan(&config)?.or(script.map(Script::steps)) {
-        Some(steps) => {
+        Some(mut steps) => {
             reject_ramp_flags(args)?;
+            // goose would never leave a plateau of no length.
+            steps.dedup_by(|&mut (users, ms), &mut (users_before, _)| ms == 0 && users == users_before);
             Some(steps)
         }
         None => normalize_ramp_flags(&mut config, &Defaults::of(args))?,
@@ -250,5 +252,12 @@ mod tests {
         for words in ["sale --users 5 --run-time 1.5s", "sale --test-plan 5,500ms;5,1.5s;0,0"] {
             assert_eq!(test_plan(&config(words)).unwrap().unwrap(), [(5, 500), (5, 1500), (0, 0)], "{words}");
         }
+    }
+
+    #[test]
+    fn a_stage_of_no_length_is_skipped_unless_it_changes_the_number_of_users() {
+        let words = ["sale", "--test-plan", "2,1s;2,0s;2,0s;4,0s;4,1s;0,0s;0,0s"];
+        let config = apply(&testkit::parse_flags(words), None).unwrap();
+        assert_eq!(test_plan(&config).unwrap().unwrap(), [(2, 1000), (4, 0), (4, 1000), (0, 0)]);
     }
 }
