@@ -254,6 +254,7 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
+    use crate::observing::telemetry::rate_limit::with_counts;
     use crate::observing::telemetry::targets::{FRONT_DOOR, LOCK_ERRORS};
     use crate::{LogFormat, log_purchase};
 
@@ -338,6 +339,29 @@ mod tests {
             let counts = lines.iter().filter(|line| line.contains(level) && line.contains(message));
             assert_eq!(counts.count(), 1, "{level} {message}: {lines:#?}");
         }
+    }
+
+    #[test]
+    fn a_count_passes_any_filter_that_its_lines_pass() {
+        let targets: tracing_subscriber::filter::Targets = "off,checkout=info".parse().unwrap();
+        let limiter = Arc::new(RateLimiter::new(targets.clone()));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let layer = tracing_subscriber::fmt::layer().with_writer(file.reopen().unwrap());
+        let format = LineFormat { is_json: true, limiter: limiter.clone() };
+        let layer = layer.fmt_fields(JsonFields::new()).event_format(format);
+        let subscriber = tracing_subscriber::registry().with(with_counts(targets)).with(layer);
+        tracing::subscriber::with_default(subscriber, || {
+            for _ in 0..100 {
+                tracing::warn!(target: "checkout::http", "trouble");
+                tracing::info!(target: "checkout::domain::driver", "retrying");
+                tracing::warn!(target: "billing::http", "unwanted");
+            }
+            limiter.report();
+        });
+
+        let log = std::fs::read_to_string(file).unwrap();
+        assert!(log.contains("warnings omitted") && log.contains("purchase lines omitted"), "{log}");
+        assert!(!log.contains("unwanted"), "{log}");
     }
 
     #[test]

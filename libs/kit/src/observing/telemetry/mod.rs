@@ -66,6 +66,7 @@ fn init_with(args: &TelemetryArgs, default_filter: &str) {
     // The spans that identify a request stay enabled, whatever `RUST_LOG` says.
     let filter = filter.with_target(CONTEXT, Level::ERROR);
     let limiter = Arc::new(RateLimiter::new(filter.clone()));
+    let filter = rate_limit::with_counts(filter);
 
     let registry = tracing_subscriber::registry();
     let result = match traces_url(&args.otlp_endpoint, env_or_empty) {

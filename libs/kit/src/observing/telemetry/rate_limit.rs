@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tracing::{Level, Metadata};
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::Registry;
+use tracing_subscriber::filter::{FilterFn, LevelFilter, Targets, filter_fn};
+use tracing_subscriber::layer::Filter;
 
 use super::targets::{FRONT_DOOR, INJECTED_FAULTS, LOCK_ERRORS, PURCHASES};
 
@@ -116,11 +118,9 @@ impl RateLimiter {
             _ => return None,
         };
 
-        // The lines of `Self::report` use the same targets, and are recognized by this field.
-        let is_report = line.fields().field("omitted").is_some();
         let is_debug_enabled =
             [target, line.target()].iter().any(|name| self.filter.would_enable(name, &Level::DEBUG));
-        if is_report || is_debug_enabled { None } else { Some(kind) }
+        if is_count(line) || is_debug_enabled { None } else { Some(kind) }
     }
 
     /// Whether to write this line. If not, it is counted.
@@ -190,6 +190,19 @@ impl RateLimiter {
         let flooded = buckets.iter_mut().filter(|(_, bucket)| bucket.omitted > 0);
         flooded.map(|(source, bucket)| (source.clone(), mem::take(&mut bucket.omitted))).collect()
     }
+}
+
+/// Extends `targets` by the counts of omitted lines. A count can have another target than its lines, and
+/// exists only if those passed the filter.
+pub(super) fn with_counts(targets: Targets) -> FilterFn<impl Fn(&Metadata<'_>) -> bool> {
+    let level_max = Filter::<Registry>::max_level_hint(&targets).unwrap_or(LevelFilter::TRACE);
+    filter_fn(move |line| is_count(line) || targets.would_enable(line.target(), line.level()))
+        .with_max_level_hint(level_max)
+}
+
+/// Whether this is a line of [`RateLimiter::report`]. Its target does not tell.
+fn is_count(line: &Metadata<'_>) -> bool {
+    line.fields().field("omitted").is_some()
 }
 
 #[cfg(test)]
