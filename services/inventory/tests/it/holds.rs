@@ -127,6 +127,33 @@ testkit::for_each_engine! {
         shop.close().await;
     }
 
+    async fn a_cart_gets_nothing_if_any_of_its_events_sells_out_after_the_read(db: TestDb) {
+        let shop = Shop::open(&db, 1).await;
+        let cases = [(Strategy::Atomic, 0), (Strategy::Atomic, 1), (Strategy::Optimistic, 1)];
+        for (case, (strategy, contested)) in cases.into_iter().enumerate() {
+            let events = ["first", "second"].map(|name| format!("{name}-{case}"));
+            for event in &events {
+                shop.create_event(event, 1).await;
+            }
+
+            let breakpoint = Breakpoint::at(&shop.urls, SECTION).await;
+            let both = cart("ann", &[(&events[0], 1), (&events[1], 1)]);
+            let slow = shop.place_paused(&breakpoint, 0, &format!("slow-{case}"), &both, strategy);
+            breakpoint.reached_by(1).await;
+            let one = cart("ben", &[(&events[contested], 1)]);
+            shop.place(0, &format!("fast-{case}"), &one, strategy).await.is(201);
+            breakpoint.release().await;
+
+            slow.await.expect("no panic").problem(409, "sold-out");
+            for (index, event) in events.iter().enumerate() {
+                let stock = shop.stock(event).await;
+                stock.assert_consistent();
+                assert_eq!(stock.held, i64::from(index == contested), "{strategy}, {event}");
+            }
+        }
+        shop.close().await;
+    }
+
     async fn a_buyer_gets_no_more_than_the_limit(db: TestDb) {
         let shop = Shop::open(&db, 2).await;
         for strategy in [Strategy::Atomic, Strategy::Optimistic] {
