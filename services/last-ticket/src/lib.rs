@@ -56,6 +56,8 @@ const SLOW_START_WARNING_AFTER: Duration = Duration::from_secs(3);
 const SERVICE_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// At shutdown, the longest that the other services wait for checkout to capture its last payments.
 const CHECKOUT_HEAD_START_MAX: Duration = Duration::from_secs(2);
+/// The instances that stop first.
+const CHECKOUT_NAMES: [&str; 2] = ["checkout-1", "checkout-2"];
 
 /// A running shop.
 #[derive(Debug)]
@@ -150,7 +152,7 @@ impl Shop {
             service.join().await.with_context(|| format!("{name} did not stop cleanly"))
         };
         let (checkouts, others): (Vec<_>, Vec<_>) =
-            self.services.into_iter().partition(|(name, _)| name.starts_with("checkout"));
+            self.services.into_iter().partition(|(name, _)| CHECKOUT_NAMES.contains(name));
         let mut service_results = join_all(checkouts.into_iter().map(join)).await;
         self.upstream_shutdown.cancel();
         service_results.extend(join_all(others.into_iter().map(join)).await);
@@ -213,8 +215,8 @@ impl Shop {
             ("inventory-2", &inventory, inventory::start_in(run_id, config.inventory(1), stop_later())),
             ("billing-1", &main_runtime, billing::start(config.billing(0), stop_later())),
             ("billing-2", &main_runtime, billing::start(config.billing(1), stop_later())),
-            ("checkout-1", &main_runtime, checkout::start(config.checkout(0), stop())),
-            ("checkout-2", &main_runtime, checkout::start(config.checkout(1), stop())),
+            (CHECKOUT_NAMES[0], &main_runtime, checkout::start(config.checkout(0), stop())),
+            (CHECKOUT_NAMES[1], &main_runtime, checkout::start(config.checkout(1), stop())),
             ("the front door", &front_door, boxoffice::start(config.boxoffice(), stop())),
         ];
         for (name, runtime, startup) in startups {

@@ -179,6 +179,16 @@ fn each_violation_fails_its_invariant() {
 }
 
 #[test]
+fn the_page_knows_the_sentence_for_a_sale_without_fencing_tokens() {
+    let mut records = small_sale();
+    inventory(&mut records).accepted_tokens.clear();
+    let sentence = &audit(&records).invariants["I8"].detail;
+
+    let script = str::from_utf8(ticketing_page::file("explore/audit.js").unwrap()).unwrap();
+    assert!(script.contains(&format!("const NO_TOKENS = \"{sentence}\";")), "update audit.js: {sentence}");
+}
+
+#[test]
 fn the_damage_is_counted() {
     let mut records = small_sale();
     ledger(&mut records).totals[COMPLETED].captures = 3;
