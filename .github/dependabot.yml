@@ -3,6 +3,7 @@ version: 2
 updates:
   - package-ecosystem: cargo
     directory: /
+    open-pull-requests-limit: 1
     schedule:
       interval: monthly
     groups:
@@ -10,6 +11,7 @@ updates:
         update-types: [patch]
   - package-ecosystem: npm
     directory: /
+    open-pull-requests-limit: 1
     schedule:
       interval: monthly
     groups:
@@ -17,6 +19,7 @@ updates:
         update-types: [minor, patch]
   - package-ecosystem: github-actions
     directory: /
+    open-pull-requests-limit: 1
     schedule:
       interval: monthly
     groups:

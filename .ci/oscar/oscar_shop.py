@@ -92,7 +92,7 @@ def running(postgres_url, log):
 
 def install():
     if not (VENV / "bin/pip").exists():
-        venv.create(VENV, with_pip=True, symlinks=True)
+        venv.create(VENV, clear=True, with_pip=True, symlinks=True)
     pip = [VENV / "bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
     subprocess.run([*pip, "--no-compile", "--no-deps", "-r", HERE / "requirements.txt"], check=True)
 

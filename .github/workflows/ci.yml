@@ -39,7 +39,7 @@ jobs:
             container: rust:1-bookworm # this stage unpacks packages of Debian
     runs-on: ubuntu-24.04
     container: ${{ matrix.container }}
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with:
@@ -48,6 +48,7 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
         with:
+          cache-on-failure: true
           key: ${{ matrix.stages }}
       - name: Let the tests make their own namespaces, for a full disk and for a network
         if: matrix.stages == 'test machines'
@@ -59,7 +60,7 @@ jobs:
   # The cargo commands of CONTRIBUTING.md, with the oldest Rust that we promise.
   quick:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 120
     env:
       RUSTUP_TOOLCHAIN: "1.94" # `rust-version` in Cargo.toml
       LAST_TICKET_NO_SKIPS: "1"
@@ -69,6 +70,8 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
       - name: Let the tests of a full disk mount a file system in their own namespace
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/install test
@@ -87,7 +90,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     # An older Ubuntu, because the programs need at least the glibc that they were built with. docs/install.md names its version.
     container: ubuntu:22.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
       - name: Install Git, a C compiler and Rust
         run: |
@@ -102,6 +105,8 @@ jobs:
         with:
           persist-credentials: false
       - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
       - run: packaging/archive
       - run: PROGRAMS=target/release .ci/check-install archive
       - uses: actions/upload-artifact@v7
@@ -115,13 +120,15 @@ jobs:
     if: github.event_name != 'pull_request'
     runs-on: macos-15
     continue-on-error: true
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
       - run: packaging/archive
       - uses: actions/upload-artifact@v7
         with:
@@ -136,7 +143,7 @@ jobs:
       matrix:
         from: [git, packages]
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with:
@@ -156,7 +163,7 @@ jobs:
           - { os: ubuntu-24.04, arch: amd64 }
           - { os: ubuntu-24.04-arm, arch: arm64 }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
+    timeout-minutes: 120
     permissions:
       contents: read
       packages: write

@@ -23,7 +23,7 @@ jobs:
   # The README's commands as a newcomer runs them: no cache, and only the servers that the machine happens to have.
   stable:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with:
