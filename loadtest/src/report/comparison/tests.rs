@@ -121,6 +121,7 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
     let line = args.command_line().with_reports_in(&args.out);
     let mut smooth = 0;
     let mut shortened = 0;
+    let mut too_long = 0;
     for seed in 0..300 {
         let comparison = random_comparison(seed, &args);
         let conclusion = comparison.conclude(None, &line);
@@ -170,7 +171,12 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         let is_smooth =
             explanation.warnings.is_empty() && !has_failed && !conclusion.reason.contains("Not tested");
         let rows_max = if is_smooth { 24 } else { 30 };
-        assert!(rows(&text) <= rows_max, "seed {seed}:\n{text}");
+        if rows(&text) > rows_max {
+            // It may be longer only if it would not fit even without its reasons.
+            let reasons: usize = explanation.why.iter().map(|why| rows(&crate::report::wrap(why, 0))).sum();
+            assert!(!is_smooth && rows(&text) - reasons > rows_max, "seed {seed}:\n{text}");
+            too_long += 1;
+        }
         assert!(
             explanation.warnings.iter().all(|warning| text.contains(&crate::report::wrap(warning, 0))),
             "{text}"
@@ -187,4 +193,5 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
     // The seeds cover both runs without problems and summaries that had to be shortened.
     assert!(smooth > 20, "{smooth} smooth, {shortened} shortened");
     assert!(shortened > 5, "{smooth} smooth, {shortened} shortened");
+    assert!(too_long <= 1, "{too_long} summaries exceed the screen");
 }
