@@ -50,7 +50,7 @@ pub struct ExperimentReport {
     pub same: String,
     /// The result of each side (variant).
     pub sides: Vec<SideReport>,
-    /// Whether the user selected the sides with a flag. The summary then gives each of them a line.
+    /// Whether the user chose the sides' strategies. The summary then gives each of them a line.
     #[serde(skip)]
     pub has_chosen_sides: bool,
     /// The times of the partition, the election and the sales, if the experiment partitioned the leader.

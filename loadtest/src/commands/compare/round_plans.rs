@@ -94,10 +94,10 @@ pub(crate) fn sides(experiment: Experiment, args: &CompareArgs) -> Vec<(&'static
     }
 }
 
-/// Whether the user gave the flag that selects this experiment's sides.
+/// Whether the user chose the strategies of the service that this experiment tests.
 pub(crate) fn has_chosen_sides(experiment: Experiment, args: &CompareArgs) -> bool {
     (experiment.compares_strategies() && args.given.strategies)
-        || (experiment.tests_charge_lock() && args.charge_strategy.is_some())
+        || (!experiment.is_about_seats() && args.charge_strategy.is_some())
 }
 
 /// Describes the settings that all sides share. For `leader-fails`, these are the settings of its sale.

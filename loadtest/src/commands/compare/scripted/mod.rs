@@ -319,7 +319,7 @@ async fn run_script(
     Ok((outcome, watcher))
 }
 
-/// Formats one row per run, followed by the runs' notes and the findings of their audits.
+/// Formats one row per run, followed by the findings of their audits and their other notes.
 fn table(runs: &[Run]) -> String {
     let headers = ["verdict", "strategy", "seats", "sold", "oversold", "extra charges", "thresholds"];
     let text_columns = 2;
@@ -346,9 +346,9 @@ fn table(runs: &[Run]) -> String {
         }
         table.add_row(row);
 
-        let mut findings = verdict::findings(&run.events);
-        findings.retain(|finding| !run.notes.contains(finding));
-        for note in run.notes.iter().chain(&findings) {
+        let findings = verdict::findings(&run.events);
+        let other_notes = run.notes.iter().filter(|note| !findings.contains(note));
+        for note in findings.iter().chain(other_notes) {
             notes += &report::wrap(&format!("{}: {note}", run.strategy), 2);
         }
     }

@@ -16,6 +16,10 @@ use crate::evaluation::caveats::list;
 use crate::evaluation::conclusion::State;
 use crate::measurements::comparison::{ExperimentReport, SideReport, side_name};
 
+/// Explains "untested" beside a count of 0.
+const PASS_RULE: &str =
+    "To pass, the strategy, the charge strategy and the payment keys must all guarantee that.";
+
 /// The main result of a comparison.
 pub(super) struct Summary {
     /// The columns in which a side ran.
@@ -160,10 +164,9 @@ impl<'a> Scenario<'a> {
             return None;
         }
 
-        let lucky = lines.iter().filter(|line| line.damage == "0" && line.verdict == State::Untested);
-        let lucky: Vec<_> = lucky.map(|line| line.strategy.to_owned()).collect();
-        let note = (!lucky.is_empty())
-            .then(|| format!("{} had no damage, but these settings do not guarantee that.", list(&lucky)));
+        let untested = lines.iter().filter(|line| line.damage == "0" && line.verdict == State::Untested);
+        let names: Vec<_> = untested.map(|line| line.strategy.to_owned()).collect();
+        let note = (!names.is_empty()).then(|| format!("{} had no damage. {PASS_RULE}", list(&names)));
         Some(List { heading: format!("{}, by strategy ({})", self.damage_name(), self.label), lines, note })
     }
 

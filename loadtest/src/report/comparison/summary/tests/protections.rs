@@ -51,6 +51,7 @@ extra charges on cards, by strategy (50 buyers click twice):
   unique  A unique constraint instead of a lock     0    pass
 ";
     assert_eq!(summary(&reports), expected);
+    assert_eq!(Summary::of(&[race(flags, Experiment::LostReply, None)]).lists.len(), 2);
 }
 
 #[test]
@@ -70,7 +71,7 @@ fn all_strategies_fit_80_columns_and_luck_is_no_pass() {
         };
         assert!(line_of(name).ends_with(ending), "{name}: {text}");
     }
-    assert!(text.ends_with("redis had no damage, but these settings do not guarantee that.\n"), "{text}");
+    assert!(text.contains("\nredis had no damage. To pass, the strategy, "), "{text}");
 }
 
 #[test]
