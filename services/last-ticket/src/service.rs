@@ -128,6 +128,7 @@ impl Service {
     /// # Errors
     /// The service cannot start, or a part of it failed.
     pub(crate) async fn run(self, shutdown: CancellationToken) -> anyhow::Result<()> {
+        self.check_lock_urls()?;
         if let Self::Inventory(args) = &self {
             check_strategy(&args.config, &args.member.node)?;
         }
@@ -150,6 +151,21 @@ impl Service {
             Self::Boxoffice(_) => return None,
         };
         Some((&service.database_url, wait.database_wait))
+    }
+
+    /// Rejects a malformed URL, which the lock client would report only when it first connects.
+    fn check_lock_urls(&self) -> anyhow::Result<()> {
+        let cluster = match self {
+            Self::Inventory(args) => &args.config.guard.cluster,
+            Self::Billing(args) => &args.config.locks.cluster,
+            Self::Checkout(args) => &args.config.locks.cluster,
+            // The gateway takes no locks, and the front door checks all its URLs.
+            Self::Gateway(_) | Self::Boxoffice(_) => return Ok(()),
+        };
+        for url in cluster.lock_urls.iter().filter(|url| !url.trim().is_empty()) {
+            input::http_url(url).map_err(|cause| anyhow::anyhow!("--lock-urls: {cause}"))?;
+        }
+        Ok(())
     }
 
     async fn wait_for_database(&self) -> anyhow::Result<()> {

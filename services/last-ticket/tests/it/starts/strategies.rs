@@ -20,6 +20,16 @@ fn inventory(dir: &Path) -> Command {
 }
 
 #[tokio::test]
+async fn a_malformed_lock_url_is_rejected_before_any_data_exists() {
+    let dir = tempfile::tempdir().unwrap();
+    let urls = "http://127.0.0.1:1;http://127.0.0.1:2";
+    let error = startup_error(inventory(dir.path()).args(["--lock-urls", urls])).await;
+
+    assert!(error.contains("--lock-urls") && error.contains("http://HOST:PORT"), "{error}");
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
+}
+
+#[tokio::test]
 async fn a_strategy_without_its_server_is_rejected_before_any_data_exists() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
