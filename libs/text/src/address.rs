@@ -29,11 +29,19 @@ pub fn host_and_port(text: &str) -> Result<String, String> {
         wrong(format!("{port:?} is not a port"))
     } else if host.parse::<Ipv6Addr>().is_ok() {
         Ok(format!("[{host}]:{port}"))
-    } else if DnsName::try_from(host).is_ok() || SHORT_FORMS.contains(&host) {
+    } else if is_host_name(host) || SHORT_FORMS.contains(&host) {
         Ok(address.to_owned())
     } else {
         wrong(format!("{host:?} is not a host name or an IP address"))
     }
+}
+
+/// Whether this is a name, and not a mistyped IPv4 address.
+fn is_host_name(host: &str) -> bool {
+    let is_numeric = host.chars().all(|c| c.is_ascii_digit() || c == '.');
+    // `DnsName` forbids a number as the last label, but Docker has names such as `shop_lock.1`.
+    let with_suffix = format!("{}.test", host.strip_suffix('.').unwrap_or(host));
+    !is_numeric && DnsName::try_from(with_suffix).is_ok()
 }
 
 #[cfg(test)]
@@ -42,8 +50,9 @@ mod tests {
 
     #[test]
     fn an_address_has_a_name_or_an_ip_address() {
-        let unchanged = "127.0.0.1:8601 0.0.0.0:0 127.1:1 localhost:1 Lock-3:65535 shop_lock_1:8601 4f2a9c:8601 \
-                         lock-0.lock.default.svc.cluster.local.:8601 [::1]:8601 [fe80::1%2]:8601";
+        let unchanged = "127.0.0.1:8601 0.0.0.0:0 127.1:1 localhost:1 Lock-3:65535 shop_lock_1:8601 \
+                         shop_lock.1:8601 4f2a9c:8601 lock-0.lock.default.svc.cluster.local.:8601 \
+                         [::1]:8601 [fe80::1%2]:8601";
         for text in unchanged.split(' ') {
             assert_eq!(host_and_port(text).as_deref(), Ok(text));
         }

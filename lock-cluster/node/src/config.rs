@@ -56,6 +56,11 @@ fn parse_member(text: &str) -> Result<Member, String> {
             "this lists several members: repeat --member for each, or separate them with spaces".into()
         );
     }
+    if addresses.ends_with(',') {
+        return Err(
+            "a space separates members, so write no comma before it, and no space inside a member".into()
+        );
+    }
     let [peer_addr, client_addr] = addresses.split(',').collect::<Vec<_>>()[..] else {
         return Err("a member has two addresses, with one comma between them".into());
     };
@@ -333,6 +338,7 @@ mod tests {
         let cases = [
             ("1=a:8601,a:8501,2=b:8602,b:8502", "repeat --member for each"),
             ("1=a:8601,a:8501;2=b:8602,b:8502", "repeat --member for each"),
+            ("1=a:8601,a:8501,", "a space separates members"),
             ("1=a:8601,b:8601,c:8601", "two addresses"),
             ("1=a:8601,a:8501;b:8502", r#""a:8501;b" is not a host name"#),
             ("1=a:8601;b:8602,a:8501", r#""a:8601;b" is not a host name"#),
