@@ -198,7 +198,8 @@ fn normalize_ramp_flags(
     config.users = None;
     config.no_reset_metrics = false;
     let ramp_up_ms = ramp_ms(users, increase, config.increase_rate.take())?;
-    let run_ms = run.unwrap_or_default().as_millis() as u64;
+    // Round up, because goose takes a run time of 0 as unlimited.
+    let run_ms = run.unwrap_or_default().as_nanos().div_ceil(1_000_000) as u64;
     let ramp_down_ms = ramp_ms(users, decrease, config.decrease_rate.take())?;
     Ok(Some(vec![(users, ramp_up_ms), (users, run_ms), (0, ramp_down_ms)]))
 }
@@ -249,6 +250,7 @@ mod tests {
     fn durations_may_be_fractional() {
         let config = |words: &str| apply(&testkit::parse_flags(words.split(' ')), None).unwrap();
         assert_eq!(config("sale --run-time 1.5m").run_time.as_deref(), Some("90"));
+        assert_eq!(test_plan(&config("sale --users 5 --run-time 500us")).unwrap().unwrap()[1], (5, 1));
         for words in ["sale --users 5 --run-time 1.5s", "sale --test-plan 5,500ms;5,1.5s;0,0"] {
             assert_eq!(test_plan(&config(words)).unwrap().unwrap(), [(5, 500), (5, 1500), (0, 0)], "{words}");
         }
