@@ -99,7 +99,11 @@ export function valueAt(answer, place) {
 /** Describes a response in one line, without the secrets of its request. @param {Response} res */
 export function show(res, most = 140) {
   if (!res.status) return `no response (${oneLine(res.error)})`;
-  const target = redirectOf(res).replace(/=[^&]{16,}/g, '=…');
+  // A shop may encode the request's query differently when it repeats it, so hide those values by name.
+  const sentNames = res.request.url.match(/(?<=[?&])[^&=]*=/g) ?? [];
+  const target = redirectOf(res)
+    .replace(/(?<=[?&])([^&=]*=)[^&]*/g, (pair, name) => (sentNames.includes(name) ? `${name}***` : pair))
+    .replace(/=[^&]{16,}/g, '=…');
   const text = hide(`${target} ${contentOf(res)}`, secretsOf(res), '***');
   // A long string, such as a stack trace, would hide the fields behind it.
   return oneLine(`${res.status} ${text.replace(/("[^"]{200})[^"]+/g, '$1…')}`, most);

@@ -22,13 +22,14 @@ async fn a_purchase_that_is_sent_on_is_no_evidence_and_the_advice_names_its_targ
     ];
     for_each_concurrent(cases, async |(redirect, target, effect)| {
         let shop = Shop::start(SAFE).await;
-        let (status, output) = race(&shop, &format!("redirect/{redirect}/{target}"), "").await;
+        let (status, output) = race(&shop, &format!("redirect/{redirect}/{target}?key=s3cret!"), "").await;
 
         assert_eq!(status, Some(exit::UNKNOWN), "{output}");
         assert!(has_phrase(&output, &format!("redirected the purchases with {redirect}")), "{output}");
         assert!(has_phrase(&output, effect), "{output}");
         assert!(output.contains(&format!("\n{}/{target}\n", shop.origin)), "{output}");
         assert!(!output.contains("--sold-text") && !output.contains(" ms."), "{output}");
+        assert!(!output.contains("s3cret"), "{output}");
     })
     .await;
 }

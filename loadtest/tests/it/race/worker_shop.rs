@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use tokio::sync::Semaphore;
@@ -42,8 +42,6 @@ pub(super) enum Reset {
     Late,
     /// The first two calls work. The others do nothing, and return this status.
     Stops(u16),
-    /// The second call, which precedes round 1, does nothing.
-    SkipsOnce,
 }
 
 /// The behaviour of a [`Shop`].
@@ -203,8 +201,10 @@ async fn handle_purchase(
     }
 }
 
-async fn handle_redirect(Path((status, target)): Path<(u16, String)>, _body: String) -> Response {
-    (StatusCode::from_u16(status).unwrap(), [("location", format!("/{target}"))]).into_response()
+/// Like Flask, this encodes the query again.
+async fn handle_redirect(Path((status, target)): Path<(u16, String)>, uri: Uri, _body: String) -> Response {
+    let query = uri.query().map(|query| format!("?{}", query.replace('!', "%21"))).unwrap_or_default();
+    (StatusCode::from_u16(status).unwrap(), [("location", format!("/{target}{query}"))]).into_response()
 }
 
 async fn handle_reset(State(shop): State<Arc<Shop>>) -> StatusCode {
@@ -215,8 +215,7 @@ async fn handle_reset(State(shop): State<Arc<Shop>>) -> StatusCode {
         Reset::Late if records.resets > 1 => {
             records.refusals_until_reset = shop.plan.seats + shop.plan.workers
         }
-        Reset::SkipsOnce if records.resets == 2 => {}
-        Reset::Works | Reset::Late | Reset::Stops(_) | Reset::SkipsOnce => {
+        Reset::Works | Reset::Late | Reset::Stops(_) => {
             records.free = shop.plan.seats;
             records.tickets.clear();
         }
