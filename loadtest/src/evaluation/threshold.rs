@@ -5,6 +5,8 @@
 //! threshold becomes one check in the conclusion.
 
 mod ticket_time;
+#[cfg(test)]
+mod verdict_tests;
 
 use std::fmt;
 

@@ -11,6 +11,7 @@ mod observations;
 mod pass_criteria;
 mod problem_types;
 mod redirects;
+mod round_verdicts;
 mod rounds;
 mod seats;
 pub(crate) mod shop;

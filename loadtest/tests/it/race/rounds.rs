@@ -30,14 +30,6 @@ async fn a_pass_says_how_often_the_last_seat_was_contested() {
     .await;
 }
 
-#[tokio::test]
-async fn an_unknown_round_ends_the_run_although_the_next_would_pass() {
-    let shop = Shop::start(Plan { reset: Reset::SkipsOnce, ..SAFE }).await;
-    let (status, output) = shop.race(&["--rounds=2", RESET, "--twice=0"], "/".as_ref()).await;
-    assert_eq!(status, exit::UNKNOWN, "{output}");
-    assert!(output.contains("Round 1 of 2:  answers"), "{output}");
-}
-
 #[thorough::only]
 #[tokio::test]
 async fn the_first_oversell_ends_the_run_and_its_tickets_stay() {
