@@ -197,3 +197,17 @@ fn announce_inherited_url(args: &RunArgs) {
         errln!("the script gets the environment variable BASE_URL: {}", without_password(&url));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::evaluation::conclusion::State;
+
+    #[test]
+    fn a_request_that_the_metrics_omit_makes_the_result_unknown() {
+        for (abandoned_requests, verdict) in [(0, State::Untested), (1, State::Unknown)] {
+            let outcome = Outcome { abandoned_requests, ..Outcome::default() };
+            assert_eq!(conclude(&outcome, 0).verdict, verdict);
+        }
+    }
+}

@@ -240,6 +240,17 @@ fn the_storm_is_judged_with_the_burst() {
 }
 
 #[test]
+fn a_second_result_for_a_double_click_fails_although_the_audit_is_clean() {
+    let mut evidence = correct_round(Strategy::Raft);
+    evidence.plan.clicks = 2;
+    assert_eq!(round(&evidence).verdict, StrategyVerdict::Pass);
+
+    let second_result = evidence.burst.records[0].clone();
+    evidence.burst.records.push(second_result);
+    assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
+}
+
+#[test]
 fn a_strategy_is_as_good_as_its_worst_round() {
     let passing_round = || round(&correct_round(Strategy::Raft));
     let mut no_audit = correct_round(Strategy::Raft);

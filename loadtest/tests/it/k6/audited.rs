@@ -125,6 +125,31 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
 }
 
 #[tokio::test]
+async fn a_clean_audit_is_no_pass_without_overlap_safe_keys_and_all_purchases() {
+    // (the purchases of one VU, the verdict in `script.json`, the verdict in the table)
+    let cases = [
+        ("buy(['gala']);", "pass", "untested"),
+        ("buy(['gala'], { 'Payment-Key': 'fresh' });", "race not reproduced", "untested"),
+        ("buy(['gala']); http.post('CLOSED/v1/purchases');", "unknown", "unknown"),
+    ];
+    for_each_concurrent(cases, async |(purchases, verdict, shown)| {
+        let toy = ToyShop::start(None).await;
+        let (_socket, closed_url) = crate::closed_port();
+        let purchases = purchases.replace("CLOSED", &closed_url);
+        let folder = buyers_script(&format!(
+            "export default () => {{ if (__VU > 1) return; create('gala', 5); {purchases} }};"
+        ));
+        let args = format!("compare --script s.js --strategies raft --target {}", toy.base());
+        let (_, output) = loadtest(&args, folder.path()).await;
+
+        let runs = std::fs::read(folder.path().join("script.json")).unwrap();
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(&runs).unwrap()[0]["verdict"], verdict);
+        assert!(has_row(&output, &format!("{shown} raft 5 1 0 0")), "{output}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_busy_shop_makes_a_run_unknown_unless_the_script_retries() {
     let toy = ToyShop::start(Some(Defect::IsBusyAtFirst)).await;
     // The mock is busy only for events whose id begins with `round`. In the first case, only one buyer

@@ -15,5 +15,6 @@ mod round_verdicts;
 mod rounds;
 mod seats;
 pub(crate) mod shop;
+mod verdict_inputs;
 mod verdicts;
 mod worker_shop;

@@ -207,3 +207,11 @@ fn a_paused_holder_that_never_wrote_has_not_tested_the_check() {
     let report = experiment(&correct_round(Strategy::Raft), Race::PausedHolder { was_overtaken: true });
     assert_eq!(report.verdict, Unknown);
 }
+
+#[test]
+fn an_oversold_seat_shows_that_a_paused_holder_wrote() {
+    let mut evidence = correct_round(Strategy::RaftUnfenced);
+    evidence.audits = Some(vec![audit(&evidence.plan, 3)]);
+    let report = experiment(&evidence, Race::PausedHolder { was_overtaken: true });
+    assert_eq!(report.checks[RACE].verdict, Verdict::Pass);
+}

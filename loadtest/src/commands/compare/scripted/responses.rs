@@ -170,6 +170,7 @@ mod tests {
             (Some(201), Some(0), "the audit counts no new ticket: are the keys those of earlier purchases?"),
             (Some(202), Some(0), "the purchases that returned 202 got no ticket"),
             (Some(503), None, "1 of 1 purchases were rejected: 1 × 503; no response had a ticket"),
+            (Some(400), None, "1 of 1 purchases were rejected: 1 × 400; the script bought nothing"),
             (None, None, "1 of 1 purchases got no response"),
         ];
         for (status, sold, expected) in cases {
