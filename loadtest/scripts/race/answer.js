@@ -100,9 +100,9 @@ export function valueAt(answer, place) {
 export function show(res, most = 140) {
   if (!res.status) return `no response (${oneLine(res.error)})`;
   // A shop may encode the request's query differently when it repeats it, so hide those values by name.
-  const sentNames = res.request.url.match(/(?<=[?&])[^&=]*=/g) ?? [];
+  const sentNames = new Set(res.request.url.match(/(?<=[?&])[^&=]*=/g));
   const target = redirectOf(res)
-    .replace(/(?<=[?&])([^&=]*=)[^&]*/g, (pair, name) => (sentNames.includes(name) ? `${name}***` : pair))
+    .replace(/(?<=[?&])([^&=]*=)[^&]*/g, (pair, name) => (sentNames.has(name) ? `${name}***` : pair))
     .replace(/=[^&]{16,}/g, '=…');
   const text = hide(`${target} ${contentOf(res)}`, secretsOf(res), '***');
   // A long string, such as a stack trace, would hide the fields behind it.

@@ -52,3 +52,20 @@ async fn rounds_behind_a_redirect_check_the_reset_and_stop_after_the_first() {
     assert_eq!(status, Some(exit::UNKNOWN), "{output}");
     assert!(output.contains("Reset check passed") && output.contains("Round 1 of 3:"), "{output}");
 }
+
+#[thorough::only]
+#[tokio::test]
+async fn a_redirected_step_with_a_meeting_point_is_no_evidence_either() {
+    let shop = Shop::start(SAFE).await;
+    let folder = tempfile::tempdir().unwrap();
+    assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
+
+    let path = folder.path().join("own-shop.js");
+    let step = "buyer.get('/redirect/308/count', { tags: { together: 'cart' } });";
+    let steps = format!("const shop = {{ prepare(buyer) {{ {step} }},");
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("const shop = {", &steps)).unwrap();
+    let (status, output) = shop.race(&["--script=own-shop.js"], folder.path()).await;
+
+    assert_eq!(status, exit::UNKNOWN, "{output}");
+    assert!(output.contains("redirected the steps with the tag `together` with 308"), "{output}");
+}
