@@ -61,7 +61,7 @@ async fn a_redirected_step_with_a_meeting_point_is_no_evidence_either() {
     assert_eq!(loadtest("race --init", folder.path()).await.0, Some(exit::OK));
 
     let path = folder.path().join("own-shop.js");
-    let step = "buyer.get('/redirect/308/count', { tags: { together: 'cart' } });";
+    let step = "buyer.post('/redirect/308/count', '', { tags: { together: 'cart' } });";
     let steps = format!("const shop = {{ prepare(buyer) {{ {step} }},");
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("const shop = {", &steps)).unwrap();
     let (status, output) = shop.race(&["--script=own-shop.js"], folder.path()).await;
