@@ -59,9 +59,10 @@ pub(crate) struct Harness {
 }
 
 impl Harness {
-    /// Connects to the shop of `--target`. Without one, or if the lab needs its own, starts a shop.
+    /// Uses the shop of `--target`. Without one, or if the lab needs its own, starts a shop.
     pub(crate) async fn open(
         args: &LabArgs,
+        target: Option<Shop>,
         needs_own_shop: bool,
         start_shop: StartShop,
     ) -> anyhow::Result<Self> {
@@ -69,14 +70,8 @@ impl Harness {
         let pager = Pager::new(args);
 
         let mut own_shop = None;
-        let address =
-            args.target.as_deref().map(input::browser_url).transpose().map_err(anyhow::Error::msg)?;
-        let target = match address {
-            Some(address) => Some(Shop::new(&address)?.without_retries().base_without_page().await),
-            None => None,
-        };
-        let url = match &target {
-            Some(url) if !needs_own_shop => url.clone(),
+        let shop = match &target {
+            Some(shop) if !needs_own_shop => shop.clone(),
             target => {
                 if target.is_some() {
                     pager.note(localize(words::NOT_TARGET));
@@ -86,33 +81,22 @@ impl Harness {
                 let shop = start_shop(dir.path().to_owned()).await?;
                 let url = shop.front_door();
                 own_shop = Some((shop, dir));
-                url
+                Shop::new(&url)?
             }
         };
 
-        let authorization = args.presenter.authorization()?;
-        let shop = Shop::new(&url)?.authorized(authorization.clone());
-        let display_shop =
-            Shop::new(target.as_ref().unwrap_or(&url))?.authorized(authorization).without_retries();
-        let harness = Self {
+        Ok(Self {
             lang: args.lang,
+            display_shop: target.as_ref().unwrap_or(&shop).without_retries(),
             shop,
             lock_token: args.lock_token.clone(),
             pager,
-            display_shop,
             findings: Findings::default(),
             own_shop,
             has_isolated: AtomicBool::new(false),
             has_delayed: AtomicBool::new(false),
             tether: Tether::new()?,
-        };
-
-        // Fail early if the shop is unreachable, or does not allow fault injection.
-        let url = input::without_password(&url);
-        let faults = harness.shop.without_retries().faults().await;
-        let faults = faults.with_context(|| format!("{url}: {}", localize(words::NO_SHOP)))?;
-        ensure!(faults["enabled"] == true, "{url}: {}", localize(words::NO_FAULTS));
-        Ok(harness)
+        })
     }
 
     /// Removes the faults injected into the lock cluster, and stops the shop if this lab started it.

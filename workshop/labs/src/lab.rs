@@ -1,6 +1,7 @@
 //! Runs one lab: opens the shop, takes the guess, runs the experiment, and explains the result.
 
 use anyhow::{anyhow, bail};
+use buyers::Shop;
 use exercises::{Lang, plan};
 use kit_output::{errln, outln};
 use tokio_util::sync::CancellationToken;
@@ -18,7 +19,7 @@ use crate::{
 /// The lab during which the shop's web page shows the members' logs.
 const LEADER_LOST_LAB: usize = 4;
 /// The lab that crashes a checkout instance, and therefore always starts its own shop.
-const CRASH_LAB: usize = 10;
+pub(crate) const CRASH_LAB: usize = 10;
 
 /// Returns the title without the lab's number, which an audience would mistake for a workshop step number.
 pub(crate) fn title(page: &Page, lang: Lang) -> String {
@@ -31,13 +32,14 @@ pub(crate) async fn run(
     number: usize,
     guess: Option<usize>,
     args: &LabArgs,
+    target: Option<Shop>,
     start_shop: StartShop,
     stop: &CancellationToken,
 ) -> anyhow::Result<Effect> {
     let lang = args.lang;
     let shows_log = number == LEADER_LOST_LAB;
     let needs_own_shop = number == CRASH_LAB;
-    let harness = Harness::open(args, needs_own_shop, start_shop).await?;
+    let harness = Harness::open(args, target, needs_own_shop, start_shop).await?;
     let tasks = TaskTracker::new();
 
     let lab = async {

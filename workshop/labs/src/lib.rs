@@ -16,6 +16,7 @@
 //! | `words` | the words that the labs print, in English and Spanish |
 //! | `terminal`, `keyboard`, `options` | format paragraphs and tables, read lines, and parse a guess |
 //! | `pager` | prints the results, and waits until the learner has read them |
+//! | `target` | checks the shop of `--target` |
 //! | `harness` | the shop of a lab, and what labs do with it |
 //! | `projector` | what the shop's page and the phones show of a lab |
 //! | `own_shop` | what a lab needs from the program that starts its shop |
@@ -45,6 +46,7 @@ mod race;
 mod second_half;
 mod slow_work;
 mod sql_shop;
+mod target;
 mod terminal;
 mod words;
 pub mod workshop;
@@ -192,9 +194,11 @@ async fn run_lab(number: &str, args: &LabArgs, start_shop: StartShop) -> anyhow:
         return Ok(ExitCode::SUCCESS);
     }
     let guess = args.guess.as_deref().map(|guess| parse_guess(guess, &page, lang)).transpose()?;
+    let needs_faults = number != lab::CRASH_LAB;
+    let target = target::connect(args, needs_faults).await?;
 
     outln!("{}\n\n{}", lab::title(&page, lang), guess::question(&page));
-    let effect = lab::run(number, guess, args, start_shop, &shutdown::on_signal()?).await?;
+    let effect = lab::run(number, guess, args, target, start_shop, &shutdown::on_signal()?).await?;
 
     let lab = plan::Part::Lab(number);
     let program = lang.keep_in(program());

@@ -31,7 +31,7 @@ pub(super) async fn show(
 
     outln!();
     let args = LabArgs::for_workshop(lang, database.clone());
-    let effect = lab::run(number, guess, &args, start_shop, &screen.stop).await;
+    let effect = lab::run(number, guess, &args, None, start_shop, &screen.stop).await;
 
     let retry_keys = tr!(lang, "Enter try again · s skip", "Enter repetir · s saltar");
     let (keys, on_enter) = match effect {
