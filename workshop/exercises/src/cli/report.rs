@@ -288,8 +288,10 @@ impl Report<'_> {
 
         let text = tr!(
             lang,
-            "Orders tried: {interleaving_count}. Cases: {worlds}. Bounds: 2 copies; {faults}.",
-            "Órdenes probados: {interleaving_count}. Casos: {worlds}. Límites: 2 copias; {faults}."
+            "Orders tried: {interleaving_count}. Cases: {worlds}. Bounds: 2 copies; {faults}. Crashes are \
+             not tested.",
+            "Órdenes probados: {interleaving_count}. Casos: {worlds}. Límites: 2 copias; {faults}. No se \
+             prueba qué pasa si el programa muere."
         );
         if is_exhaustive(summaries) {
             return paragraph(&text);

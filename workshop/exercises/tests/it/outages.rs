@@ -27,6 +27,7 @@ fn a_charge_without_a_reply_is_neither_paid_nor_failed() {
         folder
             .run(&format!("6 -- python3 attempts.py {attempt}"))
             .shows(status, text)
-            .shows(status, "outage");
+            .shows(status, "outage")
+            .shows(status, "Crashes"); // the bounds say that they are not tested
     });
 }
