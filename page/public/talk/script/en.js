@@ -247,9 +247,9 @@ export default {
           "On each red card, the second click read before the first had written. So two clicks became two purchases. Now checkout takes a lock on the purchase key first.",
       },
       {
-        line: "Two things stop it: one key, and a lock on that key.",
+        line: "One key stops it, with a lock or a unique constraint.",
         notes:
-          "It is the same race as for the seats, but this lock is named after the purchase key. The second click waits for it, and then finds the first purchase. With a new key for each click, Ana would pay twice under any lock. A unique index on the key could replace the lock. We leave it out so that the lock's effect shows.",
+          "It is the same race as for the seats, but this lock is named after the purchase key. The second click waits for it, and then finds the first purchase. With a new key for each click, Ana would pay twice under any lock. With a unique constraint on the key, the database refuses the second purchase, and you need no lock.",
       },
     ],
   },
@@ -407,11 +407,11 @@ export default {
           [
             "Few shops add a distributed lock",
             "Only if work is too long for a transaction, or programs share no database.",
-            "Writes must check the version, or an unshared token stored with the read.",
+            "A lock can expire, so writes still need a check, such as a version check.",
           ],
         ],
         notes:
-          "Every shop needs number 1. Subtract from the stored value, and never write back a number that you have read. Numbers 2 and 3 add to this. A shop with one database and a payment API needs no distributed lock. No lock makes writes in two places atomic. Use a saga: steps that can be undone, as in docs/sql-shop.md.",
+          "Every shop needs number 1, and one with a database and a payment API needs no distributed lock. A token can replace the version check only if each request has its own, and stores it in the row before it reads. No lock makes writes in two places atomic. Use a saga: steps that can be undone, as in docs/sql-shop.md.",
       },
       {
         question: "Where to go next",

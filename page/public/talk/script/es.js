@@ -247,9 +247,9 @@ export default {
           "En cada tarjeta roja, el segundo clic leyó antes de que el primero escribiera. Así, dos clics se volvieron dos compras. Ahora caja toma primero un bloqueo sobre la clave de compra.",
       },
       {
-        line: "Lo evitan dos cosas: una sola clave y su bloqueo.",
+        line: "Lo evita una clave, con bloqueo o restricción única.",
         notes:
-          "Es la misma carrera de los asientos, pero aquí se bloquea la clave de compra. El segundo clic espera, y después encuentra la primera compra. Con una clave nueva por clic, Ana pagaría dos veces con cualquier bloqueo. Bastaría un índice único sobre la clave: lo omitimos para que se vea el efecto del bloqueo.",
+          "Es la misma carrera de los asientos, pero aquí se bloquea la clave de compra. El segundo clic espera, y después encuentra la primera compra. Con una clave nueva por clic, Ana pagaría dos veces con cualquier bloqueo. Con una restricción única sobre la clave, la base de datos rechaza la segunda compra sin bloqueo.",
       },
     ],
   },
@@ -407,11 +407,11 @@ export default {
           [
             "Rara vez: añade un bloqueo distribuido",
             "Solo si una transacción duraría demasiado, o no hay base de datos común.",
-            "La escritura debe exigir la versión, o un token no compartido, guardado al leer.",
+            "El bloqueo puede caducar: comprueba cada escritura, por ejemplo su versión.",
           ],
         ],
         notes:
-          "Toda tienda necesita el punto 1. Resta del valor guardado, y nunca escribas un número ya leído. El 2 y el 3 se añaden. Con una base de datos y una API de pagos, no hace falta un bloqueo distribuido. Ningún bloqueo vuelve atómicas las escrituras en dos lugares. Usa una saga: pasos reversibles, como en docs/sql-shop.md.",
+          "Toda tienda necesita el punto 1. Con una base de datos y una API de pagos, no hace falta un bloqueo distribuido. Un token reemplaza a la versión solo si cada petición tiene el suyo y lo guarda en la fila antes de leer. Ningún bloqueo vuelve atómicas las escrituras en dos lugares. Usa una saga: pasos reversibles, como en docs/sql-shop.md.",
       },
       {
         question: "Por dónde seguir",
