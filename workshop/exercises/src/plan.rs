@@ -1,7 +1,7 @@
 //! The order of the workshop: what a learner does after each lab and each exercise.
 //!
-//! The labs and the judge both print their last lines from here. A test compares them with the plans in
-//! `workshop/README.md` and `workshop/LEEME.md`.
+//! The labs and the judge both print their last lines from here. A test compares them with the schedules in
+//! `workshop/teacher`.
 
 use std::ops::RangeInclusive;
 use std::path::Path;

@@ -18,8 +18,8 @@ const QUESTIONS_MINUTES: usize = 15;
 
 // The columns of a timetable. The step is empty in a row that is not part of the plan, such as questions.
 const TIME: usize = 0;
-const STEP: usize = 1;
-const TITLE: usize = 2;
+const TITLE: usize = 1;
+const STEP: usize = 2;
 
 /// The cells of a Markdown table, row by row.
 type Table = Vec<Vec<String>>;
@@ -38,10 +38,10 @@ fn tables(page: &str) -> Vec<Table> {
     tables.map(|table| table[2..].iter().map(cells).collect()).collect()
 }
 
-/// Returns each plan with its timetable and its length in minutes. The timetables are the page's last two
-/// tables.
-fn plans(page: &str) -> [(&'static [Part], Table, usize); 2] {
-    let [short, whole] = tables(page).last_chunk().unwrap().clone();
+/// Returns each plan with its timetable and its length in minutes. The timetables are the last two tables of
+/// the teacher's guide.
+fn plans(name: &str) -> [(&'static [Part], Table, usize); 2] {
+    let [short, whole] = tables(&format!("teacher/{name}.md")).last_chunk().unwrap().clone();
     [(SHORT, short, 90), (WHOLE, whole, 240)]
 }
 
@@ -55,6 +55,21 @@ fn title(part: Part, lang: Lang) -> String {
         Exercise(number) => Task::title(number, lang).to_owned(),
         Worksheet => heading("worksheet.md").split_once(": ").unwrap().1.to_owned(),
     }
+}
+
+/// Returns a part's section of the teacher's notes, which end the guide and follow the whole plan.
+fn notes(part: Part, name: &str) -> String {
+    let guide = read(&format!("teacher/{name}.md"));
+    let (_, notes) = guide.rsplit_once("\n## ").unwrap();
+    let sections: Vec<_> = notes.split("\n### ").skip(1).collect();
+    assert_eq!(sections.len(), WHOLE.len());
+    sections[WHOLE.iter().position(|other| *other == part).unwrap()].to_owned()
+}
+
+/// Returns the anchor of the heading that is the first line of a section, as GitHub generates it.
+fn anchor(section: &str) -> String {
+    let heading = section.lines().next().unwrap().to_lowercase().replace(' ', "-");
+    heading.replace(|c: char| !c.is_alphanumeric() && c != '-', "")
 }
 
 /// Returns the time of a timetable row, such as `1:30`, in minutes.
@@ -112,39 +127,53 @@ fn each_part_ends_with_the_command_of_the_next_one_in_both_plans() {
 }
 
 #[test]
-fn the_plans_have_the_steps_and_titles_of_the_list() {
-    for (lang, _, page) in LANGS {
-        for (plan, mut table, _) in plans(page) {
+fn the_timetables_have_the_steps_and_titles_of_the_list_and_link_to_their_notes() {
+    for (lang, name, _) in LANGS {
+        for (plan, mut table, _) in plans(name) {
             table.retain(|row| !row[STEP].is_empty());
             assert_eq!(table.len(), plan.len());
             for (index, (row, part)) in table.iter().zip(plan).enumerate() {
                 assert_eq!(numbers(&row[STEP]), [index + 1]);
-                assert!(row[TITLE].contains(&title(*part, lang)), "{part:?}: {row:?}");
-                assert_eq!(row[TITLE].contains("/lab-"), matches!(part, Lab(_)), "{row:?}");
+                assert!(row[TITLE].starts_with(&format!("[{} (", title(*part, lang))), "{part:?}: {row:?}");
+                assert!(row[TITLE].ends_with(&format!("](#{})", anchor(&notes(*part, name)))), "{row:?}");
             }
         }
     }
 }
 
 #[test]
-fn the_teachers_notes_have_the_title_the_steps_and_the_command_of_each_part() {
+fn the_teachers_notes_have_the_title_of_each_part_and_the_command_and_page_of_each_lab() {
     for (lang, name, _) in LANGS {
-        let notes = read(&format!("teacher/{name}.md"));
-        let sections: Vec<_> = notes.split("\n### ").skip(1).collect();
-        assert_eq!(sections.len(), WHOLE.len());
-        for (section, part) in sections.iter().zip(WHOLE) {
-            let lines: Vec<_> = section.lines().collect();
-            let heading = lines[0];
-            let subtitle = lines[1];
-            assert!(heading.starts_with(&title(*part, lang)), "{section}");
+        for &part in WHOLE {
+            let section = notes(part, name);
+            assert!(section.starts_with(&title(part, lang)), "{section}");
 
-            // The subtitle has the part's step number in each plan, and for a lab also its command.
-            let steps = [SHORT, WHOLE].map(|plan| Some(plan.iter().position(|other| other == part)? + 1));
-            let steps: Vec<_> = steps.into_iter().flatten().collect();
-            assert_eq!(numbers(subtitle.split('`').next().unwrap()), steps, "{section}");
+            let subtitle = section.lines().nth(1).unwrap();
             let command = format!("`{}`", part.command("last-ticket", lang));
             assert_eq!(subtitle.contains(&command), matches!(part, Lab(_)), "{section}");
+            if let Lab(number) = part {
+                assert!(subtitle.contains(&format!("(../labs/{name}/lab-{number:02}.md)")), "{section}");
+            }
         }
+    }
+}
+
+#[test]
+fn the_lecture_has_time_for_its_labs_and_links_to_their_notes() {
+    for (_, name, _) in LANGS {
+        let lecture = tables(&format!("teacher/{name}.md")).remove(1);
+        assert_eq!(start_minute(lecture.last().unwrap()), 90);
+
+        let mut labs = Vec::new();
+        for rows in lecture.windows(2) {
+            let row = &rows[0];
+            let Some((_, arguments)) = row[TITLE].split_once("-- lab ") else { continue };
+            let number = numbers(arguments)[0];
+            assert!(start_minute(&rows[1]) - start_minute(row) >= LAB_MINUTES[number - 1], "{row:?}");
+            assert!(row[TITLE].contains(&format!("](#{})", anchor(&notes(Lab(number), name)))), "{row:?}");
+            labs.push(number);
+        }
+        assert_eq!(labs, [8, 7], "the talk reveals the answers of most other labs");
     }
 }
 
@@ -167,7 +196,7 @@ fn the_list_of_the_exercises_agrees_with_the_whole_plan() {
 
 #[test]
 fn each_plan_has_time_for_its_start_for_each_step_and_for_questions() {
-    for (plan, table, minutes) in LANGS.into_iter().flat_map(|(.., page)| plans(page)) {
+    for (plan, table, minutes) in LANGS.into_iter().flat_map(|(_, name, _)| plans(name)) {
         assert_eq!(start_minute(table.last().unwrap()), minutes);
 
         let mut question_minutes = 0;

@@ -13,6 +13,7 @@ mod distance;
 mod failover;
 mod isolation;
 mod learner;
+mod lecture;
 mod small_terminal;
 mod sql_shop;
 mod stopped;
@@ -29,8 +30,8 @@ use serde_json::{Value, json};
 use service_kit::Secret;
 use testkit::{DEADLINE, StallWatch};
 
-use crate::support::AllInOne;
 use crate::support::client::send_retrying;
+use crate::support::{AllInOne, ApiClient};
 
 /// The exit status of a lab that ran, but did not show its effect.
 const EXIT_EFFECT_NOT_SEEN: i32 = 1;
@@ -137,14 +138,17 @@ fn shop_address(stdout: &str) -> &str {
     link.split('/').next().unwrap()
 }
 
-/// Returns a shop that waits between the read and the write of the stock, so that the race does not depend on
-/// the machine.
+/// Makes a shop wait between the read and the write of the stock, so that the race does not depend on the
+/// machine.
+async fn widen_race(api: &ApiClient, token: &str) {
+    let request = api.request(Method::PUT, "/v1/faults/inventory.critical-section");
+    send_retrying(request.bearer_auth(token).json(&json!({ "effect": "delay=30ms" }))).await.is(200);
+}
+
+/// Returns a [`shop_with_tokens`] whose race is certain.
 async fn shop_with_a_race() -> (AllInOne, String) {
     let (shop, url) = shop_with_tokens().await;
-    let request = shop.api.request(Method::PUT, "/v1/faults/inventory.critical-section");
-    send_retrying(request.bearer_auth(PRESENTER_TOKEN).json(&json!({ "effect": "delay=30ms" })))
-        .await
-        .is(200);
+    widen_race(&shop.api, PRESENTER_TOKEN).await;
     (shop, url)
 }
 
@@ -375,6 +379,7 @@ fn lab_12_charges_a_double_click_twice_without_the_lock() {
         printed.contains("without a lock 2 × 49.00 EUR 2 with a lock on the purchase key 1 × 49.00 EUR 1")
     );
     assert!(printed.contains("The right answer is B: 98 €."));
+    assert!(printed.contains("A unique constraint on the key does the same"));
 }
 
 #[thorough::only]
@@ -458,5 +463,5 @@ fn a_lab_reports_an_unreachable_target_without_its_password() {
     let printed = String::from_utf8_lossy(&output.stderr);
     assert!(printed.contains("no shop answers there"), "{printed}");
     assert!(!printed.contains("hunter2"), "{printed}");
-    assert!(!String::from_utf8_lossy(&output.stdout).contains("hunter2"), "{printed}");
+    assert!(output.stdout.is_empty(), "the lab must fail before its question: {output:?}");
 }

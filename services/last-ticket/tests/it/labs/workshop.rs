@@ -36,7 +36,7 @@ pub(super) fn read(folder: &Path, file: &str) -> String {
     fs::read_to_string(folder.join(file)).unwrap_or_default()
 }
 
-fn workshop_file(file: &str) -> String {
+pub(super) fn workshop_file(file: &str) -> String {
     fs::read_to_string(format!("{}/../../workshop/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
