@@ -103,8 +103,7 @@ export function sideBySide(sales, sideOf) {
  */
 
 /**
- * Says whether a completed purchase has its seat alone. `number` is missing if the purchase has no seat
- * number.
+ * Says whether a completed purchase has its seat alone. `number` is missing if the seat number is not known.
  * @param {Room} room
  * @param {{ available_read?: number, written_at?: string }} timings of the purchase
  * @returns {{ look: "" | "good" | "unsure" | "bad", number?: number, times: number }}
@@ -118,9 +117,11 @@ export function judgeSeat({ event, read_at: readAt, is_protected: isProtected, c
     timings.available_read && !event.returned ? capacity - timings.available_read + 1 : undefined;
   const times = repeated.find((seat) => seat.number === number)?.times ?? 1;
   const isCurrent = !timings.written_at || Date.parse(readAt) > Date.parse(timings.written_at);
-  // Here two purchases read the same number only if a seat became free again between them.
   if (isProtected && addsUp) {
-    return { look: isCurrent ? "good" : "", number: times > 1 ? undefined : number, times: 1 };
+    // After a hold is released, as for a declined card, two buyers of different seats can read the same
+    // number. Only a comparison with all purchases rules that out, except for seat 1: no seat was held then.
+    const isKnown = number === 1 || (isCurrent && !held && counted >= sold && times === 1);
+    return { look: isCurrent ? "good" : "", number: isKnown ? number : undefined, times: 1 };
   }
   if (times > 1) return { look: "bad", number, times };
   const isAlone = isCurrent && counted >= sold && (addsUp || (number && !held));

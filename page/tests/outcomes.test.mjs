@@ -58,6 +58,24 @@ test("the outcomes in Explore", (t) =>
       assert.deepEqual({ sold, charged }, { sold: 1, charged: 1 });
     });
 
+    await inBuy("a declined card does not give two buyers one seat number", "waltz", 5, async (page) => {
+      const alone = ["Your seat", "The seat is yours alone."];
+      // The seat stays reserved until the bank can decline the card.
+      await shop.call("PUT", BANK, { effect: "error=503" });
+      const declined = shop.buy("waltz", "card_declined").catch(() => {});
+      await shows(page, "#stock-held", 1);
+      await press(page, "Buy");
+      await shows(page, "#stock-held", 2);
+      await shop.call("DELETE", BANK);
+      await declined;
+      await shows(page, "#stock dd", [1, 0, 4, 0]);
+      await shows(page, ".ticket :is(b, p + p)", alone);
+      await page.fill("[name=buyer]", "Ben");
+      await press(page, "Buy");
+      await shows(page, ".ticket [translate=no]", "Ben");
+      await showsInBoth(page, "after-decline", ".ticket :is(b, p + p)", alone, /^Tu asiento\|/);
+    });
+
     await inBuy("Buy says that it waits", "ballet", 5, async (page) => {
       await page.route("**/v1/purchases", () => {});
       await press(page, "Buy");

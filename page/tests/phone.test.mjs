@@ -282,7 +282,7 @@ test("the phones", (t) =>
       await shows(phone, "h1", POLL.question);
       await shop.createEvent("room-raft-3", 10);
       await Promise.all(phones.map((page) => page.click("#buy")));
-      for (const page of phones) await hasTicket(page, "good", /once|una vez/);
+      for (const page of phones) await hasTicket(page, "good", /\d\|.*(once|una vez)/);
       const seats = await Promise.all(phones.map(async (page) => (await page.textContent("#seat")).at(-1)));
       const { sold, available } = await shop.audit("room-raft-3");
       assert.deepEqual([seats.sort(), sold, available], [["1", "2"], 2, 8]);

@@ -154,11 +154,27 @@ test("a phone is green only if no other purchase has its seat", () =>
 
     const owners = purchases.filter(({ seat }) => seat === mine.seat).length;
     const why = JSON.stringify({ room, purchases, mine, verdict });
-    assert.equal(verdict.number, mine.seat, why);
+    const isCompared = counted.length === purchases.length && !isOld;
+    assert.equal(verdict.number, isProtected && !isCompared && mine.seat > 1 ? undefined : mine.seat, why);
     if (verdict.look === "good") assert(owners === 1 && !isOld, why);
     if (verdict.look === "bad") assert(verdict.times > 1 && verdict.times <= owners, why);
-    if (counted.length === purchases.length && !isOld) {
+    if (isCompared) {
       assert.deepEqual([verdict.look, verdict.times], [owners > 1 ? "bad" : "good", owners], why);
     }
     return verdict.look;
   }));
+
+test("a protected sale gives no seat number to the second buyer who has read it", () => {
+  // Ana read 9 while Bob held a seat. His card was declined, so Ben reads 9 too.
+  const ben = { available_read: 9, written_at: "2030-01-01T00:00:04Z" };
+  for (const [moment, second, held, sold, counted, repeated] of [
+    ["before Ben's hold", 3, 0, 1, 1, []],
+    ["during Ben's hold", 5, 1, 1, 1, []],
+    ["before Ben is counted", 5, 0, 2, 1, []],
+    ["after Ben is counted", 5, 0, 2, 2, [{ number: 2, times: 2 }]],
+  ]) {
+    const event = { capacity: 10, available: 10 - held - sold, held, sold };
+    const room = { event, read_at: `2030-01-01T00:00:0${second}Z`, is_protected: true, counted, repeated };
+    assert.equal(judgeSeat(room, ben).number, undefined, moment);
+  }
+});

@@ -202,7 +202,7 @@ test("a visitor's clicks in Explore", (t) =>
     });
 
     await t.test("a second purchase takes one click, and a double click makes no third", async () => {
-      await doubleClick(button(page, AGAIN), () => shows(page, ".ticket b, #repeated", "Seat 2"));
+      await doubleClick(button(page, AGAIN), () => shows(page, ".ticket b, #repeated", "Your seat"));
       await press(page, "Buy");
       await shows(page, "#repeated", /^2 requests, one purchase/);
       await checkGala(2);
