@@ -88,6 +88,47 @@ test("the outcomes in Explore", (t) =>
       );
     });
 
+    await inBuy("a result is not known only if some attempt may have bought", "polka", 5, async (page) => {
+      const unavailable = (json) => (route) =>
+        route.fulfill({ status: 503, headers: { "retry-after": "1" }, json });
+      const refuse = unavailable({ type: "/problems/lock-unavailable", detail: "nothing was done" });
+      const unknown = /^No ticket yetThe result is not known/;
+      const answers = page.locator("#answers li");
+      async function buy(name, answer) {
+        const count = await answers.count();
+        await page.route("**/v1/purchases", answer, { times: 1 });
+        await press(page, name);
+        await answers.nth(count).waitFor();
+      }
+      for (const first of [
+        (route) => route.abort(),
+        unavailable({ type: "/problems/outcome-unknown", outcome: "unknown" }),
+        (route) => route.fulfill({ status: 503 }),
+      ]) {
+        await buy((await answers.count()) ? "Buy again, as a new order" : "Buy", first);
+        await shows(page, "#ticket", unknown);
+        await buy("Buy", refuse);
+        await shows(page, "#ticket", unknown);
+      }
+
+      await page.route("**/v1/purchases", refuse);
+      await page.route("**/v1/purchases", () => {}, { times: 1 });
+      await Promise.all([page.waitForRequest("**/v1/purchases"), page.click("#buy-again")]);
+      await page.reload();
+      await shows(page, "#ticket", unknown);
+
+      await page.click("#buy-again");
+      await showsInBoth(
+        page,
+        "nothing-done",
+        "#ticket p",
+        "The shop did not take the order, and charged nothing.",
+        "La tienda no aceptó el pedido y no cobró nada.",
+      );
+      // The link to Spanish has reloaded the page, which must not repeat a refused order.
+      await shows(page, "#answers .status", "503");
+    });
+
     await inBuy("a wrong stock is explained, and the lock is not blamed", "tango", 100, async (page) => {
       await page.selectOption("#buy .strategies", "none");
       await whileSlow(shop, "checkout", "1s", () =>

@@ -19,6 +19,7 @@ import { explain, ifEnglish, t } from "../words.js";
  *   strategy: string,
  *   ms: number,
  *   replayed: boolean,
+ *   retryAfterMs: number,
  *   servedBy: string | null,
  * }} Answer
  * @typedef {import("../phone/sale.js").Completed & {
@@ -34,12 +35,21 @@ import { explain, ifEnglish, t } from "../words.js";
 const SAFE = ["raft", "unique"];
 const STORED = "order";
 
-/** @type {(answer: Answer) => boolean} Whether the purchase may still succeed. */
+/**
+ * Whether the shop guarantees that it did nothing, by the rule of `Problem::failure` in libs/kit.
+ * @type {(answer: Answer) => boolean}
+ */
+const didNothing = ({ status, retryAfterMs, body }) =>
+  status === 503 && retryAfterMs > 0 && body?.outcome !== "unknown";
+
+/** @type {(answer: Answer) => boolean} Whether this request may have bought, or may still buy. */
 export const isOpen = (answer) =>
-  [0, 202].includes(answer.status) || answer.status >= 500 || slug(answer) === "purchase-in-progress";
+  [0, 202].includes(answer.status) ||
+  (answer.status >= 500 && !didNothing(answer)) ||
+  slug(answer) === "purchase-in-progress";
 
 /** @type {(answer: Answer) => boolean} An answer such as 401 says nothing about an earlier try. */
-const decides = (answer) => [201, 402, 409].includes(answer.status) && !isOpen(answer);
+const decides = (answer) => [201, 402, 409, 422].includes(answer.status) && !isOpen(answer);
 
 /** @type {(answer: Answer) => boolean} The shop also says `sold-out` if a smaller order would succeed. */
 export const hasTooFewSeats = (answer) =>
@@ -91,7 +101,9 @@ export class Order {
 
   /** Whether only another request can tell what the shop has done. */
   get isUnknown() {
-    return !this.purchaseId && this.answers.every(isOpen);
+    const { sent, answers, purchaseId } = this;
+    // A reload loses the answers to the requests in progress.
+    return !purchaseId && !answers.some(decides) && (answers.length < sent || answers.some(isOpen));
   }
 
   /** @returns {string | undefined} The answer "in progress" also names the purchase. */
@@ -153,7 +165,7 @@ export function drawOutcome(order) {
 }
 
 /** @type {(order: Order) => string[]} Returns a headline, and the sentences below it. */
-function whyNoTicket({ reading, answers, waiting, purchaseId }) {
+function whyNoTicket({ reading, answers, waiting, purchaseId, isUnknown }) {
   if (reading?.purchase.status === "cancelled") {
     return [
       t("Your purchase was cancelled."),
@@ -170,9 +182,10 @@ function whyNoTicket({ reading, answers, waiting, purchaseId }) {
   }
   const answer = answers.find(decides) ?? (waiting ? undefined : answers.at(-1));
   if (!answer || purchaseId) return [t("Waiting for the shop…")];
-  if (isOpen(answer)) {
+  if (isUnknown) {
     return [t("No ticket yet"), t("The result is not known. Press “Buy” to send the same order again.")];
   }
+  if (didNothing(answer)) return [t("No ticket"), t("The shop did not take the order, and charged nothing.")];
   if (hasTooFewSeats(answer)) return [t("Not enough seats"), whyRefused(answer), t("Order fewer tickets.")];
   // The server's titles are English. Their translations are whole sentences.
   return [ifEnglish(answer.body?.title) ?? whyRefused(answer)];

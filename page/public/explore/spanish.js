@@ -254,6 +254,7 @@ Object.assign(SPANISH, {
   "Waiting for the shop…": "Esperando a la tienda…",
   "No ticket yet": "Aún sin boleto",
   "No ticket": "Sin boleto",
+  "The shop did not take the order, and charged nothing.": "La tienda no aceptó el pedido y no cobró nada.",
   "Not enough seats": "No hay suficientes asientos",
   "not enough seats": "faltan asientos",
   "You asked for {0} seats, but only 1 was free.": "Pediste {0} asientos, pero solo quedaba 1.",
