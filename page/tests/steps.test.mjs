@@ -112,6 +112,21 @@ test("two requests, step by step", (t) =>
       await shows(page, "#holder, .race .gold", "no lock");
     });
 
+    await t.test("the second accepted write is named at once, and a refused one is no harm", async () => {
+      const undecided = /^(Choose who|The vote is closed|Vote at)/;
+      await play(page, "AABBA", { protection: "none" });
+      await shows(page, "#result", undecided);
+      await play(page, "B");
+      await shows(page, "#result[data-look=bad]", "Ana and Ben now both hold the seat.");
+      await checkScreens("steps-both", [PROJECTOR]);
+      await play(page, "AABBAB", { protection: "database" });
+      await shows(page, ".doing.refused", "refused: the row has changed");
+      await shows(page, "#result", undecided);
+      await play(page, "AABBAB", { challenge: "pay-twice", protection: "none" });
+      await shows(page, "#result[data-look=bad]", "Each click has saved a purchase.");
+      await play(page, "", { challenge: "sell-twice" });
+    });
+
     await t.test("SQLite offers no transaction", async () => {
       const offered = await page
         .locator("[name=protection] option:enabled")

@@ -364,6 +364,8 @@ Object.assign(SPANISH, {
   "Vote at {0}": "Vota en {0}",
   "Press a “Step” button to begin.": "Pulsa un botón «Avanza» para empezar.",
   "Choose who takes the next step.": "Elige quién da el siguiente paso.",
+  "Ana and Ben now both hold the seat.": "Ahora Ana y Ben tienen reservado el mismo asiento.",
+  "Each click has saved a purchase.": "Cada clic guardó una compra.",
   "{0}’s card:": "Tarjeta de {0}:",
   "Lock: {0}": "Bloqueo: {0}",
   "Votes: {0} yes, {1} no": "Votos: {0} sí, {1} no",

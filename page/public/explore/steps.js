@@ -192,8 +192,22 @@ function drawVote(shown) {
   const next = shown.columns.every(({ answer }) => answer) ? "" : "Choose who takes the next step.";
   const otherwise = isClosed && yes + no > 0 ? "The vote is closed." : next;
   const hint = !scene ? "Press a “Step” button to begin." : isInviting ? "Vote at {0}" : otherwise;
-  say(find("#result"), result || t(hint, invitation.address));
-  find("#result").dataset.look = look;
+  const harm = result ? "" : describeHarm(shown);
+  say(find("#result"), result || harm || t(hint, invitation.address));
+  find("#result").dataset.look = harm ? "bad" : look;
+}
+
+/**
+ * The audit waits for the end of both purchases, but the picture is red from the second accepted write on.
+ * @param {Scene} scene
+ */
+function describeHarm({ setup, columns }) {
+  // A purchase that ends without a ticket undoes its write.
+  const haveBothWritten = columns.every(
+    ({ steps, answer }) => steps.some(({ step }) => step === "written") && (!answer || answer === "ticket"),
+  );
+  if (!haveBothWritten) return "";
+  return t(isAboutSeats(setup) ? "Ana and Ben now both hold the seat." : "Each click has saved a purchase.");
 }
 
 /** Returns the menus to their first choices. */
