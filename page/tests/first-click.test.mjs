@@ -196,6 +196,15 @@ test("the first click", (t) =>
         await fits(phone, "steps-es");
       });
 
+      await t.test("the options of the guess take no click, so they have no button's frame", async () => {
+        await page.goto("/");
+        await play(page, "guess");
+        const option = page.locator("#picture g", { has: page.getByText("11 to 20") });
+        assert.equal(await option.locator(":not(text)").count(), 0);
+        await shows(page, "#picture .t46", ["A)", "10 at most", "B)", "11 to 20", "C)", "Over 20"]);
+        await page.goto("/explore");
+      });
+
       await t.test("Play along has a way back to the same slide, and a guest has none", async () => {
         await phone.goto("/buy");
         await shows(phone, "header a", "EN");

@@ -1,7 +1,7 @@
 // The buyers before a sale: all of them in front of the seats, or in the queue of each instance's mutex.
 
 import { t } from "../words.js";
-import { arrow, box, disc, group, icon, line, moved, paragraph, picture, text } from "./draw.js";
+import { arrow, box, group, icon, line, moved, paragraph, picture, text } from "./draw.js";
 import { HALF } from "./half.js";
 
 /** @type {(count: number, draw: (at: number) => SVGElement) => SVGElement[]} */
@@ -19,15 +19,10 @@ export function drawGuess({ buyers, capacity }, options) {
     arrow(620, 684, 304, "thick soft"),
     text(726, 186, "t32 bold", seats),
     ...times(capacity, (at) => icon("seat", 767 + 102 * (at % 5), 292 + 94 * Math.floor(at / 5), 1, "grey")),
+    line("M64 450H1216", "thin edge"),
+    // The room answers on its phones. In a frame, an option would look like a button.
     ...options.map((option, at) =>
-      moved(
-        64 + 392 * at,
-        444,
-        box(0, 0, 368, 148, "outline", 22),
-        disc(60, 74, 38, "ink"),
-        text(60, 90, "t46 bold middle white", "ABC"[at]),
-        text(114, 90, "t46 bold", option),
-      ),
+      moved(64 + 408 * at, 544, text(0, 0, "t46 soft", `${"ABC"[at]})`), text(62, 0, "t46 bold", option)),
     ),
   ]);
 }
