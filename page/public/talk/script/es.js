@@ -407,7 +407,7 @@ export default {
           [
             "Rara vez: añade un bloqueo distribuido",
             "Solo si una transacción duraría demasiado, o no hay base de datos común.",
-            "El bloqueo puede caducar: comprueba cada escritura, por ejemplo su versión.",
+            "El bloqueo puede caducar: controla cada escritura, por ejemplo con la versión.",
           ],
         ],
         notes:
