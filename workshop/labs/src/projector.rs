@@ -42,8 +42,8 @@ pub(crate) struct Findings {
 pub(crate) fn body(title: &str, page: &Page, phase: Phase, findings: &Findings, lang: Lang) -> Value {
     // The page replaces these numbers with letters.
     let guesses: Vec<_> =
-        (1..).zip(&page.guesses).map(|(number, guess)| format!("{number}. {guess}")).collect();
-    let mut lab = json!({ "title": title, "question": page.question, "guesses": guesses });
+        (1..).zip(&page.guesses).map(|(number, guess)| format!("{number}. {}", plain(guess))).collect();
+    let mut lab = json!({ "title": title, "question": plain(&page.question), "guesses": guesses });
 
     match phase {
         Phase::Question => {}
@@ -57,10 +57,15 @@ pub(crate) fn body(title: &str, page: &Page, phase: Phase, findings: &Findings, 
             lab["scenes"] = json!(findings.scenes.get_or_init(Vec::new));
             // The shop counts the options from 0.
             lab["right"] = json!(right.ok().map(|number| number - 1));
-            lab["why"] = json!(verdict(page, right, lang));
+            lab["why"] = json!(plain(&verdict(page, right, lang)));
         }
     }
     lab
+}
+
+/// Removes Markdown's backticks, which the page and the phones would show as they are.
+fn plain(text: &str) -> String {
+    text.replace('`', "")
 }
 
 /// Explains the right answer, or why there is none. Each phone judges its own guess.
@@ -141,6 +146,14 @@ mod tests {
         let lab = body_of(Phase::Result(Err(missed::NO_RACE)));
         assert!(lab["right"].is_null());
         assert!(lab["why"].as_str().unwrap().contains(missed::NO_RACE[0]), "{lab}");
+    }
+
+    #[test]
+    fn the_page_gets_no_backticks() {
+        let page = Page::read(7, Lang::En);
+        assert!(page.question.contains('`') && page.why.contains('`'));
+        let lab = body("Lab 7", &page, Phase::Result(Ok(1)), &Findings::default(), Lang::En);
+        assert!(!lab.to_string().contains('`'), "{lab}");
     }
 
     #[test]
