@@ -1,6 +1,6 @@
 //! Connects to the shop of `--target`, and checks that a lab can run there.
 //!
-//! This happens before the lab prints its question, so that a room does not guess in vain.
+//! This happens before the lab prints its question, so that no class votes on a lab that cannot run.
 
 use std::path::Path;
 
@@ -49,7 +49,7 @@ pub(crate) async fn connect(args: &LabArgs, needs_faults: bool) -> anyhow::Resul
 
 /// Says that the presenter's token is missing or wrong, and how to pass the right one.
 ///
-/// The token in [`TOKEN_FILE`] is only suggested, never sent, because the target may be someone else's shop.
+/// The token in [`TOKEN_FILE`] is only suggested, never sent, because the target may be another shop.
 fn explain_rejection(sent: Option<&Secret>, lang: Lang) -> String {
     let problem = match sent {
         None => tr!(

@@ -173,7 +173,7 @@ fn the_lecture_has_time_for_its_labs_and_links_to_their_notes() {
             assert!(row[TITLE].contains(&format!("](#{})", anchor(&notes(Lab(number), name)))), "{row:?}");
             labs.push(number);
         }
-        assert_eq!(labs, [8, 7], "the talk reveals the answers of most other labs");
+        assert_eq!(labs, [7], "the talk reveals the answers of most other labs");
     }
 }
 

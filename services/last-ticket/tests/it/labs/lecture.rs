@@ -48,7 +48,7 @@ async fn the_labs_of_the_guide_run_in_its_shop_and_show_the_phones_the_right_ans
 
     for guide in GUIDES {
         let labs = commands(guide, "lab ");
-        assert_eq!(labs.len(), 3, "{labs:?}");
+        assert_eq!(labs.len(), 2, "{labs:?}");
         for words in labs {
             let args = words[1..].join(" ").replace(":8080", &format!(":{}", ports.front_door));
             let mut lab = lab_in(folder.path(), &args.split(' ').collect::<Vec<_>>());
@@ -72,10 +72,9 @@ async fn the_preparation_writes_the_file_that_the_schedule_tests() {
         let mut teacher = Learner::spawn(&args, STANDARD_SIZE, folder.path(), &by_cargo);
 
         teacher.wait_for("Python").await;
-        for key in ["a", "l"] {
-            teacher.enter(key, "").await;
-        }
+        teacher.enter("a", "").await;
         let screen = teacher.enter_for_code("8", "sql-shop.py").await;
+        teacher.enter_for_code("!", "rowcount").await;
         teacher.send_keys("q\n").await;
         teacher.wait_for_exit(0).await;
 
