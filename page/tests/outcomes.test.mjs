@@ -148,6 +148,7 @@ test("the outcomes in Explore", (t) =>
         /^This purchase was protected.*\|Wrong stock: \d taken \+ 9\d free = 10[12], not 100\. Unprotected/,
         /^Esta compra tuvo protección.*\|Inventario erróneo/,
       );
+      await shows(page, ".ticket b", "Tu asiento");
     });
 
     await inBuy("a cancelled purchase has its reason, and names the money", "salsa", 5, async (page) => {

@@ -199,7 +199,9 @@ function drawTicket({ buyer, amount, tickets, timings }, event, isProtected) {
   // This view does not know the other buyers' seats. So the ticket is green only while the stock adds up.
   const room = { event, read_at: "", is_protected: true, counted: 0, repeated: [] };
   const { look, number } = judgeSeat(room, { available_read: timings?.available_read });
-  const seat = number ? t("Seat {0}", number) : t("Your seat");
+  // A number read from a wrong stock may repeat, which would put the blame on a protected purchase.
+  const showsNumber = number && (look === "good" || !isProtected);
+  const seat = showsNumber ? t("Seat {0}", number) : t("Your seat");
   const isOne = tickets.length === 1;
   const alone = isOne ? t("The seat is yours alone.") : t("The seats are yours alone.");
   const doubt = isProtected
