@@ -193,7 +193,11 @@ test("a visitor's clicks in Explore", (t) =>
     await t.test("a double click on Buy gives one ticket and one charge, and says why", async () => {
       await page.getByLabel("Buyer", { exact: true }).fill("<i>Ana</i>");
       await button(page, "Buy").dblclick();
-      await shows(page, "#repeated", /^2 requests, one purchase: they had the same purchase key.*once.$/);
+      await shows(
+        page,
+        "#repeated",
+        /^2 requests, one purchase: they had the same purchase key.*processed it only once.$/,
+      );
       await shows(page, ".ticket[data-look=good] p > *", ["Your ticket · €49.00", "Seat 1", "<i>Ana</i>"]);
       await shows(page, "#stock-words", "99 of 100 left · €49.00");
       await checkGala(1);

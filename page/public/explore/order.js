@@ -145,7 +145,7 @@ export class Order {
     const bought = answers.find(({ ok }) => ok);
     if (!bought) return answers.at(-1)?.replayed ? t("The shop repeats its first answer to this order.") : "";
     const once = t(
-      "{0} requests, one purchase: they had the same purchase key, so the shop sold only once.",
+      "{0} requests, one purchase: they had the same purchase key, so the shop processed it only once.",
       sent,
     );
     return SAFE.includes(bought.body.charge_strategy)

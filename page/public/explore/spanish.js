@@ -247,8 +247,8 @@ Object.assign(SPANISH, {
     "Otra petición con esta clave seguía en curso, así que esta no compró nada.",
   "{0} requests, {1} purchases: without a distributed lock, several read that the key was new.":
     "{0} peticiones, {1} compras: sin un bloqueo distribuido, varias leyeron que la clave era nueva.",
-  "{0} requests, one purchase: they had the same purchase key, so the shop sold only once.":
-    "{0} peticiones, una compra: llevaban la misma clave de compra, así que la tienda vendió una sola vez.",
+  "{0} requests, one purchase: they had the same purchase key, so the shop processed it only once.":
+    "{0} peticiones, una compra: llevaban la misma clave de compra, así que la tienda la procesó una sola vez.",
   "The shop repeats its first answer to this order.": "La tienda repite su primera respuesta a este pedido.",
   "The seats are yours alone.": "Los asientos son solo tuyos.",
   "Waiting for the shop…": "Esperando a la tienda…",
