@@ -104,6 +104,9 @@ test("the outcomes in Explore", (t) =>
         (route) => route.abort(),
         unavailable({ type: "/problems/outcome-unknown", outcome: "unknown" }),
         (route) => route.fulfill({ status: 503 }),
+        // An older service, and a proxy.
+        unavailable({ type: "/problems/outcome-unknown" }),
+        unavailable({ error: "upstream timed out" }),
       ]) {
         await buy((await answers.count()) ? "Buy again, as a new order" : "Buy", first);
         await shows(page, "#ticket", unknown);

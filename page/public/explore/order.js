@@ -36,11 +36,14 @@ const SAFE = ["raft", "unique"];
 const STORED = "order";
 
 /**
- * Whether the shop guarantees that it did nothing, by the rule of `Problem::failure` in libs/kit.
- * @type {(answer: Answer) => boolean}
+ * Whether the shop guarantees that it did nothing, by the rule of `Problem::failure` in libs/kit. A proxy's
+ * response has no slug, and guarantees nothing.
+ * @param {Answer} answer
  */
-const didNothing = ({ status, retryAfterMs, body }) =>
-  status === 503 && retryAfterMs > 0 && body?.outcome !== "unknown";
+function didNothing(answer) {
+  const isUnknown = !slug(answer) || slug(answer).endsWith("-unknown") || answer.body.outcome === "unknown";
+  return answer.status === 503 && answer.retryAfterMs > 0 && !isUnknown;
+}
 
 /** @type {(answer: Answer) => boolean} Whether this request may have bought, or may still buy. */
 export const isOpen = (answer) =>
