@@ -64,6 +64,23 @@ test("a phone under overload", (t) =>
       });
     }
 
+    await t.test("it keeps its key if a proxy rejects the retry of a lost reply", async () => {
+      const { sold } = await shop.audit("room-raft-1");
+      const attempts = [
+        (route) => route.fetch().then(() => route.abort()),
+        (route) => route.fulfill({ status: 404, body: "The tunnel is offline" }),
+      ];
+      const phone = await buy("en", (route) =>
+        attempts.length ? attempts.shift()(route) : route.continue(),
+      );
+      await phone.clock.resume();
+      await phone.locator("#seat").waitFor();
+      const keys = await sentKeys(phone);
+      assert.deepEqual(keys, [keys[0], keys[0], keys[0]]);
+      assert.equal((await shop.audit("room-raft-1")).sold, sold + 1);
+      await phone.close();
+    });
+
     await t.test("it gives up an attempt only after the front door's timeout", async () => {
       const phone = await buy("en", () => {});
       const isAborted = () => phone.evaluate(() => window.purchases[0].signal.aborted);

@@ -19,6 +19,16 @@ const RETRY_MIN_MS = 1000;
  */
 const TIMEOUT_MS = 115_000;
 
+/**
+ * Whether the order must be sent again with its key. An error without a slug comes from a proxy or a tunnel,
+ * and says nothing about an earlier attempt whose reply was lost.
+ * @param {import("./device.js").Reply} reply
+ */
+function isUndecided(reply) {
+  const isFromProxy = !reply.ok && !slug(reply);
+  return needsRetry(reply) || isFromProxy || reply.status === 202 || slug(reply) === "purchase-in-progress";
+}
+
 export class Purchase {
   /** @type {import("./device.js").Reply | undefined} The shop's last answer about the purchase. */
   reply;
@@ -84,7 +94,7 @@ export class Purchase {
     this.failure = "";
     this.onChange();
     let reply = await post();
-    while (needsRetry(reply) || reply.status === 202 || slug(reply) === "purchase-in-progress") {
+    while (isUndecided(reply)) {
       this.isBackingOff = needsRetry(reply) && reply.retryAfterMs > 0;
       this.onChange();
       await sleep(Math.max(reply.retryAfterMs, RETRY_MIN_MS));
