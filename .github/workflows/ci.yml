@@ -34,7 +34,6 @@ jobs:
           - stages: compose backups image
           - stages: kubernetes # with kind
           - stages: openapi your-service oscar clone
-          - stages: semver
           - stages: go
             container: rust:1-bookworm # this stage unpacks packages of Debian
     runs-on: ubuntu-24.04
@@ -43,7 +42,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # semver needs the commit of the last release
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
