@@ -15,6 +15,15 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "a duration is a number with a unit, such as 500ms, 1.5s or 1m30s".to_owned())
 }
 
+/// Parses a duration like [`duration`], or a bare number in `default_unit`, such as `"s"`.
+///
+/// # Errors
+/// The same as [`duration`].
+pub fn duration_or_number(text: &str, default_unit: &str) -> Result<Duration, String> {
+    let unit = if text.trim().parse::<f64>().is_ok() { default_unit } else { "" };
+    duration(&format!("{text}{unit}"))
+}
+
 /// Adds up spans such as `1m` and `30s`. humantime does that too, but panics if the sum is 2^64 seconds.
 fn sum_of_spans(mut text: &str) -> Option<Duration> {
     let mut sum = Duration::ZERO;
@@ -142,6 +151,16 @@ mod tests {
         }
         for text in ["", "5", "-1s", "1,5s", "soon", "1m30", "1m-1s", "18446744073709551615s1000ms"] {
             assert!(duration(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_bare_number_gets_the_default_unit() {
+        for (text, ms) in [("2", 2_000), (" 1.5 ", 1_500), ("0", 0), ("20ms", 20)] {
+            assert_eq!(duration_or_number(text, "s"), Ok(Duration::from_millis(ms)), "{text}");
+        }
+        for text in ["", "-1", "inf", "1m30"] {
+            assert!(duration_or_number(text, "s").is_err(), "{text}");
         }
     }
 

@@ -8,6 +8,11 @@ use std::path::Path;
 
 use anyhow::Context as _;
 
+use crate::file::{self, MIB};
+
+/// As large as a Kubernetes secret can be.
+const FILE_BYTES_MAX: usize = MIB;
+
 /// A value that must not appear in logs, in responses or in a panic message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
@@ -16,7 +21,7 @@ impl Secret {
     /// Creates a secret without the surrounding whitespace. Returns `None` if the text is empty or blank.
     pub fn new(text: impl Into<String>) -> Option<Self> {
         let text = text.into();
-        // Some editors begin a file with a byte order mark.
+        // `TOKEN=$(cat file)` keeps the byte order mark with which some editors begin a file.
         let trimmed = text.trim_start_matches('\u{feff}').trim();
         if trimmed.is_empty() { None } else { Some(Self(trimmed.to_owned())) }
     }
@@ -53,9 +58,12 @@ impl Secret {
         std::env::var(variable).ok().and_then(Self::new)
     }
 
-    fn from_file(file: &Path) -> anyhow::Result<Self> {
-        let text = std::fs::read_to_string(file)
-            .with_context(|| format!("reading the secret in {}", file.display()))?;
+    /// Reads the secret from a file.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is empty.
+    pub fn from_file(file: &Path) -> anyhow::Result<Self> {
+        let text = file::read_text(file, FILE_BYTES_MAX)?;
         Self::new(text).with_context(|| format!("the secret file {} is empty", file.display()))
     }
 }
@@ -91,6 +99,7 @@ mod tests {
         assert_eq!(Secret::read(Some(&file), "UNUSED").unwrap(), Secret::new("the secret"));
 
         assert!(Secret::read(Some(&dir.path().join("missing")), "UNUSED").is_err());
+        assert_eq!(Secret::from_flag("/dev/zero").unwrap_err(), "/dev/zero is too large: the limit is 1 MiB");
 
         // A flag names a file or a variable. Unlike a file, the variable may be missing.
         assert_eq!(Secret::from_flag(file.to_str().unwrap()).unwrap(), Secret::new("the secret"));
