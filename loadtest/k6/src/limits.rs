@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-pub(crate) const MIB: usize = 1024 * 1024;
+pub(crate) use kit_text::file::MIB;
 
 /// Virtual users (VUs). Each is a thread with four memory mappings, of the 65,530 that Linux allows by
 /// default.

@@ -1,19 +1,16 @@
 //! [`Sources`]: the files of a script. Each is read once, so all virtual users see the same text.
 
 use std::collections::HashMap;
-use std::fs::File;
-use std::io::Read as _;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use indexmap::IndexMap;
+use kit_text::{file, shell_word};
 use parking_lot::Mutex;
 
 use crate::limits;
 use crate::linking::Linking;
-
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 pub(crate) struct Sources {
     /// The path of the script itself, or `-` for standard input.
@@ -60,7 +57,8 @@ impl Sources {
     pub(crate) fn data(&self, path: &str) -> Result<Bytes, String> {
         let mut data = self.data.lock();
         if !data.contains_key(path) {
-            data.insert(path.to_owned(), read(path, limits::DATA_BYTES)?.into());
+            let bytes = file::read(path, limits::DATA_BYTES).map_err(|error| error.to_string())?;
+            data.insert(path.to_owned(), bytes.into());
         }
         Ok(data[path].clone())
     }
@@ -88,9 +86,9 @@ impl Sources {
     /// Suggests bundling into the script's folder, so that `open` finds the same files.
     fn bundle_advice(&self) -> String {
         let script = if self.main == "-" { "script.js" } else { &self.main };
-        let bundle = quote(&Path::new(script).with_extension("bundle.js").to_string_lossy());
+        let bundle = shell_word(&Path::new(script).with_extension("bundle.js").to_string_lossy());
         let flags = format!("--bundle --format=esm --external:k6 --outfile={bundle}");
-        format!("convert the script with `npx esbuild {} {flags}`, and run {bundle}", quote(script))
+        format!("convert the script with `npx esbuild {} {flags}`, and run {bundle}", shell_word(script))
     }
 }
 
@@ -120,21 +118,11 @@ fn find_line(text: &str, words: &[impl AsRef<str>]) -> Option<usize> {
     Some(text[..offset].lines().count())
 }
 
-/// Shell-quotes a word for a suggested command.
-pub(crate) fn quote(word: &str) -> String {
-    if word.chars().all(|c| c.is_alphanumeric() || "_-./:@".contains(c)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
 /// Reads a script or a configuration.
 pub(crate) fn read_text(path: &str) -> Result<Arc<str>, String> {
-    let bytes = read(path, limits::SCRIPT_BYTES)?;
-    let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| format!("{path} is not UTF-8 text: save it as UTF-8"))?;
+    let text = file::read_text(path, limits::SCRIPT_BYTES).map_err(|error| error.to_string())?;
     // Normalize line endings, because the engine counts only line feeds.
-    Ok(text.trim_start_matches(BYTE_ORDER_MARK).replace("\r\n", "\n").replace('\r', "\n").into())
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n").into())
 }
 
 /// Resolves a path relative to the file `base`. It is normalized, or the engine would load a file twice under
@@ -142,28 +130,7 @@ pub(crate) fn read_text(path: &str) -> Result<Arc<str>, String> {
 pub(crate) fn resolve_relative(base: &str, path: &str) -> String {
     let folder = Path::new(base).with_file_name("");
     let joined = folder.join(path.trim_start_matches("file://"));
-
-    let mut resolved = PathBuf::new();
-    for part in joined.components() {
-        match part {
-            Component::CurDir => {}
-            Component::ParentDir if resolved.file_name().is_some() => {
-                resolved.pop();
-            }
-            part => resolved.push(part),
-        }
-    }
-    if resolved.as_os_str().is_empty() { ".".to_owned() } else { resolved.to_string_lossy().into_owned() }
-}
-
-fn read(path: &str, size_max: usize) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    // Limit the read instead of checking the file size, because a pipe has none.
-    match File::open(path).and_then(|file| file.take(size_max as u64 + 1).read_to_end(&mut bytes)) {
-        Ok(size) if size <= size_max => Ok(bytes),
-        Ok(_) => Err(format!("{path} is too large: the limit is {} MiB", size_max / limits::MIB)),
-        Err(error) => Err(format!("cannot read {path}: {error}")),
-    }
+    path_clean::clean(joined).to_string_lossy().into_owned()
 }
 
 /// Returns the end offset of the first whole-word match after `from`, skipping comment lines.

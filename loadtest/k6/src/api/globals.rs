@@ -85,8 +85,8 @@ fn open<'js>(call: &Call<'js>) -> Result<Value<'js>> {
     let path = sources::resolve_relative(&imports::running_file(call)?, &call.text(0)?);
     let content = call.vu.test.sources.data(&path).map_err(|why| call.error(why))?;
     if call.text(1)? == "b" {
-        call.to_array_buffer(&content)
-    } else {
-        call.to_js(&*String::from_utf8_lossy(&content))
+        return call.to_array_buffer(&content);
     }
+    let text = kit_text::file::decode(&content, &path);
+    call.to_js(&*text.map_err(|error| call.error(format!("{error}, or open it with 'b'")))?)
 }

@@ -2,13 +2,13 @@
 
 use std::fmt::Write as _;
 
+use kit_text::shell_word;
 use rquickjs::{Function, Module, Object, Result, Value};
 use serde_json::json;
 
 use super::call::Call;
 use super::{crypto, data, execution, http, k6, metrics, timers};
 use crate::failure::Exit;
-use crate::sources::quote;
 use crate::summary::text;
 
 type BuildExports = for<'js> fn(&Call<'js>) -> Result<Object<'js>>;
@@ -149,8 +149,8 @@ pub(super) fn download_advice(url: &str) -> String {
         format!("{}.js", jslib_name(url).or_else(last_part).unwrap_or("library").trim_end_matches(".js"));
     format!(
         "download it beside the script with `curl -fLo {} {}`, and import './{file}'",
-        quote(&file),
-        quote(url)
+        shell_word(&file),
+        shell_word(url)
     )
 }
 

@@ -100,8 +100,9 @@ async fn a_script_that_exceeds_a_limit_ends_with_a_message() {
             "at most 10000 timers",
         ),
         ("", "--vus 1000000 --duration 1s", exit::K6_OPTIONS, "1000000 VUs are too many: at most 10000"),
-        ("open('/dev/zero');", "", exit::K6_SCRIPT, "the limit is 64 MiB"),
-        ("import '/dev/zero';", "", exit::K6_SCRIPT, "the limit is 4 MiB"),
+        ("open('/dev/zero');", "", exit::K6_SCRIPT, "/dev/zero is too large: the limit is 64 MiB"),
+        ("import '/dev/zero';", "", exit::K6_SCRIPT, "/dev/zero is too large: the limit is 4 MiB"),
+        ("", "--config /dev/zero", exit::K6_OPTIONS, "/dev/zero is too large: the limit is 4 MiB"),
     ];
 
     for_each_concurrent(cases, async |(code, flags, status, message)| {
@@ -123,6 +124,49 @@ async fn a_file_from_windows_runs_and_keeps_its_line_numbers() {
     let (status, output) = loadtest("sale --script s.js", folder.path()).await;
     assert_eq!(status, Some(exit::ERROR));
     assert!(output.contains("use `loadtest run s.js`"));
+}
+
+#[tokio::test]
+async fn files_in_utf_16_are_read_and_a_byte_order_mark_is_not_part_of_the_text() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = "import { name } from './name.js';
+        const opened = [open('utf-8.csv'), open('utf-16.csv')];
+        export default () => console.log(`${[name, ...opened].join()} in iteration ${__ITER}`);";
+    let files = [
+        ("s.js", script),
+        ("name.js", "export const name = 'Zoé';"),
+        ("config.json", r#"{ "iterations": 2 }"#),
+        ("utf-16.csv", "Zoë"),
+    ];
+    for (name, text) in files {
+        let bytes: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(folder.path().join(name), bytes).unwrap();
+    }
+    std::fs::write(folder.path().join("utf-8.csv"), "\u{feff}Inés").unwrap();
+    let (status, output) = loadtest("run s.js --config config.json", folder.path()).await;
+
+    assert_eq!(status, Some(exit::OK), "{output}");
+    assert!(output.contains("] Zoé,Inés,Zoë in iteration 1"), "{output}");
+}
+
+#[tokio::test]
+async fn a_file_in_windows_1252_opens_only_as_bytes() {
+    let advice = "names.csv is not UTF-8 text: save it as UTF-8, or open it with 'b'";
+    // (code, exit status, message)
+    let cases = [
+        ("open('names.csv');", exit::K6_SCRIPT, advice),
+        ("console.log(new Uint8Array(open('names.csv', 'b')).join());", exit::OK, "90,111,235,44,90,111,233"),
+        ("console.log(new TextDecoder('windows-1252').decode(open('names.csv', 'b')));", exit::OK, "Zoë,Zoé"),
+    ];
+
+    for_each_concurrent(cases, async |(code, expected_status, message)| {
+        let folder = write_script(code);
+        std::fs::write(folder.path().join("names.csv"), b"Zo\xeb,Zo\xe9").unwrap();
+        let (status, output) = loadtest("run s.js", folder.path()).await;
+        assert_eq!(status, Some(expected_status), "{code}: {output}");
+        assert!(output.contains(message), "{code}: {output}");
+    })
+    .await;
 }
 
 #[tokio::test]
