@@ -53,13 +53,15 @@ async fn text_is_encoded_and_decoded_as_the_standard_says() {
             json!("hi"),
         ),
         (
-            "[() => decode([0xe2, 0x82], 'utf-8', { fatal: true }), () => decode([], 'latin1')].map(thrown)",
+            "[() => decode([0xe2, 0x82], 'utf-8', { fatal: true }), () => decode([], 'utf-7')].map(thrown)",
             json!(["TypeError", "RangeError"]),
         ),
         (
             "byteByByte([0xef, 0xbb, 0xbf, 240, 159, 152, 128, 0xef, 0xbb, 0xbf], 'utf-8')",
             json!("😀\u{feff}"),
         ),
+        ("[decode([90, 111, 0xeb], 'latin1'), new TextDecoder(' UTF8').encoding]", json!(["Zoë", "utf-8"])),
+        ("oneAfterAnother([0xe2], [0xef, 0xbb, 0xbf, 104])", json!(["\u{fffd}", "h"])),
         ("byteByByte([0x3d, 0xd8, 0, 0xde, 104], 'utf-16le')", json!("😀\u{fffd}")),
         (
             "[new TextDecoder() instanceof TextDecoder, (globalThis.TextEncoder = 7, TextEncoder)]",
@@ -76,6 +78,10 @@ async fn text_is_encoded_and_decoded_as_the_standard_says() {
          function byteByByte(bytes, encoding) {{
            const decoder = new TextDecoder(encoding);
            return bytes.map((byte) => decoder.decode(Uint8Array.of(byte), {{ stream: true }})).join('') + decoder.decode();
+         }}
+         function oneAfterAnother(...inputs) {{
+           const decoder = new TextDecoder();
+           return inputs.map((bytes) => decoder.decode(new Uint8Array(bytes)));
          }}
          export const handleSummary = () => ({{ stdout: JSON.stringify([{}]) }});",
         cases.each_ref().map(|(code, _)| *code).join(", ")
