@@ -73,7 +73,7 @@ pub struct RunArgs {
 
     /// Level of detail in the summary
     #[arg(long, env = "K6_SUMMARY_MODE", value_name = "MODE", default_value = "compact", ignore_case = true)]
-    pub summary_mode: SummaryMode,
+    pub(crate) summary_mode: SummaryMode,
 
     /// Write the summary to this file, as JSON
     #[arg(long, env = "K6_SUMMARY_EXPORT", value_name = "FILE")]
@@ -182,8 +182,7 @@ pub struct RunArgs {
 
 /// The values of `--summary-mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-#[non_exhaustive]
-pub enum SummaryMode {
+pub(crate) enum SummaryMode {
     /// The main metrics
     #[value(alias = "")]
     Compact,

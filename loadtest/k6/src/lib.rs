@@ -74,7 +74,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-pub use args::{RunArgs, SummaryMode};
+pub use args::RunArgs;
 pub use failure::{Exit, Failure};
 pub use http::{Hook, Request};
 pub use life_cycle::Outcome;

@@ -48,7 +48,6 @@ pub struct Sample {
 
 /// The method, name and result that several requests share.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Group {
     /// The HTTP method.
     pub method: String,

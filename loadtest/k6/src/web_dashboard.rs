@@ -21,7 +21,6 @@ const DEFAULT_PORT: u16 = 5665;
 
 /// The parts of k6's dashboard settings that the caller must handle.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct WebDashboard {
     /// The file for a page with the results.
     pub export: Option<PathBuf>,
