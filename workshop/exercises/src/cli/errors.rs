@@ -11,14 +11,13 @@ use std::process::ExitStatus;
 use super::report::Report;
 use super::runtime::Runtime;
 use super::table::{StepFormatter, copy_name};
-use super::{causes, limits, line_ends, old_helper};
+use super::{causes, limits, line_ends};
 use crate::judge::Error;
 use crate::lang::tr;
 use crate::model::CopyId;
 use crate::model::call::{Call, Next};
 use crate::model::interleaving::{CALLS_MAX, REPEATS_MAX, Step};
 use crate::model::world::World;
-use crate::plan::exercise_command;
 use crate::program::RunError;
 use crate::program::process::OUTPUT_BYTES_MAX;
 
@@ -144,16 +143,6 @@ impl Report<'_> {
                 "did not wait for a call: an `await` is missing.\nIts output below names the line.",
                 "no esperó una llamada: falta un `await`.\nSu salida, más abajo, indica la línea."
             ),
-            RunError::Crashed(_) if old_helper::caused_crash(output) => {
-                let init = exercise_command(lang, "init --language python");
-                tr!(
-                    lang,
-                    "uses `with`, which needs a newer shop.py.\n\
-                     Rename your shop.py, and run this in its folder: {init}",
-                    "usa `with`, que necesita un shop.py más reciente.\n\
-                     Cambia el nombre de tu shop.py y ejecuta en su carpeta: {init}"
-                )
-            }
             RunError::Crashed(status) => self.describe_crash(*status),
             RunError::Hung => limits::hung(self.program, lang),
             RunError::LoopTimeout => limits::loop_timeout(self.program, lang),

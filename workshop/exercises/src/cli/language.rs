@@ -3,8 +3,9 @@
 
 use std::path::Path;
 
-use crate::catalogue::{EXERCISES, Exercise};
-use crate::lang::Lang;
+use super::watch::read_head;
+use crate::catalogue::{EXERCISES, Exercise, HELPER};
+use crate::lang::{Lang, translate};
 use crate::plan::exercise_command;
 
 /// The file name of the helper, the client library that all starters import, without its extension.
@@ -27,7 +28,7 @@ pub enum Language {
 }
 
 impl Language {
-    pub(super) const ALL: [Self; 3] = [Self::Python, Self::Rust, Self::JavaScript];
+    const ALL: [Self; 3] = [Self::Python, Self::Rust, Self::JavaScript];
 
     /// Returns the first language whose helper is in the current folder, or Python if there is none.
     pub(super) fn of_this_folder() -> Self {
@@ -48,6 +49,14 @@ impl Language {
     /// Returns whether the current folder has a starter in this language.
     pub fn has_starters(self) -> bool {
         EXERCISES.iter().any(|exercise| Path::new(&self.file(exercise.file)).exists())
+    }
+
+    /// Returns whether the current folder has the helper as `init` writes it, with any line endings.
+    pub(super) fn has_unchanged_helper(self) -> bool {
+        let Some(bytes) = read_head(self.file(HELPER_NAME).as_ref()) else { return false };
+        let text = String::from_utf8_lossy(&bytes);
+        let is_written_in = |lang| translate(HELPER[self as usize], lang).lines().eq(text.lines());
+        is_written_in(Lang::En) || is_written_in(Lang::Es)
     }
 
     /// Returns the program that runs the starters.

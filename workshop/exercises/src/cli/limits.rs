@@ -4,7 +4,7 @@
 
 use humantime::format_duration;
 
-use super::{Language, old_helper};
+use super::Language;
 use crate::judge::{REAL_TIME_TRIES_MAX, RUNS_MAX};
 use crate::lang::{Lang, tr};
 use crate::model::call::Name;
@@ -102,8 +102,7 @@ pub(super) fn unclear_name(name: &Name, lang: Lang) -> String {
 /// Says which sleeps take no real time. That depends on the helper (our client library) in this folder.
 pub(super) fn clock_advice(lang: Lang) -> String {
     let language = Language::of_this_folder();
-    let current_helper = old_helper::is_current(language).then_some(language);
-    match current_helper {
+    match language.has_unchanged_helper().then_some(language) {
         Some(Language::Python) => tr!(
             lang,
             "With `import shop`, `time.sleep` takes no time. Other waits, such as those of asyncio and \

@@ -7,7 +7,6 @@ mod errors;
 mod language;
 mod limits;
 mod line_ends;
-mod old_helper;
 mod report;
 mod runtime;
 mod starters;
@@ -158,11 +157,6 @@ async fn run_exercise(exercise: &Exercise, language: Language, args: &ExerciseAr
     if let Some((name, rest)) = args.command.split_first() {
         let program =
             Program { name: name.clone(), args: rest.to_vec(), timeout: args.timeout, sources_stamp: 0 };
-        for language in Language::ALL {
-            if let Some(line) = old_helper::update(language, lang) {
-                print_stderr(&line);
-            }
-        }
         return check::run(exercise, &program, lang, args.watch).await;
     }
 
@@ -236,7 +230,7 @@ fn overview(lang: Lang) -> String {
 
 /// Reads the value of `--timeout`. A number without a unit means seconds.
 pub fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
-    let time = kit_text::input::duration(text).or_else(|_| kit_text::input::duration(&format!("{text}s")));
+    let time = kit_text::input::duration_or_number(text, "s");
     let allowed = Duration::from_millis(1)..=Duration::from_hours(1);
     time.ok().filter(|time| allowed.contains(time)).ok_or("expected a duration from 1ms to 1h, such as 30s")
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use clap::ValueEnum as _;
 
 use super::language::{HELPER_NAME, Language};
-use super::{old_helper, print_stdout};
+use super::print_stdout;
 use crate::catalogue::{EXERCISES, Exercise, HELPER};
 use crate::lang::{Lang, tr, translate};
 use crate::layout::TEXT_WIDTH;
@@ -27,7 +27,7 @@ pub(super) fn init(language: Language, lang: Lang) -> Result<(), String> {
     Ok(())
 }
 
-/// Writes the missing files, updates an outdated helper, and calls `report` with a line about each file.
+/// Writes the missing files, and calls `report` with a line about each file.
 pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<(), String> {
     if language == Language::Rust && has_foreign_manifest() {
         return Err(tr!(
@@ -38,13 +38,6 @@ pub(super) fn write(language: Language, lang: Lang, report: fn(&str)) -> Result<
     }
 
     for (name, text) in files(language, lang) {
-        if name == language.file(HELPER_NAME)
-            && let Some(line) = old_helper::update(language, lang)
-        {
-            report(&line);
-            continue;
-        }
-
         let line = match create_file(&name, &text) {
             Ok(()) => tr!(lang, "wrote {name}", "escrito: {name}"),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
