@@ -139,13 +139,7 @@ fn find_program() -> String {
         && let Ok(absolute) = std::path::absolute(path)
         && let Some(absolute) = absolute.to_str()
     {
-        return shell_quote(absolute);
+        return kit_text::shell_word(absolute);
     }
     NAME.to_owned()
-}
-
-/// Quotes a path for a POSIX shell, unless all its characters are safe.
-fn shell_quote(path: &str) -> String {
-    let is_safe = path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_safe { path.to_owned() } else { format!("'{}'", path.replace('\'', r"'\''")) }
 }

@@ -100,7 +100,7 @@ fn a_program_that_was_started_by_its_path_prints_commands_that_work_in_any_folde
     let hint = |started_as: &str| Run::capture(folder.command("1").arg0(started_as));
     hint("last-ticket").shows(SUCCESS, "Hint:  last-ticket exercise 1");
     hint("/opt/bin/last-ticket").shows(SUCCESS, "Hint:  /opt/bin/last-ticket exercise 1");
-    hint("/Ana's tools/last-ticket").shows(SUCCESS, r"Hint:  '/Ana'\''s tools/last-ticket' exercise 1");
+    hint("/Ana's tools/last-ticket").shows(SUCCESS, r#"Hint:  "/Ana's tools/last-ticket" exercise 1"#);
 
     let here = folder.path(".").canonicalize().unwrap();
     hint("target/debug/last-ticket").shows(SUCCESS, &format!("{}/target/debug/last-ticket", here.display()));
