@@ -70,7 +70,8 @@ pub(crate) async fn distant_members(harness: &Harness) -> anyhow::Result<Effect>
     quiz.reveal_with_table(&rows(harness, &times), right).await
 }
 
-/// Whether the shop has the fault point for member latency. Older versions lack it.
+/// Whether the shop has the fault point for member latency. It lists only the fault points of the
+/// instances that respond.
 async fn can_delay(shop: &Shop) -> anyhow::Result<bool> {
     let faults = shop.faults().await?;
     let mut points = faults["points"].as_array().into_iter().flatten();

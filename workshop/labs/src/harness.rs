@@ -32,7 +32,6 @@ pub(crate) const SAME_CHARGE_STRATEGY: ChargeStrategy = ChargeStrategy::Unique;
 pub(crate) const ATTEMPTS_MAX: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PURCHASE_TIMEOUT: Duration = Duration::from_secs(40);
-const WEB_PAGE_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Gives an open web page time to fetch the result before the lab's own shop stops.
 const SHUTDOWN_DELAY: Duration = Duration::from_millis(500);
 /// How long to wait until all purchases have ended, or until the lock cluster has a leader again.
@@ -117,19 +116,14 @@ impl Harness {
         }
     }
 
-    /// Returns the address of the page that shows the lab. An older shop has it at `/`.
-    pub(crate) async fn link(&self) -> String {
-        let response =
-            self.display_shop.request(Method::HEAD, "/explore").timeout(WEB_PAGE_PROBE_TIMEOUT).send().await;
-        let is_older_shop = response.is_ok_and(|response| response.status() == 404);
-        let path = if is_older_shop { "" } else { "explore" };
+    /// Returns the address of the page that shows the lab.
+    pub(crate) fn link(&self) -> String {
         // English is the default, so only Spanish needs a query.
         let query = self.text(["", "?lang=es"]);
-        format!("{}/{path}{query}", input::without_password(self.display_shop.base()))
+        format!("{}/explore{query}", input::without_password(self.display_shop.base()))
     }
 
-    /// Shows a phase of the lab on the shop's web page. If the shop rejects the request, retries without the
-    /// fields that older shops do not know.
+    /// Shows a phase of the lab on the shop's web page.
     pub(crate) async fn show(
         &self,
         findings: &Findings,
@@ -137,15 +131,9 @@ impl Harness {
         page: &Page,
         phase: Phase,
     ) -> Result<(), ShopError> {
-        let put = |lab: &Value| {
-            self.display_shop
-                .send("showing the lab", self.display_shop.request(Method::PUT, "/v1/lab").json(lab))
-        };
         let lab = projector::body(title, page, phase, findings, self.lang);
-        match put(&lab).await {
-            Err(ShopError::Refused { status: 400, .. }) => put(&projector::for_older_shop(lab)).await,
-            result => result,
-        }
+        let request = self.display_shop.request(Method::PUT, "/v1/lab").json(&lab);
+        self.display_shop.send("showing the lab", request).await
     }
 
     /// Runs a round of 100 concurrent buyers for 10 seats. The front door runs it, so that its page shows it.

@@ -15,8 +15,6 @@ use crate::{RightGuess, missed};
 
 /// The steps of a purchase in a *scene* (a sale shown step by step): lock, read, write, unlock and charge.
 const SCENE_STEPS: usize = 5;
-/// The fields that an older shop without polls rejects.
-const NEWER_FIELDS: [&str; 3] = ["is_running", "right", "scenes"];
 
 /// How far a lab has got, which decides what the web page shows.
 pub(crate) enum Phase {
@@ -74,14 +72,6 @@ fn verdict(page: &Page, right: RightGuess, lang: Lang) -> String {
         Ok(answer) => format!("{} {answer}. {}", RIGHT_ON_PAGE[lang as usize], page.why),
         Err(reason) => missed::explain(reason, lang).replace('\n', " "),
     }
-}
-
-/// Returns the body for a shop that has no polls.
-pub(crate) fn for_older_shop(mut lab: Value) -> Value {
-    if let Some(fields) = lab.as_object_mut() {
-        fields.retain(|name, _| !NEWER_FIELDS.contains(&name.as_str()));
-    }
-    lab
 }
 
 /// Returns a sale of lab 5 in the shape of `GET /v1/scene`, or `None` if the shop has not reported each step.
@@ -160,14 +150,5 @@ mod tests {
     fn a_result_without_a_table_has_an_empty_one_instead_of_null() {
         let lab = body_of(Phase::Result(Err(missed::UNEXPECTED_SQLITE)));
         assert_eq!(lab["result"], json!([]));
-    }
-
-    #[test]
-    fn an_older_shop_gets_only_the_fields_that_it_knows() {
-        let known = ["title", "question", "guesses", "result", "why", "shows_log"];
-        for phase in [Phase::Experiment { shows_log: false }, Phase::Result(Ok(1))] {
-            let lab = for_older_shop(body_of(phase));
-            assert!(lab.as_object().unwrap().keys().all(|name| known.contains(&name.as_str())), "{lab}");
-        }
     }
 }
