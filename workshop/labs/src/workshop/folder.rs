@@ -67,9 +67,11 @@ pub(super) fn read(folder: &Path, lang: Lang) -> anyhow::Result<Saved> {
             .with_context(|| tr!(lang, "Cannot read {name}", "No se puede leer {name}"))?;
     }
 
-    let mut saved = Progress::parse(&String::from_utf8_lossy(&bytes));
+    // Unlike `kit_text::file`, this accepts an oversized or malformed file, whose valid lines still count.
+    let (text, _, _) = encoding_rs::UTF_8.decode(&bytes);
+    let mut saved = Progress::parse(&text);
     // The workshop never saves an empty file.
-    saved.is_damaged |= bytes.is_empty() && path.exists();
+    saved.is_damaged |= text.is_empty() && path.exists();
     Ok(saved)
 }
 
@@ -153,4 +155,43 @@ fn cannot_write(folder: &Path, lang: Lang) -> String {
         "El taller no puede escribir sus archivos en {folder}.\n\
          Inícialo en una carpeta donde puedas escribir. El motivo"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "plan: short\nat: lab 8\ndone: lab 1\n";
+
+    fn read_bytes(bytes: &[u8]) -> Saved {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(PROGRESS_FILE), bytes).unwrap();
+        read(folder.path(), Lang::En).unwrap()
+    }
+
+    #[test]
+    fn a_file_with_a_byte_order_mark_is_not_damaged() {
+        let text = format!("\u{feff}{FILE}");
+        let utf_16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), &utf_16] {
+            let saved = read_bytes(bytes);
+            assert_eq!(saved.progress.to_string(), FILE);
+            assert!(!saved.is_damaged);
+        }
+    }
+
+    #[test]
+    fn a_malformed_or_oversized_file_is_damaged_and_keeps_its_valid_lines() {
+        for damage in [&b"done: lab \xff"[..], &vec![0; 2 * FILE_BYTES_MAX as usize]] {
+            let saved = read_bytes(&[FILE.as_bytes(), damage].concat());
+            assert_eq!(saved.progress.to_string(), FILE);
+            assert!(saved.is_damaged);
+        }
+    }
+
+    #[test]
+    fn an_empty_file_is_damaged() {
+        assert!(read_bytes(b"").is_damaged);
+        assert!(read_bytes(b"\xff\xfe").is_damaged);
+    }
 }

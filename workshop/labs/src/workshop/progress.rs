@@ -13,9 +13,6 @@ use clap::ValueEnum;
 use exercises::plan::{Part, SHORT, WHOLE};
 use exercises::{Lang, Language, tr};
 
-/// Some editors put this at the start of a file.
-const BYTE_ORDER_MARK: char = '\u{feff}';
-
 /// Which parts the workshop has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Plan {
@@ -52,7 +49,7 @@ impl Progress {
         let mut progress =
             Self { lang: None, language: None, plan: Plan::Whole, position: WHOLE[0], done: Vec::new() };
         let mut is_damaged = false;
-        let text = text.trim_start_matches(BYTE_ORDER_MARK).to_lowercase();
+        let text = text.to_lowercase();
         for line in text.split(['\r', '\n']).filter(|line| !line.trim().is_empty()) {
             is_damaged |= progress.apply_line(line).is_none();
         }
@@ -168,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_file_is_read_whole_also_after_an_editor_has_saved_it() {
-        for text in [FILE.to_owned(), format!("\u{feff}{}", FILE.replace('\n', " \r\n").to_uppercase())] {
+        for text in [FILE.to_owned(), FILE.replace('\n', " \r\n").to_uppercase()] {
             let saved = Progress::parse(&text);
             assert_eq!(saved.progress.to_string(), FILE);
             assert!(!saved.is_damaged);
