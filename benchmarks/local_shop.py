@@ -1,20 +1,22 @@
-"""Starts `last-ticket` for a benchmark, waits until it can sell, and stops it afterwards.
+"""Starts `last-ticket` for a benchmark, waits until it can sell, sends it requests, and stops it afterwards.
 
 The shop gets free ports, and none of the caller's variables. Its log goes to the standard error as it is
 written, so the reason for a failure is on the screen. Its standard output is shown only if the shop or the
 benchmark fails.
 """
 
+import json
 import re
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
 # With port 0, the system chooses a free one.
 INNER_PORTS = [
@@ -28,6 +30,8 @@ INNER_PORTS = [
 READY_LINE = re.compile(r"^ready http://127\.0\.0\.1:(\d+)\D", re.MULTILINE)
 READY_WITHIN_S = 120
 STOP_WITHIN_S = 30
+
+Headers = Mapping[str, str] | None
 
 
 @dataclass(frozen=True)
@@ -71,6 +75,35 @@ def running(
             raise
         finally:
             stop(process)
+
+
+def connect(port: int, timeout_s: float = 120) -> HTTPConnection:
+    return HTTPConnection("127.0.0.1", port, timeout=timeout_s)
+
+
+def request(
+    connection: HTTPConnection, path: str, body: object = None, headers: Headers = None, method: str = ""
+) -> tuple[int, Any]:
+    """Returns the status and the body, parsed if it is JSON. Without a response, returns 0 and the error."""
+    headers = {"Content-Type": "application/json", **(headers or {})}
+    method = method or ("POST" if body else "GET")
+    try:
+        connection.request(method, path, json.dumps(body) if body else None, headers)
+        response = connection.getresponse()
+        text = response.read().decode()
+    except (OSError, HTTPException) as error:
+        connection.close()  # the next request reconnects
+        return 0, str(error)
+    return response.status, json.loads(text) if "json" in response.getheader("Content-Type", "") else text
+
+
+def call(port: int, path: str, body: object = None, headers: Headers = None, method: str = "") -> Any:
+    """Sends a request on a new connection, and returns the response's body. Exits unless it succeeds."""
+    with closing(connect(port)) as connection:
+        status, answer = request(connection, path, body, headers, method)
+    if not 200 <= status < 300:
+        raise SystemExit(f"{path} has failed: {status or 'no response'}: {answer}")
+    return answer
 
 
 def wait_until_ready(process: subprocess.Popen[bytes], output: Path) -> int:
