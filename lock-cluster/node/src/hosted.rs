@@ -4,7 +4,7 @@ use anyhow::{Context as _, anyhow};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Node, NodeConfig, NodeSetup};
+use crate::{Node, NodeSetup};
 
 /// A member that runs inside a program with other work.
 ///
@@ -25,46 +25,6 @@ impl HostedNode {
     ///
     /// # Errors
     /// The member did not start.
-    pub async fn start(config: NodeConfig, shutdown: &CancellationToken) -> anyhow::Result<Self> {
-        Self::start_from(NodeSetup::new(config), shutdown).await
-    }
-
-    /// Starts a member that names its host, for example `inventory-1`, in `GET /v1/cluster`.
-    ///
-    /// # Errors
-    /// The member did not start.
-    #[deprecated(since = "0.8.0", note = "use `HostedNode::start_from`, and set `NodeSetup::host`")]
-    pub async fn start_in(
-        host: &str,
-        config: NodeConfig,
-        shutdown: &CancellationToken,
-    ) -> anyhow::Result<Self> {
-        Self::start_from(NodeSetup { host: Some(host.into()), ..NodeSetup::new(config) }, shutdown).await
-    }
-
-    /// Like [`HostedNode::start_in`], for a program that hosts all members and may give them other ports at
-    /// each start. The member and its clients use only the addresses in `config`, never the earlier ones in
-    /// the log.
-    ///
-    /// # Errors
-    /// The member did not start.
-    #[deprecated(
-        since = "0.8.0",
-        note = "use `HostedNode::start_from`, and set `NodeSetup::host` and `NodeSetup::is_among_all`"
-    )]
-    pub async fn start_among_all(
-        host: &str,
-        config: NodeConfig,
-        shutdown: &CancellationToken,
-    ) -> anyhow::Result<Self> {
-        let setup = NodeSetup { host: Some(host.into()), is_among_all: true, ..NodeSetup::new(config) };
-        Self::start_from(setup, shutdown).await
-    }
-
-    /// Like [`HostedNode::start`], with the optional settings of [`NodeSetup`].
-    ///
-    /// # Errors
-    /// The member did not start.
     pub async fn start_from(setup: NodeSetup, shutdown: &CancellationToken) -> anyhow::Result<Self> {
         let node = Node::start_from(setup)
             .await
@@ -82,13 +42,6 @@ impl HostedNode {
     pub async fn stop(self) -> anyhow::Result<()> {
         self.stop.cancel();
         self.hosting.await?
-    }
-
-    /// Like [`HostedNode::stop`], but logs an error instead of returning it.
-    pub async fn leave(self) {
-        if let Err(error) = self.stop().await {
-            tracing::error!(%error, "the lock cluster's member did not stop cleanly");
-        }
     }
 }
 

@@ -211,11 +211,12 @@ async fn a_hosted_member_that_lost_its_disk_closes_its_ports_before_its_host_has
     cluster.stop(lost).await;
     cluster.wipe_disk(lost);
     let program_shutdown = CancellationToken::new();
-    let hosted = HostedNode::start(cluster.config(lost), &program_shutdown).await.unwrap();
+    let hosted =
+        HostedNode::start_from(NodeSetup::new(cluster.config(lost)), &program_shutdown).await.unwrap();
 
     tokio::time::timeout(DEADLINE, program_shutdown.cancelled()).await.expect("the program ends");
     for addr in [&cluster.members[lost].peer_addr, &cluster.members[lost].client_addr] {
         eventually(DEADLINE, "a port to be closed", async || TcpStream::connect(addr).await.err()).await;
     }
-    hosted.leave().await;
+    hosted.stop().await.expect_err("the member has failed");
 }

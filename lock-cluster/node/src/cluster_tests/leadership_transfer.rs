@@ -15,7 +15,8 @@ async fn a_hosted_leader_transfers_leadership_before_it_stops() {
     // Without its timer, member 2 begins an election only if the leader asks for one.
     let follower = cluster.node(1).consensus.clone();
     follower.set_campaigning(false);
-    let founder = HostedNode::start(cluster.config(0), &CancellationToken::new()).await.unwrap();
+    let setup = NodeSetup::new(cluster.config(0));
+    let founder = HostedNode::start_from(setup, &CancellationToken::new()).await.unwrap();
 
     // A hosted member shows its status only over HTTP.
     let http = testkit::http_client();
