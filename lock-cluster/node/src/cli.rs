@@ -13,7 +13,7 @@ use service_kit::Hosts;
 
 use crate::config::{Member, NodeConfig, NodeSetup, Secret};
 use crate::reachability::{self, Port};
-use crate::timing::{ROUND_TRIP_FLAG, Timing};
+use crate::timing::Timing;
 
 // Environment variables for secrets that are not in a file.
 const PEER_SECRET_ENV: &str = "LOCK_NODE_PEER_SECRET";
@@ -23,9 +23,6 @@ const CLIENT_TOKEN_ENV: &str = "LOCK_NODE_CLIENT_TOKEN";
 // The listen addresses if neither a flag nor a `--member` entry gives one.
 const CLIENT_ADDR_DEFAULT: &str = "127.0.0.1:8501";
 const PEER_ADDR_DEFAULT: &str = "127.0.0.1:8601";
-
-const PEER_TLS_REMOVED: &str = "the --peer-tls-* flags and their variables were replaced by \
-    --peer-secret-file, which encrypts the connections between members (see CHANGELOG.md)";
 
 /// The flags of the `lock-node` program.
 #[derive(Clone, Debug, Args)]
@@ -104,25 +101,6 @@ struct MemberArgs {
     /// one, clients are not authenticated
     #[arg(long, env = "LOCK_NODE_CLIENT_TOKEN_FILE", value_name = "FILE")]
     client_token_file: Option<PathBuf>,
-
-    /// Has no effect: --bootstrap always waits for all members
-    #[arg(
-        long = "bootstrap-all",
-        env = "LOCK_NODE_BOOTSTRAP_ALL",
-        value_parser = clap::builder::FalseyValueParser::new()
-    )]
-    _bootstrap_all: bool,
-
-    /// Removed. It is refused, so that an operator does not believe that certificates are checked
-    #[arg(
-        long = "peer-tls-cert",
-        aliases = ["peer-tls-key", "peer-tls-ca"],
-        env = "LOCK_NODE_PEER_TLS_CERT",
-        value_name = "FILE",
-        value_parser = |_: &str| Err::<String, _>(PEER_TLS_REMOVED),
-        hide = true
-    )]
-    _peer_tls: Option<String>,
 }
 
 impl NodeArgs {
@@ -135,14 +113,6 @@ impl NodeArgs {
         setup.config.hosts = self.hosts;
         Ok(setup)
     }
-
-    /// Like [`NodeArgs::into_setup`], for a program that does not offer `--max-round-trip`.
-    ///
-    /// # Errors
-    /// Fails like [`NodeArgs::into_setup`], and if `--max-round-trip` is above its default.
-    pub fn into_config(self) -> anyhow::Result<NodeConfig> {
-        into_plain_config(self.into_setup()?)
-    }
 }
 
 impl EmbeddedNodeArgs {
@@ -152,14 +122,6 @@ impl EmbeddedNodeArgs {
     /// See [`NodeArgs::into_setup`].
     pub fn into_setup(self, enable_faults: bool) -> anyhow::Result<Option<NodeSetup>> {
         self.embed_lock_node.map(|id| self.member.into_setup(id, enable_faults)).transpose()
-    }
-
-    /// Like [`NodeArgs::into_config`], but returns `None` if the program hosts no member.
-    ///
-    /// # Errors
-    /// See [`NodeArgs::into_config`].
-    pub fn into_config(self, enable_faults: bool) -> anyhow::Result<Option<NodeConfig>> {
-        self.into_setup(enable_faults)?.map(into_plain_config).transpose()
     }
 
     /// Returns the URLs at which clients reach the configured members.
@@ -219,16 +181,6 @@ impl MemberArgs {
     }
 }
 
-/// Rejects a setting that a [`NodeConfig`] cannot hold, so that it is not silently ignored.
-fn into_plain_config(setup: NodeSetup) -> anyhow::Result<NodeConfig> {
-    anyhow::ensure!(
-        setup.timing == Timing::default(),
-        "this program does not support {ROUND_TRIP_FLAG}: its code must call `into_setup` in place of \
-         `into_config`"
-    );
-    Ok(setup.config)
-}
-
 /// Resolves a listen address. In Docker Compose, this is the member's own host name.
 fn resolve(addr: &str) -> anyhow::Result<SocketAddr> {
     let mut addrs = addr
@@ -255,22 +207,21 @@ mod tests {
     #[test]
     fn a_member_listens_where_the_list_says_unless_told_otherwise() {
         let args = ["lock-node", "--id", "2"].into_iter().chain(MEMBER_FLAGS);
-        let config = testkit::parse_flags::<Program>(args).node.into_config().unwrap();
+        let config = testkit::parse_flags::<Program>(args).node.into_setup().unwrap().config;
         assert_eq!(config.client_addr.to_string(), "127.0.0.1:8502");
         assert_eq!(config.peer_addr.to_string(), "127.0.0.1:8602");
         assert_eq!(config.data_dir, PathBuf::from("data/lock-node-2"));
 
         let args = ["lock-node", "--id", "2", "--client-addr", "127.0.0.1:9"].into_iter().chain(MEMBER_FLAGS);
-        let config = testkit::parse_flags::<Program>(args).node.into_config().unwrap();
+        let config = testkit::parse_flags::<Program>(args).node.into_setup().unwrap().config;
         assert_eq!(config.client_addr.to_string(), "127.0.0.1:9");
         assert_eq!(config.members.len(), 2);
     }
 
     #[test]
-    fn the_longest_round_trip_is_passed_on_or_refused_but_never_ignored() {
+    fn the_longest_round_trip_is_passed_on() {
         let args = testkit::parse_flags::<Program>(["lock-node", "--id", "1", "--max-round-trip", "1s"]).node;
-        assert_eq!(args.clone().into_setup().unwrap().timing.max_round_trip().as_millis(), 1_000);
-        assert!(args.into_config().unwrap_err().to_string().contains("into_setup"));
+        assert_eq!(args.into_setup().unwrap().timing.max_round_trip().as_millis(), 1_000);
     }
 
     #[test]
@@ -292,7 +243,8 @@ mod tests {
 
     #[test]
     fn a_lone_node_needs_only_its_id() {
-        let config = testkit::parse_flags::<Program>(["lock-node", "--id", "7"]).node.into_config().unwrap();
+        let config =
+            testkit::parse_flags::<Program>(["lock-node", "--id", "7"]).node.into_setup().unwrap().config;
         assert_eq!(config.members.len(), 1);
         assert_eq!(config.me().unwrap().client_url(), "http://127.0.0.1:8501");
     }

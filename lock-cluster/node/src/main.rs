@@ -95,7 +95,7 @@ const HELP: Help = Help {
         ],
     }],
     headings: &[
-        ("Cluster", "--id --bootstrap --member --data-dir --max-round-trip --bootstrap-all"),
+        ("Cluster", "--id --bootstrap --member --data-dir --max-round-trip"),
         ("Network", "--client-addr --peer-addr --allowed-hosts"),
         ("Security", "--peer-secret-file --admin-token-file --client-token-file --enable-faults"),
         ("Logging and runtime", "--log-format --otlp-endpoint --worker-threads"),
