@@ -43,7 +43,7 @@ impl std::str::FromStr for Member {
     type Err = ConfigError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        parse_member(text).map_err(|_cause| ConfigError::MalformedMember(text.to_owned()))
+        parse_member(text).map_err(|cause| ConfigError::MalformedMember { text: text.to_owned(), cause })
     }
 }
 
@@ -69,11 +69,6 @@ fn parse_member(text: &str) -> Result<Member, String> {
         peer_addr: host_and_port(peer_addr)?,
         client_addr: host_and_port(client_addr)?,
     })
-}
-
-/// Returns a clause on what is wrong with `text`. [`ConfigError::MalformedMember`] has no field for it.
-fn cause_of_malformed(text: &str) -> String {
-    parse_member(text).err().map(|cause| format!(" ({cause})")).unwrap_or_default()
 }
 
 /// The configuration of a member.
@@ -246,8 +241,13 @@ fn host(addr: &str) -> &str {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
     /// The text is not `ID=PEER_HOST:PORT,CLIENT_HOST:PORT`.
-    #[error("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT, not {:?}{}", .0, cause_of_malformed(.0))]
-    MalformedMember(String),
+    #[error("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT, not {text:?} ({cause})")]
+    MalformedMember {
+        /// The text as it was given.
+        text: String,
+        /// What is wrong with it.
+        cause: String,
+    },
     /// The same id is listed twice.
     #[error("member {0} is listed twice")]
     MemberTwice(u64),
@@ -346,7 +346,7 @@ mod tests {
         ];
         for (text, cause) in cases {
             let error = text.parse::<Member>().unwrap_err();
-            assert_eq!(error, ConfigError::MalformedMember(text.to_owned()));
+            assert!(matches!(&error, ConfigError::MalformedMember { text: given, .. } if given == text));
             let message = error.to_string();
             assert!(message.starts_with("expected ID=PEER_HOST:PORT,CLIENT_HOST:PORT"), "{message}");
             assert!(message.contains(cause), "{message}");
