@@ -140,7 +140,7 @@ impl Node {
             .with_timing(timing);
 
         // 4. Start openraft, which restores the state from the snapshot and the log.
-        let consensus = Consensus::start_with_timing(
+        let consensus = Consensus::start(
             config.id,
             &config.members,
             log,

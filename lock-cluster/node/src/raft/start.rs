@@ -21,25 +21,8 @@ use crate::timing::Timing;
 
 impl<R: ServiceRt> Consensus<R> {
     /// Starts Raft from the stored data: installs the snapshot, and replays the later entries that are known
-    /// to be committed.
+    /// to be committed. `timing` scales the timeouts.
     pub async fn start<N>(
-        id: u64,
-        members: &[Member],
-        log: LogStore<R>,
-        state_machine: StateMachine<R>,
-        network: N,
-        snapshot_every: u64,
-    ) -> anyhow::Result<Self>
-    where
-        N: RaftNetworkFactory<Cfg<R>>,
-        N::Network: openraft::network::NetSnapshot<Cfg<R>, SnapshotData = bytes::Bytes>,
-    {
-        Self::start_with_timing(id, members, log, state_machine, network, snapshot_every, Timing::default())
-            .await
-    }
-
-    /// Like [`Consensus::start`], with timeouts that are scaled by `timing`.
-    pub(crate) async fn start_with_timing<N>(
         id: u64,
         members: &[Member],
         log: LogStore<R>,

@@ -9,7 +9,7 @@ use lock_core::{Command, SessionId};
 use lock_node::raft::log::LogStore;
 use lock_node::raft::{Cfg, ClusterId, Consensus, StateMachine};
 use lock_node::replica::{ClusterClock, Replica};
-use lock_node::{LockService, NodeFaults};
+use lock_node::{LockService, NodeFaults, Timing};
 use openraft::{AsyncRuntime, Raft};
 
 use super::agreement::{Agreement, ReplicaObserver};
@@ -94,8 +94,9 @@ impl Machine {
             spares.insert(peer.id, Spares::new(self.network.clone(), path));
         }
         let links = Links { spares: spares.clone(), plant: self.plant };
+        let timing = Timing::default();
         let consensus =
-            Consensus::start(self.id, &self.members, log, state_machine, links, self.snapshot_every)
+            Consensus::start(self.id, &self.members, log, state_machine, links, self.snapshot_every, timing)
                 .await
                 .expect("a member starts with everything that a crash can leave on its disk");
         for spares in spares.into_values() {

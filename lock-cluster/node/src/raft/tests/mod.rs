@@ -20,7 +20,7 @@ use super::types::{LogEntry, Position, Vote};
 use super::{Consensus, Identity, StateMachine, nodes};
 use crate::replica::{ClusterClock, Replica};
 use crate::service::LockService;
-use crate::{Member, NodeFaults};
+use crate::{Member, NodeFaults, Timing};
 
 /// The callbacks of the flushes that are held back. A test sets this to `Some` to begin holding them.
 pub(crate) type HeldFlushes = Arc<Mutex<Option<Vec<Flushed>>>>;
@@ -132,7 +132,9 @@ async fn start_member(
 
     let id = identity.peer_id().member;
     let snapshot_every = 1_000;
-    let consensus = Consensus::start(id, members, log, machine, network, snapshot_every).await.unwrap();
+    let consensus = Consensus::start(id, members, log, machine, network, snapshot_every, Timing::default())
+        .await
+        .unwrap();
     let service = LockService::start(consensus.clone(), replica, clock, faults);
     (consensus, service)
 }
