@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use lock_api::frame::decode;
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -25,7 +26,6 @@ use super::handshake::Purpose;
 use super::limits::{CALL_OVERDUE, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE};
 use super::messages::{
     PeerRequest, PeerResponse, PeerStatus, SnapshotHeader, SnapshotResult, WireVoteRequest,
-    decode_with_extension,
 };
 use super::replication_stream::{ReplicationStream, Reply};
 use super::snapshot_transfer::send_state;
@@ -128,8 +128,7 @@ impl Peer {
         let replacement = tokio::select! {
             biased;
             reply = &mut first_attempt => match reply {
-                // The peer's machine has restarted, or the peer is older than version 0.6 and closes the
-                // connection after one RPC.
+                // The peer's machine has restarted, or the peer has closed the pooled connection.
                 Err(error) if error.kind() != io::ErrorKind::TimedOut => None,
                 reply => return reply,
             },
@@ -160,7 +159,7 @@ impl Peer {
         connection.channel.sender.send(request).await?;
         let frame = self.with_deadline(connection.channel.receiver.expect_frame()).await??;
 
-        let (response, progress) = decode_with_extension(&frame)?;
+        let (response, progress) = decode(&frame)?;
         if let Some(progress) = progress {
             self.network.peers.progress.record(self.id, ObservedProgress { disk: connection.disk, progress });
         }

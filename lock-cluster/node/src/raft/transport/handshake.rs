@@ -18,11 +18,9 @@
 
 use std::io;
 
-use lock_api::frame::decode;
 use serde::{Deserialize, Serialize};
 
 use super::channel::{Channel, denied};
-use super::messages::decode_with_extension;
 use super::peers::{HandshakeExtension, Peers};
 use crate::raft::ids::{ClusterId, DiskId};
 use crate::raft::storage::identity::PeerId;
@@ -36,7 +34,7 @@ pub(super) enum Purpose {
     Snapshot,
 }
 
-/// The first frame of a connection.
+/// Who opens a connection, to whom, and for what.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HandshakeRequest {
     pub(super) from: PeerId,
@@ -47,21 +45,15 @@ pub(super) struct HandshakeRequest {
     pub(super) membership: Option<Position>,
 }
 
-/// The first frame since release 0.7, which adds [`Accepted::accepts_pings`].
-type RequestWithPings = (HandshakeRequest, Option<HandshakeExtension>, bool);
-/// The first frame since release 0.8, which adds the address that the initiator dialed.
-type RequestWithAddress = (HandshakeRequest, Option<HandshakeExtension>, bool, String);
+/// The initiator's first frame: its request, its extension, a flag, and the address that it dialed.
+///
+/// The flag is always true. It must stay, because members of release 0.14 send pings on an append connection
+/// only if it is set.
+type RequestFrame = (HandshakeRequest, Option<HandshakeExtension>, bool, String);
+/// The acceptor's first frame.
+type ResponseFrame = (HandshakeResponse, Option<HandshakeExtension>);
 
-/// An accepted handshake.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Accepted {
-    pub(super) handshake: HandshakeRequest,
-    /// Whether the initiator tolerates pings between its append responses. Releases before 0.7 would parse
-    /// them as responses.
-    pub(super) accepts_pings: bool,
-}
-
-/// The acceptor's first frame. A rejection ends the connection.
+/// The acceptor's disk id and its decision. A rejection ends the connection.
 #[derive(Serialize, Deserialize)]
 pub(super) struct HandshakeResponse {
     pub(super) disk: DiskId,
@@ -106,13 +98,10 @@ pub(super) async fn initiate(
     recorded_disk: Option<DiskId>,
     peers: &Peers,
 ) -> io::Result<DiskId> {
-    let accepts_pings = true;
-    // Newer fields go at the end, where earlier releases ignore them.
-    channel.sender.send(&(handshake, peers.extension_for(handshake.to), accepts_pings, dialed_addr)).await?;
-
-    let frame = channel.receiver.expect_frame().await?;
-    let (HandshakeResponse { disk, rejection }, extension) =
-        decode_with_extension::<_, HandshakeExtension>(&frame)?;
+    let request: RequestFrame = (*handshake, peers.extension_for(handshake.to), true, dialed_addr.to_owned());
+    channel.sender.send(&request).await?;
+    let (HandshakeResponse { disk, rejection }, extension): ResponseFrame =
+        channel.receiver.receive().await?;
 
     let disk_matches = recorded_disk.is_none_or(|recorded_disk| recorded_disk == disk);
     match rejection {
@@ -136,25 +125,19 @@ pub(super) async fn receive(
     me: PeerId,
     recorded_disk: impl Fn(u64, Option<Position>) -> Option<DiskId>,
     peers: &Peers,
-) -> io::Result<Result<Accepted, Rejection>> {
-    let frame = channel.receiver.expect_frame().await?;
-    let (handshake, extension) = decode_with_extension::<HandshakeRequest, HandshakeExtension>(&frame)?;
-    let accepts_pings = matches!(decode::<RequestWithPings>(&frame), Ok((.., true)));
+) -> io::Result<Result<HandshakeRequest, Rejection>> {
+    let (handshake, extension, _, dialed_addr): RequestFrame = channel.receiver.receive().await?;
 
     let rejection = rejection(&handshake, me, recorded_disk);
     if rejection.is_none() {
         peers.check(handshake.from.member, extension.as_ref())?;
-        if let Ok((.., dialed_addr)) = decode::<RequestWithAddress>(&frame) {
-            peers.note_reached_at(&dialed_addr);
-        }
+        peers.note_reached_at(&dialed_addr);
     }
 
-    let response = HandshakeResponse { disk: me.disk, rejection };
-    channel.sender.send(&(response, peers.extension_for(handshake.from.member))).await?;
-    match rejection {
-        Some(rejection) => Ok(Err(rejection)),
-        None => Ok(Ok(Accepted { handshake, accepts_pings })),
-    }
+    let extension = peers.extension_for(handshake.from.member);
+    let response: ResponseFrame = (HandshakeResponse { disk: me.disk, rejection }, extension);
+    channel.sender.send(&response).await?;
+    Ok(rejection.map_or(Ok(handshake), Err))
 }
 
 /// Returns the reason to reject this handshake, if any.
@@ -184,7 +167,7 @@ mod tests {
     use crate::raft::transport::tests::pair;
 
     /// The initiator's result, and the acceptor's.
-    type Outcomes = (io::Result<DiskId>, Result<Accepted, Rejection>);
+    type Outcomes = (io::Result<DiskId>, Result<HandshakeRequest, Rejection>);
 
     fn peer(member: u64, cluster: Option<ClusterId>) -> PeerId {
         PeerId { member, disk: DiskId::new(), cluster }
@@ -241,24 +224,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leader_of_an_earlier_release_gets_no_pings() {
-        let (_, accepted) = run_handshake(NEW_MEMBERS).await;
-        assert!(accepted.unwrap().accepts_pings);
-
-        // Earlier releases send the request alone, or with only its extension.
-        let handshake =
-            HandshakeRequest { from: peer(1, None), to: 2, purpose: Purpose::Append, membership: None };
-        let extension = HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen: None };
-        let (mut near, mut far) = pair(1024).await;
-        near.sender.send(&handshake).await.unwrap();
-        near.sender.send(&(handshake, Some(extension))).await.unwrap();
-        for _ in 0..2 {
-            let accepted = receive(&mut far, peer(2, None), |_, _| None, &Peers::new(None)).await;
-            assert_eq!(accepted.unwrap(), Ok(Accepted { handshake, accepts_pings: false }));
-        }
-    }
-
-    #[tokio::test]
     async fn a_disk_that_is_not_the_recorded_one_is_refused_by_either_end() {
         let setup = Setup { initiator_record: wrong_disk(), ..NEW_MEMBERS };
         let (opened, accepted) = run_handshake(setup).await;
@@ -306,7 +271,7 @@ mod tests {
             let setup = Setup { initiator_cluster, acceptor_cluster, ..NEW_MEMBERS };
             let (opened, accepted) = run_handshake(setup).await;
             opened.unwrap();
-            assert_eq!(accepted.unwrap().handshake.from.cluster, initiator_cluster);
+            assert_eq!(accepted.unwrap().from.cluster, initiator_cluster);
         }
     }
 }

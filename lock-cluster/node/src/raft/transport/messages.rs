@@ -10,7 +10,6 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, ConflictHint, StreamAppendResult, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::raft::integrity::divergence::LogClaim;
@@ -23,8 +22,8 @@ pub(super) const STATE_BYTES_MAX: u64 = 2 << 30;
 
 /// Rejects a request that has the vote of one term and the commit position of a later one.
 ///
-/// A leader of a release before 0.6 can make such a request if it is elected again while its old stream still
-/// runs (openraft issue 2245). A follower of the old term would then commit entries that were replaced.
+/// A correct leader never sends one. But a follower that accepted it would commit entries that were replaced,
+/// so this guards against bugs such as openraft issue 2245, in which a re-elected leader's old stream ran on.
 pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     match request.leader_commit {
         Some(commit) if commit.leader_id.term > request.vote.leader_id.term => {
@@ -34,23 +33,11 @@ pub(super) fn check_terms(request: &AppendEntriesRequest<C>) -> io::Result<()> {
     }
 }
 
-/// Decodes a message and its extension: an optional value that follows it in the same frame. Releases before
-/// 0.6 send no extensions, and ignore them.
-pub(super) fn decode_with_extension<T: DeserializeOwned, E: DeserializeOwned>(
-    frame: &[u8],
-) -> io::Result<(T, Option<E>)> {
-    let (message, rest) = postcard::take_from_bytes(frame)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    let extension = if rest.is_empty() { None } else { decode(rest)? };
-    Ok((message, extension))
-}
-
 /// The `AppendEntries` response. After a conflict, it includes a hint about the follower's log, which saves
 /// the leader many round trips.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct AppendResponse {
     result: StreamAppendResult<C>,
-    /// An extension: see [`decode_with_extension`].
     hint: Option<Vec<Position>>,
 }
 
@@ -64,7 +51,7 @@ impl AppendResponse {
     }
 
     pub(super) fn decode(frame: &[u8]) -> io::Result<AppendResult<C>> {
-        let (result, log_ids) = decode_with_extension::<StreamAppendResult<C>, _>(frame)?;
+        let Self { result, hint: log_ids } = decode(frame)?;
         let mut result = result.map_err(Into::into);
         if let Err(AppendError::Conflict { hint, .. }) = &mut result {
             *hint = log_ids.map(ConflictHint::new);
@@ -73,7 +60,7 @@ impl AppendResponse {
     }
 }
 
-/// A vote or pre-vote request, in the encoding that all releases share.
+/// A vote or pre-vote request, in an encoding that does not change with openraft's type.
 #[derive(Serialize, Deserialize)]
 pub(super) struct WireVoteRequest {
     pub(super) vote: Vote,
@@ -104,12 +91,11 @@ pub(super) enum PeerRequest {
     TransferLeader(TransferLeaderRequest<C>),
     /// Asks whether the sender belongs to the cluster. Carries the newest membership that the sender knows.
     Status(Option<Position>),
-    /// Asks whether this claim came from the member, and not from a copy of it. Releases before 0.9 close the
-    /// connection.
+    /// Asks whether this claim came from the member, and not from a copy of it.
     Confirm(LogClaim),
 }
 
-/// The response to a [`PeerRequest`]. The responder's durable progress follows as an extension.
+/// The response to a [`PeerRequest`]. The responder's durable progress follows in the same frame.
 #[derive(Serialize, Deserialize)]
 pub(super) enum PeerResponse {
     Vote(VoteResponse<C>),

@@ -33,7 +33,7 @@ use crate::runtime::Tokio;
 /// openraft's metrics, which include the membership in the log.
 type Metrics = WatchReceiverOf<C, RaftMetrics<C>>;
 
-/// Optional fields that follow a handshake request or response.
+/// The fields that follow a handshake request or response.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HandshakeExtension {
     /// The sender's own addresses, which may have changed since the log recorded them.
@@ -63,7 +63,7 @@ impl LocalMember {
 
 /// Shared by all connections of a member.
 pub(crate) struct Peers {
-    /// If `None`, this member neither sends nor reads handshake extensions, like a release before 0.6.
+    /// `None` only in tests. The member then neither sends nor reads handshake extensions.
     local: Option<LocalMember>,
     last_leader_contact: Mutex<Option<Instant>>,
     /// Whether a leader has ever opened a connection for entries.

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::channel::{Channel, Receiver, denied};
 use super::connection_pool::PeerNetwork;
-use super::handshake::{self, Accepted, HandshakeRequest, Purpose};
+use super::handshake::{self, HandshakeRequest, Purpose};
 use super::limits::{
     IDLE_DEADLINE, PROGRESS_PING_INTERVAL, RECONNECT_PAUSE, SNAPSHOT_STALL_DEADLINE, STALL_DEADLINE,
 };
@@ -101,7 +101,7 @@ impl PeerPort {
     async fn serve_connection(&self, stream: TcpStream, slot: Slot) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let handshaking = self.authenticate(stream);
-        let (Accepted { handshake, accepts_pings }, channel) = tokio::select! {
+        let (handshake, channel) = tokio::select! {
             result = timeout(self.stall_deadline(), handshaking) => result??,
             () = slot.lost() => return Ok(()),
         };
@@ -113,7 +113,7 @@ impl PeerPort {
                 // Record this before any entry arrives: if this member has lost its disk, the leader closes
                 // the connection now.
                 self.network.peers.note_leader_connected();
-                self.serve_replication(handshake, channel, accepts_pings).await
+                self.serve_replication(handshake, channel).await
             }
             Purpose::Rpc => self.serve_rpcs(handshake, channel).await,
             Purpose::Snapshot => self.serve_snapshot(handshake, channel).await,
@@ -121,12 +121,12 @@ impl PeerPort {
     }
 
     /// Encrypts the connection, and performs the handshake. A rejected peer is an error.
-    async fn authenticate(&self, stream: TcpStream) -> io::Result<(Accepted, Channel)> {
+    async fn authenticate(&self, stream: TcpStream) -> io::Result<(HandshakeRequest, Channel)> {
         let PeerNetwork { key, identity, peers, .. } = &self.network;
         let mut channel = Channel::accept(stream, key).await?;
         let recorded_disk = |member, membership| self.consensus.recorded_disk(member, membership);
         match handshake::receive(&mut channel, identity.peer_id(), recorded_disk, peers).await? {
-            Ok(accepted) => Ok((accepted, channel)),
+            Ok(handshake) => Ok((handshake, channel)),
             Err(rejection) => Err(denied(rejection.to_string())),
         }
     }
@@ -158,12 +158,7 @@ impl PeerPort {
     ///
     /// On a slow network, receiving one request can outlast the leader's stall deadline. So the follower
     /// pings the leader while bytes arrive.
-    async fn serve_replication(
-        &self,
-        handshake: HandshakeRequest,
-        channel: Channel,
-        accepts_pings: bool,
-    ) -> io::Result<()> {
+    async fn serve_replication(&self, handshake: HandshakeRequest, channel: Channel) -> io::Result<()> {
         let Channel { mut sender, receiver } = channel;
         let partial_reads = receiver.partial_reads.clone();
         let mut reads_at_last_write = receiver.partial_reads.count();
@@ -182,7 +177,7 @@ impl PeerPort {
                 let batch = tokio::select! {
                     biased;
                     batch = responses.next() => batch,
-                    _ = ping_timer.tick(), if accepts_pings => {
+                    _ = ping_timer.tick() => {
                         if partial_reads.count() == reads_at_last_write {
                             continue;
                         }

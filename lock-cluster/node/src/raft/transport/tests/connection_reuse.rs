@@ -46,9 +46,9 @@ fn data_dirs() -> [TempDir; 2] {
     [1, 2].map(|_| tempfile::tempdir().unwrap())
 }
 
-fn granted_vote(vote: Vote) -> PeerResponse {
+fn granted_vote(vote: Vote) -> (PeerResponse, Option<Progress>) {
     let is_granted = true;
-    PeerResponse::Vote(VoteResponse::new(vote, None, is_granted))
+    (PeerResponse::Vote(VoteResponse::new(vote, None, is_granted)), None)
 }
 
 /// How many connections a fake member accepts, and how many calls it serves on each.
@@ -96,7 +96,7 @@ async fn votes_share_one_connection() {
 }
 
 #[tokio::test]
-async fn a_member_of_an_earlier_release_may_close_the_connection_after_each_vote() {
+async fn a_call_whose_connection_was_closed_is_repeated_over_a_new_one() {
     request_three_votes(FakeMember { connections: 3, calls_each: 1 }).await;
 }
 
@@ -142,7 +142,7 @@ async fn a_caller_that_has_seen_newer_data_ends_its_own_connection_and_nothing_e
     };
     let seen = Some(ObservedProgress { disk, progress: Progress { term: 9, last: None } });
     let extension = HandshakeExtension { peer_addr: "p:1".into(), client_url: "c:1".into(), seen };
-    channel.sender.send(&(handshake, Some(extension))).await.unwrap();
+    channel.sender.send(&(handshake, Some(extension), true, &peer.node.peer_addr)).await.unwrap();
 
     assert!(channel.receiver.expect_frame().await.is_err(), "the handshake gets no response");
     peer.open(Purpose::Rpc).await.expect("the member has not stopped");

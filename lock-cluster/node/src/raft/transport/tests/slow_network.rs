@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
-use openraft::raft::StreamAppendResult;
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 
@@ -11,9 +10,9 @@ use super::{accept, identity, network, pair, request};
 use crate::raft::leadership::HEARTBEAT;
 use crate::raft::transport::channel::Channel;
 use crate::raft::transport::limits::STALL_DEADLINE;
-use crate::raft::transport::messages::{CHUNK_BYTES, SnapshotResult};
+use crate::raft::transport::messages::{AppendResponse, CHUNK_BYTES, SnapshotResult};
 use crate::raft::transport::snapshot_transfer::{receive_state, send_state, with_pings};
-use crate::raft::types::{C, PeerNode, Vote};
+use crate::raft::types::{PeerNode, Vote};
 
 /// The handshake delay: longer than a heartbeat interval, but below the connect timeout.
 const HANDSHAKE_DELAY: Duration = HEARTBEAT.saturating_mul(3);
@@ -30,8 +29,7 @@ async fn a_handshake_continues_when_its_heartbeat_is_dropped() {
             // This fails if the initiator gave up and closed the connection.
             let Ok(mut channel) = accept(&listener, &second, HANDSHAKE_DELAY).await else { continue };
             while let Ok(Some(_)) = channel.receiver.next().await {
-                let response: StreamAppendResult<C> = Ok(None);
-                _ = channel.sender.send(&response).await;
+                _ = channel.sender.send(&AppendResponse::new(Ok(None))).await;
             }
         }
     });

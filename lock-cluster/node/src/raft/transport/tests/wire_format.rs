@@ -14,16 +14,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
+use super::pair;
 use crate::raft::integrity::divergence::LogClaim;
 use crate::raft::integrity::stale_copy::{ObservedProgress, Progress};
 use crate::raft::storage::identity::PeerId;
 use crate::raft::transport::channel::{PATTERN, PROTOCOL};
-use crate::raft::transport::handshake::{HandshakeRequest, HandshakeResponse, Purpose, Rejection};
+use crate::raft::transport::handshake::{HandshakeRequest, HandshakeResponse, Purpose, Rejection, initiate};
 use crate::raft::transport::messages::{
     AppendResponse, PeerRequest, PeerResponse, PeerStatus, SnapshotHeader, SnapshotResult, WireVoteRequest,
-    decode_with_extension,
 };
-use crate::raft::transport::peers::HandshakeExtension;
+use crate::raft::transport::peers::{HandshakeExtension, Peers};
 use crate::raft::types::{Batch, C, CommittedLeaderId, Membership, PeerNode, Position, Vote};
 use crate::raft::{ClusterId, DiskId};
 use crate::replica::BatchContent;
@@ -90,24 +90,27 @@ fn the_handshake_encoding_is_stable() {
 }
 
 #[test]
-fn the_handshake_extension_is_optional_and_its_encoding_is_stable() {
+fn the_handshake_extension_encoding_is_stable() {
     let seen = Some(ObservedProgress { disk: DISK, progress: Progress { term: 5, last: Some(at(7)) } });
-    let extension = || Some(HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen });
-    let response = || HandshakeResponse { disk: DISK, rejection: None };
-    assert_bytes((response(), extension()), "DISK 00 01 0170 0163 01DISK 05 010407");
+    let extension = Some(HandshakeExtension { peer_addr: "p".into(), client_url: "c".into(), seen });
+    let response = HandshakeResponse { disk: DISK, rejection: None };
+    assert_bytes((response, extension), "DISK 00 01 0170 0163 01DISK 05 010407");
+}
 
-    let decode_extension = |bytes: &[u8]| {
-        let (_, extension) = decode_with_extension::<HandshakeResponse, HandshakeExtension>(bytes).unwrap();
-        extension
-    };
-    let extended = postcard::to_stdvec(&(response(), extension())).unwrap();
-    assert_eq!(decode_extension(&extended), extension());
-    assert_eq!(decode_extension(&postcard::to_stdvec(&response()).unwrap()), None);
-    assert_eq!(
-        lock_api::frame::decode::<HandshakeResponse>(&extended).unwrap().disk,
-        DISK,
-        "earlier releases can decode the extended response"
-    );
+#[tokio::test]
+async fn the_first_frame_ends_with_a_true_flag_and_the_dialed_address() {
+    let (mut near, mut far) = pair(1024).await;
+    let from = PeerId { member: 2, disk: DISK, cluster: None };
+    let handshake = HandshakeRequest { from, to: 3, purpose: Purpose::Append, membership: None };
+    let peers = Peers::new(None);
+
+    // The far end closes the connection without a response.
+    let read_frame = async move { far.receiver.expect_frame().await.unwrap() };
+    let (_, frame) = tokio::join!(initiate(&mut near, &handshake, "p", None, &peers), read_frame);
+
+    // The request is followed by no extension, the flag, and the address with its length.
+    let request = postcard::to_stdvec(&handshake).unwrap();
+    assert_eq!(frame[..], [&request[..], &[0, 1, 1, b'p']].concat());
 }
 
 #[test]
@@ -167,7 +170,7 @@ fn the_snapshot_encoding_is_stable() {
 }
 
 #[test]
-fn the_conflict_hint_is_an_optional_suffix_that_earlier_releases_ignore() {
+fn the_conflict_hint_follows_the_append_result() {
     let conflict = |hint| Err(AppendError::Conflict { log_id: at(7), hint });
     let hinted = conflict(Some(ConflictHint::new(vec![at(3)])));
     let bytes = postcard::to_stdvec(&AppendResponse::new(hinted.clone())).unwrap();
@@ -175,10 +178,10 @@ fn the_conflict_hint_is_an_optional_suffix_that_earlier_releases_ignore() {
     // The first four bytes are the conflict, and the other four the hint.
     assert_eq!(bytes, [1, 0, 4, 7, 1, 1, 4, 3]);
     assert_eq!(AppendResponse::decode(&bytes).unwrap(), hinted);
-    assert_eq!(AppendResponse::decode(&bytes[..4]).unwrap(), conflict(None));
 
-    let earlier: StreamAppendResult<C> = lock_api::frame::decode(&bytes).unwrap();
-    assert_eq!(earlier, Err(StreamAppendError::Conflict(at(7))));
+    let bytes = postcard::to_stdvec(&AppendResponse::new(conflict(None))).unwrap();
+    assert_eq!(bytes, [1, 0, 4, 7, 0]);
+    assert_eq!(AppendResponse::decode(&bytes).unwrap(), conflict(None));
 }
 
 #[test]
