@@ -15,7 +15,6 @@ mod cluster;
 mod etcd;
 mod load;
 mod relay;
-mod removed;
 mod report;
 
 use std::path::{Path, PathBuf};
@@ -133,7 +132,7 @@ struct Args {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let args = Args::try_parse().unwrap_or_else(|error| removed::explain(error).exit());
+    let args = Args::parse();
     // Each client needs a socket here, and another in a server, which inherits this limit.
     rlimit::increase_nofile_limit(u64::MAX).context("raising the open file limit")?;
 
