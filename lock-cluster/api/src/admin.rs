@@ -4,8 +4,6 @@
 //! and an *acquisition* is one request for locks. The types' doc comments also appear in the OpenAPI
 //! document.
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
@@ -34,7 +32,6 @@ pub struct Lock {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Holder {
     /// Id of the acquisition within its session.
-    #[serde(default)]
     pub acquire_id: u64,
     /// Session label.
     pub label: String,
@@ -48,7 +45,6 @@ pub struct Holder {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Waiter {
     /// Id of the acquisition within its session.
-    #[serde(default)]
     pub acquire_id: u64,
     /// Session label.
     pub label: String,
@@ -82,7 +78,6 @@ pub struct Break {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Broken {
     /// Id of the acquisition within its session.
-    #[serde(default)]
     pub acquire_id: u64,
     /// All locks of the grant, which are released together.
     pub names: Vec<String>,
@@ -152,7 +147,6 @@ pub struct ClusterStatus {
 
 /// A member's view of the cluster, its host process, and round-trip times to its peers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct NodeStatus {
     /// This member's view of the cluster.
     #[serde(flatten)]
@@ -161,28 +155,11 @@ pub struct NodeStatus {
     #[schema(example = "inventory-1")]
     pub hosted_by: Option<String>,
     /// Latest round-trip time to each reachable peer, measured once per second.
-    #[serde(default)]
     pub round_trips: Vec<RoundTrip>,
-}
-
-impl NodeStatus {
-    /// Creates a status. `round_trips` pairs each peer's id with its round-trip time.
-    pub fn new(
-        status: ClusterStatus,
-        hosted_by: Option<String>,
-        round_trips: impl IntoIterator<Item = (u64, Duration)>,
-    ) -> Self {
-        let round_trips = round_trips
-            .into_iter()
-            .map(|(id, duration)| RoundTrip { id, round_trip_ms: duration.as_micros() as f64 / 1_000.0 })
-            .collect();
-        Self { status, hosted_by, round_trips }
-    }
 }
 
 /// Round-trip time to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct RoundTrip {
     /// The peer's member id.
     pub id: u64,

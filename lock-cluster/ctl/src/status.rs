@@ -194,7 +194,7 @@ fn format_round_trips(round_trips: &[RoundTrip]) -> String {
     if round_trips.is_empty() {
         return "-".to_owned();
     }
-    let format_one = |RoundTrip { id, round_trip_ms, .. }: &RoundTrip| {
+    let format_one = |RoundTrip { id, round_trip_ms }: &RoundTrip| {
         let decimals = if *round_trip_ms < 10.0 { 1 } else { 0 };
         format!("{id}:{round_trip_ms:.decimals$}ms")
     };

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use lock_api::{AddMember, Backup, ClusterStatus, LogTail, NodeStatus, Restored};
+use lock_api::{AddMember, Backup, ClusterStatus, LogTail, NodeStatus, Restored, RoundTrip};
 use serde::Deserialize;
 use service_kit::address::host_and_port;
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
@@ -18,7 +18,10 @@ use crate::config::Member;
 #[utoipa::path(get, path = "/v1/cluster", tag = "cluster", responses((status = 200, body = NodeStatus)))]
 pub(crate) async fn status(State(api): State<Api>) -> Json<NodeStatus> {
     let hosted_by = api.host.as_deref().map(str::to_owned);
-    Json(NodeStatus::new(api.service.status(), hosted_by, api.service.round_trips()))
+    let round_trips = api.service.round_trips().into_iter();
+    let round_trips =
+        round_trips.map(|(id, time)| RoundTrip { id, round_trip_ms: time.as_micros() as f64 / 1_000.0 });
+    Json(NodeStatus { status: api.service.status(), hosted_by, round_trips: round_trips.collect() })
 }
 
 /// Which entries to show beside the last ones.
