@@ -15,7 +15,6 @@ use crate::limits::{LABEL_BYTES_MAX, NAME_BYTES_MAX, NAMES_PER_ACQUISITION_MAX};
 
 /// Why a name, a list of names or a label is not valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 #[allow(missing_docs, reason = "the messages explain the variants")]
 pub enum NameError {
     #[error("must have {min} to {max} bytes, not {bytes}")]

@@ -9,7 +9,6 @@ use crate::raft::{ClusterId, Identity};
 
 /// What a member's data directory contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Stored {
     /// The directory is missing or empty.
     Nothing,

@@ -32,7 +32,6 @@ pub(crate) const ROUND_TRIP_FLAG: &str = "--max-round-trip (LOCK_NODE_MAX_ROUND_
 /// # Ok::<(), anyhow::Error>(())
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Timing {
     max_round_trip: Duration,
 }
