@@ -1,6 +1,5 @@
 //! The client for inspecting and administering the cluster. It needs no session.
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use lock_api::{AddMember, Backup, Break, Broken, ClusterStatus, Lock, LockList, NodeStatus, Restored};
@@ -56,15 +55,7 @@ impl ClusterClient {
         self.urls.iter().map(|url| &**url)
     }
 
-    /// Returns how one member sees itself and the cluster.
-    ///
-    /// # Errors
-    /// [`LockError::Unavailable`] if the member does not respond.
-    pub async fn status_of(&self, url: &str) -> Result<ClusterStatus, LockError> {
-        Ok(self.node_status_of(url).await?.status)
-    }
-
-    /// Returns the same as [`ClusterClient::status_of`], with the member's host and its round trips.
+    /// Returns how one member sees itself and the cluster, with its host and its round trips.
     ///
     /// # Errors
     /// [`LockError::Unavailable`] if the member does not respond.
@@ -203,16 +194,7 @@ async fn send_request<T: DeserializeOwned>(request: RequestBuilder) -> Reply<T> 
 /// Percent-encodes a lock name for a query string. Do not use it in a path, where URL libraries would resolve
 /// the names `.` and `..`.
 fn percent_encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_~.".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            // Writing to a String cannot fail.
-            let _ = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 #[cfg(test)]
@@ -221,7 +203,7 @@ mod tests {
 
     #[test]
     fn a_lock_name_is_percent_encoded() {
-        assert_eq!(percent_encode("event/1 ä"), "event%2F1%20%C3%A4");
+        assert_eq!(percent_encode("event/1 ä"), "event%2F1+%C3%A4");
         assert_eq!(percent_encode("a&b=c+d"), "a%26b%3Dc%2Bd");
     }
 }

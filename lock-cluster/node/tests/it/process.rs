@@ -31,7 +31,7 @@ async fn start_all(members: &[Member], root_dir: &Path) -> Vec<Program> {
 pub(crate) async fn wait_for_leader(cluster: &ClusterClient, timeout: Duration) -> usize {
     let id = eventually(timeout, "a leader", async || {
         for url in cluster.urls() {
-            let status = cluster.status_of(url).await.ok();
+            let status = cluster.node_status_of(url).await.ok().map(|node| node.status);
             if let Some(status) = status.filter(|status| status.role == lock_api::Role::Leader) {
                 return Some(status.id);
             }
@@ -133,6 +133,19 @@ fn help_lists_the_main_flags_and_an_open_peer_port_needs_a_secret() {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success(), "{stderr}");
     assert!(stderr.contains("peer secret"), "{stderr}");
+}
+
+#[test]
+fn an_endless_secret_file_is_rejected_with_its_name_and_the_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    for flag in ["--peer-secret-file", "--admin-token-file", "--client-token-file"] {
+        let mut node = testkit::blocking_command(PROGRAM);
+        let output = node.args(["--id", "1", flag, "/dev/zero"]).current_dir(&dir).output().unwrap();
+
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success(), "{log}");
+        assert!(log.contains("/dev/zero is too large: the limit is 1 MiB"), "{log}");
+    }
 }
 
 #[test]
