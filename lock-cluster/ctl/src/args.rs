@@ -4,11 +4,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
 use kit_text::address::host_and_port;
+use kit_text::file::{MIB, read_text};
 use kit_text::{Secret, input};
 use lock_client::ClientConfig;
+
+/// The same limit as for the token files of `lock-node`.
+const TOKEN_FILE_BYTES_MAX: usize = MIB;
 
 /// Command-line client for the lock cluster.
 #[derive(Debug, Parser)]
@@ -125,12 +128,6 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<MembersCommand>,
     },
-    /// Removed: use `watch lockctl list`
-    #[command(hide = true, disable_help_flag = true)]
-    Watch {
-        #[arg(allow_hyphen_values = true)]
-        _ignored: Vec<String>,
-    },
     /// Generate a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -206,12 +203,10 @@ impl ClusterArgs {
     }
 }
 
-/// Reads a token from the file, or else from the environment.
+/// Reads a token from the file, or else from the environment. An empty file means no token.
 fn read_token(file: Option<&Path>, env_var: &str) -> anyhow::Result<Option<String>> {
     let token = match file {
-        Some(file) => {
-            Some(std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?)
-        }
+        Some(file) => Some(read_text(file, TOKEN_FILE_BYTES_MAX)?),
         None => std::env::var(env_var).ok(),
     };
 
@@ -221,10 +216,7 @@ fn read_token(file: Option<&Path>, env_var: &str) -> anyhow::Result<Option<Strin
 
 /// Parses a duration. A number without a unit means seconds.
 fn duration(text: &str) -> Result<Duration, String> {
-    match text.trim().parse() {
-        Ok(seconds) => Ok(Duration::from_secs(seconds)),
-        Err(_) => input::duration(text),
-    }
+    input::duration_or_number(text, "s")
 }
 
 #[cfg(test)]
@@ -241,6 +233,7 @@ mod tests {
     fn durations_have_units() {
         assert_eq!(duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(duration("5"), Ok(Duration::from_secs(5)));
+        assert_eq!(duration("1.5"), Ok(Duration::from_millis(1_500)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
         for invalid in ["", "s", "-1s", "99999999999999999999s"] {
             assert!(duration(invalid).is_err(), "{invalid:?} was accepted");

@@ -5,12 +5,13 @@
 //! small JSON file; the binary format of version 0.1 can still be read.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, BufRead as _, BufReader, Write};
 use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
+use kit_text::file::{MIB, read_from};
 use lock_api::Backup;
 use lock_client::ClusterClient;
 
@@ -20,6 +21,11 @@ use crate::out::{print_json, print_line};
 const SYMLINKS_MAX: usize = 40;
 /// The magic number of version 0.1's binary backups.
 const BINARY_MAGIC: &[u8] = b"LTBACK01";
+/// The size limit of a binary backup. It contains the whole state: at most a million acquisitions, each with
+/// 4 KiB of lock names.
+const BINARY_BYTES_MAX: usize = u32::MAX as usize;
+/// The size limit of any other file. A JSON backup has fewer than 40 bytes.
+const JSON_BYTES_MAX: usize = MIB;
 
 /// Runs `lockctl backup`.
 pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> anyhow::Result<ExitCode> {
@@ -68,7 +74,12 @@ fn save(file: &Path, backup: Backup) -> anyhow::Result<()> {
 
 /// Reads a backup in either format.
 fn load(file: &Path) -> anyhow::Result<Backup> {
-    let bytes = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
+    let cannot_read = || format!("cannot read {}", file.display());
+    let mut reader = BufReader::new(File::open(file).with_context(cannot_read)?);
+    // Choose the limit by the magic number, so that a wrong file is rejected without reading gigabytes.
+    let is_binary = reader.fill_buf().with_context(cannot_read)?.starts_with(BINARY_MAGIC);
+    let bytes = read_from(reader, file, if is_binary { BINARY_BYTES_MAX } else { JSON_BYTES_MAX })?;
+
     let backup = match bytes.strip_prefix(BINARY_MAGIC) {
         Some(binary) => parse_binary(binary).context("the file is corrupt"),
         None => serde_json::from_slice(&bytes).map_err(anyhow::Error::from),
@@ -155,4 +166,33 @@ fn write_and_rename(temp_path: &Path, path: &Path, bytes: &[u8]) -> io::Result<(
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(temp_path, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn load_bytes(bytes: &[u8]) -> anyhow::Result<Backup> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, bytes).unwrap();
+        load(file.path())
+    }
+
+    #[test]
+    fn a_binary_backup_may_be_larger_than_a_json_one() {
+        let state = vec![7; JSON_BYTES_MAX + 1];
+        let header =
+            postcard::to_stdvec(&([1, 42, 0, 0, state.len() as u64], crc32fast::hash(&state))).unwrap();
+        let header_length = u32::try_from(header.len()).unwrap().to_le_bytes();
+        let header_crc = crc32fast::hash(&header).to_le_bytes();
+
+        let bytes = [BINARY_MAGIC, &header_length, &header_crc, &header, &state].concat();
+        assert_eq!(load_bytes(&bytes).unwrap(), Backup { last_token: 42 });
+    }
+
+    #[test]
+    fn a_json_backup_may_have_whitespace_and_other_fields_in_any_encoding() {
+        let bytes = b"{\r\n  \"note\": \"by Zo\xeb\",\r\n  \"last_token\": 42\r\n}\r\n";
+        assert_eq!(load_bytes(bytes).unwrap(), Backup { last_token: 42 });
+    }
 }

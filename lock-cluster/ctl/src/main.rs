@@ -84,10 +84,6 @@ async fn run(args: Args) -> anyhow::Result<ExitCode> {
         Command::Break { name, fencing_token } => {
             show::break_lock(&cluster, &name, fencing_token, json).await
         }
-        Command::Watch { .. } => {
-            errln!("lockctl: `watch` was removed: run `watch lockctl list` (see CHANGELOG.md)");
-            Ok(ExitCode::from(exit::USAGE))
-        }
         Command::Completions { shell } => {
             kit_output::completions(shell, Args::command(), "lockctl");
             Ok(ExitCode::SUCCESS)

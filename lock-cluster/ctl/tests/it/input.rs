@@ -1,8 +1,9 @@
-//! Lenient parsing of URLs, durations and token files, and machines with a proxy or no CA certificates.
+//! Lenient parsing of URLs, durations and token files, size limits for files, and machines with a proxy or no
+//! CA certificates.
 
 use lock_node::Secret;
 
-use crate::{Shell, lockctl};
+use crate::{EXIT_FAILURE, Shell, lockctl, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn urls_durations_and_token_files_work_as_people_write_them() {
@@ -20,6 +21,33 @@ async fn urls_durations_and_token_files_work_as_people_write_them() {
 
     let output = command.output().await.expect("lockctl starts");
     assert!(output.status.success(), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_huge_or_endless_file_is_rejected_with_its_name_and_the_limit() {
+    const HUGE_BYTES: u64 = 2 << 30;
+    let shell = Shell::start().await;
+    // The file is sparse, so it needs no disk space.
+    let huge_file = tempfile::NamedTempFile::new().expect("a file");
+    huge_file.as_file().set_len(HUGE_BYTES).expect("the file grows");
+    let huge = huge_file.path().to_str().expect("UTF-8");
+
+    let assert_too_large = |output: std::process::Output, file: &str| {
+        assert_eq!(output.status.code(), Some(EXIT_FAILURE), "{output:?}");
+        let expected = format!("{file} is too large: the limit is 1 MiB");
+        assert!(text(&output.stderr).contains(&expected), "{output:?}");
+    };
+    for file in [huge, "/dev/zero"] {
+        assert_too_large(shell.run(&["restore", file]).await, file);
+        for flag in ["--token-file", "--client-token-file"] {
+            let mut command = shell.command(&["status", flag, file]);
+            let output = command.env_remove("LOCK_ADMIN_TOKEN").output().await.expect("lockctl starts");
+            assert_too_large(output, file);
+        }
+    }
+
+    assert_too_large(shell.run(&["backup", huge]).await, huge);
+    assert_eq!(huge_file.path().metadata().expect("the file").len(), HUGE_BYTES, "the file was replaced");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
