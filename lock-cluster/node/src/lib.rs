@@ -70,6 +70,6 @@ pub use faults::NodeFaults;
 pub use hosted::HostedNode;
 pub use node::Node;
 pub use runtime::{ServiceRt, Tokio};
-pub use service::LockService;
+pub use service::{Batching, LockService};
 pub use stored::Stored;
 pub use timing::Timing;

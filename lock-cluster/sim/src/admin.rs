@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use lock_api::Problem;
 use lock_core::{Command, FencingToken, LockName};
-use lock_node::LockService;
+use lock_node::{Batching, LockService};
 use openraft::AsyncRuntime;
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -127,7 +127,7 @@ async fn break_lock(caller: &Caller, recorder: &Recorder, name: LockName, token:
     let propose = move |member: &Member| -> BoxFuture<'static, _> {
         let service = member.service().clone();
         let command = command.clone();
-        Box::pin(async move { service.propose(command).await })
+        Box::pin(async move { service.propose(Batching::AtOnce, command).await })
     };
     caller.request("break", HEDGE_AFTER, limit_attempts(1), propose).await;
 }

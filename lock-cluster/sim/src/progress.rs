@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use lock_core::Command;
+use lock_node::Batching;
 use openraft::AsyncRuntime;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::mpsc;
@@ -51,8 +52,9 @@ impl World {
                 let service = member.service().clone();
                 let committed_tx = committed_tx.clone();
                 // Any command would do, and `Expire` needs no session.
-                let propose =
-                    async move { service.propose(Command::Expire).await.map(|_| committed_tx.send(())) };
+                let propose = async move {
+                    service.propose(Batching::AtOnce, Command::Expire).await.map(|_| committed_tx.send(()))
+                };
                 drop(Scope::spawn(Some(member.scope().clone()), propose));
             }
             if SimRt::timeout(PROPOSE_INTERVAL, committed_rx.recv()).await.is_ok() {

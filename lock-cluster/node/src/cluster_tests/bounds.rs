@@ -18,7 +18,7 @@ async fn compaction_bounds_the_log_length() {
     let mut cluster = Cluster::start(1).await;
     let service = cluster.leader_service().await;
     for _ in 0..6 * SNAPSHOT_EVERY {
-        service.propose(Command::Expire).await.unwrap();
+        service.propose(Batching::AtOnce, Command::Expire).await.unwrap();
     }
     eventually(DEADLINE, "a snapshot of nearly the whole log", async || {
         let status = service.status();

@@ -16,7 +16,7 @@ async fn an_acquire_of_a_free_lock_is_dropped_at_each_await() {
     let session_id = open_session(&service, LONG_TTL_MS).await;
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
-        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
+        let acquire = service.acquire(Batching::AtOnce, session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
         if let Some(answer) = cut_after(polls, acquire).await {
             assert_granted(&answer.unwrap());
             assert!(polls >= 2, "an acquire waits at least for its commit");
@@ -36,7 +36,7 @@ async fn an_acquire_of_a_held_lock_is_dropped_at_each_await() {
     for polls in 0..POLLS_MAX {
         let id = AcquireId::new(polls as u64 + 1);
         acquire_now(&service, holder, id.get(), "gate").await;
-        let acquire = service.acquire(session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
+        let acquire = service.acquire(Batching::AtOnce, session_id, id, names(&["gate"]), wait(LONG_WAIT_MS));
 
         // The lock is handed over as soon as the acquire waits, so it is also dropped between the grant and
         // its response.
@@ -72,7 +72,13 @@ async fn a_client_that_hangs_up_after_an_election_leaves_no_waiter() {
     let old_service = cluster.service(old_leader).clone();
     let waiter = tokio::spawn(async move {
         retry_on(&[Reason::NoLeader], || {
-            old_service.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(LONG_WAIT_MS))
+            old_service.acquire(
+                Batching::AtOnce,
+                session_id,
+                AcquireId::new(1),
+                names(&["gate"]),
+                wait(LONG_WAIT_MS),
+            )
         })
         .await
     });
@@ -103,7 +109,9 @@ async fn a_client_that_hangs_up_after_a_repeat_leaves_no_waiter() {
     let holder = open_session(service, LONG_TTL_MS).await;
     let session_id = open_session(service, LONG_TTL_MS).await;
     acquire_now(service, holder, 1, "gate").await;
-    let acquire = || service.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(LONG_WAIT_MS));
+    let acquire = || {
+        service.acquire(Batching::AtOnce, session_id, AcquireId::new(1), names(&["gate"]), wait(LONG_WAIT_MS))
+    };
 
     // The acquire is queued, but its response is lost.
     node.faults().switches().arm("lock.after-commit", always("drop-reply")).unwrap();
@@ -144,11 +152,14 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
     cluster.isolate(leader);
     eventually(DEADLINE, "no majority", async || service.status().leader.is_none().then_some(())).await;
     drop(waiter);
-    assert_eq!(service.propose(Command::Expire).await, Err(Reason::NoLeader.into()));
+    assert_eq!(service.propose(Batching::AtOnce, Command::Expire).await, Err(Reason::NoLeader.into()));
     cluster.heal(leader);
 
     let release = Command::Release { session_id: holder, acquire_id: AcquireId::new(1) };
-    eventually(DEADLINE, "the release", async || service.propose(release.clone()).await.ok()).await;
+    eventually(DEADLINE, "the release", async || {
+        service.propose(Batching::AtOnce, release.clone()).await.ok()
+    })
+    .await;
     assert_eq!(
         token(&cluster.acquire_now(holder, 2, "gate").await),
         first_token + 1,
@@ -157,7 +168,7 @@ async fn a_waiter_that_hangs_up_while_the_leader_accepts_no_commands_gets_no_loc
 }
 
 async fn release(service: &LockService, session_id: SessionId, acquire_id: AcquireId) {
-    let released = service.propose(Command::Release { session_id, acquire_id }).await;
+    let released = service.propose(Batching::AtOnce, Command::Release { session_id, acquire_id }).await;
     assert_eq!(released, Ok(Reply::Released));
 }
 

@@ -21,7 +21,9 @@ async fn three_nodes_elect_a_leader_and_apply_the_same_entries() {
         assert_eq!(known_leader, leader_id);
         if status.id != leader_id {
             // A follower redirects to the leader.
-            let result = retry_on(&[Reason::NoLeader], || node.service().propose(Command::Expire)).await;
+            let result =
+                retry_on(&[Reason::NoLeader], || node.service().propose(Batching::AtOnce, Command::Expire))
+                    .await;
             let problem = result.unwrap_err();
             let client_url = cluster.members[leader_id as usize - 1].client_url();
             assert!(
@@ -115,10 +117,10 @@ async fn a_leader_restored_from_a_snapshot_returns_the_same_responses() {
     let rejection = acquire_now(&service, session_id, 2, "gate").await;
     acquire_now(&service, session_id, 3, "yard").await;
     let release = |id| Command::Release { session_id, acquire_id: AcquireId::new(id) };
-    assert_eq!(service.propose(release(3)).await, Ok(Reply::Released));
+    assert_eq!(service.propose(Batching::AtOnce, release(3)).await, Ok(Reply::Released));
     // Write far more entries than log compaction keeps.
     for _ in 0..4 * SNAPSHOT_EVERY {
-        service.propose(Command::Expire).await.unwrap();
+        service.propose(Batching::AtOnce, Command::Expire).await.unwrap();
     }
 
     // A new member receives the snapshot, and becomes the only voter.
@@ -126,8 +128,9 @@ async fn a_leader_restored_from_a_snapshot_returns_the_same_responses() {
     cluster.remove(0).await.unwrap();
     let new_leader = eventually(DEADLINE, "the new member to lead", async || {
         let service = cluster.service(added);
-        (service.status().role == Role::Leader && service.propose(Command::Expire).await.is_ok())
-            .then_some(service)
+        (service.status().role == Role::Leader
+            && service.propose(Batching::AtOnce, Command::Expire).await.is_ok())
+        .then_some(service)
     })
     .await;
     eventually(DEADLINE, "the old leader to stop reporting itself as leader", async || {
@@ -144,8 +147,9 @@ async fn a_leader_restored_from_a_snapshot_returns_the_same_responses() {
         acquire_now(new_leader, session_id, 3, "yard").await,
         AcquireAnswer::Ended(EndReason::Released)
     );
-    let names_differ =
-        new_leader.acquire(session_id, AcquireId::new(1), names(&["yard"]), WaitMs::ZERO).await;
+    let names_differ = new_leader
+        .acquire(Batching::AtOnce, session_id, AcquireId::new(1), names(&["yard"]), WaitMs::ZERO)
+        .await;
     assert_eq!(names_differ.unwrap_err().reason, Reason::NamesDiffer);
     let next_grant = acquire_now(new_leader, session_id, 4, "yard").await;
     assert!(token(&next_grant) > token(&grant));

@@ -188,9 +188,14 @@ impl Deployment {
             }
 
             let leader = self.cluster.leader_service().await;
-            leader.propose(Command::OpenSession { session_id, ttl, label: label.clone() }).await.ok()?;
-            let answer =
-                leader.acquire(session_id, AcquireId::new(1), lock_names.clone(), WaitMs::ZERO).await.ok()?;
+            leader
+                .propose(Batching::AtOnce, Command::OpenSession { session_id, ttl, label: label.clone() })
+                .await
+                .ok()?;
+            let answer = leader
+                .acquire(Batching::AtOnce, session_id, AcquireId::new(1), lock_names.clone(), WaitMs::ZERO)
+                .await
+                .ok()?;
 
             let grant_index = leader.status().applied_index;
             let is_running =

@@ -14,7 +14,10 @@ async fn a_dead_holder_and_49_dead_waiters_are_gone_within_a_second_after_their_
     let dir = tempfile::tempdir().unwrap();
     let held_flushes = HeldFlushes::default();
     let (_consensus, service) = lone_node(dir.path(), held_flushes.clone()).await;
-    eventually(DEADLINE, "the node to lead", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the node to lead", async || {
+        service.propose(Batching::AtOnce, Command::Expire).await.ok()
+    })
+    .await;
 
     // From here on, time is virtual, and a task completes the log flushes every millisecond.
     *held_flushes.lock().unwrap() = Some(Vec::new());
@@ -38,8 +41,9 @@ async fn a_dead_holder_and_49_dead_waiters_are_gone_within_a_second_after_their_
 
     // The dead sessions queue first, and the live one behind them.
     let wait_for_gate = async |session_id| {
-        let result =
-            service.acquire(session_id, AcquireId::new(1), names(&["gate"]), wait(LONG_WAIT_MS)).await;
+        let result = service
+            .acquire(Batching::AtOnce, session_id, AcquireId::new(1), names(&["gate"]), wait(LONG_WAIT_MS))
+            .await;
         let waited_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap();
         assert!((TTL_MS..TTL_MS + 1_000).contains(&waited_ms), "{result:?} after {waited_ms} ms");
         result

@@ -29,7 +29,7 @@ impl Cluster {
     }
 
     pub(super) async fn propose(&self, command: Command) -> Result<Reply, Problem> {
-        self.retry_at_leader(async |leader| leader.propose(command.clone()).await).await
+        self.retry_at_leader(async |leader| leader.propose(Batching::AtOnce, command.clone()).await).await
     }
 
     pub(super) async fn open_session(&self, ttl_ms: u64) -> SessionId {
@@ -48,7 +48,7 @@ impl Cluster {
         wait: WaitMs,
     ) -> Result<AcquireAnswer, Problem> {
         self.retry_at_leader(async |leader| {
-            leader.acquire(session_id, AcquireId::new(id), names(&[name]), wait).await
+            leader.acquire(Batching::AtOnce, session_id, AcquireId::new(id), names(&[name]), wait).await
         })
         .await
     }
@@ -65,7 +65,7 @@ impl Cluster {
         change: impl AsyncFn(&LockService) -> Result<(), Problem>,
     ) -> Result<(), Problem> {
         self.retry_at_leader(async |leader| {
-            leader.propose(Command::Expire).await?;
+            leader.propose(Batching::AtOnce, Command::Expire).await?;
             change(leader).await
         })
         .await
@@ -93,7 +93,7 @@ impl Cluster {
             self.set_campaigning(false);
 
             // An election may have begun just before.
-            self.service(leader).propose(Command::Expire).await.ok()?;
+            self.service(leader).propose(Batching::AtOnce, Command::Expire).await.ok()?;
             let term = self.service(leader).status().term;
             let all_in_term = self.running().all(|(_, node)| node.service().status().term == term);
             all_in_term.then_some(leader)

@@ -38,7 +38,7 @@ use uuid::Uuid;
 
 use self::leader::RETRYABLE;
 pub(crate) use self::leader::retry_on;
-use crate::{LockService, Member, Node, NodeConfig, NodeSetup, Secret};
+use crate::{Batching, LockService, Member, Node, NodeConfig, NodeSetup, Secret};
 
 /// A TTL that outlasts a test, so that its sessions need no keep-alives.
 const LONG_TTL_MS: u64 = 300_000;
@@ -171,7 +171,7 @@ impl Cluster {
         eventually(DEADLINE, "a leader", async || {
             for (index, node) in self.running() {
                 if node.service().status().role == Role::Leader
-                    && node.service().propose(Command::Expire).await.is_ok()
+                    && node.service().propose(Batching::AtOnce, Command::Expire).await.is_ok()
                 {
                     return Some(index);
                 }
@@ -233,14 +233,17 @@ fn open_command(session_id: SessionId, ttl_ms: u64) -> Command {
 /// Opens a session on a lone member. With several, use [`Cluster::open_session`].
 async fn open_session(service: &LockService, ttl_ms: u64) -> SessionId {
     let session_id = SessionId::new(Uuid::now_v7());
-    let reply = service.propose(open_command(session_id, ttl_ms)).await.unwrap();
+    let reply = service.propose(Batching::AtOnce, open_command(session_id, ttl_ms)).await.unwrap();
     assert!(matches!(reply, Reply::SessionOpened { created: true, .. }), "{reply:?}");
     session_id
 }
 
 /// Tries to acquire a lock on a lone member, without waiting. With several, use [`Cluster::acquire_now`].
 async fn acquire_now(service: &LockService, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
-    service.acquire(session_id, AcquireId::new(id), names(&[name]), WaitMs::ZERO).await.unwrap()
+    service
+        .acquire(Batching::AtOnce, session_id, AcquireId::new(id), names(&[name]), WaitMs::ZERO)
+        .await
+        .unwrap()
 }
 
 /// Waits until exactly `count` acquires are queued for locks.

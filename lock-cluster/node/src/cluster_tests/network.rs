@@ -48,7 +48,13 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
     let service = cluster.service(old_leader).clone();
     let waiter = tokio::spawn(async move {
         retry_on(&[Reason::NoLeader], || {
-            service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(LONG_WAIT_MS))
+            service.acquire(
+                Batching::AtOnce,
+                session_id,
+                AcquireId::new(2),
+                names(&["gate"]),
+                wait(LONG_WAIT_MS),
+            )
         })
         .await
     });
@@ -58,7 +64,7 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
     cluster.isolate(old_leader);
     let result = cluster
         .service(old_leader)
-        .acquire(session_id, AcquireId::new(3), names(&["yard"]), WaitMs::ZERO)
+        .acquire(Batching::AtOnce, session_id, AcquireId::new(3), names(&["yard"]), WaitMs::ZERO)
         .await;
     let problem = result.unwrap_err();
     assert!(matches!(problem.reason, Reason::OutcomeUnknown | Reason::NoLeader), "{problem:?}");
@@ -93,7 +99,10 @@ async fn a_lost_reply_is_an_unknown_outcome_and_a_retry_gets_the_grant() {
     let session_id = open_session(node.service(), LONG_TTL_MS).await;
 
     node.faults().switches().arm("lock.after-commit", always("drop-reply")).unwrap();
-    let result = node.service().acquire(session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
+    let result = node
+        .service()
+        .acquire(Batching::AtOnce, session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO)
+        .await;
     assert_eq!(result, Err(Reason::OutcomeUnknown.into()));
 
     node.faults().switches().set("lock.after-commit", None).unwrap();
@@ -121,5 +130,5 @@ async fn strangers_on_the_peer_port_are_disconnected() {
     .await;
 
     // The member still works.
-    cluster.leader_service().await.propose(Command::Expire).await.unwrap();
+    cluster.leader_service().await.propose(Batching::AtOnce, Command::Expire).await.unwrap();
 }

@@ -128,7 +128,9 @@ async fn a_removed_node_learns_of_it_and_grants_nothing() {
             (service.status().role == Role::Removed).then_some(())
         })
         .await;
-        let result = service.acquire(session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO).await;
+        let result = service
+            .acquire(Batching::AtOnce, session_id, AcquireId::new(1), names(&["gate"]), WaitMs::ZERO)
+            .await;
         let problem = result.unwrap_err();
         assert!(matches!(problem.reason, Reason::NotLeader | Reason::NoLeader), "{problem:?}");
     }

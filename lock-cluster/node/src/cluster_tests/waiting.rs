@@ -18,7 +18,13 @@ async fn a_waiter_is_woken_by_the_release_and_in_order() {
         let waiter_service = service.clone();
         waiters.push(tokio::spawn(async move {
             retry_on(RETRYABLE, || {
-                waiter_service.acquire(session_id, AcquireId::new(id), names(&["gate"]), wait(LONG_WAIT_MS))
+                waiter_service.acquire(
+                    Batching::AtOnce,
+                    session_id,
+                    AcquireId::new(id),
+                    names(&["gate"]),
+                    wait(LONG_WAIT_MS),
+                )
             })
             .await
         }));
@@ -44,12 +50,15 @@ async fn timed_out_and_dropped_acquires_leave_no_waiter() {
     let session_id = open_session(&service, LONG_TTL_MS).await;
     acquire_now(&service, session_id, 1, "gate").await;
 
-    let timed_out = service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(100)).await;
+    let timed_out =
+        service.acquire(Batching::AtOnce, session_id, AcquireId::new(2), names(&["gate"]), wait(100)).await;
     assert_eq!(timed_out, Ok(AcquireAnswer::Ended(EndReason::TimedOut)));
 
     let waiter_service = service.clone();
     let waiter = tokio::spawn(async move {
-        waiter_service.acquire(session_id, AcquireId::new(3), names(&["gate"]), wait(LONG_WAIT_MS)).await
+        waiter_service
+            .acquire(Batching::AtOnce, session_id, AcquireId::new(3), names(&["gate"]), wait(LONG_WAIT_MS))
+            .await
     });
     wait_for_waiters(&service, 1).await;
     waiter.abort();
@@ -93,10 +102,16 @@ async fn a_waiter_that_was_told_shutting_down_can_be_granted_and_is_then_abandon
     let session_id = open_session(&service, LONG_TTL_MS).await;
     let first_token = token(&acquire_now(&service, session_id, 1, "gate").await);
 
-    let waiter = service.acquire(session_id, AcquireId::new(2), names(&["gate"]), wait(LONG_WAIT_MS));
+    let waiter = service.acquire(
+        Batching::AtOnce,
+        session_id,
+        AcquireId::new(2),
+        names(&["gate"]),
+        wait(LONG_WAIT_MS),
+    );
     let (result, ()) = tokio::join!(waiter, async {
         wait_for_waiters(&service, 1).await;
-        service.propose(Command::Expire).await.unwrap();
+        service.propose(Batching::AtOnce, Command::Expire).await.unwrap();
         cluster.stop(0).await;
     });
     let reason = result.unwrap_err().reason;

@@ -18,7 +18,7 @@ use utoipa::IntoParams;
 
 use super::access::Admin;
 use super::{Api, ApiError};
-use crate::service::error_for_reply;
+use crate::service::{Batching, error_for_reply};
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
@@ -145,7 +145,7 @@ pub(crate) async fn break_lock(
     };
 
     let fencing_token = FencingToken::new(fencing_token);
-    match api.service.propose(Command::Break { name, fencing_token }).await? {
+    match api.service.propose(Batching::AtOnce, Command::Break { name, fencing_token }).await? {
         Reply::Broken { acquire_id, names, .. } => Ok(Json(Broken {
             acquire_id: acquire_id.get(),
             names: names.iter().map(ToString::to_string).collect(),

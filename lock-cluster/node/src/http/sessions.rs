@@ -43,7 +43,7 @@ pub(crate) async fn open(
     ApiPath(session_id): ApiPath<SessionId>,
     ApiJson(open): ApiJson<OpenSession>,
 ) -> Result<(StatusCode, Json<OwnSession>), ApiError> {
-    match api.service.answer(Call::Open(session_id, open)).await? {
+    match api.service.handle(Batching::AtOnce, Call::Open(session_id, open)).await? {
         Done::Opened(opened) => {
             let status = if opened.created { StatusCode::CREATED } else { StatusCode::OK };
             Ok((status, Json(OwnSession { session_id, opened })))
@@ -77,7 +77,7 @@ pub(crate) async fn keep_alive(
         let ApiJson(body) = ApiJson::<KeepAlive>::from_request(request, &api).await?;
         body
     };
-    match api.service.answer(Call::KeepAlive(session_id, keep_alive)).await? {
+    match api.service.handle(Batching::AtOnce, Call::KeepAlive(session_id, keep_alive)).await? {
         Done::KeptAlive(alive) => Ok(Json(alive)),
         other => Err(mismatched_response(&other)),
     }
@@ -99,7 +99,7 @@ pub(crate) async fn close(
     State(api): State<Api>,
     ApiPath(session_id): ApiPath<SessionId>,
 ) -> Result<StatusCode, ApiError> {
-    api.service.answer(Call::Close(session_id)).await?;
+    api.service.handle(Batching::AtOnce, Call::Close(session_id)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -176,7 +176,7 @@ pub(crate) async fn release(
     State(api): State<Api>,
     ApiPath((session_id, acquire_id)): ApiPath<(SessionId, AcquireId)>,
 ) -> Result<StatusCode, ApiError> {
-    api.service.answer(Call::Release(session_id, acquire_id)).await?;
+    api.service.handle(Batching::AtOnce, Call::Release(session_id, acquire_id)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

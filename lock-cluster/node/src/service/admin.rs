@@ -13,7 +13,7 @@ use lock_core::limits::CLIENT_TOKEN_FLOOR_MAX;
 use lock_core::{Command, FencingToken, LockState, Reply};
 use tokio_util::sync::CancellationToken;
 
-use super::{LockService, error_for_reply};
+use super::{Batching, LockService, error_for_reply};
 use crate::config::Member;
 use crate::raft::Consensus;
 use crate::runtime::ServiceRt;
@@ -111,7 +111,7 @@ impl<R: ServiceRt> LockService<R> {
     }
 
     async fn raise_token_floor(&self, floor: FencingToken) -> Result<FencingToken, Problem> {
-        match self.propose(Command::RaiseTokenFloor { floor }).await? {
+        match self.propose(Batching::AtOnce, Command::RaiseTokenFloor { floor }).await? {
             Reply::TokenFloor { floor } => Ok(floor),
             reply => Err(error_for_reply(reply)),
         }

@@ -44,7 +44,7 @@ use tracing::field::Empty;
 
 use self::batcher::Batcher;
 use self::expiry::Expiry;
-pub(crate) use self::queue::Batching;
+pub use self::queue::Batching;
 use self::queue::Queue;
 use crate::faults::NodeFaults;
 use crate::raft::Consensus;
@@ -110,12 +110,7 @@ impl<R: ServiceRt> LockService<R> {
     }
 
     /// Handles one client call. Dropping an acquire's future abandons the acquire.
-    pub async fn answer(&self, call: Call) -> Answer {
-        self.answer_with(Batching::AtOnce, call).await
-    }
-
-    /// Like [`LockService::answer`], for a client that may allow a batching delay.
-    pub(crate) async fn answer_with(&self, batching: Batching, call: Call) -> Answer {
+    pub async fn handle(&self, batching: Batching, call: Call) -> Answer {
         let command = match call {
             Call::Open(session_id, OpenSession { ttl_ms: ttl, label, token_floor }) => {
                 if let Some(floor) = token_floor {
@@ -135,7 +130,7 @@ impl<R: ServiceRt> LockService<R> {
             }
         };
 
-        match self.propose_with(batching, command).await? {
+        match self.propose(batching, command).await? {
             Reply::SessionOpened { ttl, created } => Ok(Done::Opened(Opened { ttl_ms: ttl, created })),
             Reply::KeptAlive { ttl, broken } => Ok(Done::KeptAlive(KeptAlive { ttl_ms: ttl, broken })),
             Reply::SessionClosed => Ok(Done::Closed),
@@ -163,16 +158,11 @@ impl<R: ServiceRt> LockService<R> {
         if let Some(traceparent) = traceparent {
             traces::join(&span, "lock-node", Some(&traceparent));
         }
-        self.acquire_with(batching, session_id, acquire_id, names, wait_ms).instrument(span).await
+        self.acquire(batching, session_id, acquire_id, names, wait_ms).instrument(span).await
     }
 
     /// Adds a command to the leader's next batch, and waits until it is applied.
-    pub async fn propose(&self, command: Command) -> Result<Reply, Problem> {
-        self.propose_with(Batching::AtOnce, command).await
-    }
-
-    /// Like [`LockService::propose`], with the client's choice of batching.
-    async fn propose_with(&self, batching: Batching, command: Command) -> Result<Reply, Problem> {
+    pub async fn propose(&self, batching: Batching, command: Command) -> Result<Reply, Problem> {
         // Fail early if this member is not the leader.
         self.inner.consensus.leader_term()?;
         let reply_rx = self.inner.queue.push(command, batching)?;
@@ -187,17 +177,6 @@ impl<R: ServiceRt> LockService<R> {
     /// unknown outcome, the acquire keeps its queue position for a few seconds, and the caller should retry
     /// with the same id.
     pub async fn acquire(
-        &self,
-        session_id: SessionId,
-        acquire_id: AcquireId,
-        names: LockNames,
-        wait: WaitMs,
-    ) -> Result<AcquireAnswer, Problem> {
-        self.acquire_with(Batching::AtOnce, session_id, acquire_id, names, wait).await
-    }
-
-    /// Like [`LockService::acquire`], with the client's choice of batching.
-    async fn acquire_with(
         &self,
         batching: Batching,
         session_id: SessionId,
@@ -216,7 +195,7 @@ impl<R: ServiceRt> LockService<R> {
         let mut abandon_guard = AbandonOnDrop::new(replica, queue, session_id, acquire_id, delivery);
 
         let command = Command::Acquire { session_id, acquire_id, names, wait, delivery };
-        let result = match self.propose_with(batching, command).await {
+        let result = match self.propose(batching, command).await {
             Ok(Reply::Acquire(AcquireAnswer::Queued)) => self.wait_for_grant(&mut wake_rx, wait).await,
             Ok(Reply::Acquire(answer)) => Ok(answer),
             Ok(Reply::Refused(refusal)) => Err(refusal.into()),

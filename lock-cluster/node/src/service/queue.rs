@@ -65,8 +65,10 @@ pub(super) type ReplySender = oneshot::Sender<ProposalResult>;
 
 /// Whether a client allows its commands to be delayed, so that they share an entry with others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Batching {
+pub enum Batching {
+    /// No batching delay.
     AtOnce,
+    /// A release or an acquire may wait a few milliseconds for other commands.
     Delayed,
 }
 

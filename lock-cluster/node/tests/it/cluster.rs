@@ -12,7 +12,7 @@ use futures::future::join_all;
 use lock_api::AddMember;
 use lock_client::{ClientConfig, ClusterClient, LockClient};
 use lock_core::{AcquireId, Command, SessionId};
-use lock_node::{Member, Secret};
+use lock_node::{Batching, Member, Secret};
 use reqwest::Method;
 use serde_json::Value;
 use testkit::{LockCluster, eventually};
@@ -139,7 +139,9 @@ impl Cluster {
         let service = self.node(leader).service();
         let session_id = SessionId::new(session.id);
 
-        let release = |id| service.propose(Command::Release { session_id, acquire_id: AcquireId::new(id) });
+        let release = |id| {
+            service.propose(Batching::AtOnce, Command::Release { session_id, acquire_id: AcquireId::new(id) })
+        };
         for result in join_all(ids.map(release)).await {
             result.expect("an answer");
         }

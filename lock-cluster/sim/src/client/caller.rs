@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, select_all};
 use lock_api::{Answer, Call, Problem, Reason};
 use lock_client::rules::{NodeUrl, Nodes, Route};
+use lock_node::Batching;
 use openraft::AsyncRuntime;
 use openraft_rt::Select2;
 use rand::rngs::SmallRng;
@@ -81,7 +82,7 @@ impl Caller {
         let serve = move |member: &Member| -> BoxFuture<'static, Answer> {
             let service = member.service().clone();
             let call = call.clone();
-            Box::pin(async move { service.answer(call).await })
+            Box::pin(async move { service.handle(Batching::AtOnce, call).await })
         };
         self.request(kind, hedge_after, give_up, serve).await
     }

@@ -9,7 +9,7 @@ use lock_core::{Command, SessionId};
 use lock_node::raft::log::LogStore;
 use lock_node::raft::{Cfg, ClusterId, Consensus, StateMachine};
 use lock_node::replica::{ClusterClock, Replica};
-use lock_node::{LockService, NodeFaults, Timing};
+use lock_node::{Batching, LockService, NodeFaults, Timing};
 use openraft::{AsyncRuntime, Raft};
 
 use super::agreement::{Agreement, ReplicaObserver};
@@ -136,7 +136,7 @@ async fn expire_regardless(service: LockService<SimRt>) {
 
         let now = local_time();
         for (&session_id, _) in deadlines.iter().filter(|(_, deadline)| **deadline < now) {
-            let _ = service.propose(Command::CloseSession { session_id }).await;
+            let _ = service.propose(Batching::AtOnce, Command::CloseSession { session_id }).await;
         }
         deadlines.retain(|_, deadline| *deadline >= now);
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lock_core::{AcquireAnswer, AcquireId, Command, LockNames, WaitMs};
-use lock_node::LockService;
+use lock_node::{Batching, LockService};
 use openraft::AsyncRuntime;
 
 use super::{open_session, start_nodes};
@@ -35,7 +35,10 @@ pub fn hand_overs(seed: u64, count: u64) -> u64 {
             // Let the acquire reach the leader's batcher just before the release.
             SimRt::sleep(Duration::from_micros(500)).await;
             let Attempt { session: session_id, id: acquire_id } = holder;
-            service.propose(Command::Release { session_id, acquire_id }).await.expect("there is a leader");
+            service
+                .propose(Batching::AtOnce, Command::Release { session_id, acquire_id })
+                .await
+                .expect("there is a leader");
             acquire_task.await.expect("the waiter gets the lock");
 
             // The clients swap roles.
@@ -54,7 +57,7 @@ fn last_log_index(service: &LockService<SimRt>) -> u64 {
 async fn acquire(service: LockService<SimRt>, attempt: Attempt) {
     let names = LockNames::parse(&["gate"]).expect("one name");
     let wait = WaitMs::new(10_000).expect("within the limits");
-    let acquired = service.acquire(attempt.session, attempt.id, names, wait).await;
+    let acquired = service.acquire(Batching::AtOnce, attempt.session, attempt.id, names, wait).await;
     assert!(matches!(acquired, Ok(AcquireAnswer::Granted { .. })), "{acquired:?}");
 }
 
@@ -71,7 +74,7 @@ pub fn keep_alives(seed: u64) -> (u64, Duration) {
         let keep_alive = |session_id| {
             let service = service.clone();
             let command = Command::KeepAlive { session_id, acknowledged: None };
-            SimRt::spawn(async move { service.propose(command).await })
+            SimRt::spawn(async move { service.propose(Batching::AtOnce, command).await })
         };
 
         let start_index = last_log_index(service);
@@ -91,7 +94,7 @@ pub fn keep_alives(seed: u64) -> (u64, Duration) {
             let keep_alive_task = keep_alive(sessions[0]);
             SimRt::sleep(KEEP_ALIVE_INTERVAL).await;
             let sent_at_ns = true_ns();
-            service.propose(Command::Expire).await.expect("there is a leader");
+            service.propose(Batching::AtOnce, Command::Expire).await.expect("there is a leader");
             latencies.push(Duration::from_nanos(true_ns() - sent_at_ns));
             keep_alive_task.await.expect("no panic").expect("there is a leader");
         }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use lock_core::Command;
+use lock_node::Batching;
 use openraft::AsyncRuntime;
 
 use super::{POLL_INTERVAL, start_nodes_at};
@@ -148,7 +149,7 @@ fn spawn_timed_command(leader: &Member) -> JoinHandle<Option<Duration>> {
     let service = leader.service().clone();
     let sent_at_ns = true_ns();
     Scope::spawn(Some(leader.scope().clone()), async move {
-        service.propose(Command::Expire).await.ok()?;
+        service.propose(Batching::AtOnce, Command::Expire).await.ok()?;
         Some(Duration::from_nanos(true_ns() - sent_at_ns))
     })
 }

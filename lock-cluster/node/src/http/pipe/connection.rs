@@ -76,7 +76,7 @@ pub(in crate::http) async fn handle_call(
             Call::Acquire(..) => Some(pipe_permit.try_acquire(&api.waiter_limit)?),
             _ => None,
         };
-        api.service.answer_with(batching, call).await
+        api.service.handle(batching, call).await
     };
     let answer = execute.await;
     histogram.observe(started_at.elapsed().as_secs_f64());

@@ -9,6 +9,7 @@ use lock_core::Command;
 use testkit::{DEADLINE, eventually};
 
 use super::{HeldFlushes, cluster_id, identity, listen, lone_node, start_member, two_members};
+use crate::Batching;
 use crate::cluster_tests::retry_on;
 
 /// Long enough for a thousand commits, if they did not wait for the disk.
@@ -45,11 +46,14 @@ async fn nothing_is_answered_before_its_flush() {
     let dir = tempfile::tempdir().unwrap();
     let held = HeldFlushes::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
-    eventually(DEADLINE, "the node to lead", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the node to lead", async || {
+        service.propose(Batching::AtOnce, Command::Expire).await.ok()
+    })
+    .await;
 
     let before = service.status();
     hold_flushes(&held);
-    let mut proposal = Box::pin(service.propose(Command::Expire));
+    let mut proposal = Box::pin(service.propose(Batching::AtOnce, Command::Expire));
     assert_waits_for_flush(&mut proposal, &held).await;
     let while_held = service.status();
     assert!(while_held.last_log_index > before.last_log_index, "the entry is appended");
@@ -66,10 +70,13 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let dir = tempfile::tempdir().unwrap();
     let held = HeldFlushes::default();
     let (consensus, service) = lone_node(dir.path(), held.clone()).await;
-    eventually(DEADLINE, "the node to lead", async || service.propose(Command::Expire).await.ok()).await;
+    eventually(DEADLINE, "the node to lead", async || {
+        service.propose(Batching::AtOnce, Command::Expire).await.ok()
+    })
+    .await;
 
     hold_flushes(&held);
-    let mut proposal = Box::pin(service.propose(Command::Expire));
+    let mut proposal = Box::pin(service.propose(Batching::AtOnce, Command::Expire));
     assert_waits_for_flush(&mut proposal, &held).await;
     let disk_full = || io::Error::new(io::ErrorKind::StorageFull, "no space left on device");
     release_flushes(&held, || Err(disk_full()));
@@ -77,7 +84,7 @@ async fn a_disk_that_fails_stops_the_node_and_says_why() {
     let reason = tokio::time::timeout(DEADLINE, consensus.stopped()).await.expect("Raft stops");
     assert!(reason.contains("no space left"), "{reason}");
     assert!(proposal.await.unwrap_err().reason.outcome_unknown(), "the entry may have reached the disk");
-    assert!(service.propose(Command::Expire).await.is_err());
+    assert!(service.propose(Batching::AtOnce, Command::Expire).await.is_err());
 }
 
 /// A new leader may have unflushed entries from its time as a follower. It must not count itself towards
@@ -97,12 +104,15 @@ async fn a_new_leader_does_not_count_its_unflushed_entries_towards_the_quorum() 
     let second_port = listen(&members[1], &identities[1], &second);
     identities[0].found(cluster_id()).unwrap();
     first.found(cluster_id(), &Default::default()).await.unwrap();
-    eventually(DEADLINE, "member 1 to lead", async || first_service.propose(Command::Expire).await.ok())
-        .await;
+    eventually(DEADLINE, "member 1 to lead", async || {
+        first_service.propose(Batching::AtOnce, Command::Expire).await.ok()
+    })
+    .await;
 
     // Create an entry that the second member has appended but not flushed. A quorum needs both members.
     hold_flushes(&held);
-    let mut proposal = Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Command::Expire)));
+    let mut proposal =
+        Box::pin(retry_on(&[Reason::NoLeader], || first_service.propose(Batching::AtOnce, Command::Expire)));
     assert_waits_for_flush(&mut proposal, &held).await;
     let unflushed_index = first_service.status().last_log_index;
     eventually(DEADLINE, "member 2 to receive the entry", async || {

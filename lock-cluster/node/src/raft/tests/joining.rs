@@ -7,6 +7,7 @@ use lock_core::Command;
 use testkit::{DEADLINE, eventually, found_within};
 
 use super::{HeldFlushes, cluster_id, identity, listen, start_member, two_members};
+use crate::Batching;
 
 /// Longer than an election.
 const OBSERVE_FOR: Duration = Duration::from_millis(if thorough::enabled!() { 3_000 } else { 1_500 });
@@ -24,15 +25,19 @@ async fn a_member_joins_the_cluster_of_its_first_leader_and_refuses_a_leader_wit
 
     // The first member's identity names no cluster, so the second rejects its vote requests.
     first.found(cluster_id(), &Default::default()).await.unwrap();
-    let commit = found_within(OBSERVE_FOR, async || first_service.propose(Command::Expire).await.ok());
+    let commit = found_within(OBSERVE_FOR, async || {
+        first_service.propose(Batching::AtOnce, Command::Expire).await.ok()
+    });
     assert!(commit.await.is_none(), "member 2 has voted for a member without a cluster id");
     assert_eq!(second.cluster(), None);
     assert_eq!(identities[1].cluster(), None);
 
     // Once the first member's identity names the cluster, the second joins it and votes.
     identities[0].found(cluster_id()).unwrap();
-    eventually(DEADLINE, "member 1 to lead", async || first_service.propose(Command::Expire).await.ok())
-        .await;
+    eventually(DEADLINE, "member 1 to lead", async || {
+        first_service.propose(Batching::AtOnce, Command::Expire).await.ok()
+    })
+    .await;
     assert!(identities[1].has_joined(cluster_id()), "member 2 has stored the cluster id");
 
     for (service, consensus) in [(first_service, first), (second_service, second)] {
