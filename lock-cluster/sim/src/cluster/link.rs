@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::Stream;
-use lock_node::raft::pace::RECONNECT_PAUSE;
+use lock_node::raft::limits::RECONNECT_PAUSE;
 use lock_node::raft::types::{PeerNode, Snapshot, Vote};
 use lock_node::raft::{Cfg, without_lease};
 use openraft::base::{BoxFuture, BoxStream};

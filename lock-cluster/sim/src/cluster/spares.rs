@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use lock_node::ServiceRt as _;
 use lock_node::raft::Consensus;
-use lock_node::raft::pace::{CALL_OVERDUE, CONNECT_DEADLINE, MEASURE_EVERY, SPARES};
+use lock_node::raft::limits::{CALL_OVERDUE, CONNECT_DEADLINE, MEASURE_EVERY, SPARES};
 use openraft::AsyncRuntime;
 use openraft_rt::Select2;
 use tokio::sync::Notify;

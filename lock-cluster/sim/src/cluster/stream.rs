@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use lock_node::ServiceRt as _;
-use lock_node::raft::pace::{STALL_DEADLINE, WINDOW};
+use lock_node::raft::limits::{STALL_DEADLINE, WINDOW};
 use lock_node::raft::{Cfg, CommitHold, without_lease};
 use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::{AppendEntriesRequest, AppendResult};
