@@ -1,7 +1,5 @@
 //! The lock cluster's client protocol: its requests, responses and errors.
 //!
-//! This crate is a public interface: other programs may depend on it.
-//!
 //! * [`Call`] and [`Done`]: a session's five calls, and their responses.
 //! * [`Problem`]: an error response, which may mean that the outcome is unknown.
 //! * [`LockList`], [`ClusterStatus`], …: the responses for tools and administrators.

@@ -27,9 +27,9 @@ pub struct ClientConfig {
 
 impl ClientConfig {
     /// The default time to live of a session.
-    pub const DEFAULT_TTL: Duration = Duration::from_secs(5);
+    const DEFAULT_TTL: Duration = Duration::from_secs(5);
 
-    /// A client of the cluster at `urls`, with the default time to live and no label.
+    /// A client of the cluster at `urls`, with a time to live of five seconds and no label.
     pub fn new(urls: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { urls: urls.into_iter().map(Into::into).collect(), ..Self::default() }
     }

@@ -1,7 +1,5 @@
 //! The lock service's deterministic state machine: no clock, randomness or I/O.
 //!
-//! This crate is a public interface: other programs may depend on it.
-//!
 //! [`LockState::apply`] takes one [`Command`] and the time at which it happens. It changes the state and
 //! returns a [`Reply`] for the client and the [`Event`]s that the command caused. The same commands in the
 //! same order always produce the same state. So Raft can replicate the locks by having every member apply the

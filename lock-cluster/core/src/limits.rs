@@ -21,36 +21,28 @@ pub const WAIT_MS_MAX: u64 = 60_000;
 /// Highest value to which an administrator can raise the fencing token counter. This leaves three quarters of
 /// the `u64` range for grants. The limit is also below 2^63, so databases can store the tokens as signed
 /// numbers.
-pub const TOKEN_FLOOR_MAX: u64 = 1 << 62;
+pub(crate) const TOKEN_FLOOR_MAX: u64 = 1 << 62;
 
-/// Highest value to which a client can raise that counter when it opens a session. It is lower than
-/// [`TOKEN_FLOOR_MAX`], so that a restore is still possible if a client sends a wrong value.
+/// Highest value to which a client can raise that counter when it opens a session. It is lower than an
+/// administrator's limit, so that a restore is still possible if a client sends a wrong value.
 pub const CLIENT_TOKEN_FLOOR_MAX: u64 = 1 << 61;
 
 /// Maximum number of acquisitions (requests for locks) stored for one session: waiting ones, granted ones,
 /// and finished ones that the client has not acknowledged.
 pub const ACQUISITIONS_PER_SESSION_MAX: usize = 1_024;
-/// Maximum number of requests that wait for one name.
-pub const WAITERS_PER_NAME_MAX: usize = 4_096;
-/// Maximum number of open sessions.
-pub const SESSIONS_MAX: usize = 65_536;
-/// Maximum number of names that are locked or waited for.
-pub const NAMES_MAX: usize = 1_000_000;
-/// Maximum number of acquisitions that the state remembers for all sessions together.
-pub const ACQUISITIONS_MAX: usize = 1_000_000;
 
 /// The limits on the size of the state. Types such as `LockName` and `TtlMs` check their own limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// See [`ACQUISITIONS_PER_SESSION_MAX`].
     pub acquisitions_per_session: usize,
-    /// See [`WAITERS_PER_NAME_MAX`].
+    /// Maximum number of requests that wait for one name.
     pub waiters_per_name: usize,
-    /// See [`SESSIONS_MAX`].
+    /// Maximum number of open sessions.
     pub sessions: usize,
-    /// See [`NAMES_MAX`].
+    /// Maximum number of names that are locked or waited for.
     pub names: usize,
-    /// See [`ACQUISITIONS_MAX`].
+    /// Maximum number of acquisitions that the state remembers for all sessions together.
     pub acquisitions: usize,
 }
 
@@ -58,9 +50,9 @@ impl Limits {
     /// The limits of a real cluster.
     pub const STANDARD: Self = Self {
         acquisitions_per_session: ACQUISITIONS_PER_SESSION_MAX,
-        waiters_per_name: WAITERS_PER_NAME_MAX,
-        sessions: SESSIONS_MAX,
-        names: NAMES_MAX,
-        acquisitions: ACQUISITIONS_MAX,
+        waiters_per_name: 4_096,
+        sessions: 65_536,
+        names: 1_000_000,
+        acquisitions: 1_000_000,
     };
 }

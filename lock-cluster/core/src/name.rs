@@ -132,7 +132,7 @@ impl LockNames {
     }
 
     /// Returns whether both contain the same names, in any order.
-    pub fn same_set(&self, other: &Self) -> bool {
+    pub(crate) fn same_set(&self, other: &Self) -> bool {
         // There are no duplicates, so it is enough to compare in one direction.
         self.0.len() == other.0.len() && self.iter().all(|name| other.0.contains(name))
     }

@@ -83,16 +83,16 @@ pub enum Refusal {
          where all acquire ids up to N are finished, and then repeat this request"
     )]
     TooManyUnacknowledged,
-    /// See [`ACQUISITIONS_MAX`](crate::limits::ACQUISITIONS_MAX).
+    /// See [`Limits::acquisitions`](crate::Limits::acquisitions).
     #[error("the cluster has reached its acquisition limit; retry later")]
     TooManyAcquisitions,
-    /// See [`SESSIONS_MAX`](crate::limits::SESSIONS_MAX).
+    /// See [`Limits::sessions`](crate::Limits::sessions).
     #[error("the cluster has reached its session limit; retry later")]
     TooManySessions,
-    /// See [`NAMES_MAX`](crate::limits::NAMES_MAX).
+    /// See [`Limits::names`](crate::Limits::names).
     #[error("the cluster has reached its lock limit; retry later")]
     TooManyNames,
-    /// See [`WAITERS_PER_NAME_MAX`](crate::limits::WAITERS_PER_NAME_MAX).
+    /// See [`Limits::waiters_per_name`](crate::Limits::waiters_per_name).
     #[error("the lock's wait queue is full; retry later")]
     TooManyWaiters,
     /// A keep-alive acknowledged an id higher than any known one. The session is not extended.
@@ -101,7 +101,7 @@ pub enum Refusal {
     /// `Break` found the lock free, or held with a different token.
     #[error("no client holds this lock with this fencing token")]
     StaleToken,
-    /// See [`TOKEN_FLOOR_MAX`](crate::limits::TOKEN_FLOOR_MAX).
+    /// The floor would leave too few tokens for grants.
     #[error("the fencing token floor cannot exceed 2^62")]
     TokenFloorTooHigh,
 }

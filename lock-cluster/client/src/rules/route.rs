@@ -101,7 +101,7 @@ impl Route {
     }
 
     /// Switches to the leader that another call found. The outcome of the pending request becomes unknown.
-    pub fn follow_leader(&mut self) {
+    pub(crate) fn follow_leader(&mut self) {
         self.in_doubt = true;
         self.tried.clear();
     }

@@ -96,7 +96,7 @@ impl Session {
     }
 
     /// Accepts no new attempts. Those in progress continue.
-    pub fn retire(&mut self) {
+    pub(crate) fn retire(&mut self) {
         self.is_retired = true;
     }
 

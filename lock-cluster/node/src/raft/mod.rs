@@ -38,5 +38,5 @@ pub use leadership::without_lease;
 pub(crate) use settings::SNAPSHOT_EVERY;
 pub(crate) use storage::identity::{Identity, LOST_DATA_HELP};
 pub use storage::{StateMachine, log, snapshot};
-pub use transport::{COMMIT_HELD, CommitHold, limits};
+pub use transport::{CommitHold, limits};
 pub use types::{Batch, Cfg, PeerNode};

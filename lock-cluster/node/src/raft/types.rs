@@ -28,9 +28,9 @@ use crate::runtime::{ServiceRt, Tokio};
 pub type NodeId = u64;
 
 /// A term and its candidate.
-pub type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
+pub(crate) type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
 /// The leader id within a log id, which is only the term.
-pub type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
+pub(crate) type CommittedLeaderId = <LeaderId as RaftLeaderId>::Committed;
 /// A log id: term and index.
 pub type Position = LogId<CommittedLeaderId>;
 /// A vote; when it is committed, its candidate leads.
@@ -42,9 +42,9 @@ pub type Payload = EntryPayload<Batch, Members>;
 /// An entry of the log.
 pub type LogEntry = Entry<CommittedLeaderId, Payload>;
 /// A membership, and the log id of the entry that set it.
-pub type Membership = StoredMembership<CommittedLeaderId, Members>;
+pub(crate) type Membership = StoredMembership<CommittedLeaderId, Members>;
 /// The last entry and the members in a snapshot.
-pub type Meta = SnapshotMeta<CommittedLeaderId, Members>;
+pub(crate) type Meta = SnapshotMeta<CommittedLeaderId, Members>;
 /// A snapshot with the encoded state.
 pub type Snapshot = openraft::storage::Snapshot<CommittedLeaderId, Members, Bytes>;
 
@@ -146,14 +146,14 @@ impl Batch {
     const LEGACY_FORMAT: u8 = 1;
 
     /// Encodes commands.
-    pub fn encode(content: &BatchContent) -> Self {
+    pub(crate) fn encode(content: &BatchContent) -> Self {
         let bytes =
             postcard::to_extend(content, vec![Self::FORMAT]).expect("plain values always encode into memory");
         Self(Bytes::from(bytes))
     }
 
     /// Decodes the commands. An error means that this program cannot read the log.
-    pub fn decode(&self) -> io::Result<BatchContent> {
+    pub(crate) fn decode(&self) -> io::Result<BatchContent> {
         let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
         let unreadable =
             |error: postcard::Error| invalid(format!("a batch in the log is unreadable: {error}"));

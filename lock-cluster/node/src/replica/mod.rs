@@ -30,11 +30,11 @@ use waiters::Waiters;
 
 /// The content of one log entry.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BatchContent {
+pub(crate) struct BatchContent {
     /// The cluster time, as stamped by the leader.
-    pub at: ClusterTime,
+    pub(crate) at: ClusterTime,
     /// The commands to apply, in order.
-    pub commands: Vec<Command>,
+    pub(crate) commands: Vec<Command>,
 }
 
 /// The replica of one member.

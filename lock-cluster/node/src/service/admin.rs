@@ -83,7 +83,11 @@ impl<R: ServiceRt> LockService<R> {
 
     /// Makes all later tokens higher than those of a lost cluster, whose backup ends at `last`. Returns the
     /// new floor. Without `floor`, it is far above `last`.
-    pub async fn restore_tokens(&self, last: u64, floor: Option<u64>) -> Result<FencingToken, Problem> {
+    pub(crate) async fn restore_tokens(
+        &self,
+        last: u64,
+        floor: Option<u64>,
+    ) -> Result<FencingToken, Problem> {
         let floor = floor.unwrap_or(last.saturating_add(RESTORE_MARGIN));
         if floor < last {
             let detail = format!("token_floor must be {last} or higher (the backup's last token)");

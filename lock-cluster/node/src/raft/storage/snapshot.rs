@@ -44,7 +44,7 @@ pub trait SnapshotStore: Send + Sync + 'static {
 }
 
 /// Snapshots in a directory.
-pub struct SnapshotDir {
+pub(crate) struct SnapshotDir {
     dir: PathBuf,
     /// Locked while the snapshot is replaced.
     stored: Arc<Mutex<Option<StoredFile>>>,
@@ -66,7 +66,7 @@ struct Fingerprint {
 
 impl SnapshotDir {
     /// Opens the directory, and checks the snapshot in it.
-    pub fn open(dir: &Path) -> io::Result<Self> {
+    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         // A crash may have left a half-written snapshot behind.
         match fs::remove_file(durable::temp_path(dir, FILE)) {

@@ -18,7 +18,7 @@ use crate::raft::types::Cfg;
 use crate::runtime::ServiceRt;
 
 /// How long a commit is held back.
-pub const COMMIT_HELD: Duration = Duration::from_millis(20);
+pub(super) const COMMIT_HELD: Duration = Duration::from_millis(20);
 
 /// Holds back the last commit of one stream. `I` is the stream's instant type.
 pub struct CommitHold<R: ServiceRt, I> {

@@ -35,7 +35,7 @@ mod snapshot_transfer;
 mod tests;
 
 pub(crate) use channel::Key;
-pub use commit_hold::{COMMIT_HELD, CommitHold};
+pub use commit_hold::CommitHold;
 pub(crate) use connection_pool::PeerNetwork;
 pub(crate) use peers::{LocalMember, Peers};
 pub(crate) use prober::probe_peers;

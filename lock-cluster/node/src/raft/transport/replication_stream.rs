@@ -229,7 +229,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::raft::COMMIT_HELD;
+    use crate::raft::transport::commit_hold::COMMIT_HELD;
     use crate::raft::transport::tests::{pair, request};
 
     /// The buffer size of the in-memory connection.

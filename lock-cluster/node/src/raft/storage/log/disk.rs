@@ -61,7 +61,7 @@ pub(crate) fn has_records(file: &Path) -> bool {
 }
 
 /// A log in a directory.
-pub struct DiskLog {
+pub(crate) struct DiskLog {
     group_commit: GroupCommit,
     log: Arc<Mutex<RaftLog<DiskTypes>>>,
     /// Times each flush, so that a slow disk is reported.
@@ -99,7 +99,7 @@ impl Drop for DirLock {
 
 impl DiskLog {
     /// Opens the log in `dir`, or creates it.
-    pub fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
+    pub(crate) fn open(dir: &Path, faults: NodeFaults) -> io::Result<Self> {
         let dir_lock = DirLock::acquire(dir)?;
         let log = Arc::new(Mutex::new(open::<DiskTypes>(dir)?));
         let monitor = DiskMonitor::default();

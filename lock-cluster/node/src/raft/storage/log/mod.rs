@@ -8,10 +8,10 @@
 //!    would allow two leaders in one term.
 //! 3. The log has no gaps.
 //!
-//! [`disk`] is the real device, on which concurrent flushes share one fsync (group commit).
+//! `disk` is the real device, on which concurrent flushes share one fsync (group commit).
 
 pub mod device;
-pub mod disk;
+pub(crate) mod disk;
 pub(super) mod format_2;
 mod group_commit;
 #[cfg(test)]
