@@ -43,7 +43,7 @@ export const options = {
  * @returns {string}
  */
 function findShop() {
-  const withoutPage = ADDRESS.replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
+  const withoutPage = ADDRESS.replace(/([^/])\/(explore|notes|buy|docs|docs\/services)$/, '$1');
   if (withoutPage === ADDRESS) return ADDRESS;
   const responseCallback = http.expectedStatuses({ min: 0, max: 599 });
   const res = http.get(`${ADDRESS}/v1/events?limit=1`, { responseCallback });

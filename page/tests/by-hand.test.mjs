@@ -47,7 +47,8 @@ const PLACES = {
 
 test("buying by hand, the locks and the audit", (t) =>
   withShop(async ({ shop, visit }) => {
-    const page = await visit(`/workbench?lang=en#token=${shop.token}`);
+    const page = await visit(`/explore?lang=en#token=${shop.token}`);
+    await page.goto("/explore?lang=en#sale");
     const field = (name) => page.locator(`#sale [name=${name}]`);
     const key = () => page.textContent("#key");
     /** Presses a button, and returns the first request that it posts. */
@@ -60,7 +61,7 @@ test("buying by hand, the locks and the audit", (t) =>
     let eventId;
 
     await t.test(
-      "/workbench leads to Buy with the presenter's token, where an empty shop offers its example",
+      "in Buy, an empty shop offers its example",
       async () => {
         await shows(page, "#views [aria-current=true], #events", ["Buy", "Opening gala · 100 seats"]);
         assert.equal(page.url(), `${shop.url}/explore?lang=en#sale`);
@@ -145,7 +146,7 @@ test("buying by hand, the locks and the audit", (t) =>
     });
 
     await t.test("a visitor buys and audits, and needs the token for the rest", async () => {
-      const visitor = await visit("/workbench");
+      const visitor = await visit("/explore#sale");
       await shows(visitor, "#stock-sold", 2);
       await press(visitor, "Buy");
       await shows(visitor, "#stock-sold", 3);
@@ -159,7 +160,7 @@ test("buying by hand, the locks and the audit", (t) =>
       await openTab(visitor, "Audit");
       await shows(visitor, "#audited [aria-pressed=true] .verdict", "pass");
 
-      await visitor.goto("/workbench#lock");
+      await visitor.goto("/explore#lock");
       const follower = await visitor
         .locator("#nodes:has(.leader) li:not(.leader) button")
         .first()
@@ -246,7 +247,7 @@ test("buying by hand, the locks and the audit", (t) =>
         await page.fill("#audit-form input", eventId);
         await press(page, "Run the audit");
         await shows(page, "#audit-figures dd", /^3 \/ 8/);
-        await page.goto(`/workbench?event=${id}#audit`);
+        await page.goto(`/explore?event=${id}#audit`);
         await shows(page, "#audit-figures dd", /^3 \/ 10/);
       },
     );
@@ -259,12 +260,12 @@ test("buying by hand, the locks and the audit", (t) =>
         ["mine", 7],
         ["probe-mine", 8],
       ]) {
-        await page.goto(`/workbench?event=${id}`);
+        await page.goto(`/explore?event=${id}#sale`);
         await shows(page, "#stock-available", seats);
         assert.equal(await page.inputValue("#events"), id);
       }
       for (const id of ["nowhere", "Not/an id"]) {
-        await page.goto(`/workbench?event=${encodeURIComponent(id)}`);
+        await page.goto(`/explore?event=${encodeURIComponent(id)}#sale`);
         await shows(page, "#event-notice, #stock", `This shop has no event ${id}. Choose another one.`);
         assert.equal(await page.inputValue("#events"), "");
       }
@@ -302,7 +303,7 @@ test("buying by hand, the locks and the audit", (t) =>
           release = resolve;
         });
         await page.route("**/v1/events", (route) => released.then(() => route.continue()));
-        await page.goto("/workbench#audit");
+        await page.goto("/explore#audit");
         await shows(page, "#audit-state", "Reading the databases…");
         await page.fill("#audit-form input", "mine");
         await press(page, "Run the audit");
@@ -312,7 +313,7 @@ test("buying by hand, the locks and the audit", (t) =>
         await openTab(page, "Locks");
         await openTab(page, "Audit");
         await shows(page, "#audit-age", /^mine,/);
-        await page.goto("/workbench#audit");
+        await page.goto("/explore#audit");
         await shows(page, "#audit-age", /^newer/);
       },
     );
@@ -325,14 +326,14 @@ test("buying by hand, the locks and the audit", (t) =>
         ["XAU", /1,234,567$/],
       ]) {
         await shop.createEvent(currency.toLowerCase(), 1, { amount_minor: 1234567, currency });
-        await page.goto(`/workbench?event=${currency.toLowerCase()}`);
+        await page.goto(`/explore?event=${currency.toLowerCase()}#sale`);
         await shows(page, "#stock-words", shown);
       }
       for (const [language, sign] of [
         ["es", ","],
         ["en", "."],
       ]) {
-        await page.goto(`/workbench?lang=${language}`);
+        await page.goto(`/explore?lang=${language}#sale`);
         await page.locator("#stock").waitFor();
         const all = await page.evaluate(async () => {
           const { money, readPrice } = await import("/assets/price.js");
@@ -362,7 +363,7 @@ test("buying by hand, the locks and the audit", (t) =>
 
     for (const [language, prices] of Object.entries(PRICES)) {
       await t.test(`prices as people type them: ${language}`, async () => {
-        await page.goto(`/workbench?lang=${language}`);
+        await page.goto(`/explore?lang=${language}#sale`);
         await page.locator("#stock").waitFor();
         const refusal = (name) => field(name).evaluate((input) => input.validationMessage);
         for (const [at, [price, currency, expected]] of [...IN_BOTH, ...prices].entries()) {

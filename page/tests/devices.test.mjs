@@ -108,7 +108,7 @@ test("other people's devices", (t) =>
           (page) => page.addInitScript(() => delete Intl.Segmenter),
         ]) {
           const page = await visit("/healthz", { prepare });
-          for (const path of ["/", "/notes", "/explore", "/workbench"]) {
+          for (const path of ["/", "/notes", "/explore"]) {
             await page.goto(`${path}#code=unused`, { waitUntil: "commit" });
             await shows(page, "h1", "This browser is too old for the talk");
             await checkLayout(page, "too-old", [PROJECTOR]);
@@ -124,7 +124,7 @@ test("other people's devices", (t) =>
     await t.test("under a path, each page gives the reason", async (t) => {
       const { url } = await proxyOf(t, { prefix: "/proxy/8080" });
       const page = await visit(`${url}/healthz`);
-      for (const path of ["/", "/notes", "/explore", "/workbench", "/buy"]) {
+      for (const path of ["/", "/notes", "/explore", "/buy"]) {
         await page.goto(`${url}${path}?lang=es`, { waitUntil: "commit" });
         await shows(page, "h1, p", /^La tienda no funciona bajo una ruta.* \/proxy\/8080\/,/);
       }

@@ -4,7 +4,7 @@ set -eo pipefail
 shop=${LAB_TARGET:-http://127.0.0.1:8080}
 # The address may have been copied from a browser. A page's path stays only if the API responds under it, behind a reverse proxy.
 shop=$(sed -E 's,[?#].*,,; s,/(index\.html)?$,,' <<<"$shop")
-without_page=$(sed -E 's,([^/])/(explore|notes|buy|workbench|docs|docs/services)$,\1,' <<<"$shop")
+without_page=$(sed -E 's,([^/])/(explore|notes|buy|docs|docs/services)$,\1,' <<<"$shop")
 [[ $shop == "$without_page" || $(curl -sf --noproxy '*' --max-time 40 "$shop/v1/events?limit=1") == '{'* ]] || shop=$without_page
 token=${PRESENTER_TOKEN-}
 

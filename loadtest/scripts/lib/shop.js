@@ -6,7 +6,7 @@ import { Counter } from 'k6/metrics';
 // The address may be copied from a browser, and then end in the path of a page.
 const ADDRESS = (__ENV.BASE_URL || 'http://127.0.0.1:8080').replace(/(\/index\.html)?\/*([?#].*)?$/, '');
 /** Until `shopUrl` has checked, a page's path is assumed to be no proxy prefix. */
-export let BASE_URL = ADDRESS.replace(/([^/])\/(explore|notes|buy|workbench|docs|docs\/services)$/, '$1');
+export let BASE_URL = ADDRESS.replace(/([^/])\/(explore|notes|buy|docs|docs\/services)$/, '$1');
 let isUrlKnown = BASE_URL === ADDRESS;
 const headers = {
   'Content-Type': 'application/json',

@@ -50,9 +50,6 @@ function reflowWhenZoomed() {
   });
 }
 
-if (location.pathname === "/workbench") {
-  history.replaceState(null, "", `/explore${location.search}${location.hash || "#sale"}`);
-}
 translate();
 switchTheme();
 reflowWhenZoomed();

@@ -7,7 +7,7 @@
 //!
 //! | path | what it does |
 //! |---|---|
-//! | `/`, `/notes`, `/explore`, `/buy`, `/assets/…` | the page: the talk, its notes, "Explore" (also at `/workbench`), the phone |
+//! | `/`, `/notes`, `/explore`, `/buy`, `/assets/…` | the page: the talk, its notes, "Explore", the phone |
 //! | `/v1/purchases`, `/v1/events` | proxied to an instance of checkout or inventory (`upstream.rs`) |
 //! | `/v1/cluster`, `/v1/locks` | read from the leader of the lock cluster |
 //! | `/v1/cluster/log` | the last log entries of each member of the lock cluster |
@@ -121,7 +121,7 @@ fn build_router(config: &Config, state: &AppState, stage: &Stage, page_files: Pa
 }
 
 /// Rejects settings that would let guests act as the presenter. `--allowed-hosts` without a token only causes
-/// a warning, because earlier releases accepted it.
+/// a warning.
 fn check_access(config: &Config) -> anyhow::Result<()> {
     let has_token = config.presenter.presenter_token.is_some();
     let public_url = config.public_url.fixed();

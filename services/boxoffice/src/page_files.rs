@@ -6,8 +6,14 @@ use std::path::{Path, PathBuf};
 
 /// The file by which a page folder is recognized.
 const EXPLORE_HTML: &str = "explore/explore.html";
-/// The same file in a folder that was copied from version 0.4.
-const LEGACY_EXPLORE_HTML: &str = "stage.html";
+
+/// Each page's URL path and HTML file.
+pub(crate) const PAGES: [(&str, &str); 4] = [
+    ("/", "talk/talk.html"),
+    ("/notes", "talk/notes.html"),
+    ("/explore", EXPLORE_HTML),
+    ("/buy", "phone/phone.html"),
+];
 
 /// Where the page's files come from.
 #[derive(Clone)]
@@ -27,25 +33,11 @@ impl PageFiles {
             return Ok(Self::BuiltIn);
         };
         anyhow::ensure!(
-            folder.join(EXPLORE_HTML).is_file() || folder.join(LEGACY_EXPLORE_HTML).is_file(),
+            folder.join(EXPLORE_HTML).is_file(),
             "--page-dir {} has no {EXPLORE_HTML}; in the repository, the page is in page/public",
             folder.display()
         );
         Ok(Self::Folder(folder.canonicalize()?))
-    }
-
-    /// Returns each page's URL path and HTML file.
-    pub(crate) fn pages(&self) -> [(&'static str, &'static str); 5] {
-        let is_legacy = matches!(self, Self::Folder(folder) if !folder.join(EXPLORE_HTML).is_file());
-        [
-            ("/", "talk/talk.html"),
-            ("/notes", "talk/notes.html"),
-            ("/explore", if is_legacy { LEGACY_EXPLORE_HTML } else { EXPLORE_HTML }),
-            // An old address, which the page's script rewrites. A redirect to `/explore#<tab>` would replace
-            // the fragment, and so lose the presenter's `#token=…`.
-            ("/workbench", if is_legacy { "workbench.html" } else { EXPLORE_HTML }),
-            ("/buy", "phone/phone.html"),
-        ]
     }
 
     /// Returns a file such as `talk/talk.html`. Hidden files, and files outside of the folder, count as

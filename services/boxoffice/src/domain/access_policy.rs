@@ -32,7 +32,6 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/", Anyone),
     (Method::GET, "/notes", Anyone),
     (Method::GET, "/explore", Anyone),
-    (Method::GET, "/workbench", Anyone),
     (Method::GET, "/buy", Anyone),
     (Method::GET, "/qr.svg", Anyone),
     (Method::GET, "/assets/{*file}", Anyone),

@@ -52,7 +52,7 @@ pub(super) fn routes(files: PageFiles, public_url: PublicUrl) -> Router {
     let mut router = Router::new()
         .route("/qr.svg", get(qr_code).with_state(public_url))
         .route("/assets/{*file}", get(serve_file));
-    for (path, name) in files.pages() {
+    for (path, name) in crate::page_files::PAGES {
         let handler = move |files: State<PageFiles>| serve_file(files, ApiPath(name.to_owned()));
         router = router.route(path, get(handler));
     }

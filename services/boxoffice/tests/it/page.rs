@@ -15,7 +15,7 @@ async fn the_page_and_all_its_parts_are_served_under_a_strict_policy() {
     let door = FrontDoor::start(Config { presenter, ..config() }).await;
 
     // Crawl the site from its entry points.
-    let mut to_visit = ["/", "/notes", "/explore", "/workbench", "/buy"].map(str::to_owned).to_vec();
+    let mut to_visit = ["/", "/notes", "/explore", "/buy"].map(str::to_owned).to_vec();
     let mut seen = BTreeSet::new();
     while let Some(path) = to_visit.pop() {
         if !seen.insert(path.clone()) {
@@ -63,14 +63,6 @@ async fn a_folder_replaces_the_page_and_nothing_beside_it_is_served() {
     // The front door does not start with a folder that has no page.
     let error = boxoffice::start(settings.clone(), Default::default()).await.expect_err("no page");
     assert!(error.to_string().contains("has no explore/explore.html"), "{error}");
-
-    // The file names of version 0.4 still work.
-    let legacy_pages = [("stage.html", "/explore"), ("workbench.html", "/workbench")];
-    for (name, path) in legacy_pages {
-        write(name, name);
-        let door = FrontDoor::start(settings.clone()).await;
-        assert_eq!(door.get(path).await.text().await.expect("text"), name);
-    }
 
     // Edits and new files are served without a restart.
     write("explore/explore.html", "before the edit");
