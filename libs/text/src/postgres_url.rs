@@ -47,7 +47,7 @@ pub fn per_service_url(server_url: &str, service: &str) -> String {
 /// # Errors
 /// The URL is malformed. The message says which part, and how to write it.
 pub fn keywords(url: &str) -> anyhow::Result<Vec<(String, String)>> {
-    // A long URL in a file may have been wrapped.
+    // A URL from a file can end with a line break, which must not become part of the database's name.
     let url = url.replace(['\t', '\r', '\n'], "");
     ensure!(
         url.starts_with("postgres://") || url.starts_with("postgresql://"),
@@ -106,14 +106,7 @@ fn parse_parameter(parameter: &str) -> anyhow::Result<(String, String)> {
     let (key, value) = parameter
         .split_once('=')
         .context("a parameter of the URL has no =; in a password, write ? as %3F, & as %26 and @ as %40")?;
-    let key = decode(key)?;
-    let value = match key.as_str() {
-        // Many libraries encode a space as `+`, as in `-c+a=1+-c+b=2`. Only a `+` next to a flag is replaced,
-        // because a value may contain a real one.
-        "options" => decode(&value.replace("-c+", "-c ").replace("+-", " -"))?,
-        _ => decode(value)?,
-    };
-    Ok((key, value))
+    Ok((decode(key)?, decode(value)?))
 }
 
 /// Returns the length of `user:password@` at the start of a text, or 0.

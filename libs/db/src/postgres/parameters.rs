@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, env, net::IpAddr, path::Path, time::Duration};
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use kit_text::postgres_url;
 use service_kit::input::without_password;
 use sqlx::ConnectOptions as _;
@@ -48,7 +48,6 @@ const KEYWORDS: &[(&str, &str, Support)] = &[
     ("sslrootcert", "PGSSLROOTCERT", Honoured),
     ("sslcert", "PGSSLCERT", Honoured),
     ("sslkey", "PGSSLKEY", Honoured),
-    ("statement-cache-capacity", "", Honoured),
     ("client_encoding", "", Ignored),
     ("keepalives", "", Ignored),
     ("keepalives_idle", "", Ignored),
@@ -223,17 +222,15 @@ impl Parameters {
             self.get("password").map(str::to_owned).or_else(|| login.find_password(self.get("passfile")));
 
         // Pass the values to the driver as a URL with one host.
-        let forwarded_keys = ["options", "statement-cache-capacity"];
         let mut url = sqlx_core::Url::parse("postgres://")?;
         url.query_pairs_mut()
             .extend_pairs([("host", host), ("port", &port.to_string()), ("user", &user)])
             .append_pair("dbname", database)
             .extend_pairs(password.map(|password| ("password", password)))
-            .extend_pairs(forwarded_keys.into_iter().filter_map(|key| Some((key, self.get(key)?))));
+            .extend_pairs(self.get("options").map(|options| ("options", options)));
         // Without a password, the driver searches the password file, too. Logging is disabled because it
         // would log malformed lines.
-        let options = with_default(NoSubscriber::new(), || PgConnectOptions::from_url(&url))
-            .map_err(|_| anyhow!("statement-cache-capacity must be a number"))?;
+        let options = with_default(NoSubscriber::new(), || PgConnectOptions::from_url(&url))?;
 
         let application_name = self.get("application_name").or(self.get("fallback_application_name"));
         let options = options.host(host).application_name(application_name.unwrap_or("last-ticket"));
@@ -249,18 +246,11 @@ impl Parameters {
     }
 }
 
-/// Maps legacy libpq keywords and sqlx's own to the standard ones.
+/// Maps libpq's alternative keywords to `sslmode`.
 fn canonical_keyword(key: &str, value: String) -> (&str, String) {
-    if let Some(setting) = key.strip_prefix("options[").and_then(|rest| rest.strip_suffix(']')) {
-        return ("options", format!("-c {setting}={}", value.replace('\\', r"\\").replace(' ', r"\ ")));
-    }
     match (key, value.as_str()) {
         ("ssl", "true") | ("requiressl", "1") => ("sslmode", "require".to_owned()),
         ("requiressl", _) => ("sslmode", "prefer".to_owned()),
-        ("ssl-mode", _) => ("sslmode", value),
-        ("ssl-root-cert" | "ssl-ca", _) => ("sslrootcert", value),
-        ("ssl-cert", _) => ("sslcert", value),
-        ("ssl-key", _) => ("sslkey", value),
         _ => (key, value),
     }
 }

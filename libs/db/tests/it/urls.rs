@@ -151,7 +151,7 @@ async fn start_server() -> Option<TestDb> {
 
 /// Returns the description of psql's session, or its error.
 async fn psql_session(url: &str) -> Result<String, String> {
-    let mut psql = testkit::command(service_db::installed_postgres().unwrap().join("psql"));
+    let mut psql = testkit::command(service_kit::installed_postgres().unwrap().join("psql"));
     // `-XAtw`: no psqlrc, unaligned output, no header, and no password prompt.
     let output = psql
         .args(["-XAtw", "-c", DESCRIBE_SESSION, url])
@@ -232,16 +232,11 @@ async fn a_url_means_what_it_means_to_psql_or_is_refused_with_the_cause() {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
-/// psql rejects these spellings, but they must keep working because earlier releases accepted them.
+/// Unlike psql. Both can decide which database or schema holds the data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_spellings_of_sqlx_work() {
+async fn options_accumulate_and_line_breaks_are_ignored() {
     let Some(db) = testkit::postgres().await else { return };
-    for query in [
-        "options=-c+work_mem=7MB+-c+jit=off",
-        "options[work_mem]=7MB&ssl-mode=disable&statement-cache-capacity=50",
-        "options=-cwork_mem%3D7MB&options=-cjit%3Doff",
-        "options=-cwork_mem%3D7\nMB\n",
-    ] {
+    for query in ["options=-cwork_mem%3D7MB&options=-cjit%3Doff", "options=-cwork_mem%3D7\nMB\n"] {
         let session = shop_session(&format!("{}?{query}", db.url())).await.unwrap();
         let work_mem = session.split(" | ").nth(3);
         assert_eq!(work_mem, Some("7MB"), "{query}: {session}");
