@@ -53,8 +53,6 @@ RUN mkdir -p /owned/data /owned/secrets /owned/report \
  && cp -L --parents /etc/ssl/certs/ca-certificates.crt /out \
  && for tool in sh cat head mv stat tail test tr wget; do ln -s busybox "/out/bin/$tool"; done \
  && ldd /out/bin/setpriv /out/usr/local/bin/* | grep -o '/[^ ]*[.]so[^ ]*' | sort -u | xargs -I {} cp -L --parents {} /out
-# Under these names, `last-ticket` starts one service.
-RUN for name in inventory billing checkout card-gateway boxoffice; do ln -s last-ticket "/out/usr/local/bin/$name"; done
 
 FROM scratch
 COPY --from=files /out/ /

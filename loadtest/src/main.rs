@@ -49,7 +49,7 @@ fn main() -> ExitCode {
 
 /// Runs the subcommand, and returns its exit status.
 fn run(args: Args) -> anyhow::Result<u8> {
-    telemetry::init_quiet(&args::defaults());
+    telemetry::init(&args::defaults(), telemetry::QUIET_FILTER, telemetry::LogRules::default());
     limits::raise_nofile();
     match args.command {
         Command::Run(args) => loadtest::run::run(args),

@@ -111,7 +111,6 @@ impl Target {
         for name in NOT_INHERITED {
             command.env_remove(name);
         }
-        // Use an environment variable, because an older version would reject the unknown flag.
         command.envs(args.lock_pass_on.map(|time| ("LOCK_PASS_ON_MS", time.as_millis().to_string())));
 
         assign_free_ports(&mut command)?;
@@ -140,8 +139,6 @@ impl Target {
                 break url.to_owned();
             }
         };
-        // Keep draining stdout, because an older release fails if it is closed.
-        tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
 
         let temporary = TemporaryShop { process, _tether: tether, _data_dir: data_dir };
         Self::connect(args, &url, describe_temporary_shop(args), Some(temporary))

@@ -53,8 +53,7 @@ struct Body {
     /// The id of a purchase.
     id: Option<PurchaseId>,
     /// The purchase that a problem refers to.
-    #[serde(alias = "purchase_id")]
-    purchase: Option<PurchaseId>,
+    purchase_id: Option<PurchaseId>,
     /// Untyped, because a problem has its numeric HTTP status under the same key.
     #[serde(rename = "status")]
     purchase_status: Option<serde_json::Value>,
@@ -91,7 +90,7 @@ impl Answer {
         let slug = body.problem_type.as_deref().and_then(|path| path.rsplit('/').next());
         answer.slug = slug.map(str::to_owned);
         answer.detail = body.detail;
-        answer.purchase_id = body.id.or(body.purchase);
+        answer.purchase_id = body.id.or(body.purchase_id);
         answer.purchase_status = body.purchase_status.and_then(|status| serde_json::from_value(status).ok());
         answer.tickets = body.tickets;
         answer.charge_strategy = body.charge_strategy;

@@ -43,17 +43,10 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Returns the charge strategy that the shop actually used, which it reports with each sale. An older
-    /// shop does not report it, and ignores the plan's charge strategy.
+    /// Returns the charge strategy that the shop actually used, which it reports with each sale.
     pub fn charge_strategy(&self) -> ChargeStrategy {
-        let Some(sale) = self.burst.records.iter().find(|record| record.answer.is_completed()) else {
-            return self.plan.charge_strategy();
-        };
-        match sale.answer.charge_strategy {
-            Some(reported) => reported,
-            None if self.plan.strategy.has_unique_index() => ChargeStrategy::Unique,
-            None => self.plan.strategy.default_charge_strategy(),
-        }
+        let mut sales = self.burst.records.iter().filter(|record| record.answer.is_completed());
+        sales.find_map(|sale| sale.answer.charge_strategy).unwrap_or_else(|| self.plan.charge_strategy())
     }
 
     /// Audits the events until all purchases have ended or the wait times out, then reads back each sale.

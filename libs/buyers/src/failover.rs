@@ -41,7 +41,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 // Reasons for skipping the round.
 const FAULTS_DISABLED: &str =
     "this shop does not allow faults in its lock cluster, so it cannot partition the leader";
-const SHOP_TOO_OLD: &str = "this shop is too old to partition its leader: it needs version 0.3.0";
 
 /// Paces the buyers, and holds each third of them back until its phase begins.
 #[derive(Debug)]
@@ -210,9 +209,7 @@ pub(crate) async fn check_shop(shop: &Shop) -> Result<(), ShopError> {
 
 /// Returns why the round cannot run on this cluster, or `None` if it can.
 fn unsuitable_reason(cluster: &Cluster) -> Option<&'static str> {
-    if cluster.connected_ids.is_none() {
-        Some(SHOP_TOO_OLD)
-    } else if cluster.voters < 3 {
+    if cluster.voters < 3 {
         Some("this shop has no lock cluster of three or more members, so no quorum could replace the leader")
     } else if cluster.nodes.len() < cluster.voters {
         Some("the front door cannot partition the leader, because its --lock-urls do not name all members")
@@ -221,14 +218,13 @@ fn unsuitable_reason(cluster: &Cluster) -> Option<&'static str> {
     }
 }
 
-/// Turns an error response into the reason for skipping the round. A bare 404 means a missing route.
+/// Turns an error response into the reason for skipping the round.
 fn into_skip_reason(error: ShopError) -> ShopError {
     match error {
         ShopError::Refused { status: 401, .. } => {
             skip_error("partitioning the leader needs the presenter's token: use --presenter-token-file")
         }
         ShopError::Refused { status: 403, .. } => skip_error(FAULTS_DISABLED),
-        ShopError::Refused { status: 404, ref detail, .. } if detail.is_empty() => skip_error(SHOP_TOO_OLD),
         ShopError::Refused { .. } => skip_error(&format!("this shop cannot partition its leader ({error})")),
         error => error,
     }
@@ -279,6 +275,5 @@ mod tests {
             assert!(reason(voters, 3).unwrap().contains("three or more"), "{voters} voters");
         }
         assert!(reason(3, 1).unwrap().contains("--lock-urls"));
-        assert_eq!(unsuitable_reason(&Cluster::default()), Some(SHOP_TOO_OLD));
     }
 }

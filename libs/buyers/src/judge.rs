@@ -137,7 +137,7 @@ fn build_report(
         seed: plan.seed,
         event_id: plan.event_id(0),
         strategy: plan.strategy,
-        charge_strategy: Some(evidence.charge_strategy()),
+        charge_strategy: evidence.charge_strategy(),
         payment_key: plan.payment_key(),
         fault: plan.fault.as_ref().map(ToString::to_string),
         capacity: i64::from(plan.capacity) * i64::from(plan.events),

@@ -144,11 +144,8 @@ impl LockCounters {
     /// Whether an instance of the service restarted, or responded to only one of the two scrapes.
     fn has_restarted(&self, earlier: &Self, service: &str) -> bool {
         self.scrape_pairs(earlier, service).any(|pair| match pair {
-            // Older releases export no start time, so also look for a counter reset. That alone is
-            // unreliable, because a new process can catch up with the old count.
             (Some(before), Some(now)) => {
                 sum_series(now, START_TIME_METRIC, &[]) != sum_series(before, START_TIME_METRIC, &[])
-                    || sum_series(now, SECTIONS_METRIC, &[]) < sum_series(before, SECTIONS_METRIC, &[])
             }
             (before, now) => before.is_some() != now.is_some(),
         })
@@ -188,7 +185,7 @@ mod tests {
 
     /// Returns the lock use while each service's count of critical sections goes from `before` to `after`.
     /// Every ten sections add one grant and one second of waiting. The `raft-early` series must be ignored,
-    /// although its label starts with `raft`.
+    /// although its label starts with `raft`. A lower count comes from a restarted process.
     fn lock_use_between(strategy: Strategy, before: u32, after: u32) -> LockUse {
         let scrape = |sections: u32| {
             let metrics = format!(
@@ -198,8 +195,10 @@ mod tests {
                  critical_section_seconds_total{{strategy=\"{strategy}\",phase=\"waiting\"}} {tenth}\n\
                  critical_section_seconds_total{{strategy=\"{strategy}\",phase=\"holding\"}} 0.5\n\
                  refused_writes_total{{strategy=\"{strategy}\"}} {sections}\n\
-                 lock_grants_total{{strategy=\"{strategy}\"}} {tenth}\n",
-                tenth = sections / 10
+                 lock_grants_total{{strategy=\"{strategy}\"}} {tenth}\n\
+                 process_start_time_seconds {started}\n",
+                tenth = sections / 10,
+                started = u8::from(sections < before)
             );
             let instances = LockCounters::SERVICES.map(|name| ((name, String::new()), Some(metrics.clone())));
             LockCounters { instances: instances.into() }

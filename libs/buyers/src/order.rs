@@ -1,9 +1,8 @@
 //! Builds one buyer's purchase request. Every retry uses the same idempotency key.
 
 use reqwest::RequestBuilder;
-use ticketing_types::billing::Card;
 use ticketing_types::checkout::BuyTickets;
-use ticketing_types::{Buyer, Cart, ChargeStrategy, FaultSpec, PaymentKey, Strategy, header};
+use ticketing_types::{Buyer, Card, Cart, ChargeStrategy, FaultSpec, PaymentKey, Strategy, header};
 
 /// One buyer's purchase request, with the strategies that the services should use for it.
 #[derive(Debug, Clone, PartialEq)]

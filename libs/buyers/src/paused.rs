@@ -132,7 +132,7 @@ fn into_skip_reason(error: ShopError) -> ShopError {
             "this shop does not allow faults, so it cannot pause a lock holder"
         }
         ShopError::Refused { status: 404 | 405, .. } => {
-            "this shop is too old to pause a lock holder: it needs version 0.3.0"
+            "this shop has no breakpoints, so it cannot pause a lock holder"
         }
         error => return error,
     };

@@ -7,9 +7,8 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::Serialize;
-use ticketing_types::billing::Card;
 use ticketing_types::{
-    Buyer, Cart, ChargeStrategy, Effect, EventId, FaultSpec, Line, PaymentKey, Quantity, Strategy,
+    Buyer, Card, Cart, ChargeStrategy, Effect, EventId, FaultSpec, Line, PaymentKey, Quantity, Strategy,
 };
 
 use crate::Order;

@@ -45,10 +45,6 @@ pub struct RoundProgress {
 #[derive(Debug, Clone, Default)]
 pub struct Progress(Arc<Mutex<RoundProgress>>);
 
-// Keeps this type usable in `catch_unwind`. Unlike std's mutex, parking_lot's lacks these marker traits.
-impl std::panic::UnwindSafe for Progress {}
-impl std::panic::RefUnwindSafe for Progress {}
-
 impl Progress {
     /// Starts a phase and resets the response count. `expected` is its planned requests, without retries.
     pub fn enter(&self, phase: Phase, expected: u64) {

@@ -67,9 +67,8 @@ pub struct RoundReport {
     /// The event of the burst, or the first one of several.
     pub event_id: EventId,
     pub strategy: Strategy,
-    /// The protection against double charges. Absent in reports from older versions.
-    #[serde(default)]
-    pub charge_strategy: Option<ChargeStrategy>,
+    /// The protection against double charges.
+    pub charge_strategy: ChargeStrategy,
     pub payment_key: PaymentKey,
     /// The fault that was injected into every purchase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,16 +80,12 @@ pub struct RoundReport {
     /// Tickets.
     pub sold: i64,
     /// Sold-out responses.
-    #[serde(default)]
     pub sold_out: i64,
     /// Responses with status 503.
-    #[serde(default)]
     pub unavailable: i64,
     /// Buyers who got neither a ticket nor a rejection.
-    #[serde(default)]
     pub unserved: i64,
     /// Buyer counts, by outcome.
-    #[serde(default)]
     pub account: Account,
     /// Requests of the burst as goose has counted them, retries included. Only `loadtest` uses goose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,7 +97,6 @@ pub struct RoundReport {
     /// Charges beyond the first, per buyer and key.
     pub double_charged: i64,
     /// The part of `double_charged` caused by retries with a fresh payment idempotency key, not by a race.
-    #[serde(default)]
     pub charged_by_retries: i64,
     /// Purchases that were charged and have no ticket.
     pub charged_without_ticket: i64,
@@ -118,10 +112,8 @@ pub struct RoundReport {
     /// Latency of served buyers, from the first request to the ticket or rejection.
     pub latency_ms: Percentiles,
     /// The same latency, as percentiles of all buyers.
-    #[serde(default)]
     pub served_within_ms: ServedWithin,
-    /// Mean time in checkout's admission queue, of the purchases that got a ticket. An older shop does not
-    /// report it.
+    /// Mean time in checkout's admission queue, of the purchases that got a ticket.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "rounded_or_null")]
     pub admission_wait_ms: Option<f64>,
     /// Lock wait time.
@@ -131,11 +123,9 @@ pub struct RoundReport {
     pub lock_price: Option<LockPrice>,
     /// Grants of a lock service per ticket sold, for `inventory`, `checkout` and `billing` if they have
     /// counted them.
-    #[serde(default)]
     pub grants_per_sale: BTreeMap<String, f64>,
     /// Writes in the burst that were rejected by a fencing token, version or condition, for `inventory`,
     /// `checkout` and `billing`. A service is omitted if its count could not be read.
-    #[serde(default)]
     pub refused_writes: BTreeMap<String, u64>,
     /// The retry storm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -193,7 +183,6 @@ pub struct Medians {
     /// Latency of served buyers, from the first request to the ticket or rejection.
     pub latency_ms: Percentiles,
     /// The same latency, as percentiles of all buyers.
-    #[serde(default)]
     pub served_within_ms: ServedWithin,
     /// Mean time in checkout's admission queue, of the purchases that got a ticket.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "rounded_or_null")]

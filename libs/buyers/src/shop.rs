@@ -15,12 +15,12 @@ use reqwest::header::{AUTHORIZATION, HeaderValue};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use service_kit::input::{shop_url, without_password};
+use service_kit::input::without_password;
 use ticketing_types::audit::{AuditReport, Verdict};
-use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseView;
-use ticketing_types::inventory::{CreateEvent, EventName, EventView};
-use ticketing_types::{Capacity, Currency, Effect, EventId, Money, ProblemKind, PurchaseId};
+use ticketing_types::inventory::{CreateEvent, EventView};
+use ticketing_types::shop_url;
+use ticketing_types::{Capacity, Card, Currency, Effect, EventId, EventName, Money, ProblemKind, PurchaseId};
 use tower::util::MapFutureLayer;
 
 use self::accept_queue::AcceptQueue;

@@ -50,7 +50,6 @@ mod agreement;
 mod batch;
 mod checked;
 mod codes;
-mod compat;
 mod conditional;
 mod db;
 mod errors;
@@ -79,7 +78,6 @@ pub use errors::{
 pub use kit_text::postgres_url::per_service_url;
 pub use pool::__in_time as in_time;
 pub use postgres::connect_to_postgres;
-pub use service_kit::installed_postgres;
 pub use sqlite::{SqliteContents, sqlite_url};
 pub use ticketing_migrations::Migrations;
 pub use tx::{Ended, Tx};

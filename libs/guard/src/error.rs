@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use service_kit::Problem;
-use service_kit::telemetry::LOCK_ERRORS;
+use ticketing_types::log::LOCK_ERRORS;
 use ticketing_types::{ProblemKind, Strategy};
 
 /// The `Retry-After` delay for a transient error.

@@ -15,12 +15,9 @@
 //! A row without an owner can be deleted at any time. The fenced write of a holder that has already read it
 //! is then rejected, and the holder reads again.
 
-mod compat;
-
 use service_db::{ConditionalWrite, Db, NewRow, with_reader, with_writer};
-use service_kit::log_purchase;
+use ticketing_types::log_purchase;
 
-pub use self::compat::*;
 use crate::{Entry, WriteRule};
 
 /// The read, which also stores the token and commits it. If the token were stored only with the

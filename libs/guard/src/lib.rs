@@ -47,9 +47,3 @@ pub use error::GuardError;
 pub use guards::Guards;
 pub use lock_client::ClientConfig;
 pub use observer::{ObservedSection, ObservedWrite, Observer};
-pub use queue::Mutexes;
-pub use service_kit::{Attempts, pause_after};
-
-/// The earlier name of [`ClientConnection`].
-#[deprecated(since = "0.6.0", note = "use `ClientConnection`")]
-pub type Client = ClientConnection;

@@ -12,15 +12,11 @@ use tokio::sync::{Mutex as FairMutex, OwnedMutexGuard};
 
 /// One mutex for each name.
 #[derive(Debug, Default)]
-pub struct Mutexes(Arc<Queues<()>>);
-
-// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
-impl std::panic::UnwindSafe for Mutexes {}
-impl std::panic::RefUnwindSafe for Mutexes {}
+pub(crate) struct Mutexes(Arc<Queues<()>>);
 
 impl Mutexes {
     /// Locks all of `names`, in sorted order to prevent deadlocks.
-    pub async fn lock(&self, names: &[String]) -> Vec<Front<()>> {
+    pub(crate) async fn lock(&self, names: &[String]) -> Vec<Front<()>> {
         let mut guards = Vec::new();
         let sorted_names: BTreeSet<_> = names.iter().collect();
         for name in sorted_names {
@@ -48,7 +44,7 @@ impl<T: Default> Queues<T> {
 /// A guard for the front position in a queue. Dropping it lets the next request in. Field order matters:
 /// `value` must be dropped before `place`, whose drop counts the remaining references.
 #[derive(Debug)]
-pub struct Front<T: Default> {
+pub(crate) struct Front<T: Default> {
     pub(crate) value: OwnedMutexGuard<T>,
     place: Place<T>,
 }

@@ -9,7 +9,7 @@
 //! | `observing` | writes logs, Prometheus metrics and OpenTelemetry traces | [`telemetry`], [`metrics`], [`traces`] |
 //! | `starting` | reads the common flags, finds ports, and turns signals into a shutdown | [`args`], [`shutdown`] |
 //!
-//! [`input`], [`secret`] and [`table()`] come from the crate `kit-text`.
+//! [`mod@file`], [`input`], [`secret`], [`shell_word`] and [`table()`] come from the crate `kit-text`.
 //!
 //! Starting a service:
 //!
@@ -35,7 +35,7 @@ mod starting;
 pub use calling::{instances, peer, ready};
 pub use experiments::{breakpoints, faults};
 pub use observing::{machine, metrics, profile, telemetry, traces};
-pub use serving::{bearer, connection_slots as slots, extract, hosts, problem, server, service};
+pub use serving::{bearer, extract, hosts, problem, server, service};
 pub use starting::{args, limits, shutdown};
 
 pub use calling::outgoing::{NoResponse, Outgoing};
@@ -43,7 +43,7 @@ pub use calling::peer::{Answer, CallError, Peer, http_client, http_client_builde
 pub use calling::retries::{Attempts, pause_after};
 pub use experiments::fault_syntax::{Effect, FaultSpec};
 pub use experiments::faults::{Faults, RequestFault};
-pub use kit_text::{Secret, address, input, secret, table, table_of_numbers};
+pub use kit_text::{Secret, address, file, input, secret, shell_word, table, table_of_numbers};
 pub use observing::machine::Machine;
 pub use observing::metrics::Metrics;
 pub use observing::overload::{OverloadClock, report_overload};
@@ -58,14 +58,3 @@ pub use starting::args::{LockArgs, LogFormat, PresenterArgs, ServiceArgs, Teleme
 pub use starting::free_ports::free_ports;
 pub use starting::installed_postgres::installed_postgres;
 pub use starting::reserved_port::ReservedPort;
-
-/// The earlier names of [`Slot`] and [`Slots`].
-pub mod seats {
-    /// The earlier name of [`Slot`](crate::Slot).
-    #[deprecated(since = "0.6.0", note = "use `Slot`")]
-    pub type Seat = crate::Slot;
-    /// The earlier name of [`Slots`](crate::Slots).
-    #[deprecated(since = "0.6.0", note = "use `Slots`")]
-    pub type Seats = crate::Slots;
-}
-pub use seats::*;

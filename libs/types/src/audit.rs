@@ -60,7 +60,6 @@ pub struct AuditReport {
     pub held: i64,
     pub sold: i64,
     /// Cancelled tickets whose seats went back on sale. Not included in `sold`.
-    #[serde(default)]
     pub returned: i64,
     /// Tickets sold beyond the capacity.
     pub oversold: i64,
@@ -74,7 +73,6 @@ pub struct AuditReport {
     pub double_charged: i64,
     /// The part of `double_charged` caused by retries with a fresh payment idempotency key rather than by a
     /// race: the payment gateway has more charges than billing has payments.
-    #[serde(default)]
     pub charged_by_retries: i64,
     /// Purchases that were charged and not refunded, but have no ticket.
     pub charged_without_ticket: i64,

@@ -8,16 +8,11 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-pub use crate::strategy::Card;
-use crate::{Buyer, Money, PaymentId, RefundId};
+use crate::{Buyer, Card, Money, PaymentId, RefundId};
 
 /// A field of the `payment-unknown` error: true if the payment gateway rejected a call that it should
 /// accept. Billing retries the call, but it may succeed only after an operator intervenes.
 pub const GATEWAY_REFUSED_FIELD: &str = "gateway_refused";
-
-/// The start of the error's `detail` in that case. It must not change, because checkout versions before 0.8
-/// search for this text.
-pub const GATEWAY_HAS_REFUSED: &str = "the card gateway has refused";
 
 /// A request to authorize a payment, which reserves the amount on a card.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -86,9 +81,7 @@ pub struct PaymentRecord {
     pub captured_minor: i64,
     /// The total refunded, in minor units.
     pub refunded_minor: i64,
-    /// Absent in responses from version 0.2.
-    #[serde(default)]
-    pub details: Option<PaymentDetails>,
+    pub details: PaymentDetails,
 }
 
 /// The payment fields that the audit compares with the purchase and the ledger.

@@ -8,9 +8,10 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::billing::Card;
 use crate::inventory::Ticket;
-use crate::{Buyer, Cart, ChargeStrategy, Currency, Money, PaymentKey, ProblemKind, PurchaseId, Strategy};
+use crate::{
+    Buyer, Card, Cart, ChargeStrategy, Currency, Money, PaymentKey, ProblemKind, PurchaseId, Strategy,
+};
 
 /// A field of the `overloaded` error: true if the purchase's admission queue is full.
 pub const QUEUE_FULL_FIELD: &str = "queue_full";
@@ -65,7 +66,8 @@ pub struct PurchaseTimings {
     /// From the request's arrival to its response.
     #[serde(serialize_with = "crate::milliseconds::rounded")]
     pub total_ms: f64,
-    /// Time in checkout's admission queue. Absent for a step-by-step purchase, and before version 0.10.0.
+    /// Time in checkout's admission queue. Absent for a step-by-step purchase, and in responses stored before
+    /// version 0.10.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -135,9 +137,7 @@ pub struct PurchaseList {
 
 /// A purchase in checkout's database, for the audit.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
-#[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 pub struct PurchaseRecord {
-    #[cfg_attr(feature = "sqlx", sqlx(rename = "purchase_id"))]
     pub id: PurchaseId,
     pub buyer: Buyer,
     pub idempotency_key: String,
@@ -147,20 +147,15 @@ pub struct PurchaseRecord {
     /// The price of the whole cart.
     pub amount_minor: Option<i64>,
     /// The number of tickets for this event.
-    #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub quantity: i64,
     /// The number of tickets for all events.
-    #[cfg_attr(feature = "sqlx", sqlx(skip))]
     pub quantity_all: i64,
     pub strategy: Strategy,
     pub payment_key: PaymentKey,
     pub created_at: DateTime<Utc>,
     /// When its state last changed.
     pub updated_at: DateTime<Utc>,
-    /// Absent in responses from version 0.2.
-    #[serde(default)]
-    #[cfg_attr(feature = "sqlx", sqlx(skip))]
-    pub details: Option<PurchaseDetails>,
+    pub details: PurchaseDetails,
 }
 
 impl PurchaseRecord {

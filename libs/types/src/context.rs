@@ -8,8 +8,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use service_kit::extract::parse_header;
-pub use service_kit::traces::new_traceparent;
-use service_kit::traces::trace_id;
+use service_kit::traces::{new_traceparent, trace_id};
 use service_kit::{Problem, RequestFault};
 
 use crate::{ChargeStrategy, PaymentKey, ProblemKind, Strategy, header};

@@ -35,7 +35,6 @@ pub struct PendingCounts {
     /// The longest time that a pending purchase has gone without progress; 0 if none is pending.
     pub stalled_seconds: i64,
     /// Purchases that need an operator's intervention.
-    #[serde(default)]
     pub need_decision: i64,
 }
 

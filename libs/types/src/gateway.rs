@@ -8,8 +8,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::billing::Card;
-use crate::{Money, PaymentId};
+use crate::{Card, Money, PaymentId};
 
 /// A request to reserve an amount on a card.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -94,15 +93,13 @@ pub struct LedgerTotals {
     pub reference: PaymentId,
     pub authorizations: i64,
     /// Authorizations that were voided or have expired.
-    #[serde(default)]
     pub voided_authorizations: i64,
     pub captures: i64,
     /// The total captured, in minor units.
     pub captured_minor: i64,
     /// The total refunded, in minor units.
     pub refunded_minor: i64,
-    /// The underlying entries, oldest first. Absent in responses from version 0.2.
-    #[serde(default)]
+    /// The underlying entries, oldest first.
     pub entries: Vec<EntryRecord>,
 }
 

@@ -2,7 +2,7 @@
 
 pub use service_kit::breakpoints::BREAKPOINTS;
 pub use service_kit::faults::FAULT;
-pub use service_kit::service::TRACEPARENT;
+pub use service_kit::traces::TRACEPARENT;
 
 /// Selects the protection against overselling: `Lock-Strategy: raft`.
 pub const LOCK_STRATEGY: &str = "lock-strategy";

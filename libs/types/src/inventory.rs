@@ -10,9 +10,9 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-pub use crate::id::EventName;
 use crate::{
-    Buyer, Capacity, Cart, EventId, HoldId, HoldTtlMs, MaxPerBuyer, Money, SectionTimings, Strategy, TicketId,
+    Buyer, Capacity, Cart, EventId, EventName, HoldId, HoldTtlMs, MaxPerBuyer, Money, SectionTimings,
+    Strategy, TicketId,
 };
 
 /// A request to create an event.
@@ -83,7 +83,6 @@ pub struct EventView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_per_buyer: Option<i64>,
     /// Whether a cancelled purchase's seats go back on sale.
-    #[serde(default)]
     pub resell_cancelled: bool,
     /// Free seats: the counter that the critical section reads and writes.
     pub available: i64,
@@ -92,7 +91,6 @@ pub struct EventView {
     /// Tickets sold, excluding `returned`.
     pub sold: i64,
     /// Cancelled tickets whose seats went back on sale.
-    #[serde(default)]
     pub returned: i64,
     /// Tickets sold beyond the capacity.
     pub oversold: i64,
@@ -204,9 +202,7 @@ crate::text_column!(HoldStatus {
 
 /// A hold in inventory's database, for the audit.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
-#[cfg_attr(feature = "sqlx", derive(sqlx::FromRow))]
 pub struct HoldRecord {
-    #[cfg_attr(feature = "sqlx", sqlx(rename = "hold_id"))]
     pub id: HoldId,
     pub status: HoldStatus,
     /// The number of seats for this event.
@@ -217,10 +213,7 @@ pub struct HoldRecord {
     pub strategy: Strategy,
     /// The fencing token that it was written with.
     pub fencing_token: Option<i64>,
-    /// Absent in responses from version 0.2.
-    #[serde(default)]
-    #[cfg_attr(feature = "sqlx", sqlx(skip))]
-    pub details: Option<HoldDetails>,
+    pub details: HoldDetails,
 }
 
 /// The hold fields that the audit compares with the purchase.

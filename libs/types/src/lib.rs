@@ -10,6 +10,7 @@
 //! | [`bounded`] | range-checked integers ([`Quantity`], [`Capacity`], …) |
 //! | [`money`] | minor units and ISO 4217 |
 //! | [`milliseconds`] | rounding for measured durations in JSON |
+//! | [`log`] | the shop's log targets and their rate limits |
 //! | [`cart`] | the lines of a purchase, summed per event |
 //! | [`strategy`] | strategies, payment keys, test cards |
 //! | [`context`], [`idempotency`], [`header`] | the headers that travel with a request |
@@ -38,11 +39,13 @@ pub mod header;
 pub mod id;
 pub mod idempotency;
 pub mod inventory;
+pub mod log;
 pub mod milliseconds;
 pub mod money;
 mod plural;
 mod problem_kind;
 pub mod purchase_api;
+mod shop_url;
 pub mod stepping;
 pub mod strategy;
 mod text_column;
@@ -50,13 +53,14 @@ mod text_column;
 pub use bounded::{Capacity, HoldTtlMs, MaxPerBuyer, Quantity};
 pub use cart::{Cart, Line};
 pub use context::CallContext;
-pub use id::{Buyer, EventId, HoldId, PaymentId, PurchaseId, RefundId, TicketId};
+pub use id::{Buyer, EventId, EventName, HoldId, PaymentId, PurchaseId, RefundId, TicketId};
 pub use idempotency::IdempotencyKey;
 pub use money::{Currency, Money};
 pub use plural::plural;
 pub use problem_kind::ProblemKind;
 pub use service_kit::{Effect, FaultSpec};
-pub use strategy::{ChargeStrategy, PaymentKey, Strategy};
+pub use shop_url::shop_url;
+pub use strategy::{Card, ChargeStrategy, PaymentKey, Strategy};
 
 /// A validation error, worded for the client.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

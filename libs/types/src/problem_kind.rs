@@ -12,7 +12,6 @@ macro_rules! problem_kinds {
     ($($variant:ident = ($status:ident, $slug:literal),)+) => {
         /// What has gone wrong with a request to the shop.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        #[non_exhaustive]
         pub enum ProblemKind {
             $($variant,)+
         }

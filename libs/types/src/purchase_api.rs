@@ -41,7 +41,6 @@ const ERRORS: &[(&[ProblemKind], &str)] = {
 /// The headers of a purchase. `IdempotencyKey` and `CallContext` read them.
 #[derive(Debug, IntoParams)]
 #[into_params(parameter_in = Header)]
-#[non_exhaustive]
 pub struct PurchaseHeaders {
     /// A random key for each purchase, reused for its retries: 1 to 255 visible ASCII characters, without
     /// commas or backslashes
@@ -67,7 +66,6 @@ pub struct PurchaseHeaders {
 
 /// The OpenAPI responses of `POST /v1/purchases`.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct PurchaseAnswers;
 
 impl IntoResponses for PurchaseAnswers {

@@ -169,12 +169,6 @@ impl Strategy {
         self.properties().oversells == Oversells::Never
     }
 
-    /// The earlier name of [`Strategy::never_oversells`].
-    #[deprecated(since = "0.8.0", note = "use `never_oversells`")]
-    pub fn promises(self) -> bool {
-        self.never_oversells()
-    }
-
     /// Whether a request waits for a lock before it reads the stock.
     pub fn takes_lock(self) -> bool {
         match self.properties().lock {
@@ -260,12 +254,6 @@ impl ChargeStrategy {
     /// removes.
     pub fn never_charges_twice(self) -> bool {
         matches!(self, Self::Raft | Self::Unique)
-    }
-
-    /// The earlier name of [`ChargeStrategy::never_charges_twice`].
-    #[deprecated(since = "0.8.0", note = "use `never_charges_twice`")]
-    pub fn promises(self) -> bool {
-        self.never_charges_twice()
     }
 }
 

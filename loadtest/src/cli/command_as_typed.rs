@@ -11,6 +11,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, Error};
 use service_kit::input::{browser_url, without_password};
 use service_kit::profile;
+use service_kit::shell_word;
 
 /// The flags that choose the shop.
 const SHOP_FLAGS: [&str; 8] = [
@@ -153,8 +154,8 @@ impl fmt::Display for CommandLine {
             match value {
                 None => write!(f, " --{name}")?,
                 // Without the `=`, this value would be parsed as another flag.
-                Some(value) if value.starts_with('-') => write!(f, " --{name}={}", quoted(value))?,
-                Some(value) => write!(f, " --{name} {}", quoted(&without_password(value)))?,
+                Some(value) if value.starts_with('-') => write!(f, " --{name}={}", shell_word(value))?,
+                Some(value) => write!(f, " --{name} {}", shell_word(&without_password(value)))?,
             }
         }
         Ok(())
@@ -182,18 +183,9 @@ fn program() -> String {
         return format!("{} --bin {NAME} --", profile::cargo("run"));
     }
     match env::args_os().next().and_then(|arg| arg.into_string().ok()) {
-        Some(path) if Path::new(&path).ends_with(NAME) => quoted(&path),
-        _ => quoted(NAME),
+        Some(path) if Path::new(&path).ends_with(NAME) => shell_word(&path),
+        _ => shell_word(NAME),
     }
-}
-
-/// Quotes `text` as a single shell word, if necessary.
-pub(crate) fn quoted(text: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-:,%@+".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 impl clap::FromArgMatches for Typed {

@@ -8,7 +8,6 @@ use clap::{ArgMatches, Command, Error};
 
 /// Which flags were set explicitly, on the command line or in the environment.
 #[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
 pub struct Given {
     /// `--events`
     pub events: bool,

@@ -14,8 +14,8 @@ mod unused_flags;
 use clap::{Parser, Subcommand};
 use goose_k6::RunArgs;
 
+pub(crate) use self::command_as_typed::CommandLine;
 pub use self::command_as_typed::Typed;
-pub(crate) use self::command_as_typed::{CommandLine, quoted};
 pub use self::compare::CompareArgs;
 pub use self::flag_or_default::Given;
 pub(crate) use self::race::CURL;

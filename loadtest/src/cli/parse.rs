@@ -117,8 +117,6 @@ pub(crate) fn test_plan(text: &str) -> Result<TestPlan, String> {
 
 /// Parses a duration such as `1m30s`. A bare number is in `default_unit`.
 fn duration(text: &str, default_unit: &str) -> Result<Duration, String> {
-    let text = text.trim();
-    let unit = if text.parse::<f64>().is_ok() { default_unit } else { "" };
-    let time = input::duration(&format!("{text}{unit}"))?;
+    let time = input::duration_or_number(text, default_unit)?;
     if time > DURATION_MAX { Err("a duration is at most 30 days".to_owned()) } else { Ok(time) }
 }

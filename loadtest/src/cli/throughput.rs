@@ -89,10 +89,6 @@ pub struct ThroughputArgs {
     )]
     pub time: Duration,
 
-    /// For callers of the library: the same in whole seconds. It replaces `time` unless it is 0.
-    #[arg(skip)]
-    pub seconds: u32,
-
     /// Concurrent clients, each buying in a loop (1 to 1000)
     #[arg(
         long,

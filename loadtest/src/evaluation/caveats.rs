@@ -8,10 +8,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use buyers::{Account, RoundReport};
+use service_kit::shell_word;
 use ticketing_types::{ProblemKind, plural};
 
 use super::suggested_command::SuggestedCommand;
-use crate::cli::quoted;
 use crate::measurements::surroundings::Surroundings;
 
 /// The name in [`Caveats::untested`] for a sale's test against overselling.
@@ -297,7 +297,7 @@ impl Surroundings {
         let shop = self.url_if_unauthenticated.as_ref()?;
         let mut urls: Vec<_> = self
             .unscoped_faults()
-            .map(|fault| quoted(&format!("{shop}/v1/faults/{}", fault.point)))
+            .map(|fault| shell_word(&format!("{shop}/v1/faults/{}", fault.point)))
             .collect();
         urls.dedup();
         let faults = if urls.len() == 1 { "fault" } else { "faults" };

@@ -31,10 +31,16 @@ pub struct Comparison {
     pub surroundings: Surroundings,
     /// The experiments that were run.
     pub experiments: Vec<ExperimentReport>,
-    /// The sides of the `last-tickets` experiment, one per strategy.
-    pub strategies: Vec<StrategyReport>,
     /// Each strategy's sales in the first round of `last-tickets`.
     pub timelines: Vec<Timeline>,
+}
+
+impl Comparison {
+    /// Returns the sides of the `last-tickets` experiment, one per strategy.
+    pub(crate) fn strategies(&self) -> impl Iterator<Item = &StrategyReport> {
+        let last_tickets = self.experiments.iter().filter(|report| report.name == Experiment::LastTickets);
+        last_tickets.flat_map(|report| &report.sides).map(|side| &side.result)
+    }
 }
 
 /// The result of an experiment.

@@ -14,7 +14,6 @@ use crate::target::Target;
 
 /// The injected faults and unreachable instances that were observed before or after a run.
 #[derive(Debug, Clone, Default, Serialize)]
-#[non_exhaustive]
 pub struct Surroundings {
     pub(crate) faults: BTreeSet<Fault>,
     /// For example `billing at http://billing-2:8300`.

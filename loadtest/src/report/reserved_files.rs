@@ -5,7 +5,7 @@
 //! the notice. Files are written in place, which preserves symbolic links.
 
 use std::fs::{self, File, Metadata};
-use std::io::{self, BufReader, Read, Write as _};
+use std::io::{self, Write as _};
 use std::iter;
 use std::os::fd::BorrowedFd;
 use std::os::unix::fs::MetadataExt as _;
@@ -17,8 +17,12 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use kit_output::{Stream, errln};
 use serde_json::{Value, json};
+use service_kit::file::{self, MIB};
 
 use crate::evaluation::conclusion::{Conclusion, State};
+
+/// The size limit of a JSON report that is read back, after decompression.
+const REPORT_BYTES_MAX: usize = 256 * MIB;
 
 /// The report files of a run in progress. Dropping it before they are written marks them as interrupted.
 pub(crate) struct ReservedFiles {
@@ -236,11 +240,13 @@ pub(crate) fn with_result(mut report: Value, conclusion: &Conclusion) -> String 
 }
 
 /// Reads a JSON report, decompressing it if its name ends in `.gz`.
-pub(crate) fn read_json(path: &Path) -> io::Result<Value> {
-    let file = File::open(path)?;
-    let is_gzipped = path.extension().is_some_and(|extension| extension == "gz");
-    let reader: Box<dyn Read> = if is_gzipped { Box::new(MultiGzDecoder::new(file)) } else { Box::new(file) };
-    Ok(serde_json::from_reader(BufReader::new(reader))?)
+pub(crate) fn read_json(path: &Path) -> anyhow::Result<Value> {
+    let mut bytes = file::read(path, REPORT_BYTES_MAX)?;
+    if path.extension().is_some_and(|extension| extension == "gz") {
+        bytes = file::read_from(MultiGzDecoder::new(&*bytes), path, REPORT_BYTES_MAX)?;
+    }
+    let report = serde_json::from_str(&file::decode(&bytes, path)?);
+    report.with_context(|| format!("{} is not a JSON report", path.display()))
 }
 
 /// Whether `path` refers to `file`, directly or through links.

@@ -230,9 +230,9 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
     let (status, output) = loadtest(&args, dir.path()).await;
 
     assert_eq!(status, Some(exit::OK));
-    assert!(output.contains("too old to partition its leader"));
+    assert!(output.contains("this shop has no lock cluster of three or more members"));
     assert_eq!(read_side(dir.path(), 1, "raft")["verdict"], "skipped");
-    assert!(output.contains("too old to pause a lock holder"));
+    assert!(output.contains("this shop has no breakpoints"));
     assert!(has_row(&output, "raft Raft lock with a fencing token 0 pass"), "{output}");
     let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();
     assert!(page.contains("(writes refused: unknown)"), "{page}");

@@ -163,7 +163,7 @@ async fn a_buyer_retries_after_a_503_and_goose_counts_each_request() {
     let (status, _) = loadtest(&format!("{args} {}", toy.base()), dir.path()).await;
     assert_eq!(status, Some(exit::OK));
 
-    let round = &read_report(dir.path())["strategies"][0]["rounds"][0];
+    let round = &read_report(dir.path())["experiments"][0]["sides"][0]["rounds"][0];
 
     // Each buyer gets one 503, and then a ticket or "sold out".
     for (field, count) in [

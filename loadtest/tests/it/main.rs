@@ -130,7 +130,7 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
     assert!(has_row(&output, "damage none"), "a shop without a guard oversells");
     assert!(has_row(&output, "pass raft 10 0"), "{output}");
 
-    let sold = read_report(dir.path())["strategies"][0]["rounds"][0]["sold"].take();
+    let sold = read_report(dir.path())["experiments"][0]["sides"][0]["rounds"][0]["sold"].take();
     let summary: &str = &format!(
         "Without protection, the shop sold {sold} tickets for 10 seats; with the lock and check, 10."
     );
@@ -139,14 +139,17 @@ async fn a_comparison_starts_its_own_shop_and_writes_a_report_that_needs_no_netw
 
     // The JSON report.
     let report = read_report(dir.path());
-    assert_eq!(report["strategies"][0]["verdict"], "race reproduced", "scripts rely on this value");
+    assert_eq!(
+        report["experiments"][0]["sides"][0]["verdict"], "race reproduced",
+        "scripts rely on this value"
+    );
     assert_eq!(report["experiments"].as_array().unwrap().len(), 1, "--strategies selects one experiment");
     for (index, collides) in [true, false, false].into_iter().enumerate() {
         let sales = report["timelines"][index]["sales"].as_array().unwrap();
         assert_eq!(sales.iter().any(|sale| sale["collides"] == true), collides, "strategy {index}");
     }
-    assert!(report["strategies"][0]["medians"]["lock_price"].is_null(), "none holds no lock");
-    assert!(report["strategies"][1]["medians"]["purchases_per_s"].as_f64().unwrap() > 0.0);
+    assert!(report["experiments"][0]["sides"][0]["medians"]["lock_price"].is_null(), "none holds no lock");
+    assert!(report["experiments"][0]["sides"][1]["medians"]["purchases_per_s"].as_f64().unwrap() > 0.0);
     assert_eq!(report["timelines"][0]["sales"][0]["read_ms"], 0.0);
 
     let page = std::fs::read_to_string(dir.path().join("report.html")).unwrap();

@@ -45,7 +45,9 @@ async fn with_closed_outputs_a_comparison_writes_its_report_and_gives_its_status
             closed_pipe(),
         );
         assert_eq!(end_of(process, None).await.status.code(), Some(status));
-        assert!(read_report(dir.path())["strategies"][0]["rounds"][0]["sold"].as_u64() >= Some(5));
+        assert!(
+            read_report(dir.path())["experiments"][0]["sides"][0]["rounds"][0]["sold"].as_u64() >= Some(5)
+        );
     })
     .await;
 }

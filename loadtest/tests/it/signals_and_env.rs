@@ -108,7 +108,7 @@ async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_pass
     for file in ["sale.html", "report.html", "report.json"] {
         assert!(!std::fs::read_to_string(dir.path().join(file)).unwrap().contains("hunter2"), "{file}");
     }
-    assert_eq!(read_report(dir.path())["strategies"][0]["rounds"][0]["sold"], 3);
+    assert_eq!(read_report(dir.path())["experiments"][0]["sides"][0]["rounds"][0]["sold"], 3);
 }
 
 #[tokio::test]

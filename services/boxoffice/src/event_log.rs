@@ -9,9 +9,9 @@ use buyers::{Plan, RoundReport};
 use parking_lot::Mutex;
 use service_kit::faults::{Percent, Rule};
 use service_kit::input::without_password;
-use service_kit::telemetry::FRONT_DOOR;
 use ticketing_types::audit::Verdict;
 use ticketing_types::id::shorten_uuids;
+use ticketing_types::log::FRONT_DOOR;
 use tracing::Level;
 
 use crate::domain::topology::{Health, InstanceView, Topology};
@@ -92,7 +92,6 @@ impl EventLog {
             status,
             detail,
             %event,
-            event.id = %event,
             "a round ended"
         );
     }

@@ -74,10 +74,7 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         silence_max: budget + config.lock_wait + CALL_WORK_MAX * SALE_STEPS,
     };
     let http = http_client();
-    let guards = config.locks.guards(&service.instance);
-    let admission = AdmissionControl::start(shutdown.clone());
 
-    #[expect(deprecated, reason = "the deprecated fields need values")]
     Ok(Checkout {
         store: Store::open(&service.database_url, lease_settings).await?,
         inventory: Peer::new(&http, "inventory", &config.inventory_urls, config.call_timeout)?
@@ -88,11 +85,8 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
         sold: mpsc::channel(1).0,
         faults: Faults::new(service.enable_faults, &FAULT_POINTS),
         tasks: Tasks::default(),
-        beginning: admission.instance_permits(),
-        entrance: admission.clone(),
-        admission,
-        mutexes: guards.mutexes(),
-        guards,
+        admission: AdmissionControl::start(shutdown.clone()),
+        guards: config.locks.guards(&service.instance),
         lock_wait: config.lock_wait,
         settings: Settings {
             default_strategy: config.strategy,
@@ -100,7 +94,6 @@ pub async fn assemble(config: &Config, shutdown: &CancellationToken) -> anyhow::
             hold_ttl: config.hold_ttl,
             lock_call_timeout: config.lock_wait + CALL_WORK_MAX,
         },
-        answer_of: domain::response::build_response,
         shutdown: shutdown.clone(),
     })
 }

@@ -144,8 +144,6 @@ impl Upstream<'_> {
 
 #[cfg(test)]
 mod tests {
-    use ticketing_types::billing::GATEWAY_HAS_REFUSED;
-
     use super::*;
 
     #[test]
@@ -159,7 +157,7 @@ mod tests {
         };
         let unknown = ProblemKind::PaymentUnknown.problem();
         let with_field = unknown.clone().with("gateway_refused", true);
-        let with_message = unknown.detail(GATEWAY_HAS_REFUSED);
+        let with_message = unknown.detail("the payment gateway rejected the call");
 
         assert_eq!(classify(with_field), Some(RejectionKind::ByGateway));
         assert_eq!(classify(with_message), None);

@@ -12,9 +12,8 @@ use std::sync::Arc;
 use chrono::{DateTime, Utc};
 use service_db::{Batch, Db, Migrations, with_reader, with_writer};
 use sqlx::QueryBuilder;
-use ticketing_types::billing::Card;
 use ticketing_types::gateway::EntryKind;
-use ticketing_types::{Currency, Money, PaymentId};
+use ticketing_types::{Card, Currency, Money, PaymentId};
 
 use crate::domain::history::{Entry, History};
 

@@ -1,8 +1,5 @@
 //! Parses the command line of `last-ticket`, and runs its default command: the whole shop in one process.
 
-use std::ffi::OsString;
-use std::path::Path;
-
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use kit_output::announce;
@@ -69,7 +66,7 @@ pub(crate) struct Args {
 impl Args {
     /// Reads the command line and the environment of this process.
     pub(crate) fn read() -> Result<Self, clap::Error> {
-        let arguments = arguments();
+        let arguments = Vec::from_iter(std::env::args_os());
         let mut command = only_own_variables(Self::command(), &arguments);
 
         // React projects set this variable to a path. Ignore such a value, which is not meant for the shop.
@@ -111,21 +108,6 @@ fn explicit_flags(command: &clap::Command, matches: &ArgMatches) -> Vec<String> 
         }
     }
     flags
-}
-
-/// Returns this process's arguments. As with BusyBox, a link named after a service runs that service.
-pub(crate) fn arguments() -> Vec<OsString> {
-    let mut args: Vec<_> = std::env::args_os().collect();
-    let program_name = args.first().and_then(|program| Path::new(program).file_name()?.to_str());
-    let service = match program_name {
-        Some(name @ ("inventory" | "billing" | "checkout" | "boxoffice")) => name.into(),
-        Some("card-gateway") => "gateway".into(),
-        _ => return args,
-    };
-
-    // For example, `billing ARGS` becomes `last-ticket billing ARGS`.
-    args.splice(..1, ["last-ticket".into(), service]);
-    args
 }
 
 /// A lab, an exercise, or one service.

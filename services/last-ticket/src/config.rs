@@ -13,9 +13,6 @@ use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
 use ticketing_types::{Strategy, default};
 
-#[expect(deprecated, reason = "earlier versions exported the old name from this module too")]
-pub use crate::compat::SuiteConfig;
-
 /// The ports of all parts, on 127.0.0.1. [`Resources`](crate::Resources) replaces defaults that are taken.
 #[derive(Debug, Clone, PartialEq, Eq, clap::Args)]
 pub struct Ports {

@@ -18,7 +18,6 @@
 //! | `secret` | creates the peer secret and the presenter's token, once per data folder |
 //! | `ready` | waits until a purchase would succeed |
 
-mod compat;
 pub mod config;
 mod dedicated_thread;
 mod embedded;
@@ -41,7 +40,6 @@ use service_kit::{Running, Starting};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-pub use compat::*;
 pub use config::{Ports, ShopConfig};
 pub use embedded::EmbeddedMember;
 pub use resources::Resources;
@@ -232,10 +230,10 @@ impl Shop {
         // Wait for every member. Two are enough to sell, but the third may be about to exit because its peers
         // reject its data.
         for node in nodes {
-            ready::wait(&format!("http://{}", node.client_addr), READY_TIMEOUT).await?;
+            service_kit::ready::wait(&format!("http://{}", node.client_addr), READY_TIMEOUT).await?;
         }
 
-        if ready::wait(&self.front_door(), SLOW_START_WARNING_AFTER).await.is_ok() {
+        if service_kit::ready::wait(&self.front_door(), SLOW_START_WARNING_AFTER).await.is_ok() {
             return Ok(());
         }
         if let Err(error) = self.check_services_ready().await {
@@ -245,7 +243,7 @@ impl Shop {
             );
         }
 
-        if let Err(error) = ready::wait(&self.front_door(), READY_TIMEOUT).await {
+        if let Err(error) = service_kit::ready::wait(&self.front_door(), READY_TIMEOUT).await {
             // Prefer a service's own error, which is more specific.
             self.check_services_ready().await?;
             return Err(error);
@@ -257,7 +255,9 @@ impl Shop {
     async fn check_services_ready(&self) -> anyhow::Result<()> {
         for (name, service) in &self.services {
             let url = format!("http://{}", service.addr);
-            ready::wait(&url, SERVICE_CHECK_TIMEOUT).await.with_context(|| format!("{name} is not ready"))?;
+            service_kit::ready::wait(&url, SERVICE_CHECK_TIMEOUT)
+                .await
+                .with_context(|| format!("{name} is not ready"))?;
         }
         Ok(())
     }

@@ -13,7 +13,8 @@ use std::thread;
 use cli::Command;
 use kit_output::Output;
 use last_ticket::lab;
-use service_kit::{limits, telemetry, traces};
+use service_kit::telemetry::{self, DEFAULT_FILTER, QUIET_FILTER};
+use service_kit::{limits, traces};
 
 /// A purchase often frees memory that another thread allocated. With glibc's allocator, that takes a fifth of
 /// the time during a burst of purchases.
@@ -25,14 +26,19 @@ const EXIT_FAILURE: u8 = 1;
 /// The exit status for an invalid command line.
 const EXIT_USAGE: u8 = 2;
 
+/// What the one-process shop logs besides warnings: purchases, rounds, cluster events and lock sessions.
+const SHOP_EVENTS: &str =
+    "last_ticket::purchases=info,boxoffice::events=info,lock_node::cluster=info,lock_client::session=info";
+
 fn main() -> ExitCode {
     let output = Output::start("last-ticket");
     let args = match cli::Args::read() {
         Ok(args) => args,
         Err(mut error) => {
-            help::suggest_other_language_flag(&mut error, &cli::arguments());
+            let arguments = Vec::from_iter(std::env::args_os());
+            help::suggest_other_language_flag(&mut error, &arguments);
             // Clap also reports `--help` and `--version` as errors.
-            let status = help::HELP.usage(&error, help::command(), &cli::arguments(), EXIT_USAGE);
+            let status = help::HELP.usage(&error, help::command(), &arguments, EXIT_USAGE);
             return output.finish(status, EXIT_FAILURE);
         }
     };
@@ -78,9 +84,10 @@ fn run_in_runtime(args: cli::Args) -> anyhow::Result<ExitCode> {
 
 /// Sets up logging and tracing, with the verbosity that suits the command.
 fn init_telemetry(args: &cli::Args) {
+    let init = |filter: &str| telemetry::init(&args.telemetry, filter, ticketing_types::log::RULES);
     match args.command {
         Some(Command::Service(_)) => {
-            telemetry::init(&args.telemetry);
+            init(DEFAULT_FILTER);
             if let Some(variables) = args.describe_variables() {
                 tracing::info!("{variables}");
             }
@@ -88,11 +95,11 @@ fn init_telemetry(args: &cli::Args) {
         // A lab causes errors on purpose, so it logs only if `RUST_LOG` asks for it.
         Some(Command::Lab(_) | Command::Workshop(_)) => {
             if std::env::var_os("RUST_LOG").is_some() {
-                telemetry::init_silent(&args.telemetry);
+                init("off");
             }
         }
-        None => telemetry::init_shop(&args.telemetry),
-        Some(_) => telemetry::init_quiet(&args.telemetry),
+        None => init(&format!("{QUIET_FILTER},{SHOP_EVENTS}")),
+        Some(_) => init(QUIET_FILTER),
     }
 }
 

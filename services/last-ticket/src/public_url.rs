@@ -6,7 +6,7 @@ use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Command};
 use reqwest::Url;
-use service_kit::input::shop_url;
+use ticketing_types::shop_url;
 
 /// The flag's value parser. Unlike clap's own, it never echoes an invalid value, which may contain a
 /// password.

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use service_kit::Attempts;
-pub use service_kit::ready::wait;
 
 use crate::ShopConfig;
 

@@ -33,8 +33,7 @@ pub(crate) fn read_or_create(path: &Path) -> anyhow::Result<Secret> {
         Err(error) => return Err(error).with_context(context),
     }
 
-    let text = std::fs::read_to_string(path).with_context(context)?;
-    Secret::new(text).with_context(|| format!("{} is empty: delete it to get a new secret", path.display()))
+    Secret::from_file(path).context("cannot use the saved secret; delete its file to get a new one")
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ pub(crate) struct FrontDoor {
         env = "PUBLIC_URL",
         hide_env_values = true,
         value_name = "URL",
-        value_parser = input::shop_url
+        value_parser = ticketing_types::shop_url
     )]
     public_url: Option<String>,
 
@@ -66,7 +66,7 @@ pub(crate) struct FrontDoor {
         env = "LOCAL_URL",
         hide_env_values = true,
         value_name = "URL",
-        value_parser = input::shop_url
+        value_parser = ticketing_types::shop_url
     )]
     local_url: Option<String>,
 }

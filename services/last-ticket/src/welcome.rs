@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use kit_output::announce;
-use last_ticket::{Resources, ShopConfig, ready};
+use last_ticket::{Resources, ShopConfig};
 use service_kit::input::without_password;
 
 use crate::public_access::PublicAccess;
@@ -58,7 +58,7 @@ pub(crate) fn shop_message(
 /// if given.
 pub(crate) async fn print_when_ready(addr: SocketAddr, access: PublicAccess, local_url: Option<String>) {
     let own_url = format!("http://{}", boxoffice::reachable(addr));
-    while let Err(error) = ready::wait(&own_url, WAIT_LOG_INTERVAL).await {
+    while let Err(error) = service_kit::ready::wait(&own_url, WAIT_LOG_INTERVAL).await {
         tracing::warn!("still waiting for the services: {error:#}");
     }
 

@@ -7,9 +7,8 @@
 //! The invariants are named I1, I2 and so on. "The audit" in `docs/reference/api.md` defines them.
 
 use ticketing_types::audit::Verdict;
-use ticketing_types::billing::Card;
 use ticketing_types::strategy::Oversells;
-use ticketing_types::{ChargeStrategy, Effect, PaymentKey};
+use ticketing_types::{Card, ChargeStrategy, Effect, PaymentKey};
 
 use super::{ONE_ANSWER_PER_KEY, RACE, SEEN_201};
 use crate::{Evidence, StrategyVerdict};

@@ -21,8 +21,8 @@ pub(crate) struct Cluster {
     pub(crate) leader: Option<u64>,
     pub(crate) term: u64,
     pub(crate) voters: usize,
-    /// The leader and the voters that respond to it. Shops older than 0.3.0 omit this.
-    pub(crate) connected_ids: Option<Vec<u64>>,
+    /// The leader and the voters that respond to it.
+    pub(crate) connected_ids: Vec<u64>,
     /// The members that the front door knows. Only their number matters here.
     pub(crate) nodes: Vec<IgnoredAny>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Whether all voters are connected to the leader.
     pub(crate) fn is_fully_connected(&self) -> bool {
-        self.connected_ids.as_ref().map_or(0, Vec::len) == self.voters
+        self.connected_ids.len() == self.voters
     }
 }
 

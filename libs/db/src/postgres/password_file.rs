@@ -9,6 +9,7 @@ use std::{env, fs, os::unix::fs::MetadataExt as _, path::PathBuf};
 use super::spelling;
 
 const ROOT_UID: u32 = 0;
+const FILE_BYTES_MAX: usize = service_kit::file::MIB;
 
 /// What a line of the file must match.
 pub(super) struct Login<'a> {
@@ -64,7 +65,10 @@ fn read_if_private(file: Option<&str>) -> Option<String> {
         );
         return None;
     }
-    Some(String::from_utf8_lossy(&fs::read(file).ok()?).into_owned())
+    let bytes = service_kit::file::read(file, FILE_BYTES_MAX);
+    let bytes = bytes.inspect_err(|error| tracing::warn!(%error, "the password file is ignored")).ok()?;
+    // As in psql, another server's entry may have any encoding.
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Whether only the owner has access. Unlike in psql, a root-owned file may also be readable by its group,

@@ -10,7 +10,6 @@ use super::path::uri_of;
 
 /// What a SQLite file contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SqliteContents {
     /// This file is missing, or has no table.
     NoSchema(PathBuf),

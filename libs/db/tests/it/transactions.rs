@@ -54,19 +54,6 @@ testkit::for_each_engine! {
         db.close().await;
     }
 
-    async fn a_rollback_also_undoes_a_single_statement(database: testkit::TestDb) {
-        let db = connect(database.url()).await;
-        let ann = NewAccount::new("ann", 1);
-        ann.insert(&db).await.unwrap();
-        #[expect(deprecated, reason = "the earlier name must keep working")]
-        let transaction = db.write_one(|mut tx| async move {
-            set_balance(&mut tx, ann.id, 7).await?;
-            Ok(tx.rollback(()))
-        });
-        transaction.await.unwrap();
-        assert_eq!(balance(&db, ann.id).await, 0);
-    }
-
     async fn a_statement_after_an_error_is_a_mistake_and_not_a_busy_database(database: testkit::TestDb) {
         let db = connect(database.url()).await;
         let transaction = db.write(|mut tx| async move {

@@ -17,7 +17,6 @@ use crate::ShopRun;
 use crate::args::{PassingArgs, RivalArgs};
 use crate::handoff::HandoffQueues;
 use crate::metrics::LockMetrics;
-use crate::queue::Mutexes;
 use crate::strategy::consul::Consul;
 use crate::strategy::etcd::Etcd;
 use crate::strategy::raft::Cluster;
@@ -117,11 +116,6 @@ impl Guards {
     /// Returns the name of this instance, which is also the label of its lock session.
     pub fn instance(&self) -> &str {
         self.cluster.label()
-    }
-
-    /// Returns the mutexes of the strategy `process`.
-    pub fn mutexes(&self) -> Arc<Mutexes> {
-        self.mutexes.clone()
     }
 
     /// The readiness check: whether the lock cluster would grant this instance a lock. Passes if no lock

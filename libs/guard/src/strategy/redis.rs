@@ -32,7 +32,7 @@ use service_kit::input::with_scheme;
 use ticketing_types::Strategy;
 
 use super::session::{CALL_TIMEOUT, ServerResult, SessionServer};
-use crate::Attempts;
+use service_kit::Attempts;
 
 // In each script, KEYS are the lock names, ARGV[1] is the holder's random id, and ARGV[2] is the TTL in ms.
 

@@ -2,27 +2,27 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::bail;
+use anyhow::anyhow;
+use backon::{ConstantBuilder, Retryable as _};
 
 use crate::http_client;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLLING: ConstantBuilder =
+    ConstantBuilder::new().with_delay(Duration::from_millis(50)).without_max_times();
 
 /// Waits until the service with this base URL is ready. The error says what is missing.
 pub async fn wait(url: &str, timeout: Duration) -> anyhow::Result<()> {
     let http = http_client();
     let deadline = Instant::now() + timeout;
-    loop {
-        let reason = match http.get(format!("{url}/readyz")).timeout(timeout).send().await {
-            Ok(response) if response.status().is_success() => return Ok(()),
-            Ok(response) => failure_details(response.text().await.unwrap_or_default()),
-            Err(error) => error.to_string(),
-        };
-        if Instant::now() >= deadline {
-            bail!("not ready within {} s: {reason}", timeout.as_secs());
+    let check = || async {
+        match http.get(format!("{url}/readyz")).timeout(timeout).send().await {
+            Ok(response) if response.status().is_success() => Ok(()),
+            Ok(response) => Err(failure_details(response.text().await.unwrap_or_default())),
+            Err(error) => Err(error.to_string()),
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    };
+    let result = check.retry(POLLING).when(|_| Instant::now() < deadline).await;
+    result.map_err(|reason| anyhow!("not ready within {} s: {reason}", timeout.as_secs()))
 }
 
 /// Returns the details of the failed checks in a `/readyz` response, or the whole body if there are none.

@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::experiments::breakpoints::{BREAKPOINTS, Breakpoints, Controlled, Orders};
 use crate::experiments::fault_syntax::{Effect, FaultSpec};
-use crate::observing::telemetry::targets::INJECTED_FAULTS;
+use crate::observing::telemetry::rules::INJECTED_FAULTS;
 use crate::serving::extract::{ApiJson, ApiPath, parse_header};
 use crate::serving::problem::Problem;
 
@@ -121,10 +121,6 @@ pub struct Faults {
     points: Arc<Mutex<BTreeMap<&'static str, PointView>>>,
     breakpoints: Breakpoints,
 }
-
-// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
-impl std::panic::UnwindSafe for Faults {}
-impl std::panic::RefUnwindSafe for Faults {}
 
 /// The header that injects a fault into one request: `Fault: billing.after-capture=drop-reply@50`.
 pub const FAULT: &str = "fault";

@@ -23,10 +23,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Clone, Debug)]
 pub struct Slots(Arc<Mutex<Table>>);
 
-// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
-impl std::panic::UnwindSafe for Slots {}
-impl std::panic::RefUnwindSafe for Slots {}
-
 #[derive(Debug)]
 struct Table {
     capacity: usize,

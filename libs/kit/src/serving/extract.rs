@@ -10,7 +10,7 @@ use std::{fmt::Display, str::FromStr, time::Duration};
 use axum::{
     body::{Body, Bytes},
     extract::{
-        FromRequest, FromRequestParts, Path, Query, RawPathParams, Request, path::ErrorKind,
+        FromRequest, FromRequestParts, Path, RawPathParams, Request, path::ErrorKind,
         rejection::PathRejection,
     },
     http::{HeaderMap, StatusCode, header, request::Parts},
@@ -236,21 +236,11 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for ApiPath
 impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for ApiQuery<T> {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let rejection = match Query::from_request_parts(parts, state).await {
-            Ok(Query(value)) => return Ok(Self(value)),
-            Err(rejection) => rejection,
-        };
-
-        // axum names the parameter in its message:
-        // "Failed to deserialize query string: limit: invalid digit found in string"
-        let text = rejection.body_text();
-        let text = text.strip_prefix("Failed to deserialize query string: ").unwrap_or(&text);
-        let is_parameter_name = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
-        Err(match text.split_once(": ") {
-            Some((name, reason)) if is_parameter_name(name) => Problem::invalid(format!("/{name}"), reason),
-            _ => Problem::invalid("", text),
-        })
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
+        let pairs = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+        serde_path_to_error::deserialize(serde_urlencoded::Deserializer::new(pairs))
+            .map(Self)
+            .map_err(|error| Problem::invalid(json_pointer(error.path()), error.inner().to_string()))
     }
 }
 

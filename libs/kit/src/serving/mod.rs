@@ -1,7 +1,7 @@
 //! The server side of a service: listening, middleware, request parsing and error responses.
 
 pub mod bearer;
-pub mod connection_slots;
+pub(crate) mod connection_slots;
 pub mod extract;
 pub mod hosts;
 pub(crate) mod identity;

@@ -56,7 +56,6 @@ pub struct Parts {
 
 /// What an error response means for the request that got it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Failure {
     /// Not done, and a retry would not change that.
     Refused,
@@ -185,7 +184,7 @@ impl Problem {
     pub fn failure(&self) -> Failure {
         let is_unavailable = self.status == StatusCode::SERVICE_UNAVAILABLE;
         let is_marked_unknown = self.extensions.get("outcome").is_some_and(|outcome| outcome == "unknown");
-        // A service older than version 0.9 may omit that member, and report an unknown outcome by its slug.
+        // A lock cluster member omits that field, and reports an unknown outcome by its slug.
         let is_named_unknown = is_unavailable && self.slug.ends_with("-unknown");
         if is_marked_unknown || is_named_unknown {
             return Failure::Unknown;

@@ -225,10 +225,7 @@ impl<P: TypedValueParser> TypedValueParser for OrDefault<P> {
 /// Parses a duration within a range of milliseconds. A number without a unit means milliseconds.
 pub fn ms(range: RangeInclusive<u64>) -> impl TypedValueParser<Value = Duration> {
     move |text: &str| -> Result<Duration, String> {
-        let time = match text.trim().parse() {
-            Ok(ms) => Duration::from_millis(ms),
-            Err(_) => input::duration(text)?,
-        };
+        let time = input::duration_or_number(text, "ms")?;
         match u64::try_from(time.as_millis()) {
             Ok(ms) if range.contains(&ms) => Ok(time),
             _ => Err(format!("expected {} to {} milliseconds", range.start(), range.end())),

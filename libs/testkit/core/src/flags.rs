@@ -63,7 +63,7 @@ fn collect_violations(command: &Command, violations: &mut Vec<String>) {
 /// Whether Kubernetes may set this variable in a pod. For a Service named `x`, it sets `X_PORT`,
 /// `X_PORT_80_TCP…`, `X_SERVICE_HOST` and `X_SERVICE_PORT…`.
 fn collides_with_kubernetes(variable: &str) -> bool {
-    // This name must stay for compatibility. Instead, `service_kit::args::only_own_variables` ignores the
+    // This name is documented, so it stays. Instead, `service_kit::args::only_own_variables` ignores the
     // variable if its value looks like one from Kubernetes.
     if variable == "GATEWAY_PORT" {
         return false;

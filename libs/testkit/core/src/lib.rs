@@ -57,8 +57,6 @@ pub use sample::sample;
 pub use signals::{has_ended, signal};
 pub use skip::{shell_lacks, skip, skip_on_this_system};
 pub use stalls::StallWatch;
-#[expect(deprecated, reason = "a released name")]
-pub use stalls::without_stall;
 pub use tools::{Tool, python};
 pub use wall_clock::WallClock;
 

@@ -83,17 +83,6 @@ impl StallWatch {
     }
 }
 
-/// Returns what `scenario` has observed in its first run without a stall.
-#[deprecated(since = "0.9.0", note = "use `repeat_until`, which keeps a good result despite a stall")]
-pub async fn without_stall<T>(mut scenario: impl AsyncFnMut() -> T) -> T {
-    crate::eventually(crate::DEADLINE, "a run without a stall of the machine", async || {
-        let watch = StallWatch::start();
-        let observed = scenario().await;
-        if watch.excuses("the result may be disturbed") { None } else { Some(observed) }
-    })
-    .await
-}
-
 /// Starts the watchdog, so that the first [`StallWatch`] also knows of a stall just before its start.
 pub(crate) fn start_watchdog() {
     LazyLock::force(&PROBES);

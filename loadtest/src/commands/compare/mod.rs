@@ -23,8 +23,12 @@ use self::rounds::Rounds;
 use crate::cli::CompareArgs;
 use crate::evaluation::conclusion::{Conclusion, EXIT_INCOMPLETE};
 use crate::experiment::Experiment;
+use crate::measurements::build_profiles::Profiles;
+use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::surroundings::Surroundings;
+use crate::measurements::timeline::Timeline;
 use crate::report::reserved_files::ReservedFiles;
-use crate::report::{self, Colors, Comparison, ExperimentReport, Profiles, Surroundings, Timeline};
+use crate::report::{self, Colors};
 use crate::target::Target;
 
 /// Runs the comparison, writes the reports, and returns the exit status.
@@ -55,14 +59,12 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
     let run = async |at_start: &_| run_experiments(args, &target, at_start, shows_details).await;
     let (experiments, timelines) = super::health_probe::watch(&target, &mut surroundings, run).await?;
 
-    let last_tickets = experiments.iter().filter(|report| report.name == Experiment::LastTickets);
     let comparison = Comparison {
         version: format!("{} ({} build)", env!("CARGO_PKG_VERSION"), profiles.loadtest),
         profiles,
         machine: Machine::describe(),
         settings: describe_settings(args, &target.name),
         surroundings,
-        strategies: last_tickets.flat_map(|report| &report.sides).map(|side| side.result.clone()).collect(),
         experiments,
         timelines,
     };

@@ -8,9 +8,8 @@
 //! `leader-fails` is not a comparison: its sides are two separate tests, each with its own election.
 
 use buyers::{Plan, RunId, StormPlan, failover};
-use ticketing_types::billing::Card;
 use ticketing_types::plural;
-use ticketing_types::{ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
+use ticketing_types::{Card, ChargeStrategy, Effect, FaultSpec, PaymentKey, Strategy};
 
 use crate::cli::CompareArgs;
 use crate::experiment::{Experiment, Method, Subject};

@@ -16,7 +16,9 @@ use super::round_plans;
 use crate::cli::CompareArgs;
 use crate::drive_goose::send_buyers;
 use crate::experiment::{Experiment, Method};
-use crate::report::{ExperimentReport, SideReport, Surroundings, Timeline};
+use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::measurements::surroundings::Surroundings;
+use crate::measurements::timeline::Timeline;
 
 /// An experiment in progress.
 pub(super) struct Rounds<'a> {
@@ -121,10 +123,8 @@ impl Rounds<'_> {
 
         if self.used_other_protection(&evidence) {
             let expected = plan.charge_strategy();
-            let detail = format!(
-                "the shop did not use the charge strategy {expected}: it is too old, or a service has no \
-                 --lock-urls"
-            );
+            let detail =
+                format!("the shop did not use the charge strategy {expected}: a service has no --lock-urls");
             bail!(ShopError::StrategyUnavailable { detail });
         }
 

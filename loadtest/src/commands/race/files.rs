@@ -7,9 +7,12 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use kit_output::errln;
+use service_kit::file::{self, MIB};
 
 use crate::cli::RaceArgs;
 
+/// The limit of `loadtest run`.
+const SCRIPT_BYTES_MAX: usize = 4 * MIB;
 const SCRIPT: &str = include_str!("../../../scripts/own-shop.js");
 /// The file name and the source of each module.
 const MODULES: &[(&str, &str)] = &[
@@ -53,37 +56,33 @@ pub(super) fn write(script: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Validates `--script` before it buys anything. Rejects a script that did not come from `--init`, or is too
-/// old for a given flag. Warns if its modules differ from this release's.
+/// Validates `--script` before it buys anything. Rejects a script that did not come from `--init`, or whose
+/// modules would ignore a given flag. Warns if its modules differ from this release's.
 pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
     let name = script.display();
+    let text = file::read_text(script, SCRIPT_BYTES_MAX).context("--script")?;
+    // `loadtest run` reads it again, which a pipe does not allow.
     ensure!(script.is_file(), "--script: {name} is not a file; `loadtest race --init` writes one");
-    let text = fs::read_to_string(script).with_context(|| format!("cannot read {name}"))?;
-    let folder = script.with_file_name("race");
-    let has_modules = text.contains("race/run.js");
-    // Earlier releases generated a single file without modules.
     ensure!(
-        has_modules || text.contains(super::VERDICT_FILE_VAR),
-        "--script: {name} was not created by --init; run it with `loadtest run`"
+        text.contains("race/run.js"),
+        "--script: {name} does not import race/run.js; start from `loadtest race --init`, or use \
+         `loadtest run`"
     );
 
-    // The modules support a flag if `settings.js` mentions its variable. They have always supported a count.
-    let settings = fs::read_to_string(folder.join("settings.js")).unwrap_or_default();
-    let features = [
-        // (feature, whether the flags need it, whether the modules support it)
-        ("a count", args.count.is_some() || args.count_command.is_some(), true),
-        ("--rounds and --reset", super::has_rounds(args), settings.contains(super::ROUND_VAR)),
-        ("--seat-field", args.seat_field.is_some(), settings.contains("SEAT_FIELD")),
-    ];
-    for (feature, is_needed, is_in_modules) in features {
-        let is_supported = has_modules && is_in_modules;
+    // The modules support a flag if `settings.js` mentions its variable.
+    let folder = script.with_file_name("race");
+    let settings = file::read_text(folder.join("settings.js"), SCRIPT_BYTES_MAX).unwrap_or_default();
+    for (flag, is_given, variable) in [
+        ("--rounds and --reset", super::has_rounds(args), super::ROUND_VAR),
+        ("--seat-field", args.seat_field.is_some(), "SEAT_FIELD"),
+    ] {
         ensure!(
-            is_supported || !is_needed,
-            "--script: {name} is too old for {feature}; copy its `shop` object into a new file from --init"
+            !is_given || settings.contains(variable),
+            "--script: {name} would ignore {flag}; copy its `shop` object into a new file from --init"
         );
     }
 
-    if !has_modules || MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
+    if MODULES.iter().any(|(name, text)| differs(&folder.join(name), text)) {
         errln!(
             "Warning: {name} does not use the rules of this release, so it may miss a race. Run --init in \
              an empty folder, and copy your `shop` object into the new script."
@@ -94,7 +93,7 @@ pub(super) fn check(script: &Path, args: &RaceArgs) -> anyhow::Result<()> {
 
 /// Whether `path` exists but is unreadable or differs from `text`.
 fn differs(path: &Path, text: &str) -> bool {
-    path.exists() && !fs::read(path).is_ok_and(|contents| contents == text.as_bytes())
+    path.exists() && !file::read(path, SCRIPT_BYTES_MAX).is_ok_and(|contents| contents == text.as_bytes())
 }
 
 /// Writes a new file. Fails if `path` already exists.

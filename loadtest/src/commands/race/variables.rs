@@ -3,11 +3,9 @@
 //!
 //! No error shows a header, a cookie or a body, because each may contain a secret.
 
-use std::fs::File;
-use std::io::Read as _;
-
 use anyhow::{Context as _, ensure};
 use kit_text::input::{http_url, with_scheme};
+use service_kit::file::{self, KIB};
 
 use crate::cli::{CURL, RaceArgs};
 
@@ -16,8 +14,6 @@ const BODY_KIB_MAX: usize = 100;
 
 /// Headers that are dropped, because in a pasted request they describe the browser's connection and body.
 const DROPPED_HEADERS: [&str; 3] = ["connection", "content-length", "te"];
-
-const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Returns the name and the value of each variable.
 pub(super) fn from_args(args: &RaceArgs) -> anyhow::Result<Vec<(&str, String)>> {
@@ -102,21 +98,19 @@ fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
     for part in &args.data {
         parts.push(match part.strip_prefix('@') {
             // As in curl, only --data-binary keeps the line breaks of a file.
-            Some(path) => read_body_file(path)
-                .with_context(|| format!("-d: cannot read {path}"))?
-                .replace(['\r', '\n'], ""),
+            Some(path) => read_body_file(path).context("-d")?.replace(['\r', '\n'], ""),
             None => part.clone(),
         });
     }
     if let Some(part) = &args.data_binary {
         parts.push(match part.strip_prefix('@') {
-            Some(path) => read_body_file(path).context("--data-binary: cannot read the file")?,
+            Some(path) => read_body_file(path).context("--data-binary")?,
             None => part.clone(),
         });
     }
 
     let body = parts.join("&");
-    ensure!(body.len() <= BODY_KIB_MAX * 1024, "-d: the body exceeds {BODY_KIB_MAX} KiB");
+    ensure!(body.len() <= BODY_KIB_MAX * KIB, "-d: the body exceeds {BODY_KIB_MAX} KiB");
     ensure!(parts.len() < 2 || !is_json(&body), "-d: a JSON body cannot be split across several flags");
 
     let uses_default = parts.is_empty() && !is_pasted(args) && !args.method.eq_ignore_ascii_case("GET");
@@ -125,11 +119,7 @@ fn body(args: &RaceArgs) -> anyhow::Result<Option<String>> {
 
 /// Reads a body file. As in curl, `-` means stdin.
 fn read_body_file(path: &str) -> anyhow::Result<String> {
-    let file = File::open(if path == "-" { "/dev/stdin" } else { path })?;
-    // Read one byte beyond the limit, to detect a file that is too large.
-    let text = std::io::read_to_string(file.take(BODY_KIB_MAX as u64 * 1024 + 1))?;
-    ensure!(text.len() <= BODY_KIB_MAX * 1024, "the body exceeds {BODY_KIB_MAX} KiB");
-    Ok(text.trim_start_matches(BYTE_ORDER_MARK).to_owned())
+    file::read_text(if path == "-" { "/dev/stdin" } else { path }, BODY_KIB_MAX * KIB)
 }
 
 /// Returns the request's `Name: value` lines, including its cookies.

@@ -9,8 +9,9 @@ use super::advice::Load;
 use super::contention;
 use super::schedule::Schedule;
 use crate::drive_goose::purchases;
+use crate::measurements::build_profiles::Profiles;
 use crate::measurements::stats::{Latencies, PercentileMethod, RunStats, TicketStats, sold_but_offered};
-use crate::report::{Profiles, Surroundings};
+use crate::measurements::surroundings::Surroundings;
 
 /// Combines the audit's counts with the buyers' latencies. Counts that the audit lacks are `None`.
 pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats {

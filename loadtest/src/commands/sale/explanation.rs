@@ -292,7 +292,7 @@ impl AuditedSale<'_> {
 
     /// Returns the charge strategy in the report, or else the planned one.
     fn charge_strategy(&self) -> ChargeStrategy {
-        self.report.charge_strategy.unwrap_or(self.plan.charge_strategy())
+        self.report.charge_strategy
     }
 }
 

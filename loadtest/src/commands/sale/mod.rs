@@ -58,10 +58,12 @@ use crate::drive_goose::output_filter::OutputFilter;
 use crate::drive_goose::{purchases, runner};
 use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
 use crate::evaluation::threshold::Threshold;
+use crate::measurements::build_profiles::Profiles;
 use crate::measurements::stats::{RunStats, TicketStats};
+use crate::measurements::surroundings::Surroundings;
+use crate::report;
 use crate::report::goose_files::{GooseReports, TableCorrector, check_inputs_are_kept};
 use crate::report::reserved_files::ReservedFiles;
-use crate::report::{self, Profiles, Surroundings};
 use crate::target::Target;
 
 const CUT_SHORT_MESSAGE: &str = "the sale was stopped early";

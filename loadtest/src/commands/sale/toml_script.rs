@@ -2,12 +2,11 @@
 //! stages and thresholds, and can set the number of events, their capacity, the charge strategy and the
 //! percentage of double clicks. `loadtest/scripts` has examples.
 
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, ensure};
 use serde::Deserialize;
+use service_kit::file::{self, KIB};
 use ticketing_types::ChargeStrategy;
 use toml::Value;
 
@@ -17,7 +16,7 @@ use crate::evaluation::threshold::Threshold;
 /// Maximum concurrent virtual users. Each one has its own connection.
 pub(crate) const USERS_MAX: u32 = 5000;
 
-const SIZE_MAX_KIB: u64 = 64;
+const SIZE_MAX_KIB: usize = 64;
 
 /// A parsed script. Explicit flags override its optional settings.
 #[derive(Debug, Deserialize)]
@@ -111,21 +110,13 @@ impl Script {
     /// Reads a script file. A syntax error or an invalid value is reported with its line number.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let name = path.display();
-        let size_max = SIZE_MAX_KIB * 1024;
         ensure!(
             path.extension().is_none_or(|extension| extension != "js" && extension != "mjs"),
             "{name} is a k6 script: use `loadtest run {name}` or `loadtest compare --script {name}`"
         );
 
-        let mut bytes = Vec::new();
-        // Limit the read instead of checking the file size, which a pipe does not have.
-        let read = File::open(path).and_then(|file| file.take(size_max + 1).read_to_end(&mut bytes));
-        let size = read.with_context(|| format!("cannot read {name}"))?;
-        ensure!(size as u64 <= size_max, "{name} is too large: a script has at most {SIZE_MAX_KIB} KiB");
-
-        let text = str::from_utf8(&bytes).ok().filter(|text| !text.contains('\0'));
-        let text = text.with_context(|| format!("{name} is not UTF-8 text: save it as UTF-8"))?;
-        Self::parse(text).with_context(|| format!("{name} is not a script"))
+        let text = file::read_text(path, SIZE_MAX_KIB * KIB)?;
+        Self::parse(&text).with_context(|| format!("{name} is not a script"))
     }
 
     fn parse(text: &str) -> anyhow::Result<Self> {

@@ -132,17 +132,11 @@ impl Benchmark<'_> {
         clients: u32,
         is_expected: fn(&Answer) -> bool,
     ) -> anyhow::Result<Tally> {
-        // Only library callers can set `seconds`. It overrides `time` unless it is 0.
-        let time = match self.args.seconds {
-            0 => self.args.time,
-            seconds => Duration::from_secs(seconds.into()),
-        };
-
         let tally = RefCell::new(Tally::default());
         let next_buyer = Cell::new(0);
         let started_at = Instant::now();
         let clients = (0..clients).map(async |_| {
-            while started_at.elapsed() < time {
+            while started_at.elapsed() < self.args.time {
                 let order = plan.burst_order(next_buyer.get());
                 next_buyer.set(next_buyer.get() + 1);
                 let sent_at = Instant::now();

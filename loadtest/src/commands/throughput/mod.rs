@@ -2,7 +2,7 @@
 //!
 //! The binaries are measured in alternating rounds, so a machine slowdown affects both. Two processes of the
 //! same binary can differ by a few percent, so each round of a comparison starts new ones. The clients use
-//! only the public API, so older versions can be measured too.
+//! only the public API, which both binaries have.
 
 mod measure;
 mod ratio;

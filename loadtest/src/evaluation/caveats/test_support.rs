@@ -8,8 +8,9 @@ use serde_json::json;
 use crate::cli::{Args, CommandLine};
 use crate::evaluation::conclusion::Conclusion;
 use crate::evaluation::explanation::Explanation;
-use crate::measurements::surroundings::{Fault, Rule};
-use crate::report::{Comparison, ExperimentReport, Profiles, Surroundings};
+use crate::measurements::build_profiles::Profiles;
+use crate::measurements::comparison::{Comparison, ExperimentReport};
+use crate::measurements::surroundings::{Fault, Rule, Surroundings};
 
 /// The responses to failed requests, and the words that must explain each.
 const CAUSES: [(&str, &str); 5] = [
@@ -93,7 +94,6 @@ pub(crate) fn comparison(experiments: &[ExperimentReport]) -> Comparison {
         settings: String::new(),
         surroundings: Surroundings::default(),
         experiments: experiments.to_vec(),
-        strategies: Vec::new(),
         timelines: Vec::new(),
     }
 }

@@ -51,9 +51,8 @@ fn describe_other_damage(side: &SideReport) -> String {
     let rounds = &side.result.rounds;
     let extra_charges: i64 =
         rounds.iter().flat_map(|round| &round.storm).map(|storm| storm.double_charged).sum();
-    if extra_charges > 0
-        && let Some(strategy) = rounds[0].charge_strategy
-    {
+    if extra_charges > 0 {
+        let strategy = rounds[0].charge_strategy;
         return format!(
             "its retry storm made {}, with the charge strategy {strategy} and {} payment keys",
             plural(extra_charges, "extra charge"),

@@ -33,9 +33,9 @@ impl Comparison {
 
     /// Applies `--max-p99-ms`. Returns a single "untested" check if it applies to no side.
     fn check_latencies(&self, max_ms: f64) -> Vec<Check> {
-        // The limit is meant for `last-tickets`, whose sides are `self.strategies`. Without it, the limit
-        // applies to the other experiments, except those that pause or partition the shop.
-        let has_last_tickets = !self.strategies.is_empty();
+        // The limit is meant for `last-tickets`. Without it, the limit applies to the other experiments,
+        // except those that pause or partition the shop.
+        let has_last_tickets = self.strategies().next().is_some();
         let is_timed = |experiment: &&ExperimentReport| {
             experiment.name == Experiment::LastTickets || (!has_last_tickets && !experiment.name.is_staged())
         };

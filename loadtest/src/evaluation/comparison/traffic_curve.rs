@@ -187,8 +187,8 @@ mod tests {
     use super::*;
     use crate::evaluation::caveats::test_support::explanation_of;
     use crate::experiment::Experiment;
+    use crate::measurements::comparison::SideReport;
     use crate::measurements::traffic::{Measured, Stock};
-    use crate::report::SideReport;
     use crate::report::wrap::WIDTH;
 
     /// Returns the result for 100 events with 20 seats, of which `oversold` sold one extra ticket.

@@ -22,7 +22,6 @@ pub(crate) struct Stock {
 
 /// An estimated number of oversold tickets, with its confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Estimate {
     /// The point estimate from this run.
     pub mean: f64,

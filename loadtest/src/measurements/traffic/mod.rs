@@ -53,7 +53,6 @@ pub(crate) struct Load {
 
 /// The results of the `traffic` experiment at each arrival rate, as serialized in `report.json`.
 #[derive(Debug, Clone, Serialize)]
-#[non_exhaustive]
 pub struct Curve {
     /// The total load of the shop, in buyers per second.
     pub load: u32,
@@ -69,7 +68,6 @@ pub struct Curve {
 
 /// Both sides' results at one arrival rate.
 #[derive(Debug, Clone, Serialize)]
-#[non_exhaustive]
 pub struct Point {
     /// Buyers per second for one event.
     pub rate: u32,
@@ -83,7 +81,6 @@ pub struct Point {
 
 /// The result of one side at one rate.
 #[derive(Debug, Clone, Default, Serialize)]
-#[non_exhaustive]
 pub struct Measured {
     /// Why this side has no measurements at this rate.
     pub unknown: Option<String>,

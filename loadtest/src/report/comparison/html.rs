@@ -37,7 +37,7 @@ struct Page<'a> {
 /// Renders the whole page.
 pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
     let measured_strategies: Vec<_> =
-        comparison.strategies.iter().filter(|strategy| !strategy.rounds.is_empty()).collect();
+        comparison.strategies().filter(|strategy| !strategy.rounds.is_empty()).collect();
 
     // Experiments about seats come first, then those about charges, and `traffic` last.
     let mut experiments: Vec<_> = comparison.experiments.iter().collect();
@@ -83,7 +83,6 @@ mod tests {
             settings: "<script>".to_owned(),
             surroundings: Default::default(),
             experiments: Vec::new(),
-            strategies: Vec::new(),
             timelines: Vec::new(),
         };
 

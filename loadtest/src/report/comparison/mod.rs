@@ -9,13 +9,11 @@ mod traffic_table;
 use std::path::Path;
 
 use anyhow::Context as _;
-use kit_output::errln;
 use serde::Serialize;
 
 use super::colors::Colors;
 use super::host_path::host_path;
-use super::reserved_files::{self, Format, ReportFile};
-use crate::cli::CommandLine;
+use super::reserved_files::{Format, ReportFile};
 use crate::evaluation::conclusion::Conclusion;
 use crate::measurements::comparison::Comparison;
 
@@ -25,17 +23,6 @@ struct Report<'a> {
     result: &'a Conclusion,
     #[serde(flatten)]
     comparison: &'a Comparison,
-}
-
-/// Writes `report.json` and `report.html` without evaluating thresholds, and prints their paths to stderr.
-pub fn write(comparison: &Comparison, folder: &Path) -> anyhow::Result<()> {
-    let files = files(folder);
-    let conclusion = comparison.conclude(None, &CommandLine::new("compare").with_reports_in(folder));
-    reserved_files::write(&files, &conclusion, contents(comparison, &conclusion)?.map(Some))?;
-    for file in &files {
-        errln!("wrote {}", host_path(&file.path).display());
-    }
-    Ok(())
 }
 
 /// Formats the explanation, table and result. Without details, they are shortened to fit one screen if

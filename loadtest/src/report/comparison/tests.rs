@@ -11,8 +11,9 @@ use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
 use crate::evaluation::caveats::test_support::{self, check_summary, count_before, prose};
 use crate::experiment::Experiment;
+use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::report::scoreboard;
 use crate::report::wrap::rows;
-use crate::report::{ExperimentReport, SideReport, scoreboard};
 
 /// What goes wrong in a generated run.
 struct Problems {

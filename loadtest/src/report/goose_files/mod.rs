@@ -49,9 +49,8 @@ impl GooseReports {
         let has_run_folder = run_folder::is_wanted(config);
         let saves_dashboard = config.dashboard && !config.no_metrics;
         let baseline_file = config.baseline_file.as_deref().map(resolve_baseline_path);
-        let baseline = baseline_file
-            .as_ref()
-            .and_then(|path| RunStats::from_report(&reserved_files::read_json(path).ok()?));
+        let baseline_report = baseline_file.as_deref().map(reserved_files::read_json).transpose();
+        let baseline = baseline_report.context("--baseline-file")?.as_ref().and_then(RunStats::from_report);
 
         if files.is_empty() && !has_run_folder && !saves_dashboard {
             // goose validates the baseline only when it writes a report, so do it here.
@@ -119,7 +118,7 @@ impl GooseReports {
 
     /// Implements `--render-report`. The new files keep the original run's conclusion and date.
     pub(crate) async fn render_again(mut config: GooseConfiguration, source: &Path) -> anyhow::Result<()> {
-        let report = reserved_files::read_json(source).unwrap_or_default();
+        let report = reserved_files::read_json(source).context("--render-report")?;
 
         // `RUN_FOLDER` is goose's placeholder for a flag that was given without a path.
         let names_a_file = config.report_file.iter().any(|path| path != RUN_FOLDER);

@@ -139,6 +139,8 @@ async fn a_mistyped_command_changes_no_file() {
         sale("--iterations 1 --run-time 1s"),
         sale("--baseline-file missing.json"),
         sale("--render-report missing.json"),
+        sale("--baseline-file /dev/zero"),
+        sale("--render-report /dev/zero"),
         format!("run missing.js {REPORTS} --summary-export report.json"),
         format!("run folder.html {REPORTS}"),
         format!("run s.js {REPORTS} --report-file new.md/"),

@@ -47,5 +47,5 @@ async fn the_terminal_and_the_page_compare_the_time_to_a_ticket_and_name_the_oth
     // An HTML report cannot be a baseline.
     let (status, output) = sale(&format!("{with_lock} --baseline-file report.html")).await;
     assert_eq!(status, Some(exit::ERROR));
-    assert!(output.contains("--baseline-file report.html"));
+    assert!(output.contains("--baseline-file: report.html is not a JSON report"));
 }

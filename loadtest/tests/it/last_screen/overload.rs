@@ -86,7 +86,7 @@ async fn buyers_honour_retry_after_and_the_summary_and_the_report_count_their_re
     assert!(has_phrase(&read_page(dir.path()), sentence));
     assert!(has_phrase(&read_page(dir.path()), "admits at most 32 purchases of an event at once"));
 
-    let account = &read_report(dir.path())["strategies"][0]["rounds"][0]["account"];
+    let account = &read_report(dir.path())["experiments"][0]["sides"][0]["rounds"][0]["account"];
     assert_eq!(account["retried"], serde_json::json!({ "503 overloaded": 4 }));
 }
 

@@ -191,8 +191,8 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
     let shop = Shop::start(ONE_SEAT).await;
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("other.js"), "export default () => {};").unwrap();
-    // This imitates a script from a release that had no counts, resets or seat fields.
-    std::fs::write(folder.path().join("old.js"), "__ENV.VERDICT_FILE").unwrap();
+    // This script's modules know neither resets nor seat fields.
+    std::fs::write(folder.path().join("old.js"), "import './race/run.js';").unwrap();
     // The error must name the first flag of each case.
     let cases = [
         "--buyers 2",
@@ -200,6 +200,7 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "-H secret",
         "-b secret",
         "-d @missing",
+        "-d @/dev/zero",
         "-d {} -d {}",
         "-X /",
         "-e SEATS=1",
@@ -208,7 +209,7 @@ async fn a_wrong_flag_is_named_and_nothing_is_bought() {
         "--script missing.js",
         "--init /",
         "--count /sold?secret",
-        "--script old.js --count-command true",
+        "--script /dev/zero",
         "--script old.js --reset-command true",
         "--script old.js --seat-field seat",
         "--rounds 2",

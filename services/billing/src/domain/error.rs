@@ -2,7 +2,6 @@
 
 use guard::GuardError;
 use service_kit::Problem;
-use ticketing_types::billing::GATEWAY_HAS_REFUSED;
 
 /// The error of any operation on a payment or refund.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +29,7 @@ pub(crate) enum PaymentError {
     #[error("the payment gateway did not respond; the payment may have been executed")]
     Unknown,
     /// The gateway rejected a call for this reason, which billing cannot resolve by itself.
-    #[error("{GATEWAY_HAS_REFUSED}: {0}")]
+    #[error("the payment gateway rejected the call: {0}")]
     GatewayRefused(String),
     /// The payment's lock could not be acquired.
     #[error(transparent)]

@@ -1,7 +1,7 @@
 //! Billing's log line about a purchase: the gateway's decision.
 
-use service_kit::log_purchase;
 use ticketing_types::billing::AuthorizePayment;
+use ticketing_types::log_purchase;
 
 use super::payments::Request;
 

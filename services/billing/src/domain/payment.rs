@@ -17,8 +17,8 @@
 //! outcome is unknown. A client's retry or the reconciler then repeats the call.
 
 use chrono::{DateTime, Utc};
-use ticketing_types::billing::{AuthorizePayment, Card, PaymentStatus, PaymentView};
-use ticketing_types::{Buyer, Currency, Money, PaymentId};
+use ticketing_types::billing::{AuthorizePayment, PaymentStatus, PaymentView};
+use ticketing_types::{Buyer, Card, Currency, Money, PaymentId};
 
 use super::error::PaymentError;
 use super::lease;

@@ -165,11 +165,11 @@ fn build_record(payment: Payment, refunds: Vec<RefundRow>) -> PaymentRecord {
         status: payment.status.public(),
         captured_minor: payment.captured_minor,
         refunded_minor: payment.refunded_minor,
-        details: Some(PaymentDetails {
+        details: PaymentDetails {
             request: valid_request(&payment),
             authorization_id: payment.authorization_id,
             refunds,
-        }),
+        },
         id: payment.payment_id,
     }
 }

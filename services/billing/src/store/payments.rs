@@ -10,8 +10,7 @@ use chrono::{DateTime, Utc};
 use guard::{WriteRule, fence};
 use service_db::{Db, NewRow, with_reader, with_writer};
 use sqlx::{Database, Encode, QueryBuilder, Type};
-use ticketing_types::billing::Card;
-use ticketing_types::{Buyer, Currency, PaymentId};
+use ticketing_types::{Buyer, Card, Currency, PaymentId};
 
 use super::Store;
 use crate::domain::payment::{Payment, Status};

@@ -249,7 +249,7 @@ async fn a_refund_reports_a_capture_missing_from_the_ledger_and_succeeds_after_t
     // The gateway loses the payment's entries.
     edit_ledger("update entry set reference = 'lost'").await;
     let reply = refund_all().reply().await;
-    assert!(reply.text.contains("the card gateway has refused: its ledger"), "{}", reply.text);
+    assert!(reply.text.contains("the payment gateway rejected the call: its ledger"), "{}", reply.text);
 
     edit_ledger("update entry set reference = 'p-1'").await;
     assert_eq!(refund_all().reply_retrying().await.status, 201);

@@ -95,7 +95,6 @@ pub(crate) struct ClusterView {
     pub(crate) connected: usize,
     /// The ids of the leader and the voters in contact with it. Empty if no member claims leadership in the
     /// highest term.
-    #[serde(default)]
     pub(crate) connected_ids: Vec<u64>,
     /// The number of voting members.
     pub(crate) voters: usize,

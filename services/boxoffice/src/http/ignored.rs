@@ -1,7 +1,7 @@
 //! Names the parts of a request that the shop ignores, in the response header `Ignored-Input`.
 //!
 //! A client that sends `?cursor=` instead of `?after=` would otherwise never learn of its mistake. The
-//! request is not rejected, because earlier releases accepted it.
+//! request is not rejected, because proxies and clients add parameters and headers of their own.
 //!
 //! The OpenAPI document says which query parameters and headers a route reads, and whether it reads a body.
 //! It does not list the aliases of a body's fields. So a handler whose body may have unknown fields finds

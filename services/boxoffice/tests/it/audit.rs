@@ -55,6 +55,8 @@ fn inventory() -> Stub {
         "available": 0,
         "held": 0,
         "sold": 1,
+        "returned": 0,
+        "resell_cancelled": false,
         "oversold": 0,
         "availability": "sold_out",
         "created_at": TIMESTAMP
@@ -121,6 +123,7 @@ fn gateway(captures: i64) -> Stub {
         let totals = json!({
             "reference": "p-1",
             "authorizations": captures,
+            "voided_authorizations": 0,
             "captures": captures,
             "captured_minor": 5000 * captures,
             "refunded_minor": 0,
@@ -162,7 +165,7 @@ async fn records_that_agree_pass() {
     assert_eq!(report["stale_tokens_rejected"], 2);
     assert_eq!(report["invariants"]["I2"]["detail"], "1 of 1 seat sold, all to finished purchases");
 
-    // Like the services of version 0.3, the stubs cannot list their ids.
+    // The stubs cannot list their ids.
     assert_eq!(door.get_json("/v1/audit").await["verdict"], "unknown");
 }
 

@@ -22,7 +22,6 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use prometheus_client::metrics::counter::Counter;
 use service_kit::{Metrics, OverloadClock, report_overload};
-use tokio::sync::Semaphore;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -144,11 +143,6 @@ impl AdmissionControl {
     pub(super) fn reject(&self, reason: NotAdmitted) -> Duration {
         self.0.rejected.inc();
         if reason == NotAdmitted::Stopping { RETRY_AFTER_SHUTDOWN } else { self.0.overload.reject() }
-    }
-
-    /// Returns the semaphore for the deprecated field `Checkout::beginning`.
-    pub(crate) fn instance_permits(&self) -> Arc<Semaphore> {
-        self.0.concurrency.semaphore.clone()
     }
 
     /// Returns how many buyers are queued now.

@@ -18,11 +18,11 @@ use tokio::time::timeout_at;
 
 use super::admission::{Admitted, NotAdmitted, Permits};
 use super::begin::BeginOutcome;
-pub use super::begin::CRITICAL_SECTION;
 use super::driver::{Driver, Stop};
-pub use super::error::CheckoutError;
+use super::error::CheckoutError;
 use super::purchase::{Order, Purchase, Terms};
-use super::saga::{Rejection, State};
+use super::rejection::Rejection;
+use super::saga::State;
 use super::{Checkout, deferred_capture, stepping};
 use crate::store::Batching;
 

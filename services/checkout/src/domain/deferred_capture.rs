@@ -3,7 +3,7 @@
 //! When the tickets exist, the money is only reserved on the card. Taking it is called the *capture*.
 //! The worker does that for many purchases with one call, and the buyer does not wait for it.
 
-use ticketing_types::billing::Card;
+use ticketing_types::Card;
 
 use super::driver::{Driver, Stop};
 

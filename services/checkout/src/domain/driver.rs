@@ -25,8 +25,8 @@ use ticketing_types::checkout::PurchaseStatus;
 
 use super::admission::EventPermit;
 use super::purchase::{Purchase, now};
-use super::saga::{Outcome, Rejection, State};
-pub use super::steps::{AFTER_AUTHORIZE, AFTER_CAPTURE, AFTER_CONFIRM, AFTER_HOLD};
+use super::rejection::Rejection;
+use super::saga::{Outcome, State};
 use super::{Checkout, steps};
 use crate::store::PurchaseWrite;
 
@@ -49,7 +49,6 @@ pub struct Driver<'a> {
 
 /// The point at which a driver has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Stop {
     /// The tickets and the response are saved. Run the driver again to capture the payment.
     Sold,
@@ -151,7 +150,7 @@ impl<'a> Driver<'a> {
     /// finished without a stored response.
     pub async fn write(&mut self) -> sqlx::Result<PurchaseWrite> {
         let saved_at = now();
-        self.purchase.set_response(self.checkout.answer_of, saved_at);
+        self.purchase.set_response(saved_at);
 
         let store = &self.checkout.store;
         let purchase = &self.purchase;
@@ -172,7 +171,7 @@ impl<'a> Driver<'a> {
     /// Saves the purchase and releases the lease, so that the recovery worker continues it. Changes nothing
     /// if another driver has taken over.
     pub(crate) async fn give_up(&mut self) -> Stop {
-        self.purchase.set_response(self.checkout.answer_of, now());
+        self.purchase.set_response(now());
         if self.checkout.store.save_and_release(&self.purchase).await == Some(PurchaseWrite::Done) {
             self.log_saved_status();
         }

@@ -4,7 +4,7 @@ use guard::GuardError;
 use service_kit::Problem;
 use ticketing_types::PurchaseId;
 
-use super::saga::Rejection;
+use super::rejection::Rejection;
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! Checkout's log lines about purchases.
 
-use service_kit::log_purchase;
 use ticketing_types::checkout::PurchaseStatus;
+use ticketing_types::log_purchase;
 use ticketing_types::{Buyer, CallContext, ProblemKind};
 
 use super::Checkout;

@@ -10,11 +10,10 @@
 //! | [`begin`] | the critical section: one purchase per buyer and key |
 //! | [`driver`] | runs the steps of a purchase and saves it |
 //! | [`steps`] | each step as a call to inventory or billing |
-//! | `rejection` | why a step was rejected |
+//! | [`rejection`] | why a step was rejected |
 //! | `response` | the HTTP response that is stored with a purchase |
 //! | `deferred_capture` | leaves the payment's capture to a worker |
 //! | `log` | the log lines about purchases |
-//! | `compat` | earlier names |
 //! | `stepping` | a purchase that the presenter runs step by step |
 //! | [`sold_out`] | a cache of sold-out events |
 //! | [`error`] | why a request failed |
@@ -23,37 +22,29 @@ pub mod admission;
 pub mod begin;
 pub mod buy;
 mod cancel;
-mod compat;
 pub(crate) mod deferred_capture;
 pub mod driver;
 pub mod error;
 mod log;
 pub mod purchase;
-mod rejection;
+pub mod rejection;
 pub(crate) mod response;
 pub mod saga;
 pub mod sold_out;
 mod stepping;
 pub mod steps;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use guard::{Guards, Mutexes};
+use guard::Guards;
 use service_kit::{Faults, Peer, Tasks};
 use ticketing_types::{HoldTtlMs, Strategy};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::store::Store;
 use admission::AdmissionControl;
 use purchase::Purchase;
-
-/// The earlier name of [`admission`].
-#[deprecated(since = "0.10.0", note = "use `admission`")]
-pub mod entrance {
-    pub use super::admission::AdmissionControl as Entrance;
-}
 
 /// Checkout's fault injection hooks, where an experiment can delay or fail a purchase.
 pub const FAULT_POINTS: [&str; 6] = [
@@ -78,21 +69,11 @@ pub struct Checkout {
     /// The purchases that this instance runs for its clients.
     pub tasks: Tasks,
     pub admission: AdmissionControl,
-    #[deprecated(since = "0.10.0", note = "use `admission`")]
-    pub entrance: AdmissionControl,
-    /// The instance permits of admission control.
-    #[deprecated(since = "0.9.0", note = "use `admission`")]
-    pub beginning: Arc<Semaphore>,
     /// The locks that protect the critical section in [`begin`].
     pub guards: Guards,
     /// The wait timeout for an idempotency key's lock.
     pub lock_wait: Duration,
-    /// The mutexes of `guards`, for the charge strategy `process`.
-    pub mutexes: Arc<Mutexes>,
     pub settings: Settings,
-    /// Builds the HTTP status and body to store with a purchase, or returns `None` if there is nothing to
-    /// store.
-    pub answer_of: fn(&Purchase) -> Option<(u16, String)>,
     pub shutdown: CancellationToken,
 }
 

@@ -2,13 +2,14 @@
 
 use chrono::{DateTime, SubsecRound as _, Utc};
 use sha2::{Digest as _, Sha256};
-use ticketing_types::billing::Card;
 use ticketing_types::checkout::{BuyTickets, PurchaseStatus, PurchaseTimings, PurchaseView};
 use ticketing_types::inventory::Ticket;
 use ticketing_types::{
-    Buyer, CallContext, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy, idempotency,
+    Buyer, CallContext, Card, Cart, ChargeStrategy, IdempotencyKey, PaymentKey, PurchaseId, Strategy,
+    idempotency,
 };
 
+use super::response::build_response;
 use super::saga::Saga;
 
 /// The [`Purchase::claim_no`] of the request that begins a purchase.
@@ -154,11 +155,7 @@ impl Purchase {
 
     /// Sets the stored response once the purchase is no longer pending. It is never replaced, even after a
     /// refund.
-    pub(crate) fn set_response(
-        &mut self,
-        build_response: fn(&Self) -> Option<(u16, String)>,
-        decided_at: DateTime<Utc>,
-    ) {
+    pub(crate) fn set_response(&mut self, decided_at: DateTime<Utc>) {
         if self.has_stored_response() || self.saga.status() == PurchaseStatus::Pending {
             return;
         }
@@ -201,8 +198,7 @@ fn fingerprint(request: &BuyTickets) -> String {
 }
 
 fn sha256_hex(bytes: &[u8]) -> String {
-    let nibbles = Sha256::digest(bytes).into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-    nibbles.filter_map(|nibble| char::from_digit(nibble.into(), 16)).collect()
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// Returns the current time, truncated to milliseconds so that both databases store it exactly.

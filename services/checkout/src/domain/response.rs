@@ -10,7 +10,7 @@ use ticketing_types::checkout::{PurchaseStatus, PurchaseView};
 use ticketing_types::{ProblemKind, PurchaseId};
 
 use super::purchase::Purchase;
-use super::saga::Rejection;
+use super::rejection::Rejection;
 
 /// The rejections that keep their problem type in the buyer's response. All others become `purchase-refused`.
 const SHOWN_TO_BUYERS: [ProblemKind; 8] = [

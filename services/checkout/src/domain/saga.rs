@@ -53,7 +53,7 @@ use serde::{Deserialize, Serialize};
 use ticketing_types::checkout::{NEEDS_DECISION, PurchaseStatus};
 use ticketing_types::{Money, ProblemKind, inventory::Ticket};
 
-pub use super::rejection::Rejection;
+use super::rejection::Rejection;
 
 /// A purchase's progress, stored as JSON in its row.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

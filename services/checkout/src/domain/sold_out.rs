@@ -14,7 +14,7 @@ use ticketing_types::inventory::ShortLine;
 use ticketing_types::{Cart, EventId, ProblemKind};
 
 use super::purchase::Purchase;
-use super::saga::Rejection;
+use super::rejection::Rejection;
 
 const TTL: Duration = Duration::from_secs(1);
 /// The cache's capacity. A full cache is cleared before the next insert.
@@ -23,10 +23,6 @@ const EVENTS_MAX: usize = 1_000;
 /// A cache of sold-out events, with each entry's expiry. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct SoldOut(Arc<Mutex<BTreeMap<EventId, Instant>>>);
-
-// Programs may use this type in `catch_unwind`, and parking_lot's mutex lacks these markers.
-impl std::panic::UnwindSafe for SoldOut {}
-impl std::panic::RefUnwindSafe for SoldOut {}
 
 impl SoldOut {
     /// Caches the permanently sold-out events that inventory's rejection lists.

@@ -14,7 +14,8 @@ use tracing::Instrument as _;
 
 use super::Checkout;
 use super::purchase::Purchase;
-use super::saga::{Outcome, Rejection, State};
+use super::rejection::Rejection;
+use super::saga::{Outcome, State};
 use super::stepping::breakpoint_before_charge;
 use crate::upstream::{RejectionKind, Upstream};
 

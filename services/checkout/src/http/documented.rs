@@ -5,9 +5,9 @@ use service_kit::Problem;
 use testkit::check_documented;
 use ticketing_types::PurchaseId;
 
-use crate::domain::buy::CheckoutError;
+use crate::domain::error::CheckoutError;
+use crate::domain::rejection::Rejection;
 use crate::domain::response::problem_for_buyer;
-use crate::domain::saga::Rejection;
 
 /// Returns an example of each error that checkout builds itself.
 fn own_problems() -> Vec<Problem> {

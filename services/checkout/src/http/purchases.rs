@@ -17,7 +17,8 @@ use tracing::Span;
 
 use super::response::{self, RETRY_AFTER};
 use crate::domain::Checkout;
-use crate::domain::buy::{Bought, CheckoutError};
+use crate::domain::buy::Bought;
+use crate::domain::error::CheckoutError;
 
 const LIST_LIMIT_MAX: u32 = 100;
 const LIST_LIMIT_DEFAULT: u32 = 20;

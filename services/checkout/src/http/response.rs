@@ -12,10 +12,10 @@ use ticketing_types::checkout::CACHED_FIELD;
 use ticketing_types::header::IDEMPOTENT_REPLAYED;
 use ticketing_types::{ProblemKind, PurchaseId};
 
-use crate::domain::buy::CheckoutError;
+use crate::domain::error::CheckoutError;
 use crate::domain::purchase::Purchase;
+use crate::domain::rejection::Rejection;
 use crate::domain::response::{problem_for_buyer, purchase_path};
-use crate::domain::saga::Rejection;
 
 /// The `Retry-After` for a purchase in progress, and the default for a 503.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);

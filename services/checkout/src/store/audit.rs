@@ -296,13 +296,13 @@ impl Row {
             payment_key: terms.payment_key,
             created_at,
             updated_at: self.changed_at.unwrap_or(created_at),
-            details: Some(PurchaseDetails {
+            details: PurchaseDetails {
                 card: order.card,
                 currency: self.currency,
                 charge_strategy: terms.charge_strategy,
                 ticket_ids,
                 key_owner: self.key_owner,
-            }),
+            },
         }
     }
 }

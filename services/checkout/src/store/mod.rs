@@ -6,7 +6,6 @@
 //! requests, and `counts.rs` supplies the metrics.
 
 mod audit;
-mod compat;
 mod counts;
 mod keys;
 mod leases;

@@ -17,7 +17,6 @@ use ticketing_types::{Money, PurchaseId};
 
 use super::{BACKOFF_MAX, Driving, Store};
 use crate::domain::purchase::{Purchase, now};
-use crate::domain::response::build_response;
 use crate::domain::saga::{Saga, State};
 
 /// The first backoff after a driver gives up is the lease's TTL divided by this.
@@ -68,7 +67,7 @@ impl Store {
             purchase.answer_status = None;
             purchase.answer_body = None;
         }
-        purchase.set_response(build_response, now());
+        purchase.set_response(now());
 
         let drivers_so_far = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);
         let first_backoff = self.lease_settings.claim_ttl / FIRST_BACKOFF_DIVISOR;

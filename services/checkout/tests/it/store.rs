@@ -6,7 +6,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use checkout::domain::purchase::{Order, Purchase, Terms, now};
-use checkout::domain::saga::{Outcome, Rejection};
+use checkout::domain::rejection::Rejection;
+use checkout::domain::saga::Outcome;
 use checkout::store::PurchaseWrite::{Done, Refused};
 use checkout::store::{Driving, Store};
 use futures::future::join_all;

@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use checkout::domain::purchase::{Purchase, now};
-use checkout::domain::saga::{Outcome, Rejection};
+use checkout::domain::rejection::Rejection;
+use checkout::domain::saga::Outcome;
 use checkout::store::{Driving, PurchaseWrite, Store};
 use chrono::{DateTime, Utc};
 use service_db::with_reader;
@@ -111,21 +112,5 @@ for_each_engine! {
         let ended = read_columns(&store).await;
         assert_eq!(ended.status.as_str(), "rejected");
         assert_eq!(ended.changed_at, Some(ended.updated_at));
-    }
-
-    async fn the_deprecated_save_still_updates_and_deletes(db: TestDb) {
-        let (store, mut purchase) = purchase_after_steps(&db, 0).await;
-        let stale = Purchase { claim_no: 0, ..purchase.clone() };
-        #[allow(deprecated)]
-        let save = async |purchase: &Purchase| store.save(purchase, now()).await.unwrap();
-
-        assert!(!save(&stale).await);
-        assert!(save(&purchase).await);
-        assert!(read_columns(&store).await.changed_at.is_some());
-
-        // A purchase that ends as busy is deleted.
-        purchase.saga.record(Outcome::Busy(Rejection::new("contended", "")));
-        assert!(save(&purchase).await);
-        assert_eq!(store.get(&purchase.id).await.unwrap(), None);
     }
 }

@@ -3,7 +3,7 @@
 //! A card's behaviour depends only on the stored history of the *reference*, the merchant's payment id. So it
 //! survives a restart, and references do not affect each other.
 
-use ticketing_types::billing::Card;
+use ticketing_types::Card;
 
 /// How the response is sent after the money has moved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

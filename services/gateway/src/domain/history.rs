@@ -1,9 +1,8 @@
 //! The ledger entries of one *reference* (the merchant's payment id), and the state that follows from them.
 
 use chrono::{DateTime, Utc};
-use ticketing_types::billing::Card;
 use ticketing_types::gateway::{EntryKind, EntryRecord, LedgerEntry, LedgerTotals};
-use ticketing_types::{Money, PaymentId};
+use ticketing_types::{Card, Money, PaymentId};
 
 /// The ledger's record of one executed call. Entries are never changed.
 #[derive(Debug, Clone, PartialEq)]

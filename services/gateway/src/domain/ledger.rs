@@ -9,8 +9,8 @@
 //! finds it.
 
 use chrono::Utc;
-use service_kit::log_purchase;
 use ticketing_types::gateway::{Capture, EntryKind};
+use ticketing_types::log_purchase;
 use uuid::Uuid;
 
 use super::card::ResponseMode;

@@ -6,9 +6,8 @@
 //! with two keys charges the buyer twice. Many real gateways allow that, and the audit counts it as a double
 //! charge.
 
-use ticketing_types::billing::Card;
 use ticketing_types::gateway::{Authorize, Capture, EntryKind, Refund, Void};
-use ticketing_types::{Currency, Money, PaymentId};
+use ticketing_types::{Card, Currency, Money, PaymentId};
 
 use super::card::{self, AuthorizeOutcome, ResponseMode};
 use super::history::{Entry, History};

@@ -7,9 +7,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use guard::{Attempts, Entry, ObservedSection, ObservedWrite, Observer, WriteRule};
-use service_kit::log_purchase;
+use guard::{Entry, ObservedSection, ObservedWrite, Observer, WriteRule};
+use service_kit::Attempts;
 use ticketing_types::inventory::HoldView;
+use ticketing_types::log_purchase;
 use ticketing_types::stepping::Step;
 use ticketing_types::{CallContext, EventId};
 
@@ -90,16 +91,13 @@ impl Inventory {
             service.instance = self.guards.instance(),
             buyer = request.body.buyer.as_str(),
             event = %event_id,
-            event.id = %event_id,
             reason,
             token,
             newer_token,
             "stale write rejected"
         );
         if let Err(error) = self.store.count_stale_token(event_id).await {
-            tracing::error!(
-                %error, event = %event_id, event.id = %event_id, "a refused token could not be counted"
-            );
+            tracing::error!(%error, event = %event_id, "a refused token could not be counted");
         }
         InventoryError::StaleToken(event_id.clone()).into()
     }

@@ -3,8 +3,9 @@
 //! Each read also checks whether the hold's id is in use, which makes placing a hold idempotent. If a request
 //! got the last seat and its response was lost, its retry must get that hold, not "sold out".
 
-use guard::{Attempts, Entry};
+use guard::Entry;
 use service_db::{Tx, is_serialization_failure};
+use service_kit::Attempts;
 use ticketing_types::EventId;
 
 use super::Inventory;

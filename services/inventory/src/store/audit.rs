@@ -206,7 +206,7 @@ impl HoldRow {
             expires_at: self.expires_at,
             strategy: self.strategy,
             fencing_token: self.fencing_token,
-            details: Some(details),
+            details,
         }
     }
 }

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 use service_db::{Tx, with_reader, with_tx, with_writer};
-use service_kit::log_purchase;
 use sqlx::types::Json;
+use ticketing_types::log_purchase;
 use ticketing_types::{EventId, HoldId, Strategy};
 
 use super::{PerEngine, Store};

@@ -8,8 +8,7 @@ use buyers::{Order, Record};
 use last_ticket::ShopConfig;
 use service_kit::args::defaults;
 use testkit::{DEADLINE, StallWatch};
-use ticketing_types::Strategy;
-use ticketing_types::billing::Card;
+use ticketing_types::{Card, Strategy};
 
 use crate::support::client::assert_audit_passes;
 use crate::support::crowd::{assert_allowed, outcomes};

@@ -74,7 +74,7 @@ impl DnsName {
     pub(super) async fn identify(&self, address: SocketAddr) -> Result<Identity, NotFound> {
         let no_response = |error: reqwest::Error| NotFound::NoResponse(address, causes(&error.without_url()));
         let foreign = |reason: String| NotFound::Foreign(address, reason);
-        let unrecognized = || foreign(format!("is not {}, or too old for a dns+http:// URL", self.service));
+        let unrecognized = || foreign(format!("is not {}", self.service));
 
         // A stale DNS record can lead to another shop's instance, which rejects this host name.
         let request = self.http.get(format!("http://{address}{}", identity::PATH));

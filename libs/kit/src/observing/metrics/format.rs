@@ -6,6 +6,7 @@
 use std::collections::HashSet;
 
 use http::{HeaderMap, header};
+use mime::Mime;
 
 /// A format of `/metrics`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,22 +43,9 @@ impl Format {
 /// Returns the highest weight (`q`) that `Accept` gives this media type, or 0. Wildcards do not count.
 fn accept_weight(headers: &HeaderMap, media_type: &str) -> f32 {
     let lists = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    let mut highest = 0.0_f32;
-    for range in lists.flat_map(|list| list.split(',')) {
-        let (name, weight) = parse_media_range(range);
-        if name.eq_ignore_ascii_case(media_type) {
-            highest = highest.max(weight);
-        }
-    }
-    highest
-}
-
-/// Splits `text/plain;version=0.0.4;q=0.5` into its media type and its weight.
-fn parse_media_range(range: &str) -> (&str, f32) {
-    let mut parts = range.split(';').map(str::trim);
-    let name = parts.next().unwrap_or_default();
-    let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse().ok());
-    (name, weight.unwrap_or(1.0))
+    let ranges = lists.flat_map(|list| list.split(',')).filter_map(|range| range.trim().parse::<Mime>().ok());
+    let weight = |range: Mime| range.get_param("q").and_then(|q| q.as_str().parse().ok()).unwrap_or(1.0);
+    ranges.filter(|range| range.essence_str() == media_type).map(weight).fold(0.0, f32::max)
 }
 
 /// Converts to the older format, which has no `# EOF` line, and includes `_total` in a counter's `HELP` and

@@ -6,8 +6,10 @@
 
 use std::fmt::{self, Debug, Write as _};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
+use chrono::Utc;
+use clap::builder::styling::{AnsiColor, Style};
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
@@ -16,11 +18,10 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
 use super::rate_limit::{Kind, RateLimiter, Source};
-use super::targets::PURCHASES;
 
 const INSTANCE: &str = "service.instance";
 const TRACE_ID: &str = "trace.id";
-/// The span fields that a JSON line has at its top level. A purchase line inherits only these.
+/// The span fields that a JSON line has at its top level. A detached line inherits only these.
 const IDENTIFYING_FIELDS: [&str; 2] = [INSTANCE, TRACE_ID];
 /// The span fields that a text line inherits. At `debug` and `trace`, it inherits all of them.
 const INHERITED_FIELDS: [&str; 3] = [INSTANCE, TRACE_ID, "http.route"];
@@ -32,6 +33,8 @@ const HARMLESS_ROLLBACK: &str = "there is no transaction in progress";
 pub(super) struct LineFormat {
     pub(super) is_json: bool,
     pub(super) limiter: Arc<RateLimiter>,
+    /// See [`LogRules::detached`](super::LogRules::detached).
+    pub(super) detached: &'static [&'static str],
 }
 
 impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> for LineFormat {
@@ -41,48 +44,45 @@ impl<S: Subscriber + for<'span> LookupSpan<'span>> FormatEvent<S, JsonFields> fo
         writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
+        let line = Line { event, context, is_detached: self.detached.contains(&event.metadata().target()) };
         if let Some(kind) = self.limiter.kind_of(event.metadata()) {
-            let instance = Fields::find(event, context, INSTANCE);
-            let message = if kind == Kind::Warning { Fields::find(event, context, "message") } else { None };
+            let instance = line.find(INSTANCE);
+            let message = if kind == Kind::Warning { line.find("message") } else { None };
             if message.as_deref() == Some(HARMLESS_ROLLBACK) {
                 return Ok(());
             }
-            let job = if kind == Kind::Warning { Fields::find(event, context, "job") } else { None };
+            let job = if kind == Kind::Warning { line.find("job") } else { None };
             let level = *event.metadata().level();
             if !self.limiter.allows(kind, Source { instance, message, job, level }, Instant::now()) {
                 return Ok(());
             }
         }
 
-        if !self.is_json {
-            let fields = Fields::collect(event, context, None);
-            return write_text(writer, *event.metadata().level(), fields);
+        if self.is_json {
+            write_json(writer, &line)
+        } else {
+            write_text(writer, *event.metadata().level(), line.fields(None))
         }
-
-        write_json(context, writer, event)
     }
 }
 
 /// Writes the library's JSON, and adds the [`IDENTIFYING_FIELDS`] that only a span has to its top level.
-fn write_json<S>(
-    context: &FmtContext<'_, S, JsonFields>,
-    mut writer: Writer<'_>,
-    event: &Event<'_>,
-) -> fmt::Result
+fn write_json<S>(mut writer: Writer<'_>, line: &Line<'_, S>) -> fmt::Result
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
+    let Line { event, context, .. } = *line;
     // The library would add the current span even to an event with `parent: None`.
     let has_spans = !event.is_root();
     let json = tracing_subscriber::fmt::format().json().flatten_event(true);
     let json = json.with_current_span(has_spans).with_span_list(has_spans);
-    let mut line = String::new();
-    json.format_event(context, Writer::new(&mut line), event)?;
+    let mut text = String::new();
+    json.format_event(context, Writer::new(&mut text), event)?;
 
-    writer.write_str(line.trim_end().strip_suffix('}').ok_or(fmt::Error)?)?;
+    writer.write_str(text.trim_end().strip_suffix('}').ok_or(fmt::Error)?)?;
     for name in IDENTIFYING_FIELDS {
         if event.metadata().fields().field(name).is_none()
-            && let Some(value) = Fields::find(event, context, name)
+            && let Some(value) = line.find(name)
         {
             write!(writer, r#","{name}":{}"#, Value::from(value))?;
         }
@@ -90,44 +90,31 @@ where
     writeln!(writer, "}}")
 }
 
-/// The fields of an event, followed by some of its spans' fields.
-struct Fields {
-    /// If set, all other fields are skipped without being formatted.
-    only: Option<&'static str>,
-    values: Vec<(String, String)>,
+/// An event with its spans.
+struct Line<'a, S> {
+    event: &'a Event<'a>,
+    context: &'a FmtContext<'a, S, JsonFields>,
+    is_detached: bool,
 }
 
-impl Fields {
+impl<S: Subscriber + for<'span> LookupSpan<'span>> Line<'_, S> {
     /// Returns one field of the event or its spans.
-    fn find<S>(
-        event: &Event<'_>,
-        context: &FmtContext<'_, S, JsonFields>,
-        name: &'static str,
-    ) -> Option<String>
-    where
-        S: Subscriber + for<'span> LookupSpan<'span>,
-    {
-        Self::collect(event, context, Some(name)).take(name)
+    fn find(&self, name: &'static str) -> Option<String> {
+        self.fields(Some(name)).take(name)
     }
 
-    fn collect<S>(
-        event: &Event<'_>,
-        context: &FmtContext<'_, S, JsonFields>,
-        only: Option<&'static str>,
-    ) -> Self
-    where
-        S: Subscriber + for<'span> LookupSpan<'span>,
-    {
-        let mut fields = Self { only, values: Vec::new() };
+    fn fields(&self, only: Option<&'static str>) -> Fields {
+        let Self { event, context, is_detached } = *self;
+        let mut fields = Fields { only, values: Vec::new() };
         event.record(&mut fields);
         if only.is_some() && !fields.values.is_empty() {
             return fields;
         }
 
-        // A purchase line has no parent span (see `log_purchase!`), but belongs to the current one.
-        let (spans, inherited) = match event.metadata().target() {
-            PURCHASES => (context.lookup_current().map(|span| span.scope()), &IDENTIFYING_FIELDS[..]),
-            _ => (context.event_scope(), &INHERITED_FIELDS[..]),
+        let (spans, inherited) = if is_detached {
+            (context.lookup_current().map(|span| span.scope()), &IDENTIFYING_FIELDS[..])
+        } else {
+            (context.event_scope(), &INHERITED_FIELDS[..])
         };
         let is_debug = matches!(*event.metadata().level(), Level::DEBUG | Level::TRACE);
         for span in spans.into_iter().flatten() {
@@ -144,7 +131,16 @@ impl Fields {
         }
         fields
     }
+}
 
+/// The fields of an event, followed by some of its spans' fields.
+struct Fields {
+    /// If set, all other fields are skipped without being formatted.
+    only: Option<&'static str>,
+    values: Vec<(String, String)>,
+}
+
+impl Fields {
     /// Adds a field. The first value of a name wins, so an event's own field hides that of a span.
     fn add(&mut self, name: &str, value: impl fmt::Display) {
         let is_included = match self.only {
@@ -180,22 +176,16 @@ impl Visit for Fields {
 
 /// Writes the time, level, instance and message as columns, and then the other fields as `name=value`.
 fn write_text(mut writer: Writer<'_>, level: Level, mut fields: Fields) -> fmt::Result {
-    let mut line = time_of_day(SystemTime::now());
-    if writer.has_ansi_escapes() {
-        write!(line, " \x1b[{}m{level:<5}\x1b[0m", ansi_color(level))?;
-    } else {
-        write!(line, " {level:<5}")?;
-    }
+    // UTC, like the timestamps in JSON.
+    let time = Utc::now().format("%H:%M:%S%.3fZ");
+    let style = if writer.has_ansi_escapes() { color(level).on_default() } else { Style::new() };
+    let mut line = format!("{time} {style}{level:<5}{style:#}");
     if let Some(instance) = fields.take(INSTANCE) {
         write!(line, " {:<12}", quote(&instance))?;
     }
     let message = fields.take("message").unwrap_or_default();
     write!(line, " {:<19}", escape_controls(&message))?;
 
-    // JSON keeps this older name for the programs that read it.
-    if fields.position("event").is_some() {
-        fields.take("event.id");
-    }
     // The trace id moves to the end of the line, and `info` lines omit it.
     if let Some(trace_id) = fields.take(TRACE_ID)
         && level != Level::INFO
@@ -208,22 +198,12 @@ fn write_text(mut writer: Writer<'_>, level: Level, mut fields: Fields) -> fmt::
     writeln!(writer, "{}", line.trim_end())
 }
 
-/// Formats the time in UTC, like the timestamps in JSON.
-fn time_of_day(time: SystemTime) -> String {
-    let since_epoch = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    let hour = since_epoch.as_secs() / 3600 % 24;
-    let minute = since_epoch.as_secs() / 60 % 60;
-    let second = since_epoch.as_secs() % 60;
-    let millisecond = since_epoch.subsec_millis();
-    format!("{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z")
-}
-
-fn ansi_color(level: Level) -> u8 {
+fn color(level: Level) -> AnsiColor {
     match level {
-        Level::ERROR => 31, // red
-        Level::WARN => 33,  // yellow
-        Level::INFO => 32,  // green
-        _ => 34,            // blue
+        Level::ERROR => AnsiColor::Red,
+        Level::WARN => AnsiColor::Yellow,
+        Level::INFO => AnsiColor::Green,
+        _ => AnsiColor::Blue,
     }
 }
 
@@ -255,18 +235,47 @@ mod tests {
 
     use super::*;
     use crate::observing::telemetry::rate_limit::with_counts;
-    use crate::observing::telemetry::targets::{FRONT_DOOR, LOCK_ERRORS};
-    use crate::{LogFormat, log_purchase};
+    use crate::observing::telemetry::{Flood, LogRules, Omitted, Quota};
+    use crate::{LogFormat, log_at};
+
+    const STEPS: &str = "demo::steps";
+    const OUTAGES: &str = "demo::outages";
+    const CHANGES: &str = "demo::changes";
+    const RULES: LogRules = LogRules {
+        quotas: &[
+            Quota {
+                target: STEPS,
+                covers: |target, level| level == Level::INFO && [STEPS, "app::retries"].contains(&target),
+                flood: Flood::Traffic,
+                report: |Omitted { count: omitted, .. }| tracing::info!(target: STEPS, omitted, "steps omitted"),
+            },
+            Quota {
+                target: OUTAGES,
+                covers: |target, _| target == OUTAGES,
+                flood: Flood::Outage,
+                report: |Omitted { count: omitted, level, .. }| log_at!(level, omitted, "outages omitted"),
+            },
+        ],
+        unlimited: &[STEPS, CHANGES],
+        detached: &[STEPS],
+        exported: &[],
+    };
+
+    macro_rules! log_step {
+        ($level:ident, $($line:tt)+) => {
+            tracing::event!(target: STEPS, parent: None, Level::$level, $($line)+)
+        };
+    }
 
     /// Returns the lines that `log` writes during a request.
     fn capture_log(format: LogFormat, filter: &str, log: impl FnOnce()) -> Vec<String> {
-        capture_limited_log(format, Arc::new(RateLimiter::new(filter.parse().unwrap())), log)
+        capture_limited_log(format, Arc::new(RateLimiter::new(filter.parse().unwrap(), RULES)), log)
     }
 
     fn capture_limited_log(format: LogFormat, limiter: Arc<RateLimiter>, log: impl FnOnce()) -> Vec<String> {
         let is_json = format == LogFormat::Json;
         let file = tempfile::NamedTempFile::new().unwrap();
-        let format = LineFormat { is_json, limiter };
+        let format = LineFormat { is_json, limiter, detached: RULES.detached };
         let layer = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(file.reopen().unwrap());
         let layer = layer.fmt_fields(JsonFields::new()).event_format(format);
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
@@ -282,7 +291,7 @@ mod tests {
             // The last name has a quote, a newline, the "clear screen" escape sequence, a Unicode line
             // separator and a right-to-left override.
             for buyer in ["ana", "d'नमस्ते", "x read=9", "x\" y\n\u{1b}[2J\u{2028}\u{202e}"] {
-                log_purchase!(INFO, "b-2", "t", buyer, read = 1, "seats held");
+                log_step!(INFO, service.instance = "b-2", trace.id = "t", buyer, read = 1, "seats held");
             }
             tracing::warn!("two\nlines");
             tracing::debug!("all fields");
@@ -301,11 +310,11 @@ mod tests {
     }
 
     #[test]
-    fn json_has_the_span_of_a_warning_but_not_of_a_purchase() {
+    fn json_has_the_span_of_a_warning_but_not_of_a_detached_line() {
         let lines = capture_log(LogFormat::Json, "info", || {
-            log_purchase!(INFO, "a-1", "t", "seats held");
+            log_step!(INFO, service.instance = "a-1", trace.id = "t", "seats held");
             tracing::warn!("trouble");
-            log_purchase!(INFO; "seats released");
+            log_step!(INFO, "seats released");
         });
 
         assert!(!lines[0].contains("secret"), "{lines:?}");
@@ -323,18 +332,18 @@ mod tests {
 
     #[test]
     fn a_count_has_the_level_of_its_omitted_lines() {
-        let limiter = Arc::new(RateLimiter::new("info".parse().unwrap()));
+        let limiter = Arc::new(RateLimiter::new("info".parse().unwrap(), RULES));
         let lines = capture_limited_log(LogFormat::Json, limiter.clone(), || {
             for _ in 0..100 {
                 tracing::error!("trouble");
                 tracing::warn!("trouble");
-                tracing::error!(target: LOCK_ERRORS, "outage");
+                tracing::error!(target: OUTAGES, "outage");
             }
             limiter.report();
         });
 
         for (level, message) in
-            [("ERROR", "warnings omitted"), ("WARN", "warnings omitted"), ("ERROR", "lock errors omitted")]
+            [("ERROR", "warnings omitted"), ("WARN", "warnings omitted"), ("ERROR", "outages omitted")]
         {
             let counts = lines.iter().filter(|line| line.contains(level) && line.contains(message));
             assert_eq!(counts.count(), 1, "{level} {message}: {lines:#?}");
@@ -343,24 +352,24 @@ mod tests {
 
     #[test]
     fn a_count_passes_any_filter_that_its_lines_pass() {
-        let targets: tracing_subscriber::filter::Targets = "off,checkout=info".parse().unwrap();
-        let limiter = Arc::new(RateLimiter::new(targets.clone()));
+        let targets: tracing_subscriber::filter::Targets = "off,app=info".parse().unwrap();
+        let limiter = Arc::new(RateLimiter::new(targets.clone(), RULES));
         let file = tempfile::NamedTempFile::new().unwrap();
         let layer = tracing_subscriber::fmt::layer().with_writer(file.reopen().unwrap());
-        let format = LineFormat { is_json: true, limiter: limiter.clone() };
+        let format = LineFormat { is_json: true, limiter: limiter.clone(), detached: RULES.detached };
         let layer = layer.fmt_fields(JsonFields::new()).event_format(format);
         let subscriber = tracing_subscriber::registry().with(with_counts(targets)).with(layer);
         tracing::subscriber::with_default(subscriber, || {
             for _ in 0..100 {
-                tracing::warn!(target: "checkout::http", "trouble");
-                tracing::info!(target: "checkout::domain::driver", "retrying");
-                tracing::warn!(target: "billing::http", "unwanted");
+                tracing::warn!(target: "app::http", "trouble");
+                tracing::info!(target: "app::retries", "retrying");
+                tracing::warn!(target: "other::http", "unwanted");
             }
             limiter.report();
         });
 
         let log = std::fs::read_to_string(file).unwrap();
-        assert!(log.contains("warnings omitted") && log.contains("purchase lines omitted"), "{log}");
+        assert!(log.contains("warnings omitted") && log.contains("steps omitted"), "{log}");
         assert!(!log.contains("unwanted"), "{log}");
     }
 
@@ -390,19 +399,19 @@ mod tests {
     }
 
     #[test]
-    fn purchases_and_lock_errors_are_limited_unless_their_level_is_debug() {
-        // (filter, whether all lines are written for [purchases, lock errors, purchase warnings])
+    fn a_quota_is_limited_unless_its_level_is_debug() {
+        // (filter, whether all lines are written for [steps, outages, warnings about steps])
         let cases = [
             ("info", [false, false, true]),
-            ("info,last_ticket::purchases=debug", [true, false, true]),
+            ("info,demo::steps=debug", [true, false, true]),
             ("debug", [true, true, true]),
         ];
         for (filter, expected) in cases {
             let lines = capture_log(LogFormat::Json, filter, || {
                 for _ in 0..200 {
-                    log_purchase!(INFO, "a-1", "t", "sold");
-                    tracing::warn!(target: LOCK_ERRORS, "outage");
-                    log_purchase!(WARN, "a-1", "t", "stale");
+                    log_step!(INFO, service.instance = "a-1", trace.id = "t", "sold");
+                    tracing::warn!(target: OUTAGES, "outage");
+                    log_step!(WARN, service.instance = "a-1", trace.id = "t", "stale");
                 }
             });
 
@@ -416,8 +425,8 @@ mod tests {
         let lines = capture_log(LogFormat::Json, "info", || {
             for _ in 0..200 {
                 tracing::warn!("flood");
-                tracing::info!(target: "checkout::workers::recovery", "retry");
-                tracing::warn!(target: FRONT_DOOR, "change");
+                tracing::info!(target: "app::retries", "retry");
+                tracing::warn!(target: CHANGES, "change");
             }
             tracing::warn!("rare");
             tracing::warn!("there is no transaction in progress");

@@ -4,7 +4,7 @@
 mod filter;
 mod format;
 mod rate_limit;
-pub(crate) mod targets;
+pub(crate) mod rules;
 
 use std::sync::{Arc, OnceLock};
 use std::thread;
@@ -17,7 +17,7 @@ use tracing_subscriber::{
 
 use self::format::LineFormat;
 use self::rate_limit::RateLimiter;
-pub use self::targets::{CONTEXT, FRONT_DOOR, LOCK_ERRORS, PURCHASES};
+pub use self::rules::{CONTEXT, Flood, LogRules, Omitted, Quota};
 use crate::{LogFormat, TelemetryArgs, input::with_scheme, observing::traces};
 
 /// A service's log filter if `RUST_LOG` is not set. It hides noise from libraries, in particular:
@@ -32,49 +32,28 @@ pub const DEFAULT_FILTER: &str = "info,openraft=warn,openraft::core=error,openra
 /// thresholds, because the load test's result reports both. Targets match by prefix, so `goose::` covers the
 /// crate's submodules, but not its root.
 pub const QUIET_FILTER: &str = "warn,openraft=off,goose=off,goose::=warn,goose::goose=error";
-/// What the one-process shop logs in addition: purchases, rounds, cluster events and lock sessions.
-const SHOP_EVENTS: &str =
-    "last_ticket::purchases=info,boxoffice::events=info,lock_node::cluster=info,lock_client::session=info";
 
 /// The rate limiter for per-request lines. It is set when logging starts.
 static LIMITER: OnceLock<Arc<RateLimiter>> = OnceLock::new();
 
-/// Starts logging for a service, and the export of [`traces`]. Does nothing if logging was started before.
-pub fn init(args: &TelemetryArgs) {
-    init_with(args, DEFAULT_FILTER);
-}
-
-/// Like [`init`], with the quieter filter for command-line tools.
-pub fn init_quiet(args: &TelemetryArgs) {
-    init_with(args, QUIET_FILTER);
-}
-
-/// Like [`init_quiet`], for the one-process shop, which also shows its purchases and its cluster's events.
-pub fn init_shop(args: &TelemetryArgs) {
-    init_with(args, &format!("{QUIET_FILTER},{SHOP_EVENTS}"));
-}
-
-/// Like [`init`], for a program that logs only what `RUST_LOG` names.
-pub fn init_silent(args: &TelemetryArgs) {
-    init_with(args, "off");
-}
-
-fn init_with(args: &TelemetryArgs, default_filter: &str) {
+/// Starts logging, and the export of [`traces`]. `RUST_LOG` can change `default_filter`. Does nothing if
+/// logging was started before.
+pub fn init(args: &TelemetryArgs, default_filter: &str, rules: LogRules) {
     let rust_log = std::env::var_os("RUST_LOG").unwrap_or_default();
     let filter::LogFilter { filter, warning } =
         filter::build(&rust_log.to_string_lossy(), default_filter, DEFAULT_FILTER);
     // The spans that identify a request stay enabled, whatever `RUST_LOG` says.
     let filter = filter.with_target(CONTEXT, Level::ERROR);
-    let limiter = Arc::new(RateLimiter::new(filter.clone()));
+    let limiter = Arc::new(RateLimiter::new(filter.clone(), rules));
     let filter = rate_limit::with_counts(filter);
 
     let registry = tracing_subscriber::registry();
     let result = match traces_url(&args.otlp_endpoint, env_or_empty) {
-        None => registry.with(filter).with(log_layer(args.log_format, &limiter)).try_init(),
+        None => registry.with(filter).with(log_layer(args.log_format, &limiter, rules)).try_init(),
         // Each layer has its own filter: the export needs spans that are not in the logs.
         Some(url) => registry
-            .with(log_layer(args.log_format, &limiter).with_filter(filter))
-            .with(traces::layer(url))
+            .with(log_layer(args.log_format, &limiter, rules).with_filter(filter))
+            .with(traces::layer(url, rules.exported))
             .try_init(),
     };
     if result.is_err() {
@@ -143,7 +122,11 @@ fn traces_url(collector: &str, read_env: impl Fn(&str) -> String) -> Option<Stri
 }
 
 /// Builds the layer that writes log lines to stderr.
-fn log_layer<S>(format: LogFormat, limiter: &Arc<RateLimiter>) -> Box<dyn Layer<S> + Send + Sync>
+fn log_layer<S>(
+    format: LogFormat,
+    limiter: &Arc<RateLimiter>,
+    rules: LogRules,
+) -> Box<dyn Layer<S> + Send + Sync>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
@@ -162,7 +145,7 @@ where
         .with_writer(kit_output::stderr)
         .with_ansi(has_colors)
         .fmt_fields(fmt::format::JsonFields::new())
-        .event_format(LineFormat { is_json: !is_text, limiter: limiter.clone() })
+        .event_format(LineFormat { is_json: !is_text, limiter: limiter.clone(), detached: rules.detached })
         .boxed()
 }
 

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -14,25 +13,27 @@ use tracing_subscriber::Registry;
 use tracing_subscriber::filter::{FilterFn, LevelFilter, Targets, filter_fn};
 use tracing_subscriber::layer::Filter;
 
-use super::targets::{FRONT_DOOR, INJECTED_FAULTS, LOCK_ERRORS, PURCHASES};
+use super::rules::{Flood, INJECTED_FAULTS, LogRules, Omitted, Quota};
+use crate::log_at;
 
 /// The size of a bucket, in lines.
 const BURST: u32 = 5;
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Omitted warnings are part of only every sixth report, because each message has its own line.
 const REPORTS_PER_WARNING_REPORT: u64 = 6;
-const PURCHASES_HINT: &str = "RUST_LOG=last_ticket::purchases=debug shows all";
 
-/// The targets that log each attempt to finish a purchase. Their `info` lines count as purchase lines.
-const PURCHASE_RETRIES: [&str; 2] = ["checkout::domain::driver", "checkout::workers::recovery"];
+const FAULT_QUOTA: Quota = Quota {
+    target: INJECTED_FAULTS,
+    covers: |target, _| target == INJECTED_FAULTS,
+    flood: Flood::Traffic,
+    report: |Omitted { count: omitted, instance, .. }| {
+        tracing::warn!(target: INJECTED_FAULTS, omitted, service.instance = instance, "fault lines omitted");
+    },
+};
 
-/// The targets whose warnings are always written.
-const UNLIMITED: [&str; 7] = [
-    // A stale write is rare, and each one matters.
-    PURCHASES,
-    "inventory::domain::observing",
+/// The targets whose warnings are always written, in every program.
+const UNLIMITED: [&str; 4] = [
     // These log changes of state. An omitted one would leave the reader with the wrong state.
-    FRONT_DOOR,
     "lock_node::cluster",
     "lock_client::session",
     // This is already a periodic count.
@@ -41,32 +42,13 @@ const UNLIMITED: [&str; 7] = [
     "log",
 ];
 
-/// Logs an error or a warning. `tracing`'s own macros need a constant level.
-macro_rules! log_at {
-    ($level:expr, $($line:tt)+) => {
-        if $level == Level::ERROR { tracing::error!($($line)+) } else { tracing::warn!($($line)+) }
-    };
-}
-
 /// The lines that are limited.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
-    Purchase,
-    LockError,
-    InjectedFault,
+    /// The lines of the quota with this index.
+    Quota(usize),
     /// Any other warning or error.
     Warning,
-}
-
-impl Kind {
-    /// A bucket gains one line in this time.
-    fn refill_interval(self) -> Duration {
-        match self {
-            Self::Purchase | Self::InjectedFault => Duration::from_secs(1),
-            // During an outage, even one worker's retries would log about once a second.
-            Self::LockError | Self::Warning => Duration::from_secs(30),
-        }
-    }
 }
 
 /// What the lines of one bucket have in common.
@@ -85,9 +67,9 @@ pub(super) struct Source {
 pub(super) struct RateLimiter {
     /// The log filter, which decides whether a target is limited.
     filter: Targets,
-    /// The array is indexed by [`Kind`].
-    buckets: [Mutex<BTreeMap<Source, Bucket>>; 4],
-    has_shown_hint: AtomicBool,
+    quotas: Vec<&'static Quota>,
+    unlimited: &'static [&'static str],
+    buckets: Mutex<BTreeMap<(Kind, Source), Bucket>>,
 }
 
 /// A token bucket that stores a time instead of a token count, so that it needs no timer to refill.
@@ -101,22 +83,21 @@ struct Bucket {
 
 impl RateLimiter {
     /// A target that `filter` enables at the level `debug` is not limited.
-    pub(super) fn new(filter: Targets) -> Self {
-        Self { filter, buckets: Default::default(), has_shown_hint: AtomicBool::new(false) }
+    pub(super) fn new(filter: Targets, rules: LogRules) -> Self {
+        let quotas = rules.quotas.iter().chain([&FAULT_QUOTA]).collect();
+        Self { filter, quotas, unlimited: rules.unlimited, buckets: Mutex::default() }
     }
 
     /// Returns `None` for a line that is always written.
     pub(super) fn kind_of(&self, line: &Metadata<'_>) -> Option<Kind> {
         let is_warning = matches!(*line.level(), Level::WARN | Level::ERROR);
-        let is_purchase_retry = !is_warning && PURCHASE_RETRIES.contains(&line.target());
-        let target = if is_purchase_retry { PURCHASES } else { line.target() };
-        let kind = match target {
-            PURCHASES if *line.level() == Level::INFO => Kind::Purchase,
-            LOCK_ERRORS => Kind::LockError,
-            INJECTED_FAULTS => Kind::InjectedFault,
-            _ if is_warning && !UNLIMITED.contains(&target) => Kind::Warning,
-            _ => return None,
-        };
+        let is_unlimited = || UNLIMITED.contains(&line.target()) || self.unlimited.contains(&line.target());
+        let (kind, target) =
+            match self.quotas.iter().position(|quota| (quota.covers)(line.target(), *line.level())) {
+                Some(index) => (Kind::Quota(index), self.quotas[index].target),
+                None if is_warning && !is_unlimited() => (Kind::Warning, line.target()),
+                None => return None,
+            };
 
         let is_debug_enabled =
             [target, line.target()].iter().any(|name| self.filter.would_enable(name, &Level::DEBUG));
@@ -125,16 +106,24 @@ impl RateLimiter {
 
     /// Whether to write this line. If not, it is counted.
     pub(super) fn allows(&self, kind: Kind, source: Source, now: Instant) -> bool {
-        let mut buckets = self.buckets[kind as usize].lock();
-        let bucket = buckets.entry(source).or_insert(Bucket { full_at: now, omitted: 0 });
+        let flood = match kind {
+            Kind::Quota(index) => self.quotas[index].flood,
+            Kind::Warning => Flood::Outage,
+        };
+        let refill_interval = match flood {
+            Flood::Traffic => Duration::from_secs(1),
+            // During an outage, even one worker's retries would log about once a second.
+            Flood::Outage => Duration::from_secs(30),
+        };
+        let mut buckets = self.buckets.lock();
+        let bucket = buckets.entry((kind, source)).or_insert(Bucket { full_at: now, omitted: 0 });
 
         // Taking a token postpones `full_at` by one interval, but a bucket cannot be less than empty.
-        let full_at = bucket.full_at.max(now) + kind.refill_interval();
-        let full_at_if_empty = now + kind.refill_interval() * BURST;
+        let full_at = bucket.full_at.max(now) + refill_interval;
+        let full_at_if_empty = now + refill_interval * BURST;
         let is_allowed = full_at <= full_at_if_empty;
-        // An omitted purchase restarts the refill, because samples of a crowd tell nothing. A warning must
-        // reappear, because its error may have changed.
-        if is_allowed || matches!(kind, Kind::Purchase | Kind::InjectedFault) {
+        // Under traffic, an omitted line restarts the refill.
+        if is_allowed || flood == Flood::Traffic {
             bucket.full_at = full_at.min(full_at_if_empty);
         }
         if !is_allowed {
@@ -161,18 +150,10 @@ impl RateLimiter {
     }
 
     fn report_requests(&self) {
-        for (Source { instance: name, .. }, omitted) in self.take_omitted(Kind::Purchase) {
-            let is_first = !self.has_shown_hint.swap(true, Relaxed);
-            let hint = is_first.then_some(PURCHASES_HINT);
-            tracing::info!(
-                target: PURCHASES, omitted, hint, service.instance = name, "purchase lines omitted"
-            );
-        }
-        for (Source { instance: name, level, .. }, omitted) in self.take_omitted(Kind::LockError) {
-            log_at!(level, target: LOCK_ERRORS, omitted, service.instance = name, "lock errors omitted");
-        }
-        for (Source { instance: name, .. }, omitted) in self.take_omitted(Kind::InjectedFault) {
-            tracing::warn!(target: INJECTED_FAULTS, omitted, service.instance = name, "fault lines omitted");
+        for (index, quota) in self.quotas.iter().enumerate() {
+            for (Source { instance, level, .. }, count) in self.take_omitted(Kind::Quota(index)) {
+                (quota.report)(Omitted { count, instance, level });
+            }
         }
     }
 
@@ -184,11 +165,12 @@ impl RateLimiter {
 
     /// Returns each source that has omitted lines with their count, and resets the counts.
     fn take_omitted(&self, kind: Kind) -> Vec<(Source, u64)> {
-        let mut buckets = self.buckets[kind as usize].lock();
+        let mut buckets = self.buckets.lock();
         // A message can contain a value, so the map would keep growing. A full bucket equals a new one.
         buckets.retain(|_, bucket| bucket.omitted > 0 || bucket.full_at > Instant::now());
-        let flooded = buckets.iter_mut().filter(|(_, bucket)| bucket.omitted > 0);
-        flooded.map(|(source, bucket)| (source.clone(), mem::take(&mut bucket.omitted))).collect()
+        let flooded =
+            buckets.iter_mut().filter(|((of_kind, _), bucket)| *of_kind == kind && bucket.omitted > 0);
+        flooded.map(|((_, source), bucket)| (source.clone(), mem::take(&mut bucket.omitted))).collect()
     }
 }
 
@@ -209,35 +191,43 @@ fn is_count(line: &Metadata<'_>) -> bool {
 mod tests {
     use super::*;
 
+    const TRAFFIC: Kind = Kind::Quota(0);
+    const OUTAGE: Kind = Kind::Quota(1);
+
+    fn limiter() -> RateLimiter {
+        let quotas = &[FAULT_QUOTA, Quota { flood: Flood::Outage, ..FAULT_QUOTA }];
+        RateLimiter::new(Targets::new(), LogRules { quotas, ..LogRules::default() })
+    }
+
     fn source(instance: &str) -> Source {
         Source { instance: Some(instance.to_owned()), message: None, job: None, level: Level::WARN }
     }
 
     #[test]
     fn a_burst_logs_a_few_lines_and_a_count_and_the_bucket_refills_afterwards() {
-        let limiter = RateLimiter::new(Targets::new());
+        let limiter = limiter();
         let start = Instant::now();
         let allows = |kind, name: &str, at_ms| {
             limiter.allows(kind, source(name), start + Duration::from_millis(at_ms))
         };
 
         // Of 1,000 lines in ten seconds, only the first `BURST` are written.
-        assert_eq!((0..1000).filter(|line| allows(Kind::Purchase, "a", line * 10)).count(), 5);
-        assert!(allows(Kind::Purchase, "b", 10_000), "another instance");
-        assert!(allows(Kind::LockError, "a", 10_000), "another kind");
-        assert_eq!(limiter.take_omitted(Kind::Purchase), [(source("a"), 995)]);
-        assert_eq!(limiter.take_omitted(Kind::Purchase), []);
+        assert_eq!((0..1000).filter(|line| allows(TRAFFIC, "a", line * 10)).count(), 5);
+        assert!(allows(TRAFFIC, "b", 10_000), "another instance");
+        assert!(allows(OUTAGE, "a", 10_000), "another kind");
+        assert_eq!(limiter.take_omitted(TRAFFIC), [(source("a"), 995)]);
+        assert_eq!(limiter.take_omitted(TRAFFIC), []);
 
         // Five quiet seconds refill the bucket.
-        assert_eq!((0..9).filter(|_| allows(Kind::Purchase, "a", 15_000)).count(), 5);
-        assert!((16..99).all(|second| allows(Kind::Purchase, "a", second * 1000)), "one line per second");
+        assert_eq!((0..9).filter(|_| allows(TRAFFIC, "a", 15_000)).count(), 5);
+        assert!((16..99).all(|second| allows(TRAFFIC, "a", second * 1000)), "one line per second");
     }
 
     #[test]
     fn an_outage_logs_a_few_lines_a_minute_at_any_retry_rate() {
-        for kind in [Kind::LockError, Kind::Warning] {
+        for kind in [OUTAGE, Kind::Warning] {
             for interval_ms in [10, 1000, 5000, 10_000] {
-                let limiter = RateLimiter::new(Targets::new());
+                let limiter = limiter();
                 let start = Instant::now();
                 let times = (0..60_000).step_by(interval_ms).map(|ms| start + Duration::from_millis(ms));
                 let written = times.filter(|&now| limiter.allows(kind, source("a"), now)).count();

@@ -10,7 +10,7 @@
 //!
 //! A slow collector delays no request: spans wait in a queue of 2048, and further ones are dropped.
 
-mod cause;
+mod client;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
@@ -37,7 +37,7 @@ use tracing::{Span, Subscriber};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
 
-use crate::calling::http_client::http_client;
+use self::client::Client;
 use crate::input::without_password;
 
 /// The header of W3C Trace Context.
@@ -45,8 +45,8 @@ pub const TRACEPARENT: &str = "traceparent";
 
 /// The spans that are exported, with the log messages inside of them. The spans at `debug` are parts of a
 /// request, which the logs leave out.
-const EXPORT_FILTER: &str = "info,openraft=off,guard=debug,inventory=debug,lock_node::service=debug,\
-    last_ticket::purchases=off,lock_node::cluster=off,lock_client::session=off";
+const EXPORT_FILTER: &str =
+    "info,openraft=off,lock_node::service=debug,lock_node::cluster=off,lock_client::session=off";
 /// The timeout for exporting one batch of spans.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the final flush may delay the program's exit.
@@ -56,18 +56,19 @@ const SERVICE_NAME: &str = "service.name";
 /// Set only if traces are exported.
 static PROVIDER: OnceLock<SdkTracerProvider> = OnceLock::new();
 
-/// Starts the exporter in the current runtime.
-pub(crate) fn layer<S>(url: String) -> impl Layer<S> + use<S>
+/// Starts the exporter in the current runtime. `levels` adds to [`EXPORT_FILTER`].
+pub(crate) fn layer<S>(url: String, levels: &[&str]) -> impl Layer<S> + use<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let exporter =
-        Exporter { url, http: http_client(), runtime: Handle::current(), is_failing: AtomicBool::new(false) };
+        Exporter { url, http: Client::new(), runtime: Handle::current(), is_failing: AtomicBool::new(false) };
     // The default configuration reads OTEL_TRACES_SAMPLER and its argument.
     let sampler = Sampler { configured: Config::default().sampler };
     let provider = SdkTracerProvider::builder().with_sampler(sampler).with_batch_exporter(exporter).build();
     let tracer = PROVIDER.get_or_init(|| provider).tracer("service-kit");
 
+    let filter = [&[EXPORT_FILTER], levels].concat().join(",");
     tracing_opentelemetry::layer()
         .with_tracer(tracer)
         .with_context_activation(false)
@@ -75,7 +76,7 @@ where
         .with_target(false)
         .with_threads(false)
         .with_tracked_inactivity(false)
-        .with_filter(EXPORT_FILTER.parse::<Targets>().expect("the filter can be read"))
+        .with_filter(filter.parse::<Targets>().expect("the filter can be read"))
 }
 
 /// Exports the last spans, for at most two seconds. Call it when the services have stopped, outside of the
@@ -234,7 +235,7 @@ fn is_write_method(attribute: &KeyValue) -> bool {
 #[derive(Debug)]
 struct Exporter {
     url: String,
-    http: reqwest::Client,
+    http: Client,
     runtime: Handle,
     /// Whether the last export failed. Only the first failure in a row is logged.
     is_failing: AtomicBool,
@@ -253,14 +254,11 @@ impl Exporter {
         Ok(exporter)
     }
 
-    /// Warns that an export has failed, after probing the collector for the cause.
-    async fn log_failure(&self, error: String) {
-        let http = self.http.clone();
-        let url = self.url.clone();
-        let cause = self.runtime.spawn(async move { cause::diagnose(&http, &url, error).await }).await;
+    fn log_failure(&self, error: &str) {
         tracing::warn!(
             url = without_password(&self.url),
-            error = without_password(&cause.unwrap_or_else(|join_error| join_error.to_string())),
+            error = without_password(error),
+            hint = "the collector must accept OTLP over HTTP, usually on port 4318; 4317 is for gRPC",
             "cannot export traces; spans are dropped until the collector responds"
         );
     }
@@ -289,7 +287,7 @@ impl SpanExporter for Exporter {
         if let Err(error) = result
             && !was_failing
         {
-            self.log_failure(error.to_string()).await;
+            self.log_failure(&self.http.take_error().unwrap_or_else(|| error.to_string()));
         }
         Ok(())
     }

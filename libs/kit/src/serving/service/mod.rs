@@ -26,7 +26,6 @@ use utoipa::openapi::{OpenApi, RefOr};
 
 pub use self::around::around;
 use self::layers::{Layers, add_problem_instance};
-pub use crate::observing::traces::TRACEPARENT;
 use crate::{
     experiments::faults::Faults,
     observing::metrics::{Format, Metrics, Sample},

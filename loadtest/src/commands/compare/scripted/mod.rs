@@ -38,8 +38,9 @@ use crate::commands::health_probe;
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, Kind, State};
 use crate::evaluation::k6_outcome;
+use crate::measurements::surroundings::Surroundings;
+use crate::report;
 use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
-use crate::report::{self, Surroundings};
 use crate::target::Target;
 
 const UNSAFE_CHARGES_NOTE: &str = "purchases had fresh payment keys or an unsafe charge strategy, which can \

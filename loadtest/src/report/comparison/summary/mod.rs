@@ -216,7 +216,7 @@ impl<'a> Scenario<'a> {
             return side.setting;
         }
         // These sides differ in their payment key, so only their rounds know billing's strategy.
-        let strategy = side.result.rounds.first().and_then(|round| round.charge_strategy);
+        let strategy = side.result.rounds.first().map(|round| round.charge_strategy);
         strategy.map_or("raft", |strategy| strategy.name())
     }
 

@@ -426,7 +426,7 @@ fn extra_charges_of_a_retry_storm_are_counted_and_blamed_on_the_charge_settings(
         "wrong_duplicates": 0, "outcomes": {},
     });
     round.storm = serde_json::from_value(storm).unwrap();
-    round.charge_strategy = Some(ticketing_types::ChargeStrategy::None);
+    round.charge_strategy = ticketing_types::ChargeStrategy::None;
 
     let notes = reasons(&[&experiment(name, |_| vec![round.clone()])]).join("\n");
     assert!(notes.contains("29 extra charges, with the charge strategy none and stable"), "{notes}");

@@ -11,9 +11,9 @@ use std::fmt::Display;
 use ticketing_types::ProblemKind;
 use ticketing_types::audit::Invariant;
 use ticketing_types::billing::{PaymentDetails, PaymentRecord, PaymentStatus};
-use ticketing_types::checkout::{PurchaseDetails, PurchaseRecord, PurchaseStatus};
+use ticketing_types::checkout::{PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::{EntryKind, EntryRecord, LedgerTotals};
-use ticketing_types::inventory::{HoldDetails, HoldRecord, HoldStatus};
+use ticketing_types::inventory::{HoldRecord, HoldStatus};
 use ticketing_types::plural;
 
 use super::findings::{Findings, variant_name};
@@ -70,22 +70,10 @@ fn find_holds_without_purchase(index: &RecordIndex<'_>, findings: &mut Findings)
 }
 
 fn compare_purchases(index: &RecordIndex<'_>, findings: &mut Findings) {
-    let mut without_details = 0;
     for purchase in index.finished() {
-        let Some(finished) = FinishedPurchase::gather(index, purchase) else {
-            without_details += 1;
-            continue;
-        };
-        if let Err(mismatch) = finished.compare(index) {
+        if let Err(mismatch) = FinishedPurchase::gather(index, purchase).compare(index) {
             findings.fail(format!("{} is {}, and {mismatch}", purchase.id, variant_name(purchase.status)));
         }
-    }
-
-    if without_details > 0 {
-        findings.unknown(format!(
-            "a service running an older version sent incomplete records of {}",
-            plural(without_details, "purchase")
-        ));
     }
     index.note_pending(findings);
 }
@@ -93,30 +81,22 @@ fn compare_purchases(index: &RecordIndex<'_>, findings: &mut Findings) {
 /// All records of one finished purchase.
 struct FinishedPurchase<'a> {
     purchase: &'a PurchaseRecord,
-    details: &'a PurchaseDetails,
-    hold: Option<(&'a HoldRecord, &'a HoldDetails)>,
+    hold: Option<&'a HoldRecord>,
     /// A race without a lock can leave several rows of one payment.
-    payments: Vec<(&'a PaymentRecord, &'a PaymentDetails)>,
+    payments: &'a [&'a PaymentRecord],
     /// The purchase's entries in the payment gateway's ledger.
     entries: &'a [EntryRecord],
 }
 
 impl<'a> FinishedPurchase<'a> {
-    /// Looks up the purchase's records. Returns `None` if a service has not sent its details.
-    fn gather(index: &RecordIndex<'a>, purchase: &'a PurchaseRecord) -> Option<Self> {
-        let hold = match index.hold(purchase) {
-            Some(hold) => Some((hold, hold.details.as_ref()?)),
-            None => None,
-        };
-        let rows = index.payments(purchase.id.as_str()).iter();
-        let payments = rows.map(|&row| Some((row, row.details.as_ref()?))).collect::<Option<_>>()?;
-        let entries = match index.ledger(purchase) {
-            // An older payment gateway sends totals without their entries.
-            Some(totals) if totals.entries.is_empty() => return None,
-            Some(totals) => totals.entries.as_slice(),
-            None => &[],
-        };
-        Some(Self { purchase, details: purchase.details.as_ref()?, hold, payments, entries })
+    /// Looks up the purchase's records.
+    fn gather(index: &'a RecordIndex<'a>, purchase: &'a PurchaseRecord) -> Self {
+        Self {
+            purchase,
+            hold: index.hold(purchase),
+            payments: index.payments(purchase.id.as_str()),
+            entries: index.ledger(purchase).map_or(&[], |totals| &totals.entries),
+        }
     }
 
     /// Runs all comparisons, and stops at the first mismatch.
@@ -126,17 +106,17 @@ impl<'a> FinishedPurchase<'a> {
         self.entries.iter().try_for_each(|entry| self.compare_entry(entry))?;
 
         // If a race left several rows, it is enough that one of them matches the purchase's outcome.
-        let outcomes = self.payments.iter().map(|(payment, details)| {
+        let outcomes = self.payments.iter().map(|payment| {
             self.compare_outcome(payment)?;
-            self.compare_ledger(index, payment, details)
+            self.compare_ledger(index, payment)
         });
         outcomes.reduce(Result::or).unwrap_or_else(|| self.check_without_payment())
     }
 
     /// Compares checkout with inventory.
     fn compare_hold(&self, index: &RecordIndex<'_>) -> Comparison {
-        let Self { purchase, details, .. } = self;
-        let Some((hold, hold_details)) = self.hold else {
+        let purchase = self.purchase;
+        let Some(hold) = self.hold else {
             return require(
                 purchase.amount_minor.is_none(),
                 "checkout has held its seats, but inventory has no hold",
@@ -144,23 +124,23 @@ impl<'a> FinishedPurchase<'a> {
         };
 
         let sources = ["checkout", "inventory"];
-        require_equal("buyer", sources, &purchase.buyer, &hold_details.buyer)?;
+        require_equal("buyer", sources, &purchase.buyer, &hold.details.buyer)?;
         require_equal("number of seats", sources, purchase.quantity, hold.quantity)?;
         require_equal("strategy", sources, purchase.strategy, hold.strategy)?;
         // A purchase that is cancelled at once may end before checkout has saved the price.
-        if let (Some(amount_minor), Some(currency)) = (purchase.amount_minor, details.currency) {
-            require_equal("price", sources, amount_minor, hold_details.amount.amount_minor())?;
-            require_equal("currency", sources, currency, hold_details.amount.currency())?;
+        if let (Some(amount_minor), Some(currency)) = (purchase.amount_minor, purchase.details.currency) {
+            require_equal("price", sources, amount_minor, hold.details.amount.amount_minor())?;
+            require_equal("currency", sources, currency, hold.details.amount.currency())?;
         }
         require(
-            details.ticket_ids == hold_details.ticket_ids,
+            purchase.details.ticket_ids == hold.details.ticket_ids,
             "checkout and inventory have different tickets for it",
         )?;
 
         if purchase.status == PurchaseStatus::Cancelled {
-            require(hold_details.is_cancelled, "inventory has its tickets as valid")?;
+            require(hold.details.is_cancelled, "inventory has its tickets as valid")?;
         } else {
-            require(!hold_details.is_cancelled, "inventory has its tickets as cancelled")?;
+            require(!hold.details.is_cancelled, "inventory has its tickets as cancelled")?;
         }
 
         // I6 covers holds that are past their expiry.
@@ -171,17 +151,16 @@ impl<'a> FinishedPurchase<'a> {
     /// Compares checkout's payment request with what billing stored.
     fn compare_requests(&self) -> Comparison {
         let rows = self.payments.len();
-        let strategy = self.details.charge_strategy;
+        let strategy = self.purchase.details.charge_strategy;
         if rows > 1 && strategy.never_charges_twice() {
             return Err(format!("billing has {rows} payments for it, although {strategy} allows one"));
         }
 
-        for request in self.payments.iter().filter_map(|(_, details)| details.request.as_ref()) {
-            let (_, hold_details) =
-                self.hold.ok_or("billing was asked to charge for it, but inventory has no hold")?;
+        for request in self.payments.iter().filter_map(|payment| payment.details.request.as_ref()) {
+            let hold = self.hold.ok_or("billing was asked to charge for it, but inventory has no hold")?;
             require_equal("buyer", ["checkout", "billing"], &self.purchase.buyer, &request.buyer)?;
-            require_equal("card", ["checkout", "billing"], self.details.card, request.card)?;
-            require_equal("price", ["inventory", "billing"], hold_details.amount, request.amount)?;
+            require_equal("card", ["checkout", "billing"], self.purchase.details.card, request.card)?;
+            require_equal("price", ["inventory", "billing"], hold.details.amount, request.amount)?;
         }
         Ok(())
     }
@@ -196,7 +175,9 @@ impl<'a> FinishedPurchase<'a> {
         require(has_valid_reference, "a ledger entry refers to an authorization that does not exist")?;
 
         match entry.card {
-            Some(card) => require_equal("card", ["checkout", "the ledger"], self.details.card, card)?,
+            Some(card) => {
+                require_equal("card", ["checkout", "the ledger"], self.purchase.details.card, card)?
+            }
             None => require(
                 matches!(entry.kind, EntryKind::Void | EntryKind::Refund),
                 "checkout has its card, but a ledger entry has none",
@@ -207,16 +188,16 @@ impl<'a> FinishedPurchase<'a> {
         if entry.kind == EntryKind::Void && entry.amount.amount_minor() == 0 {
             return Ok(());
         }
-        let (_, hold_details) = self.hold.ok_or("the ledger has money for it, but inventory has no hold")?;
+        let hold = self.hold.ok_or("the ledger has money for it, but inventory has no hold")?;
         match entry.kind {
             // A refund may be partial. `compare_ledger` checks its amount.
             EntryKind::Refund => require_equal(
                 "currency",
                 ["inventory", "the ledger"],
-                hold_details.amount.currency(),
+                hold.details.amount.currency(),
                 entry.amount.currency(),
             ),
-            _ => require_equal("price", ["inventory", "the ledger"], hold_details.amount, entry.amount),
+            _ => require_equal("price", ["inventory", "the ledger"], hold.details.amount, entry.amount),
         }
     }
 
@@ -239,12 +220,7 @@ impl<'a> FinishedPurchase<'a> {
     }
 
     /// Compares billing with the ledger.
-    fn compare_ledger(
-        &self,
-        index: &RecordIndex<'_>,
-        payment: &PaymentRecord,
-        details: &PaymentDetails,
-    ) -> Comparison {
+    fn compare_ledger(&self, index: &RecordIndex<'_>, payment: &PaymentRecord) -> Comparison {
         let totals =
             index.ledger(self.purchase).ok_or("billing has a payment, but the ledger has no entry")?;
         let sources = ["billing", "the ledger"];
@@ -268,17 +244,12 @@ impl<'a> FinishedPurchase<'a> {
             ));
         }
 
-        self.compare_authorization(payment, details, totals)?;
-        self.compare_refunds(details)
+        self.compare_authorization(payment, totals)?;
+        self.compare_refunds(&payment.details)
     }
 
     /// Checks that the ledger has at most one authorization, and that billing's records agree with it.
-    fn compare_authorization(
-        &self,
-        payment: &PaymentRecord,
-        details: &PaymentDetails,
-        totals: &LedgerTotals,
-    ) -> Comparison {
+    fn compare_authorization(&self, payment: &PaymentRecord, totals: &LedgerTotals) -> Comparison {
         if totals.authorizations > 1 {
             return Err(format!(
                 "billing knows one authorization, but the ledger has {}",
@@ -286,7 +257,7 @@ impl<'a> FinishedPurchase<'a> {
             ));
         }
 
-        let ids_match = match &details.authorization_id {
+        let ids_match = match &payment.details.authorization_id {
             Some(id) => self.has_authorization(id),
             // A void may overtake the authorization's response, so only a captured payment must know its id.
             None => payment.status != PaymentStatus::Captured,
@@ -294,7 +265,7 @@ impl<'a> FinishedPurchase<'a> {
         require(ids_match, "billing and the ledger have different authorizations for it")?;
 
         // Without a lock, the void and the request can be in different rows.
-        let was_requested = self.payments.iter().any(|(_, row)| row.request.is_some());
+        let was_requested = self.payments.iter().any(|row| row.details.request.is_some());
         require(
             was_requested || totals.authorizations == 0,
             "the ledger has an authorization that billing was never asked for",

@@ -94,7 +94,7 @@ fn sold_within_capacity(index: &RecordIndex<'_>) -> Invariant {
 fn find_shared_tickets(index: &RecordIndex<'_>, findings: &mut Findings) {
     let mut owners = HashMap::with_capacity(index.holds().len());
     for hold in index.holds() {
-        for ticket_id in hold.details.iter().flat_map(|details| &details.ticket_ids) {
+        for ticket_id in &hold.details.ticket_ids {
             if let Some(other) = owners.insert(ticket_id, &hold.id) {
                 findings.fail(format!("{other} and {} have a ticket with the same id", hold.id));
             }
@@ -106,11 +106,8 @@ fn find_shared_tickets(index: &RecordIndex<'_>, findings: &mut Findings) {
 fn seats_by_buyer<'a>(index: &RecordIndex<'a>) -> BTreeMap<&'a str, i64> {
     let mut seats = BTreeMap::new();
     for hold in index.holds() {
-        if matches!(hold.status, HoldStatus::Placed | HoldStatus::Confirmed)
-            && let Some(details) = &hold.details
-            && !details.is_cancelled
-        {
-            *seats.entry(details.buyer.as_str()).or_default() += hold.quantity;
+        if matches!(hold.status, HoldStatus::Placed | HoldStatus::Confirmed) && !hold.details.is_cancelled {
+            *seats.entry(hold.details.buyer.as_str()).or_default() += hold.quantity;
         }
     }
     seats
@@ -166,7 +163,7 @@ fn one_purchase_per_key(index: &RecordIndex<'_>) -> Invariant {
             let purchases = plural(group.len(), "purchase");
             let charges = plural(charges, "charge");
             findings.fail(format!("{} has {purchases} and {charges} under one key", group[0].buyer));
-        } else if let [PurchaseRecord { id, details: Some(details), .. }] = group[..]
+        } else if let [PurchaseRecord { id, details, .. }] = group[..]
             && details.key_owner.as_deref() != Some(id.as_str())
         {
             // A retry would not find this purchase, or the key has also bought tickets of another event.
@@ -312,7 +309,7 @@ fn compare_holds_with_stock(index: &RecordIndex<'_>, event: &EventView, findings
         if hold.status == HoldStatus::Placed {
             held += hold.quantity;
         }
-        let is_cancelled = hold.details.as_ref().is_some_and(|details| details.is_cancelled);
+        let is_cancelled = hold.details.is_cancelled;
         if is_cancelled && event.resell_cancelled {
             returned += hold.tickets;
         }

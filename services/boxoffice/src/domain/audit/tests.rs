@@ -113,7 +113,7 @@ fn each_violation_fails_its_invariant() {
             purchases[SOLD_OUT].idempotency_key = purchases[COMPLETED].idempotency_key.clone();
         }),
         ("I4", "a retry would not find its purchase", |records| {
-            checkout(records).purchases[COMPLETED].details.as_mut().expect("details").key_owner = None;
+            checkout(records).purchases[COMPLETED].details.key_owner = None;
         }),
         ("I4", "one key, two purchases", |records| {
             let purchases = &mut checkout(records).purchases;
@@ -341,20 +341,10 @@ fn a_mismatch_between_services_is_unknown_during_a_sale() {
 }
 
 #[test]
-fn records_without_details_make_the_verdict_unknown() {
-    let cases: [Corruption; 4] = [
-        |records| inventory(records).holds[COMPLETED].details = None,
-        |records| checkout(records).purchases[COMPLETED].details = None,
-        |records| billing(records).payments[COMPLETED].details = None,
-        |records| ledger(records).totals[COMPLETED].entries.clear(),
-    ];
-    for corrupt in cases {
-        let mut records = small_sale();
-        corrupt(&mut records);
-
-        assert_eq!(verdict(&records, "I11"), Verdict::Unknown);
-        assert_eq!(audit(&records).verdict, Verdict::Unknown);
-    }
+fn ledger_totals_without_their_entries_do_not_pass() {
+    let mut records = small_sale();
+    ledger(&mut records).totals[COMPLETED].entries.clear();
+    assert_eq!(verdict(&records, "I11"), Verdict::Fail);
 }
 
 #[test]
@@ -366,20 +356,18 @@ fn a_duplicate_payment_row_fails_only_under_a_safe_charge_strategy() {
     payments.insert(0, left_open);
     assert_eq!(verdict(&records, "I11"), Verdict::Fail);
 
-    checkout(&mut records).purchases[COMPLETED].details.as_mut().expect("details").charge_strategy =
-        ChargeStrategy::None;
+    checkout(&mut records).purchases[COMPLETED].details.charge_strategy = ChargeStrategy::None;
     assert_eq!(audit(&records).verdict, Verdict::Pass);
 }
 
 #[test]
 fn without_a_lock_a_void_may_be_another_row_than_its_authorization() {
     let mut records = correct_sale(1, &[(1, Outcome::Expired)]);
-    checkout(&mut records).purchases[0].details.as_mut().expect("details").charge_strategy =
-        ChargeStrategy::None;
+    checkout(&mut records).purchases[0].details.charge_strategy = ChargeStrategy::None;
     let requested =
         PaymentRecord { status: PaymentStatus::Authorized, ..billing(&mut records).payments[0].clone() };
     billing(&mut records).payments[0].details =
-        Some(PaymentDetails { request: None, authorization_id: None, refunds: vec![] });
+        PaymentDetails { request: None, authorization_id: None, refunds: vec![] };
     assert_eq!(verdict(&records, "I11"), Verdict::Fail, "billing was never asked");
 
     billing(&mut records).payments.push(requested);

@@ -97,7 +97,6 @@ impl Abandonment {
         if !was_shortened {
             tracing::warn!(
                 event = %queue.event_id,
-                event.id = %queue.event_id,
                 "clients are timing out, so the event's queue is shortened"
             );
         }

@@ -11,8 +11,7 @@ use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 use testkit::{LockCluster, TestDb, eventually};
-use ticketing_types::EventId;
-use ticketing_types::billing::Card;
+use ticketing_types::{Card, EventId};
 
 use super::harness::{FailureMode, Fault, Harness, Point, RESPONSE_BUDGET};
 use super::{COMPLETION_TIMEOUT, CPU_PERMITS, PRICE, Purchase, says_nothing_was_done};

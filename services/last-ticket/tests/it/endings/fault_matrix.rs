@@ -9,9 +9,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use reqwest::{Method, RequestBuilder};
 use testkit::{DEADLINE, TestDb, eventually};
-use ticketing_types::EventId;
-use ticketing_types::billing::Card;
 use ticketing_types::checkout::PurchaseStatus;
+use ticketing_types::{Card, EventId};
 use tokio::task::JoinSet;
 
 use super::{CPU_PERMITS, Purchase};

@@ -64,6 +64,6 @@ async fn valid_tickets(api: &ApiClient, event: &EventId) -> BTreeSet<String> {
     })
     .await;
 
-    let holds = records.holds.into_iter().filter_map(|hold| hold.details);
+    let holds = records.holds.into_iter().map(|hold| hold.details);
     holds.filter(|hold| !hold.is_cancelled).flat_map(|hold| hold.ticket_ids).collect()
 }

@@ -148,7 +148,6 @@ async fn a_paused_holder_is_named_when_its_session_expires_and_its_write_is_reje
     assert_eq!(stale["reason"], "old-token");
     assert!(stale["token"].as_u64().unwrap() < stale["newer_token"].as_u64().unwrap(), "{stale}");
     assert_eq!(stale["event"], json!(plans[0].event_id(0)));
-    assert_eq!(stale["event.id"], stale["event"]);
     assert!(stale["trace.id"].is_string(), "{stale}");
     let holder = stale["service.instance"].as_str().unwrap();
     log.wait_for(holder, json!({ "message": "lock session lost, with any locks it held" })).await;

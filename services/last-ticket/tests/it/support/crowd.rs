@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 
 use buyers::{Order, Record, Shop};
 use testkit::{DEADLINE, Retries, StallWatch};
-use ticketing_types::billing::Card;
-use ticketing_types::{Buyer, Cart, EventId, Line, Quantity, Strategy};
+use ticketing_types::{Buyer, Card, Cart, EventId, Line, Quantity, Strategy};
 use tokio::sync::{Barrier, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;

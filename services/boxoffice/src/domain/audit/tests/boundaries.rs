@@ -24,7 +24,7 @@ fn the_limit_per_buyer_applies_to_the_sum_of_their_held_seats_and_valid_tickets(
     add_pending_purchase(&mut records, 2);
     let buyer = checkout(&mut records).purchases[0].buyer.clone();
     for hold in &mut inventory(&mut records).holds {
-        hold.details.as_mut().expect("details").buyer = buyer.clone();
+        hold.details.buyer = buyer.clone();
     }
     add_purchase(&mut records, 2, Completed);
 

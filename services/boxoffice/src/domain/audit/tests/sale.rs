@@ -1,14 +1,14 @@
 //! Builds the four services' records of a correct sale, which the audit's tests then corrupt.
 
 use ticketing_types::billing::{
-    AuthorizePayment, BillingRecords, Card, PaymentDetails, PaymentRecord, PaymentStatus, RefundRecord,
+    AuthorizePayment, BillingRecords, PaymentDetails, PaymentRecord, PaymentStatus, RefundRecord,
 };
 use ticketing_types::checkout::{CheckoutRecords, PurchaseDetails};
 use ticketing_types::gateway::{EntryKind, EntryRecord, Ledger, LedgerTotals};
 use ticketing_types::inventory::{
     Availability, EventView, HoldDetails, HoldRecord, HoldStatus, InventoryRecords,
 };
-use ticketing_types::{Buyer, ChargeStrategy, Currency, Money, PaymentKey, PurchaseId, Strategy};
+use ticketing_types::{Buyer, Card, ChargeStrategy, Currency, Money, PaymentKey, PurchaseId, Strategy};
 
 use super::super::*;
 
@@ -147,13 +147,13 @@ fn purchase_record(order: &Order) -> PurchaseRecord {
         payment_key: PaymentKey::Stable,
         created_at: now(),
         updated_at: now(),
-        details: Some(PurchaseDetails {
+        details: PurchaseDetails {
             card: order.card,
             currency: has_price.then_some(order.amount.currency()),
             charge_strategy: ChargeStrategy::Raft,
             ticket_ids: order.ticket_ids.clone(),
             key_owner: Some(order.id.to_string()),
-        }),
+        },
     }
 }
 
@@ -175,12 +175,12 @@ fn add_hold(inventory: &mut InventoryRecords, order: &Order) {
         expires_at: now(),
         strategy: Strategy::Raft,
         fencing_token: Some(fencing_token),
-        details: Some(HoldDetails {
+        details: HoldDetails {
             buyer: order.buyer.clone(),
             amount: order.amount,
             is_cancelled: order.outcome == Outcome::Cancelled,
             ticket_ids: order.ticket_ids.clone(),
-        }),
+        },
     });
     inventory.accepted_tokens.push(fencing_token);
     inventory.event.available -= tickets;
@@ -229,8 +229,7 @@ fn payment_records(order: &Order) -> (PaymentRecord, LedgerTotals) {
         authorization_id: entry_id(Authorize),
         refunds: refund.into_iter().collect(),
     };
-    let payment =
-        PaymentRecord { id: id.payment(), status, captured_minor, refunded_minor, details: Some(details) };
+    let payment = PaymentRecord { id: id.payment(), status, captured_minor, refunded_minor, details };
     (payment, totals)
 }
 
