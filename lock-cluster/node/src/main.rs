@@ -162,7 +162,7 @@ fn unprefixed_env_vars<'a>(command: &'a clap::Command, matches: &clap::ArgMatche
 
 /// Runs the member until a signal arrives or the member fails.
 async fn run(args: Args, unprefixed_vars: &[&str]) -> anyhow::Result<()> {
-    telemetry::init(&args.telemetry);
+    telemetry::init(&args.telemetry, telemetry::DEFAULT_FILTER, telemetry::LogRules::default());
     if !unprefixed_vars.is_empty() {
         tracing::info!("using these environment variables: {}", unprefixed_vars.join(", "));
     }

@@ -7,8 +7,7 @@ use std::time::Instant;
 use anyhow::Context as _;
 use buyers::{Order, Shop, Tether};
 use ticketing_types::audit::AuditReport;
-use ticketing_types::billing::Card;
-use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
+use ticketing_types::{Card, ChargeStrategy, PaymentKey, Strategy};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
