@@ -23,7 +23,7 @@ mod drive_goose;
 mod evaluation;
 pub mod experiment;
 mod measurements;
-pub mod report;
+mod report;
 pub mod target;
 
 pub use self::commands::{compare, race, run, sale, throughput};

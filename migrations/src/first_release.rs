@@ -11,9 +11,9 @@ pub const INVENTORY: &str = include_str!("../inventory/from-432e785.sql");
 /// Copies the rows of billing, on both engines.
 pub const BILLING: &str = include_str!("../billing/from-432e785.sql");
 /// Copies the rows of checkout, on SQLite.
-pub const CHECKOUT_SQLITE: &str = include_str!("../checkout/from-432e785.sqlite.sql");
+pub(crate) const CHECKOUT_SQLITE: &str = include_str!("../checkout/from-432e785.sqlite.sql");
 /// Copies the rows of checkout, on PostgreSQL.
-pub const CHECKOUT_POSTGRES: &str = include_str!("../checkout/from-432e785.postgres.sql");
+pub(crate) const CHECKOUT_POSTGRES: &str = include_str!("../checkout/from-432e785.postgres.sql");
 /// Copies the rows of the payment gateway, on both engines.
 pub const GATEWAY: &str = include_str!("../gateway/from-432e785.sql");
 

@@ -144,7 +144,7 @@ impl Answer {
     }
 
     /// Returns a pause of at most a second, for an experiment whose retries must overlap with other work.
-    pub fn retry_pause(&self) -> Option<Duration> {
+    pub(crate) fn retry_pause(&self) -> Option<Duration> {
         self.retry_pause_within(RACING_PAUSE_MAX)
     }
 

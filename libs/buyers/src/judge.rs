@@ -30,9 +30,9 @@ use crate::{
 };
 
 /// The check that every completed purchase still exists.
-pub const SEEN_201: &str = "seen_201";
+pub(crate) const SEEN_201: &str = "seen_201";
 /// The check that each idempotency key has only one result.
-pub const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
+pub(crate) const ONE_ANSWER_PER_KEY: &str = "one_answer_per_key";
 /// The check that an experiment's requests actually raced.
 pub const RACE: &str = "race";
 /// The check that the lock cluster's leader changed during the sale.

@@ -144,7 +144,7 @@ impl Plan {
 
     /// Seats of the storm's event: enough for every attempt to become another purchase, which happens if
     /// nothing deduplicates them.
-    pub fn storm_capacity(&self) -> u32 {
+    pub(crate) fn storm_capacity(&self) -> u32 {
         let Some(storm) = self.storm else { return 1 };
         let requests_max = storm.triples * REQUESTS_PER_TRIPLE + storm.lost_replies * RETRY_ATTEMPTS_MAX;
         requests_max.max(1)
@@ -161,12 +161,12 @@ impl Plan {
     }
 
     /// The order that a buyer sends three times.
-    pub fn triple_order(&self, index: u32) -> Order {
+    pub(crate) fn triple_order(&self, index: u32) -> Order {
         self.order("triple", self.storm_event_id(), index, Card::CardOk)
     }
 
     /// The order of a buyer whose reply is lost.
-    pub fn lost_reply_order(&self, index: u32) -> Order {
+    pub(crate) fn lost_reply_order(&self, index: u32) -> Order {
         self.order("lost", self.storm_event_id(), index, Card::CardLostReply)
     }
 

@@ -274,7 +274,7 @@ impl Shop {
     }
 
     /// Reads a purchase.
-    pub async fn purchase_view(&self, id: &PurchaseId) -> Result<PurchaseView, ShopError> {
+    pub(crate) async fn purchase_view(&self, id: &PurchaseId) -> Result<PurchaseView, ShopError> {
         self.get("reading a purchase", &format!("/v1/purchases/{id}")).await
     }
 

@@ -15,7 +15,7 @@ use crate::entry::Held;
 impl Entry {
     /// Triggers the fault point between the section's read and write. A `pause` fault also suspends the
     /// lock's keep-alives.
-    pub async fn between_read_and_write(&mut self, fault_point: Hit<'_>) -> Result<(), Problem> {
+    pub(crate) async fn between_read_and_write(&mut self, fault_point: Hit<'_>) -> Result<(), Problem> {
         self.before_write();
 
         // A `pause` fault sets this guard, which suspends keep-alives until the fault is over.
@@ -32,7 +32,7 @@ impl Entry {
     }
 
     /// Like [`Entry::breakpoint`], but also reports the SQL of the section's write.
-    pub async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
+    pub(crate) async fn breakpoint_with(&mut self, context: &CallContext, step: Step, sql: Option<&str>) {
         let Some(request) = &context.fault.controlled else { return };
 
         let report = Report { step, sql: sql.map(str::to_owned), waited_us: 0 };

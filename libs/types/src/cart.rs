@@ -22,7 +22,7 @@ pub struct Line {
 pub struct Cart(Vec<Line>);
 
 impl Cart {
-    pub const LINES_MAX: usize = 10;
+    pub(crate) const LINES_MAX: usize = 10;
     pub const TICKETS_MAX: u32 = 10;
 
     /// Returns the lines as they were sent.

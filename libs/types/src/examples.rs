@@ -47,7 +47,7 @@ pub fn pending_purchase() -> Value {
     })
 }
 
-pub fn completed_purchase() -> Value {
+pub(crate) fn completed_purchase() -> Value {
     let mut purchase = pending_purchase();
     purchase["status"] = json!("completed");
     purchase["tickets"] = json!([ticket()]);
@@ -68,7 +68,7 @@ pub fn cancelled_purchase() -> Value {
 }
 
 /// The gala's audit report, in which every invariant holds.
-pub fn event_audit() -> Value {
+pub(crate) fn event_audit() -> Value {
     let mut invariants = Map::new();
     for (id, detail) in FINDINGS {
         invariants.insert(id.to_owned(), passed(detail));
@@ -85,7 +85,7 @@ pub fn event_audit() -> Value {
 }
 
 /// The whole shop's audit report, which also checks invariant I12.
-pub fn shop_audit() -> Value {
+pub(crate) fn shop_audit() -> Value {
     let mut invariants = Map::new();
     for (id, _) in FINDINGS {
         invariants.insert(id.to_owned(), passed("satisfied in 1 event"));

@@ -219,12 +219,6 @@ impl Strategy {
         }
     }
 
-    /// Whether [`Strategy::default_charge_strategy`] allows only one purchase per key and one payment per id.
-    /// Despite the name, `raft` achieves that with its fenced write.
-    pub fn has_unique_index(self) -> bool {
-        self.default_charge_strategy().never_charges_twice()
-    }
-
     /// Returns the default kind of payment key. It is the same for all strategies, so that comparing two
     /// strategies changes only one thing.
     pub fn default_payment_key(self) -> PaymentKey {

@@ -7,7 +7,7 @@ use service_kit::profile;
 
 /// The profiles that the shop and the load test were built with, such as `debug`, `demo` or `release`.
 #[derive(Debug, Clone, Serialize)]
-pub struct Profiles {
+pub(crate) struct Profiles {
     /// The shop's profile, or `unknown` if it does not report one.
     pub shop: String,
     /// This program's profile.
@@ -16,7 +16,7 @@ pub struct Profiles {
 
 impl Profiles {
     /// Pairs a shop's profile with this program's.
-    pub fn with_shop(shop: String) -> Self {
+    pub(crate) fn with_shop(shop: String) -> Self {
         Self { shop, loadtest: profile::NAME }
     }
 

@@ -18,7 +18,7 @@ use crate::experiment::Experiment;
 
 /// The content of `report.json`.
 #[derive(Debug, Clone, Serialize)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     /// This program's version and build profile.
     pub version: String,
     /// Both programs' build profiles. A debug build's timings are not representative.
@@ -45,7 +45,7 @@ impl Comparison {
 
 /// The result of an experiment.
 #[derive(Debug, Clone, Serialize)]
-pub struct ExperimentReport {
+pub(crate) struct ExperimentReport {
     /// The experiment.
     pub name: Experiment,
     /// A short label, such as "50 buyers click twice".
@@ -124,7 +124,7 @@ impl ExperimentReport {
 
 /// The result of one side of an experiment.
 #[derive(Debug, Clone, Serialize)]
-pub struct SideReport {
+pub(crate) struct SideReport {
     /// This side's value of the varied setting, such as `raft` or `fresh`.
     pub setting: &'static str,
     /// Its verdict and its rounds.

@@ -14,7 +14,7 @@ use crate::target::Target;
 
 /// The injected faults and unreachable instances that were observed before or after a run.
 #[derive(Debug, Clone, Default, Serialize)]
-pub struct Surroundings {
+pub(crate) struct Surroundings {
     pub(crate) faults: BTreeSet<Fault>,
     /// For example `billing at http://billing-2:8300`.
     pub(crate) unreachable: BTreeSet<String>,

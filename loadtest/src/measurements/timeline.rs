@@ -11,7 +11,7 @@ use ticketing_types::Strategy;
 
 /// When the sales of one round read and wrote the stock.
 #[derive(Debug, Clone, Serialize)]
-pub struct Timeline {
+pub(crate) struct Timeline {
     /// The strategy.
     pub strategy: Strategy,
     /// The sales, ordered by read time.
@@ -20,7 +20,7 @@ pub struct Timeline {
 
 /// One sale. Times are in milliseconds after the first read.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Sale {
+pub(crate) struct Sale {
     /// When it read the stock.
     pub read_ms: f64,
     /// When it wrote the stock.
@@ -56,7 +56,7 @@ impl<'a> StockAccess<'a> {
 
 impl Timeline {
     /// Builds the timeline from a burst's responses.
-    pub fn of(strategy: Strategy, records: &[Record]) -> Self {
+    pub(crate) fn of(strategy: Strategy, records: &[Record]) -> Self {
         let mut accesses: Vec<_> = records.iter().filter_map(StockAccess::from_record).collect();
         accesses.sort();
         let first_read = accesses.first().map(|access| access.read_at).unwrap_or_default();

@@ -28,8 +28,8 @@ pub(crate) mod wrap;
 
 pub(crate) use self::colors::Colors;
 pub(crate) use self::comparison::details::audit_of_sale;
-pub use self::comparison::details::{experiment, table};
-pub use self::comparison::summary::summary;
+pub(crate) use self::comparison::details::experiment;
+pub(crate) use self::comparison::summary::summary;
 pub(crate) use self::comparison::{contents, files, terminal_summary};
 pub(crate) use self::host_path::host_path;
-pub use self::wrap::wrap;
+pub(crate) use self::wrap::wrap;

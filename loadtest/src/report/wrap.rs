@@ -6,7 +6,7 @@ use textwrap::{Options, WordSplitter};
 pub(crate) const WIDTH: usize = 80;
 
 /// Wraps text at 80 columns, indenting every line except the first, and appends a newline.
-pub fn wrap(text: &str, indent: usize) -> String {
+pub(crate) fn wrap(text: &str, indent: usize) -> String {
     let indent = " ".repeat(indent);
     // Flags and URLs stay whole, so that they can be copied.
     let options = Options::new(WIDTH).break_words(false).word_splitter(WordSplitter::NoHyphenation);

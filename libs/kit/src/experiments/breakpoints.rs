@@ -25,7 +25,7 @@ use crate::serving::problem::Problem;
 /// The header that names a request's breakpoint settings.
 pub const BREAKPOINTS: &str = "breakpoints";
 /// How long breakpoint settings last unless they are renewed.
-pub const LEASE: Duration = Duration::from_secs(15);
+pub(crate) const LEASE: Duration = Duration::from_secs(15);
 /// The most names with unexpired settings in one process.
 const NAMES_MAX: usize = 256;
 

@@ -22,7 +22,7 @@ use serde_path_to_error::Segment;
 use crate::serving::problem::Problem;
 
 /// Longest body, in bytes.
-pub const BODY_LEN_MAX: usize = 64 * 1024;
+pub(crate) const BODY_LEN_MAX: usize = 64 * 1024;
 /// Longest body of a route that takes a list, in bytes: see [`crate::HttpService::with_long_bodies`].
 pub const LIST_LEN_MAX: usize = 1024 * 1024;
 /// How much of an oversized body is read before it is rejected, in bytes.

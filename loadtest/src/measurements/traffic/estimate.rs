@@ -22,7 +22,7 @@ pub(crate) struct Stock {
 
 /// An estimated number of oversold tickets, with its confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub struct Estimate {
+pub(crate) struct Estimate {
     /// The point estimate from this run.
     pub mean: f64,
     /// The lower and upper bounds of the mean's 95 % confidence interval.

@@ -21,7 +21,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde::Serialize;
 use ticketing_types::Strategy;
 
-pub use self::estimate::Estimate;
+pub(crate) use self::estimate::Estimate;
 pub(crate) use self::estimate::Stock;
 
 /// Seats per event.
@@ -53,7 +53,7 @@ pub(crate) struct Load {
 
 /// The results of the `traffic` experiment at each arrival rate, as serialized in `report.json`.
 #[derive(Debug, Clone, Serialize)]
-pub struct Curve {
+pub(crate) struct Curve {
     /// The total load of the shop, in buyers per second.
     pub load: u32,
     /// The seats of each event.
@@ -68,7 +68,7 @@ pub struct Curve {
 
 /// Both sides' results at one arrival rate.
 #[derive(Debug, Clone, Serialize)]
-pub struct Point {
+pub(crate) struct Point {
     /// Buyers per second for one event.
     pub rate: u32,
     /// The number of events per side.
@@ -81,7 +81,7 @@ pub struct Point {
 
 /// The result of one side at one rate.
 #[derive(Debug, Clone, Default, Serialize)]
-pub struct Measured {
+pub(crate) struct Measured {
     /// Why this side has no measurements at this rate.
     pub unknown: Option<String>,
     /// Events with more tickets than seats.

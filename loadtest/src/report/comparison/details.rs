@@ -36,7 +36,7 @@ const COUNT_COLUMNS: [CountColumn; 6] = [
 ];
 
 /// Returns the title of an experiment, what differs between its sides, and their results.
-pub fn experiment(report: &ExperimentReport) -> String {
+pub(crate) fn experiment(report: &ExperimentReport) -> String {
     let sides: Vec<_> = report.sides.iter().map(|side| (side.setting, &side.result)).collect();
     let mut results = match report.name {
         Experiment::LastTickets => {
@@ -57,7 +57,7 @@ pub fn experiment(report: &ExperimentReport) -> String {
 }
 
 /// Formats each strategy's counts, verdict reasons, throughput and timings.
-pub fn table(strategies: &[StrategyReport]) -> String {
+pub(crate) fn table(strategies: &[StrategyReport]) -> String {
     let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
     format!("{}\n{}{}", counts_table("strategy", &sides), speed_table(strategies), cost_note(strategies))
 }

@@ -38,12 +38,12 @@ pub enum CheckoutError {
 
 impl CheckoutError {
     /// A database error after this request, or an earlier one with its key, may have had an effect.
-    pub fn database_after_effect(error: sqlx::Error) -> Self {
+    pub(crate) fn database_after_effect(error: sqlx::Error) -> Self {
         Self::Unknown(Some(error))
     }
 
     /// A response is due, but the purchase has no row. The row may still be inserted, or was just deleted.
-    pub fn purchase_missing() -> Self {
+    pub(crate) fn purchase_missing() -> Self {
         Self::Unknown(None)
     }
 

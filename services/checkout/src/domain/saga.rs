@@ -144,12 +144,12 @@ impl Saga {
     }
 
     /// Whether the purchase is before the pivot: not sold, not compensating and not finished.
-    pub fn goes_forward(&self) -> bool {
+    pub(crate) fn goes_forward(&self) -> bool {
         self.state.is_before_pivot()
     }
 
     /// Whether the step from the state `before` to this one must be saved before the next step (rule 4).
-    pub fn must_be_saved(&self, before: State) -> bool {
+    pub(crate) fn must_be_saved(&self, before: State) -> bool {
         // Inventory may sell the seats of revoked tickets again. From then on, the buyer must not
         // see them as valid.
         let begins_to_revoke = before == State::Capturing && self.state == State::RevokingTickets;
@@ -280,7 +280,7 @@ impl Saga {
     }
 
     /// Whether the tickets are cancelled, or are about to be.
-    pub fn has_invalid_tickets(&self) -> bool {
+    pub(crate) fn has_invalid_tickets(&self) -> bool {
         matches!(self.state, State::Refunding | State::RevokingTickets | State::Cancelled)
     }
 

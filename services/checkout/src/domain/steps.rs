@@ -26,7 +26,7 @@ pub const AFTER_CONFIRM: &str = "checkout.after-confirm";
 pub const AFTER_CAPTURE: &str = "checkout.after-capture";
 /// The fault point before the request that authorizes the payment. `duplicate` delivers it twice,
 /// as a proxy that retries would.
-pub const PAYMENT_REQUEST: &str = "checkout.payment-request";
+pub(crate) const PAYMENT_REQUEST: &str = "checkout.payment-request";
 
 /// The most retries of a hold for which inventory keeps losing its lock.
 const LOST_LOCK_RETRIES_MAX: u32 = 2;

@@ -90,7 +90,7 @@ impl Store {
 
     /// Inserts a new purchase. Returns `false` if the `rule` check on its key's `fence` row rejects the
     /// write.
-    pub async fn insert_under(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
+    pub(crate) async fn insert_under(&self, rule: WriteRule, purchase: &Purchase) -> sqlx::Result<bool> {
         Ok(self.write_purchase(rule, purchase).await? == fence::Write::Saved)
     }
 

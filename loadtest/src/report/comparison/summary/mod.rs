@@ -10,7 +10,7 @@ mod text;
 use ticketing_types::{ChargeStrategy, Strategy};
 
 pub(super) use self::text::colored_summary;
-pub use self::text::summary;
+pub(crate) use self::text::summary;
 use super::cells::NOT_RUN;
 use crate::evaluation::caveats::list;
 use crate::evaluation::conclusion::State;

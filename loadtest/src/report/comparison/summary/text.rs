@@ -23,7 +23,7 @@ const UNSERVED_LABEL: &str = "    (buyers not served)";
 type TextRow = (String, Vec<String>);
 
 /// Formats the `traffic` table, the main table and the other sides' lines for an 80-column terminal.
-pub fn summary(experiments: &[ExperimentReport]) -> String {
+pub(crate) fn summary(experiments: &[ExperimentReport]) -> String {
     colored_summary(experiments, Colors::Off)
 }
 
