@@ -39,7 +39,7 @@ pub use serving::{bearer, extract, hosts, problem, server, service};
 pub use starting::{args, limits, shutdown};
 
 pub use calling::outgoing::{NoResponse, Outgoing};
-pub use calling::peer::{Answer, CallError, Peer, http_client, http_client_builder};
+pub use calling::peer::{CallError, Peer, PeerResponse, http_client, http_client_builder};
 pub use calling::retries::{Attempts, pause_after};
 pub use experiments::fault_syntax::{Effect, FaultSpec};
 pub use experiments::faults::{Faults, RequestFault};

@@ -132,7 +132,7 @@ impl Inner {
 
 /// A successful response.
 #[derive(Debug, Clone)]
-pub struct Answer<T> {
+pub struct PeerResponse<T> {
     /// The status, a 2xx.
     pub status: StatusCode,
     /// The parsed body. An empty body reads as JSON `null`, so `()` and `Option<_>` fit.
@@ -272,7 +272,7 @@ impl Call<'_> {
     }
 
     /// Sends the request once. Skips instances that refuse the connection.
-    pub async fn send<T: DeserializeOwned>(&self) -> Result<Answer<T>, CallError> {
+    pub async fn send<T: DeserializeOwned>(&self) -> Result<PeerResponse<T>, CallError> {
         let Inner { name: peer, instances, http, .. } = self.peer;
         // The peer may have been created outside of a runtime, where its checks could not start.
         self.peer.start_health_checks();
@@ -302,7 +302,10 @@ impl Call<'_> {
     ///
     /// Once an attempt has an unknown outcome, only a success or [`CallError::Refused`] resolves it. A later
     /// attempt that was not executed says nothing about the earlier one.
-    pub async fn retry_for<T: DeserializeOwned>(&self, limit: Duration) -> Result<Answer<T>, CallError> {
+    pub async fn retry_for<T: DeserializeOwned>(
+        &self,
+        limit: Duration,
+    ) -> Result<PeerResponse<T>, CallError> {
         let mut attempts = Attempts::within(limit);
         let mut unknown_outcome = None;
         loop {
@@ -324,14 +327,14 @@ impl Call<'_> {
 fn classify<T: DeserializeOwned>(
     peer: &'static str,
     response: &Response<Bytes>,
-) -> Result<Answer<T>, CallError> {
+) -> Result<PeerResponse<T>, CallError> {
     let status = response.status();
     let headers = response.headers();
     let body = response.body().as_ref();
     if status.is_success() {
         let json: &[u8] = if body.is_empty() { b"null" } else { body };
         return match serde_json::from_slice(json) {
-            Ok(body) => Ok(Answer { status, body }),
+            Ok(body) => Ok(PeerResponse { status, body }),
             // Without a readable body, the exact outcome is unknown.
             Err(error) => Err(CallError::Unknown {
                 peer,
