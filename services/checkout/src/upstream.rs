@@ -39,7 +39,7 @@ impl RejectionKind {
     pub(crate) fn from_error(error: &CallError) -> Option<Self> {
         match error {
             CallError::Refused { problem, .. } => Some(Self::from_problem(problem)),
-            CallError::Unknown { answer: Some(problem), .. }
+            CallError::Unknown { problem: Some(problem), .. }
                 if problem.member(GATEWAY_REFUSED_FIELD) == Some(true) =>
             {
                 Some(Self::ByGateway)
@@ -152,7 +152,7 @@ mod tests {
             RejectionKind::from_error(&CallError::Unknown {
                 peer: "billing",
                 reason: problem.to_string(),
-                answer: Some(problem),
+                problem: Some(problem),
             })
         };
         let unknown = ProblemKind::PaymentUnknown.problem();

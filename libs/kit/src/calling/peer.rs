@@ -51,7 +51,7 @@ pub enum CallError {
         peer: &'static str,
         reason: String,
         /// The error that the other service sent, if any.
-        answer: Option<Problem>,
+        problem: Option<Problem>,
     },
 }
 
@@ -290,7 +290,7 @@ impl Call<'_> {
                 Err(NoResponse::NotSent(reason)) => last_refusal = reason,
                 // The instance may have executed the request, so only the caller can decide to resend it.
                 Err(error) => {
-                    return Err(CallError::Unknown { peer, reason: error.to_string(), answer: None });
+                    return Err(CallError::Unknown { peer, reason: error.to_string(), problem: None });
                 }
             }
         }
@@ -339,7 +339,7 @@ fn classify<T: DeserializeOwned>(
             Err(error) => Err(CallError::Unknown {
                 peer,
                 reason: format!("{status} with an unreadable body: {error}"),
-                answer: None,
+                problem: None,
             }),
         };
     }
@@ -352,6 +352,6 @@ fn classify<T: DeserializeOwned>(
     Err(match problem.failure() {
         Failure::Refused => CallError::Refused { peer, problem },
         Failure::Later(_) | Failure::Permanent(_) => CallError::Busy { peer, problem },
-        Failure::Unknown => CallError::Unknown { peer, reason: problem.to_string(), answer: Some(problem) },
+        Failure::Unknown => CallError::Unknown { peer, reason: problem.to_string(), problem: Some(problem) },
     })
 }

@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn a_buyer_without_an_answer_may_have_a_ticket() {
-        let timeout = CallError::Unknown { peer: "inventory", reason: "timeout".into(), answer: None };
+        let timeout = CallError::Unknown { peer: "inventory", reason: "timeout".into(), problem: None };
         assert_eq!(count_tickets(&[Ok(1), Err(timeout)]), None);
         assert_eq!(count_tickets(&[Ok(1), Ok(1)]), Some(2));
     }
