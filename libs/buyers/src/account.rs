@@ -1,7 +1,7 @@
 //! [`Account`]: counts the buyers of a [`Burst`] by outcome, for a round's report.
 //!
 //! Retries and double clicks give a buyer several requests, so response counts do not add up to the number of
-//! buyers. Here each buyer counts exactly once, by its most conclusive response ([`Answer`]).
+//! buyers. Here each buyer counts exactly once, by its most conclusive response ([`PurchaseResponse`]).
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use ticketing_types::ProblemKind;
 use utoipa::ToSchema;
 
-use crate::{Answer, Burst, Request};
+use crate::{Burst, PurchaseResponse, Request};
 
 /// The buyers by their outcome. Each one counts once, however many requests it has sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -61,7 +61,7 @@ impl Account {
     }
 
     /// Counts one buyer, whose most conclusive response is `answer`.
-    fn count(&mut self, answer: &Answer) {
+    fn count(&mut self, answer: &PurchaseResponse) {
         let count = match Outcome::of(answer) {
             Outcome::Ticket => &mut self.with_ticket,
             Outcome::SoldOut => &mut self.sold_out,
@@ -109,7 +109,7 @@ fn add_counts(totals: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>
 
 /// Returns the first failure after which a buyer sent another request. "In progress" is not a failure: it
 /// is the correct response to a double click.
-fn first_retried_failure<'a>(requests: &[Request<'a>]) -> Option<&'a Answer> {
+fn first_retried_failure<'a>(requests: &[Request<'a>]) -> Option<&'a PurchaseResponse> {
     let last_sent_ms = requests.last()?.sent_ms;
     let mut failures = requests.iter().filter(|request| Outcome::of(request.answer) == Outcome::NotServed);
     let retried = failures.find(|request| request.answered_ms() <= last_sent_ms)?;
@@ -117,7 +117,7 @@ fn first_retried_failure<'a>(requests: &[Request<'a>]) -> Option<&'a Answer> {
 }
 
 impl Outcome {
-    fn of(answer: &Answer) -> Self {
+    fn of(answer: &PurchaseResponse) -> Self {
         if answer.is_completed() {
             return Self::Ticket;
         }
@@ -158,18 +158,18 @@ mod tests {
     ];
 
     /// Returns the response that has this label, such as `409 sold-out`.
-    fn parse_label(label: &str) -> Answer {
+    fn parse_label(label: &str) -> PurchaseResponse {
         let mut words = label.split(' ');
         let status = words.next().unwrap().parse().ok();
         let slug = words.next().map(str::to_owned);
-        Answer { status, slug, ..Answer::default() }
+        PurchaseResponse { status, slug, ..PurchaseResponse::default() }
     }
 
     #[test]
     fn the_second_click_of_a_double_click_is_not_a_retry() {
         let order = Plan::new(RunId::named("a"), Strategy::Raft).burst_order(0);
         let click = |sent_ms, status| {
-            let answer = Answer { status: Some(status), ..Answer::default() };
+            let answer = PurchaseResponse { status: Some(status), ..PurchaseResponse::default() };
             Record::new(&order, 0, Duration::from_millis(sent_ms), Duration::from_millis(5), answer)
         };
 

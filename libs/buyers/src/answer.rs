@@ -1,4 +1,4 @@
-//! [`Answer`]: the response to a purchase request, or its transport error. [`Record`] adds buyer and timing.
+//! [`PurchaseResponse`]: the response to a purchase request, or its transport error. [`Record`] adds buyer and timing.
 //!
 //! The shop's JSON error responses are called *problems*, and a *slug* such as `sold-out` names their kind.
 //! Reports count responses by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`,
@@ -20,7 +20,7 @@ const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The parsed response to one purchase request, or its transport error.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Answer {
+pub struct PurchaseResponse {
     /// The HTTP status, or `None` if there was no response.
     pub status: Option<u16>,
     /// The problem slug, or for a transport error `timeout`, `connection-refused` or `connection-lost`.
@@ -63,7 +63,7 @@ struct Body {
     timings: Option<PurchaseTimings>,
 }
 
-impl Answer {
+impl PurchaseResponse {
     /// Reads and parses a response, or classifies the transport error.
     pub async fn read(result: Result<reqwest::Response, reqwest::Error>) -> Self {
         let response = match result {
@@ -195,12 +195,18 @@ pub struct Record {
     /// The response time, in milliseconds.
     pub latency_ms: f64,
     /// The response, or the transport error.
-    pub answer: Answer,
+    pub answer: PurchaseResponse,
 }
 
 impl Record {
     /// Creates the record of a request. `sent` is the time after the first request.
-    pub fn new(order: &Order, attempt: u32, sent: Duration, latency: Duration, answer: Answer) -> Self {
+    pub fn new(
+        order: &Order,
+        attempt: u32,
+        sent: Duration,
+        latency: Duration,
+        answer: PurchaseResponse,
+    ) -> Self {
         Self {
             group: order.group,
             index: order.index,
@@ -222,9 +228,9 @@ impl Record {
 mod tests {
     use super::*;
 
-    fn problem(status: u16, slug: &str, retry_after_s: Option<u64>) -> Answer {
+    fn problem(status: u16, slug: &str, retry_after_s: Option<u64>) -> PurchaseResponse {
         let body = format!(r#"{{"type":"/problems/{slug}","title":"t","status":{status},"detail":"why"}}"#);
-        Answer::parse(status, false, retry_after_s, body.as_bytes())
+        PurchaseResponse::parse(status, false, retry_after_s, body.as_bytes())
     }
 
     #[test]
@@ -233,7 +239,7 @@ mod tests {
             "tickets":[{"id":"t-1","event_id":"e"}],"amount":{"amount_minor":1,"currency":"EUR"},
             "timings":{"total_ms":9.0,"lock_wait_ms":4.5,"section_ms":1.0,"payment_ms":2.0}}"#;
 
-        let answer = Answer::parse(201, true, None, body);
+        let answer = PurchaseResponse::parse(201, true, None, body);
 
         assert_eq!(answer.label(), "201 replayed");
         assert_eq!(answer.purchase_id.as_ref().map(PurchaseId::as_str), Some("p-1"));
@@ -246,7 +252,7 @@ mod tests {
     fn a_problem_is_counted_under_its_status_and_slug() {
         assert_eq!(problem(409, "sold-out", None).label(), "409 sold-out");
         assert_eq!(problem(503, "lock-wait-timeout", Some(1)).label(), "503 lock-wait-timeout");
-        assert_eq!(Answer::parse(502, false, None, b"<html>").label(), "502");
+        assert_eq!(PurchaseResponse::parse(502, false, None, b"<html>").label(), "502");
     }
 
     #[test]
@@ -266,7 +272,7 @@ mod tests {
         assert_eq!(overloaded.retry_pause_within(Duration::ZERO), None);
         assert_eq!(overloaded.retry_pause(), Some(seconds(1)));
 
-        assert_eq!(Answer::default().retry_pause_within(seconds(60)), Some(RETRY_PAUSE_MIN));
+        assert_eq!(PurchaseResponse::default().retry_pause_within(seconds(60)), Some(RETRY_PAUSE_MIN));
         assert_eq!(problem(409, "sold-out", Some(25)).retry_pause_within(seconds(60)), None);
     }
 
@@ -275,14 +281,14 @@ mod tests {
         assert!(!problem(409, "purchase-in-progress", Some(1)).is_final());
         assert!(problem(409, "sold-out", None).is_final());
         assert!(!problem(503, "lock-wait-timeout", Some(1)).is_final());
-        assert!(!Answer::default().is_final());
+        assert!(!PurchaseResponse::default().is_final());
     }
 
     #[tokio::test]
     async fn a_refused_connection_is_not_a_timeout() {
         let client = service_kit::http_client();
         // Port 1 on loopback: nothing listens there.
-        let answer = Answer::read(client.get("http://127.0.0.1:1/").send().await).await;
+        let answer = PurchaseResponse::read(client.get("http://127.0.0.1:1/").send().await).await;
         assert_eq!(answer.label(), "connection-refused");
         assert!(answer.is_silent());
     }

@@ -12,7 +12,7 @@ use ticketing_types::ProblemKind;
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
-use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop};
+use crate::{Order, Phase, Plan, Progress, PurchaseResponse, Record, Shop};
 
 /// How many connections are opened in advance: enough to start the race, and few enough that a shop with a
 /// low connection limit does not evict them.
@@ -21,10 +21,10 @@ const WARM_CONNECTIONS_MAX: u32 = 128;
 const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The response shared by all requests in [`Burst::sold_out`].
-static SOLD_OUT: LazyLock<Answer> = LazyLock::new(|| Answer {
+static SOLD_OUT: LazyLock<PurchaseResponse> = LazyLock::new(|| PurchaseResponse {
     status: Some(ProblemKind::SoldOut.status().as_u16()),
     slug: Some(ProblemKind::SoldOut.slug().to_owned()),
-    ..Answer::default()
+    ..PurchaseResponse::default()
 });
 
 /// The result of a burst. [`Burst::requests`] returns all its requests.
@@ -45,7 +45,7 @@ pub struct Request<'a> {
     pub index: u32,
     pub sent_ms: f64,
     pub latency_ms: f64,
-    pub answer: &'a Answer,
+    pub answer: &'a PurchaseResponse,
 }
 
 impl Burst {
@@ -150,7 +150,7 @@ pub(crate) struct FinishedRequest {
     pub(crate) attempt: u32,
     pub(crate) sent_at: Instant,
     pub(crate) latency: Duration,
-    pub(crate) answer: Answer,
+    pub(crate) answer: PurchaseResponse,
 }
 
 /// Runs one buyer's requests, and reports each response to the [`Progress`].
@@ -162,7 +162,7 @@ pub(crate) fn single_request_buyer(shop: &Shop, order: Order, attempt: u32, time
     Box::new(move |progress| {
         Box::pin(async move {
             let sent_at = Instant::now();
-            let answer = Answer::read(request.send().await).await;
+            let answer = PurchaseResponse::read(request.send().await).await;
             progress.answered(&answer);
             vec![FinishedRequest { order, attempt, sent_at, latency: sent_at.elapsed(), answer }]
         })

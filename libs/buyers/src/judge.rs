@@ -25,8 +25,8 @@ use crate::failover::timeline::Failover;
 use crate::held_lock::observations::Observations;
 use crate::stats::{Percentiles, ServedWithin, mean, median};
 use crate::{
-    Account, Answer, Evidence, LockPrice, Medians, Record, RoundReport, StormReport, StrategyReport,
-    StrategyVerdict, storm,
+    Account, Evidence, LockPrice, Medians, PurchaseResponse, Record, RoundReport, StormReport,
+    StrategyReport, StrategyVerdict, storm,
 };
 
 /// The check that every completed purchase still exists.
@@ -116,7 +116,7 @@ fn build_report(
     let Evidence { plan, burst, lock_use, .. } = evidence;
     let audit_total =
         |field: fn(&AuditReport) -> i64| evidence.audits.iter().flatten().map(field).sum::<i64>();
-    let count_responses = |matches: fn(&Answer) -> bool| {
+    let count_responses = |matches: fn(&PurchaseResponse) -> bool| {
         burst.requests().filter(|request| matches(request.answer)).count() as i64
     };
 
@@ -143,7 +143,7 @@ fn build_report(
         capacity: i64::from(plan.capacity) * i64::from(plan.events),
         buyers: buyers as i64,
         sold,
-        sold_out: count_responses(Answer::is_sold_out),
+        sold_out: count_responses(PurchaseResponse::is_sold_out),
         unavailable: count_responses(|answer| answer.status == Some(503)),
         unserved: (buyers - served) as i64,
         account: Account::of(burst),
@@ -230,7 +230,7 @@ fn mean_admission_wait_ms(records: &[Record]) -> Option<f64> {
     mean(&waits_ms)
 }
 
-fn count_by_label<'a>(answers: impl Iterator<Item = &'a Answer>) -> BTreeMap<String, u64> {
+fn count_by_label<'a>(answers: impl Iterator<Item = &'a PurchaseResponse>) -> BTreeMap<String, u64> {
     let mut outcomes = BTreeMap::new();
     for answer in answers {
         *outcomes.entry(answer.label()).or_default() += 1;

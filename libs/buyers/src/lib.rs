@@ -45,7 +45,7 @@ pub mod storm;
 mod tether;
 
 pub use account::Account;
-pub use answer::{Answer, Record};
+pub use answer::{PurchaseResponse, Record};
 pub use burst::{Burst, Request};
 pub use evidence::{Evidence, Kept};
 pub use lock_price::{LockCounters, LockPrice, LockUse};

@@ -19,7 +19,8 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::judge::{self, Race};
 use crate::stepper::POLL_INTERVAL;
 use crate::{
-    Answer, Burst, Evidence, Order, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop,
+    Burst, Evidence, Order, Plan, Progress, PurchaseResponse, Record, RoundReport, Shop, ShopError, Stepper,
+    Stop,
 };
 
 /// Runs and judges a round for each plan. Each plan must have one seat, and the shop must allow faults. The
@@ -113,7 +114,7 @@ pub(crate) async fn buy_with_retries(
     loop {
         let request = shop.purchase(&order, timeout).headers(headers.clone());
         let sent_at = Instant::now();
-        let answer = Answer::read(request.send().await).await;
+        let answer = PurchaseResponse::read(request.send().await).await;
         let pause = if started_at.elapsed() < timeout { answer.retry_pause() } else { None };
         let attempt = records.len() as u32;
         records.push(Record::new(&order, attempt, sent_at - started_at, sent_at.elapsed(), answer));

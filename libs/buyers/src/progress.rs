@@ -55,7 +55,7 @@ impl Progress {
     }
 
     /// Counts a response, and during the burst also its outcome.
-    pub fn answered(&self, answer: &crate::Answer) {
+    pub fn answered(&self, answer: &crate::PurchaseResponse) {
         let mut progress = self.0.lock();
         progress.answered += 1;
         if progress.phase == Phase::Burst {

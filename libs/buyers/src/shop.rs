@@ -25,7 +25,7 @@ use tower::util::MapFutureLayer;
 
 use self::accept_queue::AcceptQueue;
 pub use self::cluster::CutOwner;
-use crate::{Answer, LockCounters, Order, Plan};
+use crate::{LockCounters, Order, Plan, PurchaseResponse};
 
 /// Timeout of a request that is not a purchase.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -168,8 +168,8 @@ impl Shop {
     }
 
     /// Sends an order once.
-    pub async fn buy(&self, order: &Order, timeout: Duration) -> Answer {
-        Answer::read(self.purchase(order, timeout).send().await).await
+    pub async fn buy(&self, order: &Order, timeout: Duration) -> PurchaseResponse {
+        PurchaseResponse::read(self.purchase(order, timeout).send().await).await
     }
 
     /// Buys one ticket of a separate event, to find out whether the strategy is available.
@@ -394,7 +394,7 @@ impl Shop {
                 Err(error) => format!("cannot read the response: {error}"),
             }
         } else {
-            let answer = Answer::parse(status.as_u16(), false, None, &body);
+            let answer = PurchaseResponse::parse(status.as_u16(), false, None, &body);
             answer.detail.or(answer.slug).unwrap_or_default()
         };
 

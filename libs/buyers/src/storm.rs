@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use crate::burst::{BuyerTask, FinishedRequest, run_simultaneously, single_request_buyer};
 use crate::plan::{REQUESTS_PER_TRIPLE, RETRY_ATTEMPTS_MAX};
-use crate::{Answer, Order, Phase, Plan, Progress, Record, Shop, StormPlan};
+use crate::{Order, Phase, Plan, Progress, PurchaseResponse, Record, Shop, StormPlan};
 
 /// The maximum number of attempts per retrying buyer.
 pub const ATTEMPTS_MAX: u32 = RETRY_ATTEMPTS_MAX;
@@ -98,14 +98,14 @@ async fn retry_until_known(
 /// Counts idempotency violations. For each key, these are all final responses after the first that are not
 /// replays, and all replays that differ from the original.
 pub fn wrong_duplicates(records: &[Record]) -> u64 {
-    let mut by_key: BTreeMap<&str, Vec<&Answer>> = BTreeMap::new();
+    let mut by_key: BTreeMap<&str, Vec<&PurchaseResponse>> = BTreeMap::new();
     for record in records {
         by_key.entry(&record.idempotency_key).or_default().push(&record.answer);
     }
     by_key.values().map(|answers| violations_for_key(answers)).sum()
 }
 
-fn violations_for_key(answers: &[&Answer]) -> u64 {
+fn violations_for_key(answers: &[&PurchaseResponse]) -> u64 {
     let final_answers = || answers.iter().filter(|answer| answer.is_final());
     let originals = || final_answers().filter(|answer| !answer.replayed);
     let replays = || final_answers().filter(|answer| answer.replayed);
@@ -119,7 +119,7 @@ fn violations_for_key(answers: &[&Answer]) -> u64 {
     (extra_originals + differing_replays) as u64
 }
 
-fn is_same_result(a: &Answer, b: &Answer) -> bool {
+fn is_same_result(a: &PurchaseResponse, b: &PurchaseResponse) -> bool {
     a.status == b.status && a.slug == b.slug && a.purchase_id == b.purchase_id && a.tickets == b.tickets
 }
 
@@ -137,7 +137,7 @@ mod tests {
             idempotency_key: key.into(),
             sent_ms: 0.0,
             latency_ms: 1.0,
-            answer: Answer::parse(status, false, Some(1), body.as_bytes()),
+            answer: PurchaseResponse::parse(status, false, Some(1), body.as_bytes()),
         }
     }
 

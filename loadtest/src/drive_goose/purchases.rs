@@ -6,7 +6,7 @@
 use std::sync::{Mutex, MutexGuard, Once, OnceLock};
 use std::time::{Duration, Instant};
 
-use buyers::{Answer, Burst, Order, Record, Shop};
+use buyers::{Burst, Order, PurchaseResponse, Record, Shop};
 use goose::goose::GooseResponse;
 use goose::logger::GooseLog;
 use goose::metrics::GooseRequestMetric;
@@ -31,7 +31,7 @@ pub(crate) struct Purchases {
 struct UncountedRequest {
     metric: GooseRequestMetric,
     latency: Duration,
-    answer: Answer,
+    answer: PurchaseResponse,
 }
 
 impl Purchases {
@@ -57,7 +57,7 @@ impl Purchases {
         user: &mut GooseUser,
         order: &Order,
         attempt: u32,
-    ) -> Result<Answer, Box<TransactionError>> {
+    ) -> Result<PurchaseResponse, Box<TransactionError>> {
         let request = self.send_and_record(user, order, attempt).await?;
         report_to_goose(user, request).await
     }
@@ -67,7 +67,7 @@ impl Purchases {
         &self,
         user: &mut GooseUser,
         order: &Order,
-    ) -> Result<[Answer; 2], Box<TransactionError>> {
+    ) -> Result<[PurchaseResponse; 2], Box<TransactionError>> {
         // A goose user sends one request at a time, so a clone sends the second.
         let mut second_user = user.clone();
         let (first, second) = tokio::join!(
@@ -101,7 +101,7 @@ impl Purchases {
             // Exclude the time spent waiting for the throttle.
             sent_at = Instant::now() - Duration::from_micros(metric.response_time_micros());
         }
-        let answer = Answer::read(response).await;
+        let answer = PurchaseResponse::read(response).await;
 
         let since_origin = sent_at.saturating_duration_since(time_origin);
         let latency = sent_at.elapsed();
@@ -152,13 +152,13 @@ async fn send_uncounted(
 }
 
 /// Whether a response is a new ticket, rather than the replay of an earlier one.
-pub(crate) fn is_sale(answer: &Answer) -> bool {
+pub(crate) fn is_sale(answer: &PurchaseResponse) -> bool {
     answer.is_completed() && !answer.replayed
 }
 
 /// Whether a response counts as an error, because it has no final outcome such as a ticket or "sold out".
 /// This includes 202 (unfinished). The exception is "in progress", the correct response to a second click.
-pub(crate) fn is_error(answer: &Answer) -> bool {
+pub(crate) fn is_error(answer: &PurchaseResponse) -> bool {
     !answer.is_final() && answer.problem_kind() != Some(ProblemKind::PurchaseInProgress)
 }
 
@@ -166,7 +166,7 @@ pub(crate) fn is_error(answer: &Answer) -> bool {
 async fn report_to_goose(
     user: &mut GooseUser,
     request: UncountedRequest,
-) -> Result<Answer, Box<TransactionError>> {
+) -> Result<PurchaseResponse, Box<TransactionError>> {
     let UncountedRequest { mut metric, latency, answer } = request;
 
     // Count it as a "custom request". goose logs those without URL, headers or body, so suspend the log

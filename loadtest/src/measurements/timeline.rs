@@ -80,7 +80,7 @@ impl Timeline {
 mod tests {
     use std::time::Duration;
 
-    use buyers::{Answer, Plan, RunId};
+    use buyers::{Plan, PurchaseResponse, RunId};
 
     use super::*;
 
@@ -93,7 +93,7 @@ mod tests {
                 "total_ms": 1.0, "lock_wait_ms": 0.0, "section_ms": 1.0, "payment_ms": 0.0,
                 "read_at": timestamp(read), "written_at": timestamp(written), "available_read": available,
             }});
-            let answer = Answer::parse(201, false, None, body.to_string().as_bytes());
+            let answer = PurchaseResponse::parse(201, false, None, body.to_string().as_bytes());
             Record::new(&plan.burst_order(0), 0, Duration::ZERO, Duration::ZERO, answer)
         };
         let collisions = |sales: &[(&str, Option<i64>, i64, i64)]| {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use buyers::shop::CutOwner;
-use buyers::{Answer, Order, Plan, RoundReport, RunId, Shop, ShopError, Tether};
+use buyers::{Order, Plan, PurchaseResponse, RoundReport, RunId, Shop, ShopError, Tether};
 use exercises::Lang;
 use reqwest::Method;
 use reqwest::header::HeaderMap;
@@ -165,14 +165,14 @@ impl Harness {
     }
 
     /// Sends an order, and measures its latency.
-    pub(crate) async fn buy(&self, order: &Order) -> (Answer, Duration) {
+    pub(crate) async fn buy(&self, order: &Order) -> (PurchaseResponse, Duration) {
         let sent_at = Instant::now();
         let answer = self.shop.buy(order, PURCHASE_TIMEOUT).await;
         (answer, sent_at.elapsed())
     }
 
     /// Retries an order until it gets a final response or times out.
-    pub(crate) async fn buy_with_retries(&self, order: &Order) -> Answer {
+    pub(crate) async fn buy_with_retries(&self, order: &Order) -> PurchaseResponse {
         buy_with_retries(&self.shop, order, HeaderMap::new()).await
     }
 
@@ -224,7 +224,7 @@ impl Harness {
     }
 
     /// Describes a purchase's outcome for a table cell.
-    pub(crate) fn outcome(&self, answer: &Answer) -> String {
+    pub(crate) fn outcome(&self, answer: &PurchaseResponse) -> String {
         if answer.is_completed() {
             self.text(words::TICKET)
         } else if answer.is_silent() {
@@ -255,11 +255,11 @@ impl Harness {
 
 /// Sends an order with extra headers. Like a buyer's page, it retries until the outcome is final, for up to
 /// [`PURCHASE_TIMEOUT`].
-pub(crate) async fn buy_with_retries(shop: &Shop, order: &Order, headers: HeaderMap) -> Answer {
+pub(crate) async fn buy_with_retries(shop: &Shop, order: &Order, headers: HeaderMap) -> PurchaseResponse {
     let deadline = Instant::now() + PURCHASE_TIMEOUT;
     loop {
         let request = shop.purchase(order, PURCHASE_TIMEOUT).headers(headers.clone());
-        let answer = Answer::read(request.send().await).await;
+        let answer = PurchaseResponse::read(request.send().await).await;
         let remaining = deadline.saturating_duration_since(Instant::now());
         match answer.retry_pause_within(remaining) {
             Some(pause) => tokio::time::sleep(pause).await,

@@ -4,7 +4,7 @@
 //! write before Ben's, and then only the row's version rejects his. All tokens and numbers that the lab
 //! prints come from the shop.
 
-use buyers::{Answer, Plan, Stepper, Stop};
+use buyers::{Plan, PurchaseResponse, Stepper, Stop};
 use exercises::layout;
 use futures::future::{join_all, try_join_all};
 use serde_json::json;
@@ -52,7 +52,7 @@ const UNCHECKED_SALES: usize = 2;
 type Steps = Vec<(usize, Option<Step>)>;
 
 /// The purchases of one sale. Each is sent with its buyer's first step.
-type Purchases = [Option<Stepper<Answer>>; 2];
+type Purchases = [Option<Stepper<PurchaseResponse>>; 2];
 
 /// Returns the sequence of steps, each as a buyer and the breakpoint after the step.
 fn script(first_writer: usize) -> [(usize, &'static str); 6] {
@@ -164,7 +164,7 @@ async fn start_purchase(
     plan: &Plan,
     buyer: usize,
     stop: Stop,
-) -> anyhow::Result<Stepper<Answer>> {
+) -> anyhow::Result<Stepper<PurchaseResponse>> {
     let shop = harness.shop.clone();
     let order = plan.burst_order(buyer as u32);
     let purchase = |headers| async move { buy_with_retries(&shop, &order, headers).await };

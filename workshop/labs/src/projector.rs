@@ -3,7 +3,7 @@
 
 use std::sync::OnceLock;
 
-use buyers::{Answer, Plan};
+use buyers::{Plan, PurchaseResponse};
 use exercises::Lang;
 use serde_json::{Value, json};
 use ticketing_types::audit::AuditReport;
@@ -82,7 +82,7 @@ pub(crate) fn scene(
     plan: &Plan,
     steps: &[(usize, Option<Step>)],
     sql: Option<&str>,
-    answers: &[Answer],
+    answers: &[PurchaseResponse],
     audit: &AuditReport,
 ) -> Option<Value> {
     let column = |buyer: usize| {

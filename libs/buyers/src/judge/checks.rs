@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ticketing_types::audit::{AuditReport, Invariant, Verdict};
 
 use super::{ONE_ANSWER_PER_KEY, SEEN_201};
-use crate::{Answer, Evidence, Record, storm};
+use crate::{Evidence, PurchaseResponse, Record, storm};
 
 /// The invariants that every release's audit checks. A newer audit may check more.
 pub(super) const AUDITED: [&str; 9] = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"];
@@ -69,7 +69,7 @@ fn check_responses(evidence: &Evidence) -> Invariant {
         evidence.burst.records.iter().filter(|record| !record.answer.is_silent() || !is_served(record));
     // In the storm, buyers close connections on purpose.
     let storm = evidence.storm.iter().filter(|record| !record.answer.is_silent());
-    let answers: Vec<&Answer> = burst.chain(storm).map(|record| &record.answer).collect();
+    let answers: Vec<&PurchaseResponse> = burst.chain(storm).map(|record| &record.answer).collect();
     // `sold_out` holds further rejections in compact form.
     let total = answers.len() + evidence.burst.sold_out.len();
 
@@ -79,7 +79,7 @@ fn check_responses(evidence: &Evidence) -> Invariant {
             "{errors} of {total} responses were errors that contention must not cause: {labels}"
         ));
     }
-    let (unanswered, labels) = tally(&answers, Answer::is_silent);
+    let (unanswered, labels) = tally(&answers, PurchaseResponse::is_silent);
     if unanswered > 0 {
         return unknown(format!("{unanswered} of {total} requests got no response: {labels}"));
     }
@@ -87,7 +87,7 @@ fn check_responses(evidence: &Evidence) -> Invariant {
 }
 
 /// Returns the number of matching responses, and a breakdown such as `2 × 500 internal, 1 × 502`.
-fn tally(answers: &[&Answer], matches: fn(&Answer) -> bool) -> (u64, String) {
+fn tally(answers: &[&PurchaseResponse], matches: fn(&PurchaseResponse) -> bool) -> (u64, String) {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for answer in answers.iter().filter(|answer| matches(answer)) {
         *counts.entry(answer.label()).or_default() += 1;

@@ -17,15 +17,15 @@ use ticketing_types::{ChargeStrategy, PaymentKey};
 
 use super::checks::{AUDITED, fail};
 use super::*;
-use crate::{Answer, Burst, Kept, LockUse, Plan, RunId, StormPlan};
+use crate::{Burst, Kept, LockUse, Plan, PurchaseResponse, RunId, StormPlan};
 
 /// Returns a response with this status and error slug. A 503 has `Retry-After`, as in a correct shop.
-fn answer(status: u16, slug: Option<&str>) -> Answer {
-    Answer {
+fn answer(status: u16, slug: Option<&str>) -> PurchaseResponse {
+    PurchaseResponse {
         status: Some(status),
         slug: slug.map(str::to_owned),
         retry_after_s: (status == 503).then_some(1),
-        ..Answer::default()
+        ..PurchaseResponse::default()
     }
 }
 
@@ -192,7 +192,7 @@ fn contention_may_cause_503_but_not_500() {
     assert_eq!(busy.verdict, StrategyVerdict::Pass, "{}", busy.reason);
     assert_eq!(round_with_response(Strategy::Raft, answer(500, None)).verdict, StrategyVerdict::Fail);
     assert_eq!(round_with_response(Strategy::None, answer(500, None)).verdict, StrategyVerdict::Unknown);
-    let no_response = Answer::default();
+    let no_response = PurchaseResponse::default();
     assert_eq!(round_with_response(Strategy::Raft, no_response).verdict, StrategyVerdict::Unknown);
 }
 
@@ -359,7 +359,7 @@ fn a_buyer_is_served_by_a_ticket_or_a_refusal_and_not_by_a_503() {
 fn a_retry_resolves_a_lost_response_and_counts_as_the_same_buyer() {
     let mut evidence = correct_round(Strategy::Raft);
     let retry = Record { attempt: 1, sent_ms: 50.0, ..evidence.burst.records[3].clone() };
-    evidence.burst.records[3].answer = Answer::default();
+    evidence.burst.records[3].answer = PurchaseResponse::default();
     evidence.burst.records.push(retry);
 
     let report = round(&evidence);

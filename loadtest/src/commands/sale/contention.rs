@@ -78,7 +78,7 @@ pub(super) fn double_clicks(records: &[Record]) -> usize {
 mod tests {
     use std::time::Duration;
 
-    use buyers::{Answer, RunId};
+    use buyers::{PurchaseResponse, RunId};
     use rand::rngs::StdRng;
     use rand::seq::SliceRandom as _;
     use rand::{RngExt as _, SeedableRng as _};
@@ -89,7 +89,7 @@ mod tests {
     /// The latency of every request in these tests.
     const LATENCY_MS: u64 = 10;
 
-    fn record(plan: &Plan, buyer: u32, sent_ms: u64, answer: Answer) -> Record {
+    fn record(plan: &Plan, buyer: u32, sent_ms: u64, answer: PurchaseResponse) -> Record {
         let sent = Duration::from_millis(sent_ms);
         Record::new(&plan.burst_order(buyer), 0, sent, Duration::from_millis(LATENCY_MS), answer)
     }
@@ -119,10 +119,14 @@ mod tests {
         };
         for buyer in 0..capacity + 2 {
             let answer = match pattern {
-                _ if buyer < capacity => Answer::parse(201, false, None, b"{}"),
-                RivalGets503 if buyer == overlapping_buyer => Answer::parse(503, false, Some(1), b"{}"),
-                RivalIsASecondClick if buyer == overlapping_buyer => Answer::parse(201, true, None, b"{}"),
-                _ => Answer::parse(409, false, None, br#"{"type": "/problems/sold-out"}"#),
+                _ if buyer < capacity => PurchaseResponse::parse(201, false, None, b"{}"),
+                RivalGets503 if buyer == overlapping_buyer => {
+                    PurchaseResponse::parse(503, false, Some(1), b"{}")
+                }
+                RivalIsASecondClick if buyer == overlapping_buyer => {
+                    PurchaseResponse::parse(201, true, None, b"{}")
+                }
+                _ => PurchaseResponse::parse(409, false, None, br#"{"type": "/problems/sold-out"}"#),
             };
             let mut sent_ms = u64::from(buyer) * LATENCY_MS;
             if buyer == overlapping_buyer {
@@ -136,8 +140,9 @@ mod tests {
     #[test]
     fn a_double_click_counts_only_if_its_clicks_overlap_and_one_gets_a_ticket() {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
-        let answer =
-            |status, slug| Answer::parse(status, false, None, format!(r#"{{"type": "{slug}"}}"#).as_bytes());
+        let answer = |status, slug| {
+            PurchaseResponse::parse(status, false, None, format!(r#"{{"type": "{slug}"}}"#).as_bytes())
+        };
         let sale = answer(201, "");
         let sold_out = answer(409, "sold-out");
         let in_progress = answer(409, "purchase-in-progress");

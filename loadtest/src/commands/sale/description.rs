@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use buyers::{Answer, Burst, Evidence, RoundReport};
+use buyers::{Burst, Evidence, PurchaseResponse, RoundReport};
 use ticketing_types::plural;
 
 use super::advice::Load;
@@ -16,7 +16,7 @@ use crate::measurements::surroundings::Surroundings;
 /// Combines the audit's counts with the buyers' latencies. Counts that the audit lacks are `None`.
 pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats {
     let Evidence { plan, burst, audits, .. } = evidence;
-    let latencies_of = |predicate: fn(&Answer) -> bool| {
+    let latencies_of = |predicate: fn(&PurchaseResponse) -> bool| {
         Latencies::of(latencies_ms(burst, predicate), PercentileMethod::NearestRank)
     };
     TicketStats {
@@ -30,12 +30,12 @@ pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats 
         double_clicks: contention::double_clicks(&burst.records),
         double_charged: report.is_counted().then_some(report.double_charged),
         ticket_ms: latencies_of(purchases::is_sale),
-        sold_out_ms: latencies_of(Answer::is_sold_out),
+        sold_out_ms: latencies_of(PurchaseResponse::is_sold_out),
     }
 }
 
 /// Returns the latencies of the responses that match `predicate`.
-pub(super) fn latencies_ms(burst: &Burst, predicate: fn(&Answer) -> bool) -> Vec<f64> {
+pub(super) fn latencies_ms(burst: &Burst, predicate: fn(&PurchaseResponse) -> bool) -> Vec<f64> {
     let matching = burst.requests().filter(|request| predicate(request.answer));
     matching.map(|request| request.latency_ms).collect()
 }

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use buyers::stats::Percentiles;
-use buyers::{Answer, Burst, Request};
+use buyers::{Burst, PurchaseResponse, Request};
 use console::{Term, style, truncate_str};
 use goose::config::GooseConfiguration;
 use kit_output::errln;
@@ -134,7 +134,7 @@ impl<'a> LiveView<'a> {
         let sold_out: &[Request] = sold_out;
         recent.extend(sold_out.iter().rev().copied().take_while(is_recent));
 
-        let percentiles_of = |predicate: fn(&Answer) -> bool| {
+        let percentiles_of = |predicate: fn(&PurchaseResponse) -> bool| {
             let times: Vec<_> = recent
                 .iter()
                 .filter(|request| predicate(request.answer))
@@ -148,7 +148,7 @@ impl<'a> LiveView<'a> {
             users,
             requests_per_s,
             ticket_ms: percentiles_of(is_sale),
-            sold_out_ms: percentiles_of(Answer::is_sold_out),
+            sold_out_ms: percentiles_of(PurchaseResponse::is_sold_out),
         })
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use buyers::{Answer, Plan, Request, Shop};
+use buyers::{Plan, PurchaseResponse, Request, Shop};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 
@@ -171,11 +171,11 @@ impl SaleState {
             series.intervals[index].oversold = tally.oversold;
         }
 
-        let latencies_of = |predicate: fn(&Answer) -> bool| {
+        let latencies_of = |predicate: fn(&PurchaseResponse) -> bool| {
             let matching = sent.requests().filter(move |request| predicate(request.answer));
             matching.map(move |request| (at_s(request), request.latency_ms))
         };
-        series.add_sale_latencies(latencies_of(is_sale), latencies_of(Answer::is_sold_out));
+        series.add_sale_latencies(latencies_of(is_sale), latencies_of(PurchaseResponse::is_sold_out));
         series
     }
 

@@ -69,7 +69,7 @@ impl Tally {
 mod tests {
     use std::time::Duration;
 
-    use buyers::{Answer, RunId};
+    use buyers::{PurchaseResponse, RunId};
     use ticketing_types::Strategy;
 
     use super::*;
@@ -77,11 +77,11 @@ mod tests {
     #[test]
     fn a_second_click_is_a_double_charge_only_if_it_became_a_purchase() {
         let plan = Plan::new(RunId::named("a"), Strategy::Raft);
-        let sale = Answer::parse(201, false, None, b"{}");
-        let replay = Answer { replayed: true, ..sale.clone() };
+        let sale = PurchaseResponse::parse(201, false, None, b"{}");
+        let replay = PurchaseResponse { replayed: true, ..sale.clone() };
         let in_progress =
-            Answer::parse(409, false, Some(1), br#"{"type": "/problems/purchase-in-progress"}"#);
-        let unavailable = Answer::parse(503, false, Some(1), b"{}");
+            PurchaseResponse::parse(409, false, Some(1), br#"{"type": "/problems/purchase-in-progress"}"#);
+        let unavailable = PurchaseResponse::parse(503, false, Some(1), b"{}");
         let cases = [
             // (response to the second click, tickets, double charges, errors)
             (sale.clone(), 2, 1, 0),

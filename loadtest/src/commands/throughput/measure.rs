@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use buyers::stats::median;
-use buyers::{Answer, Plan, Progress, RunId, Shop};
+use buyers::{Plan, Progress, PurchaseResponse, RunId, Shop};
 use futures::future::join_all;
 use ticketing_types::Strategy;
 
@@ -78,7 +78,7 @@ pub(super) struct Benchmark<'a> {
 impl Benchmark<'_> {
     /// Runs a measurement and returns its metrics, the main one first.
     pub(super) async fn measure(&self, measurement: Measurement) -> anyhow::Result<Vec<(Metric, f64)>> {
-        let is_sale = |answer: &Answer| answer.is_completed() && !answer.replayed;
+        let is_sale = |answer: &PurchaseResponse| answer.is_completed() && !answer.replayed;
         match measurement {
             Measurement::Sales => {
                 let plan = self.prepare(self.args.events, ENOUGH_SEATS).await?;
@@ -97,7 +97,7 @@ impl Benchmark<'_> {
                 // Sell the only seat first, to a buyer whose number the clients will not reach.
                 let plan = self.prepare(1, 1).await?;
                 self.shop.buy(&plan.burst_order(u32::MAX), REQUEST_TIMEOUT).await;
-                let tally = self.buy_in_loop(&plan, self.args.clients, Answer::is_sold_out).await?;
+                let tally = self.buy_in_loop(&plan, self.args.clients, PurchaseResponse::is_sold_out).await?;
                 Ok(tally.metrics(Metric::SoldOutPerS, tally.per_s()))
             }
             Measurement::Latency => {
@@ -130,7 +130,7 @@ impl Benchmark<'_> {
         &self,
         plan: &Plan,
         clients: u32,
-        is_expected: fn(&Answer) -> bool,
+        is_expected: fn(&PurchaseResponse) -> bool,
     ) -> anyhow::Result<Tally> {
         let tally = RefCell::new(Tally::default());
         let next_buyer = Cell::new(0);
@@ -185,7 +185,7 @@ struct Tally {
 }
 
 impl Tally {
-    fn add_error(&mut self, answer: &Answer) {
+    fn add_error(&mut self, answer: &PurchaseResponse) {
         let metric = match answer.status {
             Some(503) => Metric::Unavailable,
             Some(_) => Metric::Unexpected,

@@ -233,7 +233,7 @@ impl Measured {
 
 #[cfg(test)]
 mod tests {
-    use buyers::{Answer, Plan, RunId};
+    use buyers::{Plan, PurchaseResponse, RunId};
 
     use super::*;
 
@@ -322,7 +322,7 @@ mod tests {
                 let latency =
                     if has(Fault::Slow) { rng.random_range(501..5000) } else { rng.random_range(1..500) };
                 let status = if has(Fault::Unserved) { 503 } else { 201 };
-                let answer = Answer::parse(status, false, Some(1), b"{}");
+                let answer = PurchaseResponse::parse(status, false, Some(1), b"{}");
                 let [lag, latency] = [lag, latency].map(Duration::from_millis);
                 Record::new(&plan.burst_order(buyer), 0, *at + lag, latency, answer)
             });

@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-use buyers::{Answer, Order};
+use buyers::{Order, PurchaseResponse};
 use futures::future::join_all;
 use reqwest::Method;
 use testkit::{DEADLINE, eventually};
@@ -32,7 +32,7 @@ impl Sale {
             let order = order(Strategy::Raft, "far", number, &[(&self.event, 1)]);
             let response = eventually(DEADLINE, "the end of a purchase", async || {
                 let request = order.apply(self.api.request(Method::POST, Order::PATH));
-                let response = Answer::read(request.send().await).await;
+                let response = PurchaseResponse::read(request.send().await).await;
                 response.is_final().then_some(response)
             })
             .await;

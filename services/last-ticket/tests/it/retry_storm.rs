@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use buyers::{Answer, Plan, Progress, Record, RunId, StormPlan, storm};
+use buyers::{Plan, Progress, PurchaseResponse, Record, RunId, StormPlan, storm};
 use reqwest::Method;
 use testkit::repeat_until;
 use ticketing_types::Strategy;
@@ -62,8 +62,9 @@ pub(crate) async fn assert_charges_once(shop: &AllInOne, size: StormPlan) {
     for (key, responses) in responses_by_key(&records) {
         let has_ticket = responses.iter().any(|response| response.is_completed());
         assert!(has_ticket, "{key} never learned of its ticket: {responses:#?}");
-        let is_pending =
-            |response: &Answer| response.label() == "409 purchase-in-progress" || response.is_silent();
+        let is_pending = |response: &PurchaseResponse| {
+            response.label() == "409 purchase-in-progress" || response.is_silent()
+        };
         assert!(
             responses.iter().all(|response| response.is_completed() || is_pending(response)),
             "{key}: {responses:#?}"
@@ -71,15 +72,15 @@ pub(crate) async fn assert_charges_once(shop: &AllInOne, size: StormPlan) {
     }
 }
 
-fn responses_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&Answer>> {
-    let mut by_key: BTreeMap<&str, Vec<&Answer>> = BTreeMap::new();
+fn responses_by_key(records: &[Record]) -> BTreeMap<&str, Vec<&PurchaseResponse>> {
+    let mut by_key: BTreeMap<&str, Vec<&PurchaseResponse>> = BTreeMap::new();
     for record in records {
         by_key.entry(&record.idempotency_key).or_default().push(&record.answer);
     }
     by_key
 }
 
-fn assert_one_sale_at_most(key: &str, responses: &[&Answer]) {
+fn assert_one_sale_at_most(key: &str, responses: &[&PurchaseResponse]) {
     let sold: Vec<_> = responses.iter().filter(|response| response.is_completed()).collect();
     // There may be only replays, if the buyer timed out before the original response.
     assert!(sold.iter().filter(|response| !response.replayed).count() <= 1, "{key}: {responses:#?}");

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
-use buyers::{Answer, Order, Plan};
+use buyers::{Order, Plan, PurchaseResponse};
 use goose_k6::{Hook, Request};
 use reqwest::header::HeaderValue;
 use reqwest::{Method, StatusCode, Url};
@@ -125,9 +125,9 @@ impl Hook for RequestWatcher {
     fn after_body(&self, request: &Request, status: u16, body: &[u8]) {
         if is_post(request, Order::PATH) {
             let answer = if status == NO_RESPONSE {
-                Answer::default()
+                PurchaseResponse::default()
             } else {
-                Answer::parse(status, false, None, body)
+                PurchaseResponse::parse(status, false, None, body)
             };
             for ticket in &answer.tickets {
                 self.events.after_sale(ticket.event_id.clone());

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, Hash};
 
-use buyers::Answer;
+use buyers::PurchaseResponse;
 use ticketing_types::{EventId, ProblemKind};
 
 /// Maximum purchases tracked while they await a retry. Any more count as rejected immediately.
@@ -58,7 +58,7 @@ impl ResponseTally {
         &mut self,
         purchase: impl Hash,
         events: &BTreeSet<EventId>,
-        answer: &Answer,
+        answer: &PurchaseResponse,
     ) {
         self.in_flight.retain(|event, count| {
             if events.contains(event) {
@@ -176,7 +176,11 @@ mod tests {
         for (status, sold, expected) in cases {
             let mut responses = ResponseTally::default();
             responses.record_request(BTreeSet::new());
-            responses.record_response("key", &BTreeSet::new(), &Answer { status, ..Answer::default() });
+            responses.record_response(
+                "key",
+                &BTreeSet::new(),
+                &PurchaseResponse { status, ..PurchaseResponse::default() },
+            );
             assert_eq!(responses.evidence_gaps(sold).join("; "), expected);
         }
     }

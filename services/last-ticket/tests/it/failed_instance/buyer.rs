@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use buyers::{Answer, Order};
+use buyers::{Order, PurchaseResponse};
 use futures::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
@@ -36,7 +36,7 @@ const READINESS_POLL_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct Receipt {
     pub(super) order: Order,
     /// The final response: tickets or a rejection.
-    pub(super) response: Answer,
+    pub(super) response: PurchaseResponse,
     pub(super) is_cancelled: bool,
 }
 
@@ -139,7 +139,7 @@ impl<'a> Buyers<'a> {
     }
 
     /// Retries an order until its response is final.
-    async fn buy_until_final(&self, order: &Order) -> Answer {
+    async fn buy_until_final(&self, order: &Order) -> PurchaseResponse {
         eventually(PROGRESS_TIMEOUT, &format!("the end of {}", order.idempotency_key), async || {
             let response = self.send(order.apply(self.api.request(Method::POST, Order::PATH))).await?;
             assert!(response.is_allowed(), "{} got {response:?}", order.idempotency_key);
@@ -167,7 +167,7 @@ impl<'a> Buyers<'a> {
     ///
     /// On an overloaded machine, an election can take a minute, and requests have to wait for it. The buyer
     /// then tries again. A shop that stays unready still fails the test, after [`PROGRESS_TIMEOUT`].
-    async fn send(&self, request: RequestBuilder) -> Option<Answer> {
+    async fn send(&self, request: RequestBuilder) -> Option<PurchaseResponse> {
         let mut unready_for = Duration::ZERO;
         let poll_readiness = async {
             loop {
@@ -180,7 +180,7 @@ impl<'a> Buyers<'a> {
             }
         };
         let response = tokio::select! {
-            response = request.timeout(REQUEST_TIMEOUT).send() => Answer::read(response).await,
+            response = request.timeout(REQUEST_TIMEOUT).send() => PurchaseResponse::read(response).await,
             never = poll_readiness => never,
         };
 
