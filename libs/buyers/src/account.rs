@@ -112,7 +112,7 @@ fn add_counts(totals: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>
 fn first_retried_failure<'a>(requests: &[Request<'a>]) -> Option<&'a PurchaseResponse> {
     let last_sent_ms = requests.last()?.sent_ms;
     let mut failures = requests.iter().filter(|request| Outcome::of(request.answer) == Outcome::NotServed);
-    let retried = failures.find(|request| request.answered_ms() <= last_sent_ms)?;
+    let retried = failures.find(|request| request.responded_ms() <= last_sent_ms)?;
     Some(retried.answer)
 }
 

@@ -219,7 +219,7 @@ impl Record {
     }
 
     /// Returns when the response arrived, in milliseconds after the first request.
-    pub fn answered_ms(&self) -> f64 {
+    pub fn responded_ms(&self) -> f64 {
         self.sent_ms + self.latency_ms
     }
 }

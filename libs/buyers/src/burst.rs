@@ -51,7 +51,7 @@ pub struct Request<'a> {
 impl Burst {
     /// Creates the result of a burst that ended with its last response.
     pub fn of(records: Vec<Record>) -> Self {
-        let last_response_ms = records.iter().map(Record::answered_ms).fold(0.0, f64::max);
+        let last_response_ms = records.iter().map(Record::responded_ms).fold(0.0, f64::max);
         Self { records, sold_out: Vec::new(), wall: Duration::from_secs_f64(last_response_ms / 1000.0) }
     }
 
@@ -74,7 +74,7 @@ impl Burst {
     }
 
     fn extend_wall_time(&mut self, record: &Record) {
-        self.wall = self.wall.max(Duration::from_secs_f64(record.answered_ms() / 1000.0));
+        self.wall = self.wall.max(Duration::from_secs_f64(record.responded_ms() / 1000.0));
     }
 
     /// Returns all requests, in no particular order.
@@ -90,7 +90,7 @@ impl Burst {
         self.for_each_buyer(|requests| {
             let first = requests[0];
             let final_requests = requests.iter().filter(|request| request.answer.is_final());
-            let elapsed_ms = final_requests.map(|request| request.answered_ms() - first.sent_ms);
+            let elapsed_ms = final_requests.map(|request| request.responded_ms() - first.sent_ms);
             buyers.push((first.index, elapsed_ms.reduce(f64::min)));
         });
         buyers.into_iter().collect()
@@ -106,7 +106,7 @@ impl Burst {
 
 impl Request<'_> {
     /// Returns when the response arrived, in milliseconds after the first request.
-    pub fn answered_ms(&self) -> f64 {
+    pub fn responded_ms(&self) -> f64 {
         self.sent_ms + self.latency_ms
     }
 }

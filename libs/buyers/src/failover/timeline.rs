@@ -50,7 +50,7 @@ impl Failover {
         self.arrivals_ms.sort_by(f64::total_cmp);
 
         let sales = records.iter().filter(|record| record.answer.is_completed());
-        self.sales_ms = sales.map(Record::answered_ms).collect();
+        self.sales_ms = sales.map(Record::responded_ms).collect();
         self.sales_ms.sort_by(f64::total_cmp);
 
         self.longest_pause = self.cut.and_then(|cut| longest_pause_after(&self.sales_ms, cut.at_ms));

@@ -15,7 +15,7 @@ pub(super) fn check(records: &[Record], timeline: &Failover) -> Result<String, &
     let sales = || records.iter().filter(|record| record.answer.is_completed());
 
     let old_leader = timeline.cut.ok_or("the shop did not confirm that its leader was partitioned")?;
-    if !sales().any(|sale| sale.answered_ms() <= old_leader.at_ms) {
+    if !sales().any(|sale| sale.responded_ms() <= old_leader.at_ms) {
         return Err("no ticket was sold before the leader was partitioned");
     }
 

@@ -73,7 +73,7 @@ fn has_overlap(records: &[Record], group_of: impl Fn(&Record) -> u32) -> bool {
     // Until the first overlap, the last request of a group is also the one that ends last.
     let mut end_ms_by_group = BTreeMap::new();
     for record in records {
-        let previous_end_ms = end_ms_by_group.insert(group_of(record), record.answered_ms());
+        let previous_end_ms = end_ms_by_group.insert(group_of(record), record.responded_ms());
         if previous_end_ms.is_some_and(|end_ms| record.sent_ms < end_ms) {
             return true;
         }

@@ -18,7 +18,7 @@ pub(super) fn contested_events(plan: &Plan, sent: &Burst) -> usize {
     };
     // Requests sent after the last ticket cannot compete. In a long sale, these are the majority.
     let tickets = sent.requests().filter(|request| is_sale(request.answer));
-    let last_ticket_ms = tickets.map(|request| request.answered_ms()).fold(0.0, f64::max);
+    let last_ticket_ms = tickets.map(|request| request.responded_ms()).fold(0.0, f64::max);
 
     let mut moments_by_event = vec![Vec::new(); plan.events as usize];
     for request in sent.requests().filter(has_competed).filter(|request| request.sent_ms < last_ticket_ms) {
@@ -26,7 +26,7 @@ pub(super) fn contested_events(plan: &Plan, sent: &Burst) -> usize {
         let moments = &mut moments_by_event[(request.index % plan.events) as usize];
         let tickets = if request.answer.is_completed() { 1 } else { 0 };
         moments.push(Moment { at_ms: request.sent_ms, in_flight_delta: 1, tickets: 0 });
-        moments.push(Moment { at_ms: request.answered_ms(), in_flight_delta: -1, tickets });
+        moments.push(Moment { at_ms: request.responded_ms(), in_flight_delta: -1, tickets });
     }
     for moments in &mut moments_by_event {
         // On a tie, responses sort first, so that back-to-back requests do not overlap.
@@ -66,7 +66,7 @@ pub(super) fn double_clicks(records: &[Record]) -> usize {
     for second in records.iter().filter(|click| !is_error(&click.answer) && !click.answer.is_sold_out()) {
         // `insert` returns the same buyer's earlier click, if there was one.
         let Some(first) = first_clicks.insert(second.index, second) else { continue };
-        let overlap = first.sent_ms < second.answered_ms() && second.sent_ms < first.answered_ms();
+        let overlap = first.sent_ms < second.responded_ms() && second.sent_ms < first.responded_ms();
         if overlap && (is_sale(&first.answer) || is_sale(&second.answer)) {
             count += 1;
         }

@@ -129,7 +129,7 @@ impl<'a> LiveView<'a> {
         // "Sold out" responses have their own list. Both lists are in response order, so read from the end.
         let window_s = elapsed.as_secs_f64().min(WINDOW_S);
         let since_ms = (elapsed.as_secs_f64() - window_s) * 1000.0;
-        let is_recent = |request: &Request| request.answered_ms() >= since_ms;
+        let is_recent = |request: &Request| request.responded_ms() >= since_ms;
         let mut recent: Vec<_> = records.iter().rev().map(Request::from).take_while(is_recent).collect();
         let sold_out: &[Request] = sold_out;
         recent.extend(sold_out.iter().rev().copied().take_while(is_recent));

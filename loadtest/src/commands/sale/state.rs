@@ -141,7 +141,7 @@ impl SaleState {
         let run_start_ms =
             self.lock_users().latest_run.map_or(0.0, |start| start.offset.as_secs_f64() * 1000.0);
         let sent = self.purchases.lock_recorded();
-        let run_requests = sent.requests().filter(|request| request.answered_ms() >= run_start_ms);
+        let run_requests = sent.requests().filter(|request| request.responded_ms() >= run_start_ms);
         let first_sent_ms = run_requests.map(|request| request.sent_ms).reduce(f64::min);
         first_sent_ms.map_or(0.0, |ms| sent.wall.as_secs_f64() - ms / 1000.0)
     }
@@ -150,7 +150,7 @@ impl SaleState {
     pub(super) fn series(&self) -> TimeSeries {
         let changes = self.lock_users().changes.clone();
         let sent = self.purchases.lock_recorded();
-        let at_s = |request: Request| request.answered_ms() / 1000.0;
+        let at_s = |request: Request| request.responded_ms() / 1000.0;
         let samples = sent.requests().map(|request| Sample {
             at_s: at_s(request),
             ms: request.latency_ms,
