@@ -192,22 +192,22 @@ impl From<Reason> for Problem {
     }
 }
 
-impl From<lock_core::Refusal> for Problem {
-    fn from(refusal: lock_core::Refusal) -> Self {
-        use lock_core::Refusal;
+impl From<lock_core::Rejection> for Problem {
+    fn from(refusal: lock_core::Rejection) -> Self {
+        use lock_core::Rejection;
         let reason = match refusal {
-            Refusal::SessionExpired => Reason::SessionExpired,
-            Refusal::NotHeld => Reason::NotHeld,
-            Refusal::NamesDiffer => Reason::NamesDiffer,
-            Refusal::Acknowledged => Reason::AlreadyAcknowledged,
-            Refusal::NeverAnswered => Reason::NeverAnswered,
-            Refusal::TokenFloorTooHigh => Reason::TokenFloorTooHigh,
-            Refusal::StaleToken => Reason::StaleFencingToken,
-            Refusal::TooManyUnacknowledged => Reason::TooManyUnacknowledged,
-            Refusal::TooManyAcquisitions => Reason::TooManyAcquisitions,
-            Refusal::TooManySessions => Reason::TooManySessions,
-            Refusal::TooManyNames => Reason::TooManyNames,
-            Refusal::TooManyWaiters => Reason::TooManyWaiters,
+            Rejection::SessionExpired => Reason::SessionExpired,
+            Rejection::NotHeld => Reason::NotHeld,
+            Rejection::NamesDiffer => Reason::NamesDiffer,
+            Rejection::Acknowledged => Reason::AlreadyAcknowledged,
+            Rejection::NeverAnswered => Reason::NeverAnswered,
+            Rejection::TokenFloorTooHigh => Reason::TokenFloorTooHigh,
+            Rejection::StaleToken => Reason::StaleFencingToken,
+            Rejection::TooManyUnacknowledged => Reason::TooManyUnacknowledged,
+            Rejection::TooManyAcquisitions => Reason::TooManyAcquisitions,
+            Rejection::TooManySessions => Reason::TooManySessions,
+            Rejection::TooManyNames => Reason::TooManyNames,
+            Rejection::TooManyWaiters => Reason::TooManyWaiters,
         };
         Self::new(reason, refusal.to_string())
     }

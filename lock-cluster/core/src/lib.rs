@@ -68,7 +68,7 @@ pub use event::{EndReason, Event};
 pub use id::{AcquireId, Delivery, FencingToken, SessionId};
 pub use limits::Limits;
 pub use name::{Label, LockName, LockNames, NameError, Text};
-pub use reply::{AcquireAnswer, Refusal, Reply};
+pub use reply::{AcquireAnswer, Rejection, Reply};
 pub use state::{Applied, LockState, RestoreError, Snapshot};
 pub use time::{ClusterTime, Ms, OutOfRange, TtlMs, WaitMs};
 pub use view::{Counts, HolderView, LockView, WaiterView};

@@ -45,8 +45,8 @@ pub enum Reply {
     },
     /// The reply to `RaiseTokenFloor`. All future tokens are higher than `floor`.
     TokenFloor { floor: FencingToken },
-    /// The command was rejected and changed nothing, except that [`Refusal::NotHeld`] may leave a tombstone.
-    Refused(Refusal),
+    /// The command was rejected and changed nothing, except that [`Rejection::NotHeld`] may leave a tombstone.
+    Refused(Rejection),
 }
 
 /// The state of an acquisition. An [`Event`](crate::Event) announces when a queued one is granted or ends.
@@ -63,7 +63,7 @@ pub enum AcquireAnswer {
 
 /// Why a command was rejected. Rejections are not stored, so the same command may succeed later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
-pub enum Refusal {
+pub enum Rejection {
     /// There is no session with this id.
     #[error("the session has ended or was never opened; open a new session")]
     SessionExpired,

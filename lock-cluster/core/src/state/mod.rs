@@ -25,7 +25,7 @@ use crate::event::Event;
 use crate::id::{FencingToken, SessionId};
 use crate::limits::{Limits, TOKEN_FLOOR_MAX};
 use crate::name::LockName;
-use crate::reply::{Refusal, Reply};
+use crate::reply::{Rejection, Reply};
 use crate::time::ClusterTime;
 
 use index::Index;
@@ -140,9 +140,9 @@ impl LockState {
     }
 
     /// Makes all future tokens higher than `floor`. Never lowers the counter.
-    fn raise_token_floor(&mut self, floor: FencingToken) -> Result<Reply, Refusal> {
+    fn raise_token_floor(&mut self, floor: FencingToken) -> Result<Reply, Rejection> {
         if floor.get() > TOKEN_FLOOR_MAX {
-            return Err(Refusal::TokenFloorTooHigh);
+            return Err(Rejection::TokenFloorTooHigh);
         }
         self.last_token = self.last_token.max(floor);
         Ok(Reply::TokenFloor { floor: self.last_token })

@@ -6,7 +6,7 @@
 use crate::event::EndReason;
 use crate::id::{Delivery, FencingToken};
 use crate::name::{LockName, LockNames};
-use crate::reply::{AcquireAnswer, Refusal, Reply};
+use crate::reply::{AcquireAnswer, Rejection, Reply};
 use crate::time::WaitMs;
 
 use super::acquisition::{Acquisition, Active, Deliveries, Phase};
@@ -22,13 +22,13 @@ impl LockState {
         wait: WaitMs,
         delivery: Delivery,
         changes: &mut Changes,
-    ) -> Result<Reply, Refusal> {
-        let session = self.sessions.get_mut(&key.session_id).ok_or(Refusal::SessionExpired)?;
+    ) -> Result<Reply, Rejection> {
+        let session = self.sessions.get_mut(&key.session_id).ok_or(Rejection::SessionExpired)?;
 
         // A retry gets the acquisition's current state.
         if let Some(existing) = session.acquisitions.get_mut(&key.acquire_id) {
             if !existing.matches_names(&names) {
-                return Err(Refusal::NamesDiffer);
+                return Err(Rejection::NamesDiffer);
             }
             if let Acquisition::Active(active) = existing {
                 active.deliveries.add(delivery);
@@ -68,8 +68,8 @@ impl LockState {
         key: AcquisitionKey,
         delivery: Delivery,
         changes: &mut Changes,
-    ) -> Result<Reply, Refusal> {
-        let session = self.sessions.get_mut(&key.session_id).ok_or(Refusal::SessionExpired)?;
+    ) -> Result<Reply, Rejection> {
+        let session = self.sessions.get_mut(&key.session_id).ok_or(Rejection::SessionExpired)?;
         if let Some(Acquisition::Active(active)) = session.acquisitions.get_mut(&key.acquire_id)
             && active.deliveries.abandon(delivery)
         {
@@ -81,14 +81,14 @@ impl LockState {
             // It has already ended, or another delivery remains, through which the client may have received
             // the lock.
             Some(existing) => Ok(Reply::Acquire(existing.answer())),
-            None if session.has_acknowledged(key.acquire_id) => Err(Refusal::Acknowledged),
+            None if session.has_acknowledged(key.acquire_id) => Err(Rejection::Acknowledged),
             None => Err(self.insert_tombstone(key)),
         }
     }
 
     /// Releases an acquisition's locks, or cancels its wait.
-    pub(super) fn release(&mut self, key: AcquisitionKey, changes: &mut Changes) -> Result<Reply, Refusal> {
-        let session = self.sessions.get(&key.session_id).ok_or(Refusal::SessionExpired)?;
+    pub(super) fn release(&mut self, key: AcquisitionKey, changes: &mut Changes) -> Result<Reply, Rejection> {
+        let session = self.sessions.get(&key.session_id).ok_or(Rejection::SessionExpired)?;
         match session.acquisitions.get(&key.acquire_id) {
             Some(Acquisition::Active(_)) => {
                 self.end_acquisition(key, EndReason::Released, changes);
@@ -101,10 +101,10 @@ impl LockState {
                     Ok(Reply::Released)
                 }
                 // These acquisitions never got their locks.
-                EndReason::Held | EndReason::TimedOut => Err(Refusal::NotHeld),
+                EndReason::Held | EndReason::TimedOut => Err(Rejection::NotHeld),
                 _ => Ok(Reply::Released),
             },
-            Some(Acquisition::Closed) => Err(Refusal::NotHeld),
+            Some(Acquisition::Closed) => Err(Rejection::NotHeld),
             // Only finished acquisitions are forgotten, so there is nothing left to release.
             None if session.has_acknowledged(key.acquire_id) => Ok(Reply::Released),
             None => Err(self.insert_tombstone(key)),
@@ -117,13 +117,13 @@ impl LockState {
         name: &LockName,
         fencing_token: FencingToken,
         changes: &mut Changes,
-    ) -> Result<Reply, Refusal> {
-        let queue = self.index.queues.get(name.as_str()).ok_or(Refusal::StaleToken)?;
+    ) -> Result<Reply, Rejection> {
+        let queue = self.index.queues.get(name.as_str()).ok_or(Rejection::StaleToken)?;
         let (_, key) = queue.first();
         let active = self.active(key);
         match active.phase {
             Phase::Granted { fencing_token: current, .. } if current == fencing_token => {}
-            Phase::Granted { .. } | Phase::Waiting { .. } => return Err(Refusal::StaleToken),
+            Phase::Granted { .. } | Phase::Waiting { .. } => return Err(Rejection::StaleToken),
         }
 
         let names = active.names.clone();
@@ -133,46 +133,46 @@ impl LockState {
     }
 
     /// Leaves a tombstone (`Acquisition::Closed`), so that a delayed acquire with this id gets no lock.
-    /// Returns the refusal for the client: `NotHeld`, or the reason why the tombstone cannot be stored.
-    fn insert_tombstone(&mut self, key: AcquisitionKey) -> Refusal {
+    /// Returns the rejection for the client: `NotHeld`, or the reason why the tombstone cannot be stored.
+    fn insert_tombstone(&mut self, key: AcquisitionKey) -> Rejection {
         match self.check_new_id(key) {
             Ok(()) => {
                 self.insert_acquisition(key, Acquisition::Closed);
-                Refusal::NotHeld
+                Rejection::NotHeld
             }
-            Err(refusal) => refusal,
+            Err(rejection) => rejection,
         }
     }
 
     /// Checks that an unknown id is not already acknowledged, and that there is room to store it.
-    fn check_new_id(&self, key: AcquisitionKey) -> Result<(), Refusal> {
+    fn check_new_id(&self, key: AcquisitionKey) -> Result<(), Rejection> {
         let session = &self.sessions[&key.session_id];
         if session.has_acknowledged(key.acquire_id) {
-            return Err(Refusal::Acknowledged);
+            return Err(Rejection::Acknowledged);
         }
         if session.acquisitions.len() >= self.limits.acquisitions_per_session {
-            return Err(Refusal::TooManyUnacknowledged);
+            return Err(Rejection::TooManyUnacknowledged);
         }
         if self.index.acquisitions >= self.limits.acquisitions {
-            return Err(Refusal::TooManyAcquisitions);
+            return Err(Rejection::TooManyAcquisitions);
         }
         Ok(())
     }
 
     /// Checks that one more acquisition fits into the queue of each name.
-    fn check_queue_limits(&self, names: &LockNames) -> Result<(), Refusal> {
+    fn check_queue_limits(&self, names: &LockNames) -> Result<(), Rejection> {
         let mut new_queues = 0;
         for name in names {
             match self.index.queues.get(name.as_str()) {
                 Some(queue) if queue.len_behind_first() >= self.limits.waiters_per_name => {
-                    return Err(Refusal::TooManyWaiters);
+                    return Err(Rejection::TooManyWaiters);
                 }
                 Some(_) => {}
                 None => new_queues += 1,
             }
         }
         if self.index.queues.len() + new_queues > self.limits.names {
-            return Err(Refusal::TooManyNames);
+            return Err(Rejection::TooManyNames);
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::event::EndReason;
 use crate::id::{AcquireId, SessionId};
 use crate::name::Label;
-use crate::reply::{Refusal, Reply};
+use crate::reply::{Rejection, Reply};
 use crate::time::{ClusterTime, TtlMs};
 
 use super::acquisition::Acquisition;
@@ -43,14 +43,14 @@ impl LockState {
         session_id: SessionId,
         ttl: TtlMs,
         label: Label,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         if let Some(session) = self.sessions.get(&session_id) {
             let ttl = session.ttl;
             self.extend(session_id);
             return Ok(Reply::SessionOpened { ttl, created: false });
         }
         if self.sessions.len() >= self.limits.sessions {
-            return Err(Refusal::TooManySessions);
+            return Err(Rejection::TooManySessions);
         }
 
         let expires_at = self.now.plus_ms(ttl.get());
@@ -66,8 +66,8 @@ impl LockState {
         &mut self,
         session_id: SessionId,
         acknowledged: Option<AcquireId>,
-    ) -> Result<Reply, Refusal> {
-        let session = self.sessions.get_mut(&session_id).ok_or(Refusal::SessionExpired)?;
+    ) -> Result<Reply, Rejection> {
+        let session = self.sessions.get_mut(&session_id).ok_or(Rejection::SessionExpired)?;
         let ttl = session.ttl;
 
         // Acknowledging an id above all known ones would block future requests. In these comparisons, `None`
@@ -75,7 +75,7 @@ impl LockState {
         let last_stored = session.acquisitions.last_key_value().map(|(&id, _)| id);
         let last_answered = last_stored.max(session.acknowledged);
         if acknowledged > last_answered {
-            return Err(Refusal::NeverAnswered);
+            return Err(Rejection::NeverAnswered);
         }
 
         // Keep-alives can arrive out of order, so keep the highest id.

@@ -247,7 +247,7 @@ fn tally_results(applied: &Applied, tally: &mut Tally) {
     match &applied.reply {
         Reply::Acquire(AcquireAnswer::Ended(reason)) => record(format!("Reply Acquire({reason:?})")),
         Reply::Acquire(answer) => record(format!("Reply Acquire({})", variant_name(format!("{answer:?}")))),
-        Reply::Refused(refusal) => record(format!("Reply Refused({refusal:?})")),
+        Reply::Refused(rejection) => record(format!("Reply Refused({rejection:?})")),
         Reply::KeptAlive { broken, .. } if !broken.is_empty() => record("reminded of a broken lock".into()),
         reply => record(format!("Reply {}", variant_name(format!("{reply:?}")))),
     }

@@ -4,7 +4,7 @@
 //! schema, and an example for each slug, built by the same conversion as a real response.
 
 use lock_api::{Leader, Problem, Reason};
-use lock_core::Refusal;
+use lock_core::Rejection;
 use service_kit::FieldError;
 use service_kit::problem::MEDIA_TYPE;
 use utoipa::openapi::example::ExampleBuilder;
@@ -127,18 +127,18 @@ fn example_error(slug: &str, status: u16) -> ApiError {
         Reason::AdminDisabled => Problem::new(reason, access::ADMIN_DISABLED),
         Reason::MembershipRefused => Problem::new(reason, "too few voters responded in time"),
         Reason::MembershipPending => Problem::new(reason, "the membership change is waiting for a quorum"),
-        Reason::SessionExpired => Refusal::SessionExpired.into(),
-        Reason::NotHeld => Refusal::NotHeld.into(),
-        Reason::NamesDiffer => Refusal::NamesDiffer.into(),
-        Reason::AlreadyAcknowledged => Refusal::Acknowledged.into(),
-        Reason::NeverAnswered => Refusal::NeverAnswered.into(),
-        Reason::TokenFloorTooHigh => Refusal::TokenFloorTooHigh.into(),
-        Reason::StaleFencingToken => Refusal::StaleToken.into(),
-        Reason::TooManyUnacknowledged => Refusal::TooManyUnacknowledged.into(),
-        Reason::TooManyAcquisitions => Refusal::TooManyAcquisitions.into(),
-        Reason::TooManySessions => Refusal::TooManySessions.into(),
-        Reason::TooManyNames => Refusal::TooManyNames.into(),
-        Reason::TooManyWaiters => Refusal::TooManyWaiters.into(),
+        Reason::SessionExpired => Rejection::SessionExpired.into(),
+        Reason::NotHeld => Rejection::NotHeld.into(),
+        Reason::NamesDiffer => Rejection::NamesDiffer.into(),
+        Reason::AlreadyAcknowledged => Rejection::Acknowledged.into(),
+        Reason::NeverAnswered => Rejection::NeverAnswered.into(),
+        Reason::TokenFloorTooHigh => Rejection::TokenFloorTooHigh.into(),
+        Reason::StaleFencingToken => Rejection::StaleToken.into(),
+        Reason::TooManyUnacknowledged => Rejection::TooManyUnacknowledged.into(),
+        Reason::TooManyAcquisitions => Rejection::TooManyAcquisitions.into(),
+        Reason::TooManySessions => Rejection::TooManySessions.into(),
+        Reason::TooManyNames => Rejection::TooManyNames.into(),
+        Reason::TooManyWaiters => Rejection::TooManyWaiters.into(),
         _ => reason.into(),
     };
     problem.into()

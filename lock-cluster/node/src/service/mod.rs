@@ -32,8 +32,8 @@ use lock_api::{
     Acquire, Answer, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Problem, Reason,
 };
 use lock_core::{
-    AcquireAnswer, AcquireId, Command, Delivery, EndReason, LockNames, LockState, Refusal, Reply, SessionId,
-    WaitMs,
+    AcquireAnswer, AcquireId, Command, Delivery, EndReason, LockNames, LockState, Rejection, Reply,
+    SessionId, WaitMs,
 };
 use rand::Rng as _;
 use service_kit::traces;
@@ -136,7 +136,7 @@ impl<R: ServiceRt> LockService<R> {
             Reply::SessionClosed => Ok(Done::Closed),
             // `Acknowledged` means that the client had already finished with this id, so there is nothing
             // left to release.
-            Reply::Released | Reply::Refused(Refusal::Acknowledged) => Ok(Done::Released),
+            Reply::Released | Reply::Refused(Rejection::Acknowledged) => Ok(Done::Released),
             reply => Err(error_for_reply(reply)),
         }
     }
@@ -198,7 +198,7 @@ impl<R: ServiceRt> LockService<R> {
         let result = match self.propose(batching, command).await {
             Ok(Reply::Acquire(AcquireAnswer::Queued)) => self.wait_for_grant(&mut wake_rx, wait).await,
             Ok(Reply::Acquire(answer)) => Ok(answer),
-            Ok(Reply::Refused(refusal)) => Err(refusal.into()),
+            Ok(Reply::Refused(rejection)) => Err(rejection.into()),
             Ok(other) => unreachable!("an acquire is never answered with {other:?}"),
             Err(error) => Err(error),
         };
@@ -334,7 +334,7 @@ pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireAnswer) -> 
             EndReason::Broken => {
                 already_released("an administrator broke this acquisition; use a new acquire_id")
             }
-            EndReason::SessionClosed | EndReason::SessionExpired => Err(Refusal::SessionExpired.into()),
+            EndReason::SessionClosed | EndReason::SessionExpired => Err(Rejection::SessionExpired.into()),
         },
         AcquireAnswer::Queued => Err(error_for_reply(Reply::Acquire(answer))),
     }
@@ -343,7 +343,7 @@ pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireAnswer) -> 
 /// Converts the reply to a rejected command into an error.
 pub(crate) fn error_for_reply(reply: Reply) -> Problem {
     match reply {
-        Reply::Refused(refusal) => refusal.into(),
+        Reply::Refused(rejection) => rejection.into(),
         reply => {
             tracing::error!(?reply, "a command got the reply to another one");
             Reason::Internal.into()

@@ -110,7 +110,7 @@ impl Model {
         let mut events = vec![];
         let reply = match self.execute(command, &mut events) {
             Ok(reply) => reply,
-            Err(refusal) => Reply::Refused(refusal),
+            Err(rejection) => Reply::Refused(rejection),
         };
         self.grant(&mut events);
 
@@ -125,7 +125,7 @@ impl Model {
     }
 
     /// Executes a command, but grants no locks yet.
-    fn execute(&mut self, command: &Command, events: &mut Vec<Event>) -> Result<Reply, Refusal> {
+    fn execute(&mut self, command: &Command, events: &mut Vec<Event>) -> Result<Reply, Rejection> {
         match command.clone() {
             Command::OpenSession { session_id, ttl, label } => self.open_session(session_id, ttl, label),
             Command::KeepAlive { session_id, acknowledged } => self.keep_alive(session_id, acknowledged),
@@ -146,14 +146,14 @@ impl Model {
         }
     }
 
-    fn open_session(&mut self, id: SessionId, ttl: TtlMs, label: Label) -> Result<Reply, Refusal> {
+    fn open_session(&mut self, id: SessionId, ttl: TtlMs, label: Label) -> Result<Reply, Rejection> {
         let now = self.now;
         if let Ok(existing) = self.session(id) {
             existing.last_keep_alive = now;
             return Ok(Reply::SessionOpened { ttl: existing.ttl, created: false });
         }
         if self.sessions.len() == self.limits.sessions {
-            return Err(Refusal::TooManySessions);
+            return Err(Rejection::TooManySessions);
         }
 
         self.sessions.push(Session { id, ttl, label, last_keep_alive: now, acknowledged: None });
@@ -164,12 +164,12 @@ impl Model {
         &mut self,
         session_id: SessionId,
         acknowledged: Option<AcquireId>,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         let now = self.now;
         let last_answered = self.acquisitions_of(session_id).map(|a| a.acquire_id).max();
         let session = self.session(session_id)?;
         if acknowledged.is_some_and(|id| !session.has_acknowledged(id) && Some(id) > last_answered) {
-            return Err(Refusal::NeverAnswered);
+            return Err(Rejection::NeverAnswered);
         }
 
         session.last_keep_alive = now;
@@ -190,11 +190,11 @@ impl Model {
         names: &[LockName],
         wait: WaitMs,
         delivery: Delivery,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         self.session(session_id)?;
         if let Some(existing) = self.find(session_id, acquire_id) {
             if existing.status != Status::Tombstone && sorted(&existing.names) != sorted(names) {
-                return Err(Refusal::NamesDiffer);
+                return Err(Rejection::NamesDiffer);
             }
             existing.deliveries.insert(delivery);
             return Ok(Reply::Acquire(existing.answer()));
@@ -226,7 +226,7 @@ impl Model {
         acquire_id: AcquireId,
         delivery: Delivery,
         events: &mut Vec<Event>,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         let is_acknowledged = self.session(session_id)?.has_acknowledged(acquire_id);
         if let Some(acquisition) = self.find(session_id, acquire_id) {
             acquisition.deliveries.remove(&delivery);
@@ -238,7 +238,7 @@ impl Model {
                 Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Abandoned)))
             }
             Some(acquisition) => Ok(Reply::Acquire(acquisition.answer())),
-            None if is_acknowledged => Err(Refusal::Acknowledged),
+            None if is_acknowledged => Err(Rejection::Acknowledged),
             None => self.insert_tombstone(session_id, acquire_id),
         }
     }
@@ -248,7 +248,7 @@ impl Model {
         session_id: SessionId,
         acquire_id: AcquireId,
         events: &mut Vec<Event>,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         let is_acknowledged = self.session(session_id)?.has_acknowledged(acquire_id);
         let acquisition = match self.find(session_id, acquire_id).cloned() {
             Some(acquisition) => acquisition,
@@ -258,7 +258,7 @@ impl Model {
 
         match acquisition.status {
             Status::Tombstone | Status::Ended(EndReason::Held | EndReason::TimedOut) => {
-                return Err(Refusal::NotHeld);
+                return Err(Rejection::NotHeld);
             }
             Status::Waiting | Status::Holding { .. } => {
                 self.end_acquisition(&acquisition, EndReason::Released, events);
@@ -277,12 +277,12 @@ impl Model {
         name: &LockName,
         fencing_token: FencingToken,
         events: &mut Vec<Event>,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         let holder = self
             .queue(name)
             .find(|a| matches!(a.status, Status::Holding { token, .. } if token == fencing_token.get()))
             .cloned()
-            .ok_or(Refusal::StaleToken)?;
+            .ok_or(Rejection::StaleToken)?;
         self.end_acquisition(&holder, EndReason::Broken, events);
         Ok(Reply::Broken {
             session_id: holder.session_id,
@@ -291,10 +291,10 @@ impl Model {
         })
     }
 
-    fn raise_token_floor(&mut self, floor: FencingToken) -> Result<Reply, Refusal> {
+    fn raise_token_floor(&mut self, floor: FencingToken) -> Result<Reply, Rejection> {
         const FLOOR_MAX: u64 = 1 << 62;
         if floor.get() > FLOOR_MAX {
-            return Err(Refusal::TokenFloorTooHigh);
+            return Err(Rejection::TokenFloorTooHigh);
         }
         self.last_token = self.last_token.max(floor.get());
         Ok(Reply::TokenFloor { floor: FencingToken::new(self.last_token) })
@@ -377,7 +377,7 @@ impl Model {
         });
     }
 
-    fn insert_tombstone(&mut self, session_id: SessionId, acquire_id: AcquireId) -> Result<Reply, Refusal> {
+    fn insert_tombstone(&mut self, session_id: SessionId, acquire_id: AcquireId) -> Result<Reply, Rejection> {
         self.check_new_id(session_id, acquire_id)?;
         self.acquisitions.push(Acquisition {
             session_id,
@@ -387,32 +387,32 @@ impl Model {
             deliveries: BTreeSet::new(),
             status: Status::Tombstone,
         });
-        Err(Refusal::NotHeld)
+        Err(Rejection::NotHeld)
     }
 
-    fn check_new_id(&mut self, session_id: SessionId, acquire_id: AcquireId) -> Result<(), Refusal> {
+    fn check_new_id(&mut self, session_id: SessionId, acquire_id: AcquireId) -> Result<(), Rejection> {
         if self.session(session_id)?.has_acknowledged(acquire_id) {
-            return Err(Refusal::Acknowledged);
+            return Err(Rejection::Acknowledged);
         }
         if self.acquisitions_of(session_id).count() == self.limits.acquisitions_per_session {
-            return Err(Refusal::TooManyUnacknowledged);
+            return Err(Rejection::TooManyUnacknowledged);
         }
         if self.acquisitions.len() == self.limits.acquisitions {
-            return Err(Refusal::TooManyAcquisitions);
+            return Err(Rejection::TooManyAcquisitions);
         }
         Ok(())
     }
 
-    fn check_queue_limits(&self, names: &[LockName]) -> Result<(), Refusal> {
+    fn check_queue_limits(&self, names: &[LockName]) -> Result<(), Rejection> {
         // The first in a queue does not count towards the limit.
         if names.iter().any(|name| self.queue(name).count() > self.limits.waiters_per_name) {
-            return Err(Refusal::TooManyWaiters);
+            return Err(Rejection::TooManyWaiters);
         }
 
         let mut all_names = BTreeSet::from_iter(self.names_in_use());
         all_names.extend(names.iter().cloned());
         if all_names.len() > self.limits.names {
-            return Err(Refusal::TooManyNames);
+            return Err(Rejection::TooManyNames);
         }
         Ok(())
     }
@@ -421,8 +421,8 @@ impl Model {
         self.acquisitions.iter().filter(move |a| a.session_id == session_id)
     }
 
-    fn session(&mut self, id: SessionId) -> Result<&mut Session, Refusal> {
-        self.sessions.iter_mut().find(|s| s.id == id).ok_or(Refusal::SessionExpired)
+    fn session(&mut self, id: SessionId) -> Result<&mut Session, Rejection> {
+        self.sessions.iter_mut().find(|s| s.id == id).ok_or(Rejection::SessionExpired)
     }
 
     fn find(&mut self, session_id: SessionId, acquire_id: AcquireId) -> Option<&mut Acquisition> {
