@@ -21,7 +21,7 @@
 //!     delivery: Delivery::new(7),
 //! };
 //! let first = state.apply(ClusterTime::from_ms(10), acquire.clone()).reply;
-//! assert!(matches!(first, Reply::Acquire(AcquireAnswer::Granted { .. })));
+//! assert!(matches!(first, Reply::Acquire(AcquireStatus::Granted { .. })));
 //!
 //! // The reply was lost, so the client sends the request again with the same id. It gets the same reply.
 //! assert_eq!(state.apply(ClusterTime::from_ms(900), acquire).reply, first);
@@ -68,7 +68,7 @@ pub use event::{EndReason, Event};
 pub use id::{AcquireId, Delivery, FencingToken, SessionId};
 pub use limits::Limits;
 pub use name::{Label, LockName, LockNames, NameError, Text};
-pub use reply::{AcquireAnswer, Rejection, Reply};
+pub use reply::{AcquireStatus, Rejection, Reply};
 pub use state::{Applied, LockState, RestoreError, Snapshot};
 pub use time::{ClusterTime, Ms, OutOfRange, TtlMs, WaitMs};
 pub use view::{Counts, HolderView, LockView, WaiterView};

@@ -31,7 +31,7 @@ pub enum Reply {
     /// The reply to `CloseSession`, even if there was no such session.
     SessionClosed,
     /// The reply to `Acquire` or `Abandon`: the acquisition's current state.
-    Acquire(AcquireAnswer),
+    Acquire(AcquireStatus),
     /// The reply to `Release`, even if the acquisition was already released.
     Released,
     /// The reply to `Break`, with all locks that the holder lost.
@@ -52,7 +52,7 @@ pub enum Reply {
 /// The state of an acquisition. An [`Event`](crate::Event) announces when a queued one is granted or ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields are explained by their types")]
-pub enum AcquireAnswer {
+pub enum AcquireStatus {
     /// The acquisition holds all its locks. `names` has the client's order.
     Granted { fencing_token: FencingToken, names: LockNames },
     /// The acquisition is waiting in the queues.

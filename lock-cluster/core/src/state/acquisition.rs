@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::event::EndReason;
 use crate::id::{Delivery, FencingToken};
 use crate::name::LockNames;
-use crate::reply::AcquireAnswer;
+use crate::reply::AcquireStatus;
 use crate::time::ClusterTime;
 
 use super::queue::Arrival;
@@ -88,14 +88,14 @@ pub(super) enum Phase {
 
 impl Acquisition {
     /// Returns the reply to this request or a retry of it.
-    pub(super) fn answer(&self) -> AcquireAnswer {
+    pub(super) fn answer(&self) -> AcquireStatus {
         match self {
-            Self::Active(Active { phase: Phase::Waiting { .. }, .. }) => AcquireAnswer::Queued,
+            Self::Active(Active { phase: Phase::Waiting { .. }, .. }) => AcquireStatus::Queued,
             Self::Active(Active { phase: Phase::Granted { fencing_token, .. }, names, .. }) => {
-                AcquireAnswer::Granted { fencing_token: *fencing_token, names: names.clone() }
+                AcquireStatus::Granted { fencing_token: *fencing_token, names: names.clone() }
             }
-            Self::Finished { reason, .. } => AcquireAnswer::Ended(*reason),
-            Self::Closed => AcquireAnswer::Ended(EndReason::Released),
+            Self::Finished { reason, .. } => AcquireStatus::Ended(*reason),
+            Self::Closed => AcquireStatus::Ended(EndReason::Released),
         }
     }
 

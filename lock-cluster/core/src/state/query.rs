@@ -3,7 +3,7 @@
 
 use crate::id::{AcquireId, Delivery, SessionId};
 use crate::name::{LockName, LockNames};
-use crate::reply::AcquireAnswer;
+use crate::reply::AcquireStatus;
 use crate::view::{Counts, HolderView, LockView, WaiterView};
 
 use super::LockState;
@@ -50,7 +50,7 @@ impl LockState {
     }
 
     /// Returns the state of an acquisition, or `None` if it is unknown or forgotten.
-    pub fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireAnswer> {
+    pub fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireStatus> {
         let session = self.sessions.get(&session_id)?;
         let acquisition = session.acquisitions.get(&acquire_id)?;
         Some(acquisition.answer())
@@ -72,7 +72,7 @@ impl LockState {
 
     /// Returns whether a request holds its locks, and no other request waits for one of them.
     pub fn holds_without_waiters(&self, session_id: SessionId, acquire_id: AcquireId) -> bool {
-        let Some(AcquireAnswer::Granted { names, .. }) = self.acquisition(session_id, acquire_id) else {
+        let Some(AcquireStatus::Granted { names, .. }) = self.acquisition(session_id, acquire_id) else {
             return false;
         };
         let mut queues = names.iter().filter_map(|name| self.index.queues.get(name.as_str()));

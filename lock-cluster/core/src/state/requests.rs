@@ -6,7 +6,7 @@
 use crate::event::EndReason;
 use crate::id::{Delivery, FencingToken};
 use crate::name::{LockName, LockNames};
-use crate::reply::{AcquireAnswer, Rejection, Reply};
+use crate::reply::{AcquireStatus, Rejection, Reply};
 use crate::time::WaitMs;
 
 use super::acquisition::{Acquisition, Active, Deliveries, Phase};
@@ -40,7 +40,7 @@ impl LockState {
         let all_free = names.iter().all(|name| self.index.queues.get(name.as_str()).is_none());
         if !all_free && wait == WaitMs::ZERO {
             self.insert_acquisition(key, Acquisition::Finished { names, reason: EndReason::Held });
-            return Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Held)));
+            return Ok(Reply::Acquire(AcquireStatus::Ended(EndReason::Held)));
         }
         self.check_queue_limits(&names)?;
 
@@ -74,7 +74,7 @@ impl LockState {
             && active.deliveries.abandon(delivery)
         {
             self.end_acquisition(key, EndReason::Abandoned, changes);
-            return Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Abandoned)));
+            return Ok(Reply::Acquire(AcquireStatus::Ended(EndReason::Abandoned)));
         }
 
         match session.acquisitions.get(&key.acquire_id) {

@@ -8,8 +8,8 @@ const CARL: u128 = 3;
 
 const NO_WAIT: u64 = 0;
 
-const QUEUED: Reply = Reply::Acquire(AcquireAnswer::Queued);
-const HELD: Reply = Reply::Acquire(AcquireAnswer::Ended(EndReason::Held));
+const QUEUED: Reply = Reply::Acquire(AcquireStatus::Queued);
+const HELD: Reply = Reply::Acquire(AcquireStatus::Ended(EndReason::Held));
 
 pub(crate) fn session(client: u128) -> SessionId {
     SessionId::new(uuid::Uuid::from_u128(client))
@@ -58,7 +58,7 @@ fn acknowledge(state: &mut LockState, client: u128, acquire_id: u64) {
 
 #[track_caller]
 fn assert_granted(reply: &Reply) {
-    assert!(matches!(reply, Reply::Acquire(AcquireAnswer::Granted { .. })), "{reply:?}");
+    assert!(matches!(reply, Reply::Acquire(AcquireStatus::Granted { .. })), "{reply:?}");
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn a_session_has_at_most_1024_unacknowledged_requests() {
     let retry_reply = acquire(&mut state, ANA, 1_024, &["a"], NO_WAIT);
     assert_eq!(
         retry_reply,
-        Reply::Acquire(AcquireAnswer::Ended(EndReason::Released)),
+        Reply::Acquire(AcquireStatus::Ended(EndReason::Released)),
         "known requests still get their answer"
     );
 

@@ -245,14 +245,14 @@ fn tally_results(applied: &Applied, tally: &mut Tally) {
     let mut record = |kind: String| *tally.entry(kind).or_default() += 1;
     let variant_name = |debug: String| debug.split([' ', '(', '{']).next().unwrap_or_default().to_owned();
     match &applied.reply {
-        Reply::Acquire(AcquireAnswer::Ended(reason)) => record(format!("Reply Acquire({reason:?})")),
+        Reply::Acquire(AcquireStatus::Ended(reason)) => record(format!("Reply Acquire({reason:?})")),
         Reply::Acquire(answer) => record(format!("Reply Acquire({})", variant_name(format!("{answer:?}")))),
         Reply::Refused(rejection) => record(format!("Reply Refused({rejection:?})")),
         Reply::KeptAlive { broken, .. } if !broken.is_empty() => record("reminded of a broken lock".into()),
         reply => record(format!("Reply {}", variant_name(format!("{reply:?}")))),
     }
 
-    let granted_immediately = matches!(applied.reply, Reply::Acquire(AcquireAnswer::Granted { .. }));
+    let granted_immediately = matches!(applied.reply, Reply::Acquire(AcquireStatus::Granted { .. }));
     for event in &applied.events {
         match event {
             Event::Granted { names, .. } if !granted_immediately => {

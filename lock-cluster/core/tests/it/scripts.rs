@@ -264,15 +264,15 @@ impl Runner {
     }
 }
 
-fn format_answer(answer: &AcquireAnswer) -> String {
+fn format_answer(answer: &AcquireStatus) -> String {
     match answer {
-        AcquireAnswer::Granted { fencing_token, names } => format!("granted: {names}, token {fencing_token}"),
-        AcquireAnswer::Queued => "queued".into(),
-        AcquireAnswer::Ended(EndReason::Held) => "not free".into(),
-        AcquireAnswer::Ended(EndReason::TimedOut) => "timed out".into(),
-        AcquireAnswer::Ended(EndReason::Abandoned) => "abandoned".into(),
-        AcquireAnswer::Ended(EndReason::Released) => "released".into(),
-        AcquireAnswer::Ended(EndReason::Broken) => "broken".into(),
-        AcquireAnswer::Ended(reason) => format!("{reason:?}"),
+        AcquireStatus::Granted { fencing_token, names } => format!("granted: {names}, token {fencing_token}"),
+        AcquireStatus::Queued => "queued".into(),
+        AcquireStatus::Ended(EndReason::Held) => "not free".into(),
+        AcquireStatus::Ended(EndReason::TimedOut) => "timed out".into(),
+        AcquireStatus::Ended(EndReason::Abandoned) => "abandoned".into(),
+        AcquireStatus::Ended(EndReason::Released) => "released".into(),
+        AcquireStatus::Ended(EndReason::Broken) => "broken".into(),
+        AcquireStatus::Ended(reason) => format!("{reason:?}"),
     }
 }

@@ -145,7 +145,7 @@ async fn a_leader_restored_from_a_snapshot_returns_the_same_responses() {
     assert_eq!(acquire_now(new_leader, session_id, 2, "gate").await, rejection);
     assert_eq!(
         acquire_now(new_leader, session_id, 3, "yard").await,
-        AcquireAnswer::Ended(EndReason::Released)
+        AcquireStatus::Ended(EndReason::Released)
     );
     let names_differ = new_leader
         .acquire(Batching::AtOnce, session_id, AcquireId::new(1), names(&["yard"]), WaitMs::ZERO)

@@ -86,7 +86,7 @@ async fn a_diverged_member_with_a_shorter_log_stops_and_the_printed_steps_recove
     // A removed leader keeps leading until it has transferred leadership.
     eventually(DEADLINE, "the only voter to lead", async || (cluster.leader().await == NEWEST).then_some(()))
         .await;
-    assert_eq!(cluster.acquire_now(holder, 2, "gate").await, AcquireAnswer::Ended(EndReason::Held));
+    assert_eq!(cluster.acquire_now(holder, 2, "gate").await, AcquireStatus::Ended(EndReason::Held));
     assert!(token(&cluster.acquire_now(holder, 3, "yard").await) > first_token);
 }
 

@@ -53,6 +53,6 @@ async fn a_dead_holder_and_49_dead_waiters_are_gone_within_a_second_after_their_
 
     assert_eq!(token(&live_result.unwrap()), first_token + 1, "no dead waiter got the lock");
     for result in dead_results {
-        assert_eq!(result, Ok(AcquireAnswer::Ended(EndReason::SessionExpired)));
+        assert_eq!(result, Ok(AcquireStatus::Ended(EndReason::SessionExpired)));
     }
 }

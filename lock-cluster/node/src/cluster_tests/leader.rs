@@ -46,7 +46,7 @@ impl Cluster {
         id: u64,
         name: &str,
         wait: WaitMs,
-    ) -> Result<AcquireAnswer, Problem> {
+    ) -> Result<AcquireStatus, Problem> {
         self.retry_at_leader(async |leader| {
             leader.acquire(Batching::AtOnce, session_id, AcquireId::new(id), names(&[name]), wait).await
         })
@@ -54,7 +54,7 @@ impl Cluster {
     }
 
     /// Tries to acquire a lock without waiting for it.
-    pub(super) async fn acquire_now(&self, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
+    pub(super) async fn acquire_now(&self, session_id: SessionId, id: u64, name: &str) -> AcquireStatus {
         self.acquire(session_id, id, name, WaitMs::ZERO).await.unwrap()
     }
 

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use lock_api::{Problem, Reason, Role};
 use lock_core::{
-    AcquireAnswer, AcquireId, Command, EndReason, Label, LockName, LockNames, Reply, SessionId, TtlMs, WaitMs,
+    AcquireId, AcquireStatus, Command, EndReason, Label, LockName, LockNames, Reply, SessionId, TtlMs, WaitMs,
 };
 use service_kit::faults::Rule;
 use tempfile::TempDir;
@@ -239,7 +239,7 @@ async fn open_session(service: &LockService, ttl_ms: u64) -> SessionId {
 }
 
 /// Tries to acquire a lock on a lone member, without waiting. With several, use [`Cluster::acquire_now`].
-async fn acquire_now(service: &LockService, session_id: SessionId, id: u64, name: &str) -> AcquireAnswer {
+async fn acquire_now(service: &LockService, session_id: SessionId, id: u64, name: &str) -> AcquireStatus {
     service
         .acquire(Batching::AtOnce, session_id, AcquireId::new(id), names(&[name]), WaitMs::ZERO)
         .await
@@ -255,14 +255,14 @@ async fn wait_for_waiters(service: &LockService, count: usize) {
 }
 
 #[track_caller]
-fn assert_granted(answer: &AcquireAnswer) {
-    assert!(matches!(answer, AcquireAnswer::Granted { .. }), "not granted: {answer:?}");
+fn assert_granted(answer: &AcquireStatus) {
+    assert!(matches!(answer, AcquireStatus::Granted { .. }), "not granted: {answer:?}");
 }
 
 /// Returns the fencing token of a grant. Panics if the acquire was not granted.
-fn token(answer: &AcquireAnswer) -> u64 {
+fn token(answer: &AcquireStatus) -> u64 {
     match answer {
-        AcquireAnswer::Granted { fencing_token, .. } => fencing_token.get(),
+        AcquireStatus::Granted { fencing_token, .. } => fencing_token.get(),
         other => panic!("not granted: {other:?}"),
     }
 }

@@ -86,7 +86,7 @@ async fn a_partitioned_leader_is_replaced_and_reports_an_unknown_outcome() {
     assert_granted(&cluster.acquire_now(session_id, 3, "yard").await);
     let read_waiter = |state: &LockState| state.acquisition(session_id, AcquireId::new(2));
     let waiter_state = cluster.retry_at_leader(async |leader| leader.read(read_waiter).await).await;
-    assert_eq!(waiter_state, Ok(Some(AcquireAnswer::Queued)), "the waiter stays queued for a retry");
+    assert_eq!(waiter_state, Ok(Some(AcquireStatus::Queued)), "the waiter stays queued for a retry");
 
     cluster.heal(old_leader);
     cluster.wait_for_catch_up().await;

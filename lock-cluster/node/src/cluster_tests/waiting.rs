@@ -52,7 +52,7 @@ async fn timed_out_and_dropped_acquires_leave_no_waiter() {
 
     let timed_out =
         service.acquire(Batching::AtOnce, session_id, AcquireId::new(2), names(&["gate"]), wait(100)).await;
-    assert_eq!(timed_out, Ok(AcquireAnswer::Ended(EndReason::TimedOut)));
+    assert_eq!(timed_out, Ok(AcquireStatus::Ended(EndReason::TimedOut)));
 
     let waiter_service = service.clone();
     let waiter = tokio::spawn(async move {
@@ -68,7 +68,7 @@ async fn timed_out_and_dropped_acquires_leave_no_waiter() {
     .await;
     assert_eq!(service.status().requests_waiting, 0);
     let retry = acquire_now(&service, session_id, 3, "gate").await;
-    assert_eq!(retry, AcquireAnswer::Ended(EndReason::Abandoned), "a retry does not revive it");
+    assert_eq!(retry, AcquireStatus::Ended(EndReason::Abandoned), "a retry does not revive it");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -79,7 +79,7 @@ async fn a_silent_session_expires_also_across_an_election() {
     let silent_session = eventually(DEADLINE, "a short session that holds the lock", async || {
         let silent_session = cluster.open_session(1_000).await;
         let acquired = cluster.acquire(silent_session, 1, "gate", WaitMs::ZERO).await;
-        matches!(acquired, Ok(AcquireAnswer::Granted { .. })).then_some(silent_session)
+        matches!(acquired, Ok(AcquireStatus::Granted { .. })).then_some(silent_session)
     })
     .await;
     cluster.wait_for_catch_up().await;
@@ -124,7 +124,7 @@ async fn a_waiter_that_was_told_shutting_down_can_be_granted_and_is_then_abandon
     cluster.propose(Command::Release { session_id, acquire_id: AcquireId::new(1) }).await.unwrap();
     let next_grant = cluster.acquire(session_id, 3, "gate", wait(30_000)).await.unwrap();
     assert!(token(&next_grant) > first_token);
-    assert_eq!(cluster.acquire_now(session_id, 2, "gate").await, AcquireAnswer::Ended(EndReason::Abandoned));
+    assert_eq!(cluster.acquire_now(session_id, 2, "gate").await, AcquireStatus::Ended(EndReason::Abandoned));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use axum::body::HttpBody;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::StatusCode;
 use lock_api::{Acquire, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Reason};
-use lock_core::{AcquireAnswer, AcquireId, EndReason, SessionId};
+use lock_core::{AcquireId, AcquireStatus, EndReason, SessionId};
 use service_kit::{ApiJson, ApiPath};
 
 use super::{Api, ApiError};
@@ -181,11 +181,11 @@ pub(crate) async fn release(
 }
 
 /// Returns the `reason` field of the error `already-released`, if `answer` leads to that error.
-fn already_released_reason(answer: &AcquireAnswer) -> Option<&'static str> {
+fn already_released_reason(answer: &AcquireStatus) -> Option<&'static str> {
     match answer {
-        AcquireAnswer::Ended(EndReason::Released) => Some("released"),
-        AcquireAnswer::Ended(EndReason::Abandoned) => Some("abandoned"),
-        AcquireAnswer::Ended(EndReason::Broken) => Some("broken"),
+        AcquireStatus::Ended(EndReason::Released) => Some("released"),
+        AcquireStatus::Ended(EndReason::Abandoned) => Some("abandoned"),
+        AcquireStatus::Ended(EndReason::Broken) => Some("broken"),
         _ => None,
     }
 }

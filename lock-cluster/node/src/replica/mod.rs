@@ -17,7 +17,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use lock_api::{ActionKind, LoggedEntry};
 use lock_core::{
-    AcquireAnswer, AcquireId, Applied, ClusterTime, Command, Delivery, Event, LockState, Reply, SessionId,
+    AcquireId, AcquireStatus, Applied, ClusterTime, Command, Delivery, Event, LockState, Reply, SessionId,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -167,7 +167,7 @@ impl Replica {
         acquire_id: AcquireId,
         delivery: Delivery,
         term: u64,
-    ) -> Option<oneshot::Receiver<AcquireAnswer>> {
+    ) -> Option<oneshot::Receiver<AcquireStatus>> {
         self.lock().waiters.register((session_id, acquire_id), delivery, term)
     }
 

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use lock_api::{ActionKind, LoggedAction, LoggedEntry};
 use lock_core::{
-    AcquireAnswer, Applied, Command, EndReason, Event, FencingToken, LockNames, LockState, Reply,
+    AcquireStatus, Applied, Command, EndReason, Event, FencingToken, LockNames, LockState, Reply,
 };
 
 /// How many entries with actions are remembered.
@@ -43,7 +43,7 @@ impl Summary {
                 Command::Acquire { names, .. } => summary.add(ActionKind::Acquire, names, None),
                 // A client's health check is also a release, but holds no lock, and is not shown.
                 Command::Release { session_id, acquire_id } => {
-                    if let Some(AcquireAnswer::Granted { names, fencing_token }) =
+                    if let Some(AcquireStatus::Granted { names, fencing_token }) =
                         state.acquisition(*session_id, *acquire_id)
                     {
                         summary.add(ActionKind::Release, &names, Some(fencing_token));
@@ -59,7 +59,7 @@ impl Summary {
     pub(super) fn add_applied(&mut self, acquire_names: Option<&LockNames>, applied: &Applied) {
         if let Some(names) = acquire_names {
             let token = match applied.reply {
-                Reply::Acquire(AcquireAnswer::Granted { fencing_token, .. }) => Some(fencing_token),
+                Reply::Acquire(AcquireStatus::Granted { fencing_token, .. }) => Some(fencing_token),
                 _ => None,
             };
             self.add(ActionKind::Acquire, names, token);

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use lock_core::{AcquireAnswer, AcquireId, Delivery, Event, SessionId};
+use lock_core::{AcquireId, AcquireStatus, Delivery, Event, SessionId};
 use tokio::sync::oneshot;
 
 /// The limit on waiting requests. A member handles 16,384 requests at once, and reserves the remainder for
@@ -25,7 +25,7 @@ struct Waiter {
     delivery: Delivery,
     /// The term in which this member led when the acquire arrived.
     term: u64,
-    wake_tx: oneshot::Sender<AcquireAnswer>,
+    wake_tx: oneshot::Sender<AcquireStatus>,
 }
 
 /// The waiting requests. The map is ordered, so that the simulation is deterministic.
@@ -47,7 +47,7 @@ impl Waiters {
         key: AcquireKey,
         delivery: Delivery,
         term: u64,
-    ) -> Option<oneshot::Receiver<AcquireAnswer>> {
+    ) -> Option<oneshot::Receiver<AcquireStatus>> {
         if self.count >= WAITERS_MAX {
             return None;
         }
@@ -83,15 +83,15 @@ impl Waiters {
     pub(super) fn collect_wakeups(
         &mut self,
         event: &Event,
-        wakeups: &mut Vec<(oneshot::Sender<AcquireAnswer>, AcquireAnswer)>,
+        wakeups: &mut Vec<(oneshot::Sender<AcquireStatus>, AcquireStatus)>,
     ) {
         let (key, answer) = match event {
             Event::Granted { session_id, acquire_id, fencing_token, names } => {
-                let granted = AcquireAnswer::Granted { fencing_token: *fencing_token, names: names.clone() };
+                let granted = AcquireStatus::Granted { fencing_token: *fencing_token, names: names.clone() };
                 ((*session_id, *acquire_id), granted)
             }
             Event::WaitEnded { session_id, acquire_id, reason, .. } => {
-                ((*session_id, *acquire_id), AcquireAnswer::Ended(*reason))
+                ((*session_id, *acquire_id), AcquireStatus::Ended(*reason))
             }
             Event::Released { .. } => return,
         };
@@ -157,7 +157,7 @@ mod tests {
         }
 
         for wake_rx in [&mut original, &mut retry] {
-            assert!(matches!(wake_rx.try_recv(), Ok(AcquireAnswer::Granted { .. })));
+            assert!(matches!(wake_rx.try_recv(), Ok(AcquireStatus::Granted { .. })));
         }
         assert!(unrelated.try_recv().is_err());
         assert_eq!(waiters.len(), 1);

@@ -32,7 +32,7 @@ use lock_api::{
     Acquire, Answer, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Problem, Reason,
 };
 use lock_core::{
-    AcquireAnswer, AcquireId, Command, Delivery, EndReason, LockNames, LockState, Rejection, Reply,
+    AcquireId, AcquireStatus, Command, Delivery, EndReason, LockNames, LockState, Rejection, Reply,
     SessionId, WaitMs,
 };
 use rand::Rng as _;
@@ -147,7 +147,7 @@ impl<R: ServiceRt> LockService<R> {
         batching: Batching,
         session_id: SessionId,
         acquire: Acquire,
-    ) -> Result<AcquireAnswer, Problem> {
+    ) -> Result<AcquireStatus, Problem> {
         let Acquire { acquire_id, names, wait_ms, traceparent } = acquire;
         let span = tracing::debug_span!(
             "acquire",
@@ -183,7 +183,7 @@ impl<R: ServiceRt> LockService<R> {
         acquire_id: AcquireId,
         names: LockNames,
         wait: WaitMs,
-    ) -> Result<AcquireAnswer, Problem> {
+    ) -> Result<AcquireStatus, Problem> {
         let Inner { consensus, replica, queue, .. } = &*self.inner;
         let term = consensus.leader_term()?;
 
@@ -196,7 +196,7 @@ impl<R: ServiceRt> LockService<R> {
 
         let command = Command::Acquire { session_id, acquire_id, names, wait, delivery };
         let result = match self.propose(batching, command).await {
-            Ok(Reply::Acquire(AcquireAnswer::Queued)) => self.wait_for_grant(&mut wake_rx, wait).await,
+            Ok(Reply::Acquire(AcquireStatus::Queued)) => self.wait_for_grant(&mut wake_rx, wait).await,
             Ok(Reply::Acquire(answer)) => Ok(answer),
             Ok(Reply::Refused(rejection)) => Err(rejection.into()),
             Ok(other) => unreachable!("an acquire is never answered with {other:?}"),
@@ -209,7 +209,7 @@ impl<R: ServiceRt> LockService<R> {
             Err(error) if error.reason.outcome_unknown() => abandon_guard.defer_for_retry(consensus.clone()),
             _ => abandon_guard.disarm(),
         }
-        if let Ok(AcquireAnswer::Granted { fencing_token, .. }) = &result {
+        if let Ok(AcquireStatus::Granted { fencing_token, .. }) = &result {
             tracing::Span::current().record("fencing_token", fencing_token.get());
         }
         result
@@ -218,9 +218,9 @@ impl<R: ServiceRt> LockService<R> {
     /// Waits until the replica reports how a queued acquire ended.
     async fn wait_for_grant(
         &self,
-        wake_rx: &mut Receiver<AcquireAnswer>,
+        wake_rx: &mut Receiver<AcquireStatus>,
         wait: WaitMs,
-    ) -> Result<AcquireAnswer, Problem> {
+    ) -> Result<AcquireStatus, Problem> {
         let started_at = R::now();
         let wait_max = Duration::from_millis(wait.get()) + self.timing().scale(WAIT_GRACE);
         loop {
@@ -316,13 +316,13 @@ impl Drop for AbandonOnDrop {
 }
 
 /// Converts a finished acquire into its response.
-pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireAnswer) -> Answer {
+pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireStatus) -> Answer {
     let already_released = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
     match answer {
-        AcquireAnswer::Granted { fencing_token, names } => {
+        AcquireStatus::Granted { fencing_token, names } => {
             Ok(Done::Granted(Granted { acquire_id, fencing_token, names }))
         }
-        AcquireAnswer::Ended(reason) => match reason {
+        AcquireStatus::Ended(reason) => match reason {
             EndReason::Held => Err(Reason::LockHeld.into()),
             EndReason::TimedOut => Err(Reason::LockWaitTimeout.into()),
             EndReason::Released => {
@@ -336,7 +336,7 @@ pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireAnswer) -> 
             }
             EndReason::SessionClosed | EndReason::SessionExpired => Err(Rejection::SessionExpired.into()),
         },
-        AcquireAnswer::Queued => Err(error_for_reply(Reply::Acquire(answer))),
+        AcquireStatus::Queued => Err(error_for_reply(Reply::Acquire(answer))),
     }
 }
 

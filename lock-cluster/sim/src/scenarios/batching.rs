@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lock_core::{AcquireAnswer, AcquireId, Command, LockNames, WaitMs};
+use lock_core::{AcquireId, AcquireStatus, Command, LockNames, WaitMs};
 use lock_node::{Batching, LockService};
 use openraft::AsyncRuntime;
 
@@ -58,7 +58,7 @@ async fn acquire(service: LockService<SimRt>, attempt: Attempt) {
     let names = LockNames::parse(&["gate"]).expect("one name");
     let wait = WaitMs::new(10_000).expect("within the limits");
     let acquired = service.acquire(Batching::AtOnce, attempt.session, attempt.id, names, wait).await;
-    assert!(matches!(acquired, Ok(AcquireAnswer::Granted { .. })), "{acquired:?}");
+    assert!(matches!(acquired, Ok(AcquireStatus::Granted { .. })), "{acquired:?}");
 }
 
 /// Sends sixty keep-alives, one per millisecond. Returns the number of log entries, and the median latency of

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use lock_core::limits::TTL_MS_MAX;
 use lock_core::{
-    AcquireAnswer, AcquireId, ClusterTime, Command, Delivery, Label, LockNames, LockState, Reply, SessionId,
+    AcquireId, AcquireStatus, ClusterTime, Command, Delivery, Label, LockNames, LockState, Reply, SessionId,
     TtlMs, WaitMs,
 };
 use uuid::Uuid;
@@ -50,7 +50,7 @@ impl Locks {
             delivery: Delivery::new(0),
         };
         match self.apply(acquire) {
-            Reply::Acquire(AcquireAnswer::Granted { fencing_token, .. }) => Some(fencing_token.get()),
+            Reply::Acquire(AcquireStatus::Granted { fencing_token, .. }) => Some(fencing_token.get()),
             _ => None,
         }
     }

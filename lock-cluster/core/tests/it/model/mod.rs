@@ -88,14 +88,14 @@ impl Acquisition {
         LockNames::new(self.names.clone()).unwrap()
     }
 
-    fn answer(&self) -> AcquireAnswer {
+    fn answer(&self) -> AcquireStatus {
         match &self.status {
-            Status::Waiting => AcquireAnswer::Queued,
+            Status::Waiting => AcquireStatus::Queued,
             Status::Holding { token, .. } => {
-                AcquireAnswer::Granted { fencing_token: FencingToken::new(*token), names: self.lock_names() }
+                AcquireStatus::Granted { fencing_token: FencingToken::new(*token), names: self.lock_names() }
             }
-            Status::Ended(reason) => AcquireAnswer::Ended(*reason),
-            Status::Tombstone => AcquireAnswer::Ended(EndReason::Released),
+            Status::Ended(reason) => AcquireStatus::Ended(*reason),
+            Status::Tombstone => AcquireStatus::Ended(EndReason::Released),
         }
     }
 }
@@ -217,7 +217,7 @@ impl Model {
             status,
         });
         // `apply` replaces this reply once the locks have been granted.
-        Ok(Reply::Acquire(AcquireAnswer::Queued))
+        Ok(Reply::Acquire(AcquireStatus::Queued))
     }
 
     fn abandon(
@@ -235,7 +235,7 @@ impl Model {
         match self.find(session_id, acquire_id).cloned() {
             Some(acquisition) if acquisition.is_active() && acquisition.deliveries.is_empty() => {
                 self.end_acquisition(&acquisition, EndReason::Abandoned, events);
-                Ok(Reply::Acquire(AcquireAnswer::Ended(EndReason::Abandoned)))
+                Ok(Reply::Acquire(AcquireStatus::Ended(EndReason::Abandoned)))
             }
             Some(acquisition) => Ok(Reply::Acquire(acquisition.answer())),
             None if is_acknowledged => Err(Rejection::Acknowledged),

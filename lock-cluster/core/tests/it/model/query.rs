@@ -5,7 +5,7 @@ use lock_core::*;
 use super::{Acquisition, Model, Status};
 
 impl Model {
-    pub(crate) fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireAnswer> {
+    pub(crate) fn acquisition(&self, session_id: SessionId, acquire_id: AcquireId) -> Option<AcquireStatus> {
         self.acquisitions_of(session_id).find(|a| a.acquire_id == acquire_id).map(Acquisition::answer)
     }
 
