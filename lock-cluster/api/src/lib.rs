@@ -1,6 +1,6 @@
 //! The lock cluster's client protocol: its requests, responses and errors.
 //!
-//! * [`Call`] and [`Done`]: a session's five calls, and their responses.
+//! * [`Call`] and [`CallResponse`]: a session's five calls, and their responses.
 //! * [`Problem`]: an error response, which may mean that the outcome is unknown.
 //! * [`LockList`], [`ClusterStatus`], …: the responses for tools and administrators.
 //!
@@ -70,7 +70,8 @@ pub use admin::{
 pub use log::{ActionKind, LogTail, LoggedAction, LoggedEntry};
 pub use problem::{Leader, Problem, Reason};
 pub use session::{
-    Acquire, Answer, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Request, Response,
+    Acquire, Answer, Call, CallResponse, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Request,
+    Response,
 };
 pub use write_deadline::{WRITE_DEADLINE, WriteDeadline};
 

@@ -28,7 +28,7 @@ pub struct Response {
 }
 
 /// The result of a call.
-pub type Answer = Result<Done, Problem>;
+pub type Answer = Result<CallResponse, Problem>;
 
 /// An operation on a session. The client chooses the session's id, a random UUID, and keeps it secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ pub enum Call {
 
 /// The response to a successful call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Done {
+pub enum CallResponse {
     /// The response to [`Call::Open`].
     Opened(Opened),
     /// The response to [`Call::KeepAlive`].

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Call, Done, OpenSession};
+use lock_api::{Call, CallResponse, OpenSession};
 use lock_core::{AcquireId, FencingToken, Label, SessionId, TtlMs};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedMutexGuard;
@@ -165,7 +165,7 @@ async fn open_session(
         outcome = shared.transport.call(deadline + OPEN_GRACE, next_request) => outcome?,
         () = abandoned => return Err(shared.open_timeout_error()),
     };
-    let Done::Opened(opened) = answer? else {
+    let CallResponse::Opened(opened) = answer? else {
         return Err(LockError::unavailable("a member's response does not match the request"));
     };
 

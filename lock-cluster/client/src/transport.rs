@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Answer, BATCHING_DELAY, Call, Done, PATH, PROTOCOL, Problem, Reason};
+use lock_api::{Answer, BATCHING_DELAY, Call, CallResponse, PATH, PROTOCOL, Problem, Reason};
 use reqwest::{Client, Method, RequestBuilder, header};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -226,7 +226,7 @@ impl Transport {
     }
 
     /// Sends a call to one member. Returns the result and when the call was sent.
-    async fn send(&self, node: NodeUrl, call: Call) -> Reply<(Done, Duration)> {
+    async fn send(&self, node: NodeUrl, call: Call) -> Reply<(CallResponse, Duration)> {
         let lazy_pipe = self.lazy_pipe(node);
         let pipe = match lazy_pipe.pipe().await? {
             Ok(pipe) => pipe,
@@ -236,7 +236,7 @@ impl Transport {
         let sent_at = clock::now();
         let started_at = Instant::now();
         let answer = pipe.call(call).await.ok_or("connection closed")?;
-        if let Ok(Done::Opened(_) | Done::KeptAlive(_)) = answer {
+        if let Ok(CallResponse::Opened(_) | CallResponse::KeptAlive(_)) = answer {
             self.answer_time_ms.store(started_at.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lock_api::{Acquire, Call, ClusterStatus, Done, OpenSession};
+use lock_api::{Acquire, Call, CallResponse, ClusterStatus, OpenSession};
 use lock_core::{AcquireId, Label, LockNames, SessionId, TtlMs, WaitMs};
 use openraft::AsyncRuntime;
 use rand::rngs::SmallRng;
@@ -163,7 +163,7 @@ async fn acquire_all(world: &World, rng: &mut SmallRng) -> Result<(), String> {
         world.recorder.record(LAST_CLIENT, Observation::Acquires(attempt, names.clone()));
 
         let acquire = Acquire { acquire_id: attempt.id, names, wait_ms, traceparent: None };
-        if let Done::Granted(granted) = call(Call::Acquire(session, acquire)).await? {
+        if let CallResponse::Granted(granted) = call(Call::Acquire(session, acquire)).await? {
             let verdict = Verdict::Granted(granted.fencing_token.get());
             world.recorder.record(LAST_CLIENT, Observation::Answered(attempt, verdict));
         }

@@ -1,6 +1,6 @@
 //! Tests a pipe (a multiplexed connection) against a slow or silent member, in virtual time.
 
-use lock_api::{Done, Reason, WRITE_DEADLINE};
+use lock_api::{CallResponse, Reason, WRITE_DEADLINE};
 use lock_core::SessionId;
 use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
 use tokio::time::timeout;
@@ -135,7 +135,8 @@ fn pipe_with_successor(reconnect_time: Duration) -> (Pipe, DuplexStream, DuplexS
 #[tokio::test(start_paused = true)]
 async fn a_silent_connection_is_replaced_but_kept_open_and_a_resent_call_only_reports_success() {
     // (the member's response to the resent call, what the caller gets)
-    let cases = [(Ok(Done::Closed), Some(Ok(Done::Closed))), (Err(Reason::Overloaded.into()), None)];
+    let cases =
+        [(Ok(CallResponse::Closed), Some(Ok(CallResponse::Closed))), (Err(Reason::Overloaded.into()), None)];
     for (answer, expected) in cases {
         let (pipe, mut old_connection, mut new_connection) = pipe_with_successor(Duration::ZERO);
         let started_at = Instant::now();

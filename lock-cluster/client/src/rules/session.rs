@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use lock_api::{Answer, Call, Done, Granted, KeepAlive, Problem, Reason};
+use lock_api::{Answer, Call, CallResponse, Granted, KeepAlive, Problem, Reason};
 use lock_core::{AcquireId, SessionId, TtlMs};
 
 use super::ids::{Ids, SeenByCluster};
@@ -132,7 +132,7 @@ impl Session {
                 if let Some(id) = self.pending_acknowledgement.take() {
                     self.ids.acknowledge(id);
                 }
-                if let Done::KeptAlive(alive) = done {
+                if let CallResponse::KeptAlive(alive) = done {
                     self.broken = alive.broken.into_iter().collect();
                 }
             }
@@ -163,7 +163,7 @@ impl Session {
     /// have taken effect. An attempt that has not [finished](Self::has_finished) afterwards must be released.
     pub fn acquired(&mut self, id: AcquireId, answer: Answer, in_doubt: bool) -> Acquired {
         let problem = match answer {
-            Ok(Done::Granted(granted)) => return Acquired::Granted(granted),
+            Ok(CallResponse::Granted(granted)) => return Acquired::Granted(granted),
             Ok(other) => Problem::new(Reason::Other, format!("unexpected response to an acquire: {other:?}")),
             Err(problem) => problem,
         };
@@ -236,7 +236,7 @@ mod tests {
     }
 
     fn keep_alive_response() -> Answer {
-        Ok(Done::KeptAlive(KeptAlive { ttl_ms: TtlMs::new(5_000).unwrap(), broken: Vec::new() }))
+        Ok(CallResponse::KeptAlive(KeptAlive { ttl_ms: TtlMs::new(5_000).unwrap(), broken: Vec::new() }))
     }
 
     #[test]
@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(session.begin(START), None);
         assert!(!session.is_finished());
 
-        assert_eq!(session.released(id, Ok(Done::Released)), Some(Ok(())));
+        assert_eq!(session.released(id, Ok(CallResponse::Released)), Some(Ok(())));
         assert!(session.is_finished());
         assert_eq!(session.keep_alive_at(), START + URGENT_KEEP_ALIVE_INTERVAL);
     }

@@ -59,13 +59,13 @@ async fn serve_calls(connection: DuplexStream, delay: Duration, received: CallLo
         sleep(delay).await;
 
         let answer = Ok(match call {
-            Call::Open(_, open) => Done::Opened(Opened { ttl_ms: open.ttl_ms, created: true }),
+            Call::Open(_, open) => CallResponse::Opened(Opened { ttl_ms: open.ttl_ms, created: true }),
             Call::Acquire(_, lock_api::Acquire { acquire_id, names, .. }) => {
-                Done::Granted(Granted { acquire_id, names, fencing_token: FencingToken::new(1) })
+                CallResponse::Granted(Granted { acquire_id, names, fencing_token: FencingToken::new(1) })
             }
-            Call::Release(..) => Done::Released,
+            Call::Release(..) => CallResponse::Released,
             // The client accepts any successful response to a keep-alive.
-            Call::Close(_) | Call::KeepAlive(..) => Done::Closed,
+            Call::Close(_) | Call::KeepAlive(..) => CallResponse::Closed,
         });
         let mut buffer = bytes::BytesMut::new();
         put(&mut buffer, &lock_api::Response { id, answer }, RESPONSE_BYTES_MAX).unwrap();

@@ -5,7 +5,7 @@ use axum::Json;
 use axum::body::HttpBody;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::StatusCode;
-use lock_api::{Acquire, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Reason};
+use lock_api::{Acquire, Call, CallResponse, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Reason};
 use lock_core::{AcquireId, AcquireStatus, EndReason, SessionId};
 use service_kit::{ApiJson, ApiPath};
 
@@ -44,7 +44,7 @@ pub(crate) async fn open(
     ApiJson(open): ApiJson<OpenSession>,
 ) -> Result<(StatusCode, Json<OwnSession>), ApiError> {
     match api.service.handle(Batching::AtOnce, Call::Open(session_id, open)).await? {
-        Done::Opened(opened) => {
+        CallResponse::Opened(opened) => {
             let status = if opened.created { StatusCode::CREATED } else { StatusCode::OK };
             Ok((status, Json(OwnSession { session_id, opened })))
         }
@@ -78,7 +78,7 @@ pub(crate) async fn keep_alive(
         body
     };
     match api.service.handle(Batching::AtOnce, Call::KeepAlive(session_id, keep_alive)).await? {
-        Done::KeptAlive(alive) => Ok(Json(alive)),
+        CallResponse::KeptAlive(alive) => Ok(Json(alive)),
         other => Err(mismatched_response(&other)),
     }
 }
@@ -146,7 +146,7 @@ pub(crate) async fn acquire(
     let done = acquire_response(acquire_id, answer)
         .map_err(|problem| ApiError::from(problem).with_reason(reason))?;
     match done {
-        Done::Granted(granted) => {
+        CallResponse::Granted(granted) => {
             span.record("fencing_token", granted.fencing_token.get());
             Ok((StatusCode::CREATED, Json(granted)))
         }
@@ -191,7 +191,7 @@ fn already_released_reason(answer: &AcquireStatus) -> Option<&'static str> {
 }
 
 /// Reports a bug: the service returned the response type of another call.
-fn mismatched_response(done: &Done) -> ApiError {
+fn mismatched_response(done: &CallResponse) -> ApiError {
     tracing::error!(?done, "a response does not match its request");
     lock_api::Problem::from(Reason::Internal).into()
 }

@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_api::{
-    Acquire, Answer, Call, Done, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Problem, Reason,
+    Acquire, Answer, Call, CallResponse, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Problem, Reason,
 };
 use lock_core::{
     AcquireId, AcquireStatus, Command, Delivery, EndReason, LockNames, LockState, Rejection, Reply,
@@ -131,12 +131,16 @@ impl<R: ServiceRt> LockService<R> {
         };
 
         match self.propose(batching, command).await? {
-            Reply::SessionOpened { ttl, created } => Ok(Done::Opened(Opened { ttl_ms: ttl, created })),
-            Reply::KeptAlive { ttl, broken } => Ok(Done::KeptAlive(KeptAlive { ttl_ms: ttl, broken })),
-            Reply::SessionClosed => Ok(Done::Closed),
+            Reply::SessionOpened { ttl, created } => {
+                Ok(CallResponse::Opened(Opened { ttl_ms: ttl, created }))
+            }
+            Reply::KeptAlive { ttl, broken } => {
+                Ok(CallResponse::KeptAlive(KeptAlive { ttl_ms: ttl, broken }))
+            }
+            Reply::SessionClosed => Ok(CallResponse::Closed),
             // `Acknowledged` means that the client had already finished with this id, so there is nothing
             // left to release.
-            Reply::Released | Reply::Refused(Rejection::Acknowledged) => Ok(Done::Released),
+            Reply::Released | Reply::Refused(Rejection::Acknowledged) => Ok(CallResponse::Released),
             reply => Err(error_for_reply(reply)),
         }
     }
@@ -320,7 +324,7 @@ pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireStatus) -> 
     let already_released = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
     match answer {
         AcquireStatus::Granted { fencing_token, names } => {
-            Ok(Done::Granted(Granted { acquire_id, fencing_token, names }))
+            Ok(CallResponse::Granted(Granted { acquire_id, fencing_token, names }))
         }
         AcquireStatus::Ended(reason) => match reason {
             EndReason::Held => Err(Reason::LockHeld.into()),

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use lock_api::frame::{FrameReader, decode, put};
-use lock_api::{Acquire, Answer, Call, Done, KeepAlive, OpenSession, PROTOCOL, Reason, Request, Response};
+use lock_api::{
+    Acquire, Answer, Call, CallResponse, KeepAlive, OpenSession, PROTOCOL, Reason, Request, Response,
+};
 use lock_core::{AcquireId, Label, LockNames, SessionId, TtlMs, WaitMs};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -133,10 +135,10 @@ async fn over_http(cluster: &Cluster, url: &str, call: &Call) -> Normalized {
 /// Sends the call through the pipe, and maps its result to the equivalent HTTP status.
 async fn over_pipe(pipe: &mut RawPipe, call: Call) -> Normalized {
     let (status, body) = match pipe.round_trip(call).await {
-        Ok(Done::Opened(opened)) => (if opened.created { 201 } else { 200 }, json!(opened)),
-        Ok(Done::KeptAlive(alive)) => (200, json!(alive)),
-        Ok(Done::Granted(granted)) => (201, json!(granted)),
-        Ok(Done::Closed | Done::Released) => (204, Value::Null),
+        Ok(CallResponse::Opened(opened)) => (if opened.created { 201 } else { 200 }, json!(opened)),
+        Ok(CallResponse::KeptAlive(alive)) => (200, json!(alive)),
+        Ok(CallResponse::Granted(granted)) => (201, json!(granted)),
+        Ok(CallResponse::Closed | CallResponse::Released) => (204, Value::Null),
         Err(problem) => (problem.reason.status(), json!(problem)),
     };
     Normalized {
@@ -238,7 +240,7 @@ async fn responses_can_arrive_out_of_order_and_closing_a_pipe_abandons_its_waits
 
     session.release(1).await.expect(204);
     let response = pipe.next().await.expect("an answer");
-    let Ok(Done::Granted(granted)) = response.answer else { panic!("{response:?}") };
+    let Ok(CallResponse::Granted(granted)) = response.answer else { panic!("{response:?}") };
     assert_eq!(response.id, 2);
 
     // The client disconnects with one grant received, and one acquire still waiting.

@@ -70,7 +70,7 @@ impl Caller {
         call: &Call,
         hedge_after: Duration,
         give_up: impl FnMut() -> bool,
-    ) -> Option<CallOutcome<lock_api::Done>> {
+    ) -> Option<CallOutcome<lock_api::CallResponse>> {
         let kind = match call {
             Call::Open(..) => "open",
             Call::KeepAlive(..) => "keep-alive",

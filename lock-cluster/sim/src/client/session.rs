@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Call, Done, KeepAlive, OpenSession, Reason};
+use lock_api::{Call, CallResponse, KeepAlive, OpenSession, Reason};
 use lock_client::rules;
 use lock_core::{Label, SessionId, TtlMs};
 use openraft::AsyncRuntime;
@@ -48,7 +48,7 @@ impl Session {
         let id = SessionId::new(Uuid::from_u128(caller.random(0..u64::MAX).into()));
         let open = Call::Open(id, OpenSession { ttl_ms, label: Label::default(), token_floor: None });
         let outcome = caller.call(&open, SESSION_HEDGE_AFTER, give_up).await?;
-        assert!(matches!(outcome.response, Ok(Done::Opened(_))), "{:?}", outcome.response);
+        assert!(matches!(outcome.response, Ok(CallResponse::Opened(_))), "{:?}", outcome.response);
 
         let rules = rules::Session::new(id, ttl_ms, outcome.sent_at);
         let inner = Inner { deadline_ns: true_ns_at(rules.lost_at()), rules, is_loss_recorded: false };

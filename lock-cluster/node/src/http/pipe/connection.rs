@@ -177,7 +177,7 @@ mod tests {
     use std::pin::Pin;
     use std::task::{Context, Poll};
 
-    use lock_api::{Done, WRITE_DEADLINE};
+    use lock_api::{CallResponse, WRITE_DEADLINE};
     use lock_core::SessionId;
     use tokio::io::{AsyncReadExt as _, DuplexStream, duplex, empty, sink};
     use tokio::sync::Notify;
@@ -202,7 +202,7 @@ mod tests {
     }
 
     async fn succeed(_: Call) -> Answer {
-        Ok(Done::Closed)
+        Ok(CallResponse::Closed)
     }
 
     fn ignore_busy(_: bool) {}
@@ -277,7 +277,7 @@ mod tests {
         let gate = tokio::sync::Semaphore::new(0);
         let handle = async |_: Call| {
             let _ = gate.acquire().await;
-            Ok(Done::Closed)
+            Ok(CallResponse::Closed)
         };
         let open_gate = async {
             sleep(Duration::from_millis(1)).await;
@@ -302,7 +302,7 @@ mod tests {
         let set_busy = |is_busy| changes.borrow_mut().push(is_busy);
         let handle = async |_: Call| {
             tokio::task::yield_now().await;
-            Ok(Done::Closed)
+            Ok(CallResponse::Closed)
         };
         run_calls(reader_of(&requests), sink(), ready(()), set_busy, handle).await.unwrap();
         assert_eq!(changes.into_inner(), [true, false]);
@@ -321,14 +321,14 @@ mod tests {
         let handle = async |_: Call| {
             call_began.notify_one();
             close_began.notified().await;
-            Ok(Done::Closed)
+            Ok(CallResponse::Closed)
         };
         let mut written: Vec<u8> = Vec::new();
         run_calls(reader_of(&requests), &mut written, closing, ignore_busy, handle).await.unwrap();
 
         let mut responses = FrameReader::new(written.as_slice());
         let frame = responses.next(RESPONSE_BYTES_MAX).await.unwrap().expect("the call gets a response");
-        assert_eq!(decode::<Response>(&frame).unwrap(), Response { id: 1, answer: Ok(Done::Closed) });
+        assert_eq!(decode::<Response>(&frame).unwrap(), Response { id: 1, answer: Ok(CallResponse::Closed) });
 
         // A client that disconnects also ends the pipe without an error.
         run_calls(FrameReader::new(empty()), sink(), pending(), ignore_busy, succeed).await.unwrap();
