@@ -70,7 +70,7 @@ pub use admin::{
 pub use log::{ActionKind, LogTail, LoggedAction, LoggedEntry};
 pub use problem::{Leader, Problem, Reason};
 pub use session::{
-    Acquire, Answer, Call, CallResponse, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Request,
+    Acquire, Call, CallResponse, CallResult, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Request,
     Response,
 };
 pub use write_deadline::{WRITE_DEADLINE, WriteDeadline};

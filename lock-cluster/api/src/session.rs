@@ -24,11 +24,11 @@ pub struct Response {
     /// The correlation id of the [`Request`].
     pub id: u64,
     /// The call's result.
-    pub answer: Answer,
+    pub result: CallResult,
 }
 
 /// The result of a call.
-pub type Answer = Result<CallResponse, Problem>;
+pub type CallResult = Result<CallResponse, Problem>;
 
 /// An operation on a session. The client chooses the session's id, a random UUID, and keeps it secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,7 +173,7 @@ mod tests {
 
         let leader = Some(Leader { id: 2, client_url: "u".to_owned() });
         let problem = Problem { reason: Reason::NotLeader, detail: "x".to_owned(), leader };
-        let redirect = Response { id: 1, answer: Err(problem) };
+        let redirect = Response { id: 1, result: Err(problem) };
         // The id, `Err`, `NotLeader`, the detail, `Some`, the leader's id and its URL.
         assert_eq!(postcard::to_stdvec(&redirect).unwrap(), [1, 1, 0, 1, b'x', 1, 2, 1, b'u']);
     }

@@ -25,7 +25,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use lock_api::frame::{FrameReader, decode, put, put_raw};
 use lock_api::{
-    Answer, Call, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Request, Response, SILENCE_MAX, WriteDeadline,
+    Call, CallResult, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Request, Response, SILENCE_MAX, WriteDeadline,
 };
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, split};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -44,7 +44,7 @@ const WRITE_BUFFER_BYTES_MAX: usize = 256 << 10;
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A call that is not sent yet, and the channel for its response.
-type QueuedCall = (Call, oneshot::Sender<Answer>);
+type QueuedCall = (Call, oneshot::Sender<CallResult>);
 
 /// A multiplexed connection to a member. Closed on drop.
 #[derive(Debug)]
@@ -89,7 +89,7 @@ impl Pipe {
 
     /// Makes a call. Returns `None` if its outcome is unknown, as when the connection ends before the
     /// response.
-    pub(crate) async fn call(&self, call: Call) -> Option<Answer> {
+    pub(crate) async fn call(&self, call: Call) -> Option<CallResult> {
         let (answer_tx, answer_rx) = oneshot::channel();
         self.calls.send((call, answer_tx)).await.ok()?;
         answer_rx.await.ok()
@@ -107,7 +107,7 @@ struct PendingCalls {
 /// A call that awaits its response. The request is kept so that it can be resent.
 struct InFlightCall {
     request: Request,
-    answer_tx: oneshot::Sender<Answer>,
+    answer_tx: oneshot::Sender<CallResult>,
 }
 
 /// Drives the pipe across reconnects, until a connection fails without a replacement.
@@ -251,18 +251,18 @@ impl Silence {
 
 /// Passes a response to its caller. `resent_ids` are the calls that began on an earlier connection.
 fn deliver(
-    Response { id, answer }: Response,
+    Response { id, result }: Response,
     in_flight: &mut BTreeMap<u64, InFlightCall>,
     resent_ids: RangeToInclusive<u64>,
 ) {
     let Some(call) = in_flight.remove(&id) else { return };
     // If a resent call is rejected, the original's outcome is still unknown. Dropping the sender makes
     // `Pipe::call` return `None`.
-    if answer.is_err() && resent_ids.contains(&id) {
+    if result.is_err() && resent_ids.contains(&id) {
         return;
     }
     // The caller may have stopped waiting.
-    let _ = call.answer_tx.send(answer);
+    let _ = call.answer_tx.send(result);
 }
 
 #[cfg(test)]

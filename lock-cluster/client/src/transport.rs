@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lock_api::{Answer, BATCHING_DELAY, Call, CallResponse, PATH, PROTOCOL, Problem, Reason};
+use lock_api::{BATCHING_DELAY, Call, CallResponse, CallResult, PATH, PROTOCOL, Problem, Reason};
 use reqwest::{Client, Method, RequestBuilder, header};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -52,7 +52,7 @@ pub(crate) struct FinalReply<T> {
 /// The [`FinalReply`] to a session's call, with the time from which a lease can be counted.
 #[derive(Debug)]
 pub(crate) struct CallOutcome {
-    pub(crate) answer: Answer,
+    pub(crate) answer: CallResult,
     pub(crate) in_doubt: bool,
     /// When the successful request was sent, by [`clock::now`]. With hedging, that need not be the latest
     /// request. Zero after an error.

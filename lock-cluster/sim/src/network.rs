@@ -90,7 +90,7 @@ pub(crate) type MessageKind = &'static str;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
     Call = 1,
-    Answer,
+    CallResult,
     HangUp,
 }
 
@@ -334,7 +334,7 @@ impl Call {
             if let Select2::Second(response) = SimRt::select2(Box::pin(cancelled), work).await {
                 let send_response = async move {
                     if !response_network.is_forgotten(flow)
-                        && let Some(delay) = response_network.send(path.reversed(), kind, Step::Answer)
+                        && let Some(delay) = response_network.send(path.reversed(), kind, Step::CallResult)
                     {
                         SimRt::sleep(delay).await;
                         let _ = response_tx.send(response);

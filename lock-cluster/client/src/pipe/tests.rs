@@ -143,7 +143,7 @@ async fn a_silent_connection_is_replaced_but_kept_open_and_a_resent_call_only_re
         let respond = async {
             expect_call(&mut FrameReader::new(&mut new_connection)).await;
             let mut frame = BytesMut::new();
-            put(&mut frame, &Response { id: 1, answer: answer.clone() }, RESPONSE_BYTES_MAX).unwrap();
+            put(&mut frame, &Response { id: 1, result: answer.clone() }, RESPONSE_BYTES_MAX).unwrap();
             new_connection.write_all(&frame).await.unwrap();
         };
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use lock_api::{Answer, Call, CallResponse, Granted, KeepAlive, Problem, Reason};
+use lock_api::{Call, CallResponse, CallResult, Granted, KeepAlive, Problem, Reason};
 use lock_core::{AcquireId, SessionId, TtlMs};
 
 use super::ids::{Ids, SeenByCluster};
@@ -121,7 +121,7 @@ impl Session {
     }
 
     /// Handles the response to the keep-alive that was sent at `sent_at`.
-    pub fn kept_alive(&mut self, sent_at: Duration, now: Duration, answer: Answer) {
+    pub fn kept_alive(&mut self, sent_at: Duration, now: Duration, answer: CallResult) {
         match answer {
             // Too late: callers may have seen the loss already.
             _ if self.is_lost(now) => self.lose(),
@@ -161,7 +161,7 @@ impl Session {
 
     /// Handles the response to an acquire. `in_doubt` means that an earlier request for the same call may
     /// have taken effect. An attempt that has not [finished](Self::has_finished) afterwards must be released.
-    pub fn acquired(&mut self, id: AcquireId, answer: Answer, in_doubt: bool) -> Acquired {
+    pub fn acquired(&mut self, id: AcquireId, answer: CallResult, in_doubt: bool) -> Acquired {
         let problem = match answer {
             Ok(CallResponse::Granted(granted)) => return Acquired::Granted(granted),
             Ok(other) => Problem::new(Reason::Other, format!("unexpected response to an acquire: {other:?}")),
@@ -198,7 +198,7 @@ impl Session {
     ///
     /// The cluster also accepts the release of an id that it has never seen. An acquire with this id that
     /// arrives later is then not granted.
-    pub fn released(&mut self, id: AcquireId, answer: Answer) -> Option<Result<(), Problem>> {
+    pub fn released(&mut self, id: AcquireId, answer: CallResult) -> Option<Result<(), Problem>> {
         match answer {
             // `NotHeld` counts as success: the attempt holds nothing either way.
             Ok(_) | Err(Problem { reason: Reason::NotHeld, .. }) => {
@@ -235,7 +235,7 @@ mod tests {
         Session::new(ID, TtlMs::new(5_000).unwrap(), START)
     }
 
-    fn keep_alive_response() -> Answer {
+    fn keep_alive_response() -> CallResult {
         Ok(CallResponse::KeptAlive(KeptAlive { ttl_ms: TtlMs::new(5_000).unwrap(), broken: Vec::new() }))
     }
 

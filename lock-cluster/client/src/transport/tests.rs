@@ -68,7 +68,7 @@ async fn serve_calls(connection: DuplexStream, delay: Duration, received: CallLo
             Call::Close(_) | Call::KeepAlive(..) => CallResponse::Closed,
         });
         let mut buffer = bytes::BytesMut::new();
-        put(&mut buffer, &lock_api::Response { id, answer }, RESPONSE_BYTES_MAX).unwrap();
+        put(&mut buffer, &lock_api::Response { id, result: answer }, RESPONSE_BYTES_MAX).unwrap();
         writer.write_all(&buffer).await.unwrap();
     }
 }

@@ -89,7 +89,7 @@ impl Api {
 
     /// Handles a call as if it were the only one on a pipe.
     #[cfg(test)]
-    pub(crate) async fn call_over_pipe(&self, call: lock_api::Call) -> lock_api::Answer {
+    pub(crate) async fn call_over_pipe(&self, call: lock_api::Call) -> lock_api::CallResult {
         pipe::handle_call(self, &waiter_limit::PipePermit::default(), crate::service::Batching::AtOnce, call)
             .await
     }

@@ -29,7 +29,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_api::{
-    Acquire, Answer, Call, CallResponse, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Problem, Reason,
+    Acquire, Call, CallResponse, CallResult, Granted, KeepAlive, KeptAlive, OpenSession, Opened, Problem,
+    Reason,
 };
 use lock_core::{
     AcquireId, AcquireStatus, Command, Delivery, EndReason, LockNames, LockState, Rejection, Reply,
@@ -110,7 +111,7 @@ impl<R: ServiceRt> LockService<R> {
     }
 
     /// Handles one client call. Dropping an acquire's future abandons the acquire.
-    pub async fn handle(&self, batching: Batching, call: Call) -> Answer {
+    pub async fn handle(&self, batching: Batching, call: Call) -> CallResult {
         let command = match call {
             Call::Open(session_id, OpenSession { ttl_ms: ttl, label, token_floor }) => {
                 if let Some(floor) = token_floor {
@@ -320,7 +321,7 @@ impl Drop for AbandonOnDrop {
 }
 
 /// Converts a finished acquire into its response.
-pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireStatus) -> Answer {
+pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireStatus) -> CallResult {
     let already_released = |detail| Err(Problem::new(Reason::AlreadyReleased, detail));
     match answer {
         AcquireStatus::Granted { fencing_token, names } => {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use lock_api::frame::{FrameReader, decode, put};
 use lock_api::{
-    Acquire, Answer, Call, CallResponse, KeepAlive, OpenSession, PROTOCOL, Reason, Request, Response,
+    Acquire, Call, CallResponse, CallResult, KeepAlive, OpenSession, PROTOCOL, Reason, Request, Response,
 };
 use lock_core::{AcquireId, Label, LockNames, SessionId, TtlMs, WaitMs};
 use reqwest::Method;
@@ -72,9 +72,9 @@ impl RawPipe {
     }
 
     /// Sends a call, and waits for its result. No other response may arrive first.
-    async fn round_trip(&mut self, call: Call) -> Answer {
+    async fn round_trip(&mut self, call: Call) -> CallResult {
         self.call(1, call).await;
-        let Response { id, answer } = self.next().await.expect("an answer");
+        let Response { id, result: answer } = self.next().await.expect("an answer");
         assert_eq!(id, 1);
         answer
     }
@@ -236,11 +236,11 @@ async fn responses_can_arrive_out_of_order_and_closing_a_pipe_abandons_its_waits
     pipe.call(4, acquire(id_of(&session), 4, &["free"], 0)).await;
     let response = pipe.next().await.expect("an answer");
     assert_eq!(response.id, 4, "{response:?}");
-    assert!(response.answer.is_ok(), "{response:?}");
+    assert!(response.result.is_ok(), "{response:?}");
 
     session.release(1).await.expect(204);
     let response = pipe.next().await.expect("an answer");
-    let Ok(CallResponse::Granted(granted)) = response.answer else { panic!("{response:?}") };
+    let Ok(CallResponse::Granted(granted)) = response.result else { panic!("{response:?}") };
     assert_eq!(response.id, 2);
 
     // The client disconnects with one grant received, and one acquire still waiting.
@@ -319,7 +319,7 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
     let excess_acquire = acquire(id_of(&holder), 2, &["another"], 0);
     pipe.call(0, excess_acquire.clone()).await;
     let response = pipe.next().await.expect("an answer");
-    let problem = response.answer.expect_err("a refusal");
+    let problem = response.result.expect_err("a refusal");
     assert_eq!(response.id, 0);
     assert_eq!(problem.reason, Reason::Overloaded);
 
@@ -328,7 +328,7 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
     let keep_alive = Call::KeepAlive(id_of(&holder), KeepAlive::default());
     pipe.call(0, keep_alive).await;
     let response = pipe.next().await.expect("an answer");
-    assert!(response.answer.is_ok(), "{response:?}");
+    assert!(response.result.is_ok(), "{response:?}");
     let all_are_waiting =
         || async { (cluster.counts().await.waiters == ACQUIRES_MAX as usize).then_some(()) };
     testkit::eventually(DEADLINE, "all acquires to be queued", all_are_waiting).await;
@@ -342,7 +342,7 @@ async fn a_pipe_at_its_acquire_limit_rejects_acquires_but_serves_keep_alives() {
     // Now there is room for one more acquire.
     pipe.call(0, excess_acquire).await;
     let response = pipe.next().await.expect("an answer");
-    assert!(response.answer.is_ok(), "{response:?}");
+    assert!(response.result.is_ok(), "{response:?}");
 }
 
 /// Waits for a real deadline. `WriteDeadline` and `http::pipe::connection` test the rules with a paused
@@ -388,7 +388,7 @@ async fn a_node_that_stops_tells_its_pipes_and_does_not_wait_for_them() {
 
     timeout(BEFORE_EXPIRY, cluster.stop(0)).await.expect("the node stops in time");
     let response = waiting_pipe.next().await.expect("an answer");
-    assert_eq!(response.answer.expect_err("no grant").reason, Reason::ShuttingDown);
+    assert_eq!(response.result.expect_err("no grant").reason, Reason::ShuttingDown);
     assert!(waiting_pipe.next().await.is_none());
     assert!(idle_pipe.next().await.is_none());
 }

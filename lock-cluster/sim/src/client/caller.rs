@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, select_all};
-use lock_api::{Answer, Call, Problem, Reason};
+use lock_api::{Call, CallResult, Problem, Reason};
 use lock_client::rules::{NodeUrl, Nodes, Route};
 use lock_node::Batching;
 use openraft::AsyncRuntime;
@@ -79,7 +79,7 @@ impl Caller {
             Call::Release(..) => "release",
         };
         let call = call.clone();
-        let serve = move |member: &Member| -> BoxFuture<'static, Answer> {
+        let serve = move |member: &Member| -> BoxFuture<'static, CallResult> {
             let service = member.service().clone();
             let call = call.clone();
             Box::pin(async move { service.handle(Batching::AtOnce, call).await })

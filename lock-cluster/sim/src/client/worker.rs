@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_api::{Acquire, Answer, Call, CallResponse, Reason};
+use lock_api::{Acquire, Call, CallResponse, CallResult, Reason};
 use lock_core::{AcquireId, LockNames, WaitMs};
 use openraft::AsyncRuntime;
 use openraft_rt::Select2;
@@ -190,7 +190,7 @@ impl AttemptRunner<'_> {
 }
 
 /// Classifies the response to an acquire. Returns `None` if the session expired.
-fn classify(response: &Answer) -> Option<Verdict> {
+fn classify(response: &CallResult) -> Option<Verdict> {
     Some(match response {
         Ok(CallResponse::Granted(granted)) => Verdict::Granted(granted.fencing_token.get()),
         Ok(other) => panic!("an acquire was answered with {other:?}"),

@@ -79,7 +79,7 @@ where
         let flow = connection.flow;
         if let Some(member) = connection.member() {
             let responses =
-                OrderedSender::new(response_tx, network.clone(), path.reversed(), flow, Step::Answer);
+                OrderedSender::new(response_tx, network.clone(), path.reversed(), flow, Step::CallResult);
             drop(Scope::spawn(Some(member.scope().clone()), serve(member.raft(), request_rx, responses)));
         }
         Self {

@@ -15,7 +15,7 @@ use bytes::BytesMut;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use lock_api::frame::{FrameReader, decode, put, put_raw};
 use lock_api::{
-    Answer, Call, Problem, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Reason, Request, Response, SILENCE_MAX,
+    Call, CallResult, Problem, REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, Reason, Request, Response, SILENCE_MAX,
     WriteDeadline,
 };
 use service_kit::Slot;
@@ -68,7 +68,7 @@ pub(in crate::http) async fn handle_call(
     pipe_permit: &PipePermit,
     batching: Batching,
     call: Call,
-) -> Answer {
+) -> CallResult {
     let histogram = api.pipes.histogram_for(&call);
     let started_at = Instant::now();
     let execute = async {
@@ -78,14 +78,14 @@ pub(in crate::http) async fn handle_call(
         };
         api.service.handle(batching, call).await
     };
-    let answer = execute.await;
+    let result = execute.await;
     histogram.observe(started_at.elapsed().as_secs_f64());
-    answer
+    result
 }
 
 /// Serves requests until the client disconnects or violates the protocol, or until `closing` resolves and all
 /// responses are written. Calls `set_busy` when the pipe changes between idle and having in-flight calls.
-async fn run_calls<A: Future<Output = Answer>>(
+async fn run_calls<A: Future<Output = CallResult>>(
     mut reader: FrameReader<impl AsyncRead + Unpin>,
     mut writer: impl AsyncWrite + Unpin,
     closing: impl Future<Output = ()>,
@@ -162,12 +162,12 @@ fn calls_max(call: &Call) -> usize {
 /// Returns the response to a call beyond [`calls_max`].
 fn overloaded(id: u64) -> Response {
     let detail = "too many concurrent calls on this connection, so this one was not executed; retry later";
-    Response { id, answer: Err(Problem::new(Reason::Overloaded, detail)) }
+    Response { id, result: Err(Problem::new(Reason::Overloaded, detail)) }
 }
 
 /// Labels a call's result with its request id, because calls finish in any order.
-async fn respond(id: u64, answer: impl Future<Output = Answer>) -> Response {
-    Response { id, answer: answer.await }
+async fn respond(id: u64, result: impl Future<Output = CallResult>) -> Response {
+    Response { id, result: result.await }
 }
 
 #[cfg(test)]
@@ -201,7 +201,7 @@ mod tests {
         FrameReader::new(member_end).after(&frames)
     }
 
-    async fn succeed(_: Call) -> Answer {
+    async fn succeed(_: Call) -> CallResult {
         Ok(CallResponse::Closed)
     }
 
@@ -328,7 +328,7 @@ mod tests {
 
         let mut responses = FrameReader::new(written.as_slice());
         let frame = responses.next(RESPONSE_BYTES_MAX).await.unwrap().expect("the call gets a response");
-        assert_eq!(decode::<Response>(&frame).unwrap(), Response { id: 1, answer: Ok(CallResponse::Closed) });
+        assert_eq!(decode::<Response>(&frame).unwrap(), Response { id: 1, result: Ok(CallResponse::Closed) });
 
         // A client that disconnects also ends the pipe without an error.
         run_calls(FrameReader::new(empty()), sink(), pending(), ignore_busy, succeed).await.unwrap();
