@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use reqwest::header::{HeaderMap, HeaderValue};
-use service_kit::breakpoints::Orders;
+use service_kit::breakpoints::BreakpointSettings;
 use ticketing_types::header::BREAKPOINTS;
 use ticketing_types::stepping::{Report, Step};
 use tokio::sync::Mutex;
@@ -116,17 +116,17 @@ impl<T: Send + 'static> Stepper<T> {
 
     /// Lets the request run to its end, and returns its result.
     pub async fn finish(self) -> Result<T, ShopError> {
-        self.breakpoint.update(Orders::default()).await?;
+        self.breakpoint.update(BreakpointSettings::default()).await?;
         Ok(self.request.await.expect("a buyer does not panic"))
     }
 }
 
 impl Stop {
     /// Returns the breakpoint settings, which the shop's API calls orders.
-    fn orders(self) -> Orders {
+    fn orders(self) -> BreakpointSettings {
         let (Self::KeepingLock(step) | Self::LosingLock(step)) = self;
         let pause = matches!(self, Self::LosingLock(_));
-        Orders { wait_at: vec![step.to_owned()], pause, drop_reply_at: None }
+        BreakpointSettings { wait_at: vec![step.to_owned()], pause, drop_reply_at: None }
     }
 }
 
@@ -137,7 +137,7 @@ struct Breakpoint {
     name: String,
     /// The breakpoint's settings; the default ones release the request. The mutex stays locked during a send,
     /// so that a stale renewal cannot overwrite newer settings.
-    orders: Mutex<Orders>,
+    orders: Mutex<BreakpointSettings>,
 }
 
 impl Breakpoint {
@@ -147,7 +147,7 @@ impl Breakpoint {
     }
 
     /// Replaces the settings, and sends them at once.
-    async fn update(&self, orders: Orders) -> Result<(), ShopError> {
+    async fn update(&self, orders: BreakpointSettings) -> Result<(), ShopError> {
         *self.orders.lock().await = orders;
         self.send(&self.shop).await.map(drop)
     }
@@ -159,6 +159,6 @@ impl Breakpoint {
         while dropped.run_until_cancelled(sleep(RENEWAL_INTERVAL)).await.is_some() {
             let _ = self.send(&shop).await;
         }
-        let _ = shop.order(&self.name, &Orders::default()).await;
+        let _ = shop.order(&self.name, &BreakpointSettings::default()).await;
     }
 }

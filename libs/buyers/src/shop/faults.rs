@@ -6,7 +6,7 @@
 use reqwest::Method;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-use service_kit::breakpoints::Orders;
+use service_kit::breakpoints::BreakpointSettings;
 use ticketing_types::stepping::Step;
 
 use super::{Shop, ShopError};
@@ -38,7 +38,7 @@ impl Shop {
 
     /// Sets or renews the breakpoints with this name. If their request is waiting, returns the step that it
     /// stopped after.
-    pub async fn order(&self, name: &str, orders: &Orders) -> Result<Option<Step>, ShopError> {
+    pub async fn order(&self, name: &str, orders: &BreakpointSettings) -> Result<Option<Step>, ShopError> {
         let request = self.request(Method::PUT, &format!("/v1/breakpoints/{name}"));
         self.send("setting a breakpoint", request.json(orders)).await
     }

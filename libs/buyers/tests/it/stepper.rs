@@ -8,7 +8,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::routing::put;
 use buyers::{Shop, ShopError, Stepper, Stop};
-use service_kit::breakpoints::Orders;
+use service_kit::breakpoints::BreakpointSettings;
 use ticketing_types::stepping::Step;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
@@ -16,18 +16,18 @@ use tokio::time::timeout;
 
 use crate::DEADLINE;
 
-/// A mock shop that records the breakpoint settings ([`Orders`]) it receives. It always responds that no
+/// A mock shop that records the breakpoint settings ([`BreakpointSettings`]) it receives. It always responds that no
 /// request has reached the breakpoint.
 struct Recorder {
     shop: Shop,
-    orders: watch::Receiver<Vec<Orders>>,
+    orders: watch::Receiver<Vec<BreakpointSettings>>,
 }
 
 impl Recorder {
     /// Starts a mock that responds to every breakpoint request with this status.
     async fn start(status: StatusCode) -> Self {
         let (orders_tx, orders) = watch::channel(Vec::new());
-        let handler = move |Json(orders): Json<Orders>| async move {
+        let handler = move |Json(orders): Json<BreakpointSettings>| async move {
             orders_tx.send_modify(|history| history.push(orders));
             (status, Json(None::<Step>))
         };
@@ -41,7 +41,7 @@ impl Recorder {
     }
 
     /// Waits until the shop has received these orders this many times.
-    async fn wait_for_orders(&mut self, orders: &Orders, times: usize) {
+    async fn wait_for_orders(&mut self, orders: &BreakpointSettings, times: usize) {
         let received =
             self.orders.wait_for(|history| history.iter().filter(|entry| *entry == orders).count() >= times);
         let is_received = matches!(timeout(DEADLINE, received).await, Ok(Ok(_)));
@@ -50,8 +50,8 @@ impl Recorder {
 }
 
 /// Returns the settings that stop a request after this step, without pausing its keep-alives.
-fn wait_at(step: &str) -> Orders {
-    Orders { wait_at: vec![step.to_owned()], pause: false, drop_reply_at: None }
+fn wait_at(step: &str) -> BreakpointSettings {
+    BreakpointSettings { wait_at: vec![step.to_owned()], pause: false, drop_reply_at: None }
 }
 
 #[tokio::test]
@@ -69,12 +69,12 @@ async fn the_latest_breakpoint_is_renewed_until_the_stepper_is_dropped() {
 
     // The new settings arrive twice: immediately, and as a renewal.
     stepper.run_to(Stop::LosingLock("read")).await.expect("new orders");
-    recorder.wait_for_orders(&Orders { pause: true, ..wait_at("read") }, 2).await;
-    assert!(!recorder.orders.borrow().contains(&Orders::default()));
+    recorder.wait_for_orders(&BreakpointSettings { pause: true, ..wait_at("read") }, 2).await;
+    assert!(!recorder.orders.borrow().contains(&BreakpointSettings::default()));
 
     // The default settings remove the breakpoint.
     drop(stepper);
-    recorder.wait_for_orders(&Orders::default(), 1).await;
+    recorder.wait_for_orders(&BreakpointSettings::default(), 1).await;
     timeout(DEADLINE, alive_rx)
         .await
         .expect("the request is stopped")
@@ -94,7 +94,7 @@ async fn a_refused_breakpoint_is_removed_and_its_request_is_not_sent() {
 
     assert!(matches!(result, Err(ShopError::Refused { status: 403, .. })), "{result:?}");
     assert!(!is_sent);
-    recorder.wait_for_orders(&Orders::default(), 1).await;
+    recorder.wait_for_orders(&BreakpointSettings::default(), 1).await;
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Breakpoints: places at which one chosen request waits until it is released, as in a debugger.
 //!
-//! A controller, such as a test, sends named settings, called [`Orders`], to every instance
+//! A controller, such as a test, sends named settings, called [`BreakpointSettings`], to every instance
 //! (`PUT /v1/breakpoints/{name}`), and then a request with the header `Breakpoints: <name>`. The request
 //! waits at a breakpoint for as long as the settings list it. The `PUT` response reports what the waiting
 //! request observed, and how long it has waited. Every [fault point](crate::experiments::faults) is also a
@@ -32,7 +32,8 @@ const NAMES_MAX: usize = 256;
 /// A request's breakpoint settings. The defaults release the request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Orders {
+#[schema(as = Orders)]
+pub struct BreakpointSettings {
     /// The breakpoints at which the request waits.
     pub wait_at: Vec<String>,
     /// Whether a waiting request also stops renewing its lock.
@@ -44,7 +45,7 @@ pub struct Orders {
 /// The settings under one name, and the progress of the request that uses them.
 #[derive(Debug)]
 struct State {
-    orders: Orders,
+    orders: BreakpointSettings,
     valid_until: Instant,
     last_stop: Option<Stop>,
     has_dropped_reply: bool,
@@ -90,7 +91,11 @@ impl Breakpoints {
     /// Replaces the settings for `name`. If a request is still waiting, returns what it observed. A JSON
     /// object gains two fields: `waited_us`, which lets a controller order steps across processes without
     /// comparing their clocks, and `waiting`, the number of requests waiting under this name.
-    pub(crate) fn configure(&self, name: String, orders: Orders) -> Result<Option<Value>, Problem> {
+    pub(crate) fn configure(
+        &self,
+        name: String,
+        orders: BreakpointSettings,
+    ) -> Result<Option<Value>, Problem> {
         let mut states = self.states();
         let valid_until = Instant::now() + LEASE;
         states.retain(|_, state| state.borrow().is_valid());
@@ -207,7 +212,7 @@ mod tests {
     use super::*;
 
     fn configure(breakpoints: &Breakpoints, wait_at: &str, pause: bool) -> Option<Value> {
-        let orders = Orders { wait_at: vec![wait_at.to_owned()], pause, drop_reply_at: None };
+        let orders = BreakpointSettings { wait_at: vec![wait_at.to_owned()], pause, drop_reply_at: None };
         breakpoints.configure("ana".to_owned(), orders).expect("the only name")
     }
 
@@ -255,8 +260,8 @@ mod tests {
     #[test]
     fn the_number_of_names_is_limited() {
         let breakpoints = Breakpoints::default();
-        let accepted =
-            (0..=NAMES_MAX).filter(|n| breakpoints.configure(n.to_string(), Orders::default()).is_ok());
+        let accepted = (0..=NAMES_MAX)
+            .filter(|n| breakpoints.configure(n.to_string(), BreakpointSettings::default()).is_ok());
         assert_eq!(accepted.count(), NAMES_MAX);
     }
 }

@@ -30,7 +30,7 @@ use futures::future::try_join_all;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
-use crate::experiments::breakpoints::{BREAKPOINTS, Breakpoints, Controlled, Orders};
+use crate::experiments::breakpoints::{BREAKPOINTS, BreakpointSettings, Breakpoints, Controlled};
 use crate::experiments::fault_syntax::{Effect, FaultSpec};
 use crate::observing::telemetry::rules::INJECTED_FAULTS;
 use crate::serving::extract::{ApiJson, ApiPath, parse_header};
@@ -424,7 +424,7 @@ async fn disarm(
 async fn set_breakpoints(
     State(faults): State<Faults>,
     ApiPath(name): ApiPath<String>,
-    ApiJson(orders): ApiJson<Orders>,
+    ApiJson(orders): ApiJson<BreakpointSettings>,
 ) -> Result<Json<Option<serde_json::Value>>, Problem> {
     ensure_enabled(&faults)?;
     faults.breakpoints.configure(name, orders).map(Json)

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use reqwest::{RequestBuilder, Response};
 use serde_json::Value;
-use service_kit::breakpoints::{BREAKPOINTS, Orders};
+use service_kit::breakpoints::{BREAKPOINTS, BreakpointSettings};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::DEADLINE;
 
-/// How often a breakpoint's settings ([`Orders`]) are resent. They expire unless renewed, and each response
+/// How often a breakpoint's settings ([`BreakpointSettings`]) are resent. They expire unless renewed, and each response
 /// reports how many requests are waiting.
 const RENEW_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -89,7 +89,7 @@ impl Breakpoint {
         let http = crate::http_client();
         let name = uuid::Uuid::new_v4().to_string();
         let urls: Vec<_> = base_urls.iter().map(|url| format!("{url}/v1/breakpoints/{name}")).collect();
-        let orders = Orders {
+        let orders = BreakpointSettings {
             wait_at: vec![point.to_owned()],
             pause: while_waiting == WhileWaiting::LetLockExpire,
             drop_reply_at: None,
@@ -105,7 +105,7 @@ impl Breakpoint {
                 waiting_tx.send_replace(waiting_count);
             }
             // The default settings name no fault point, which releases the requests.
-            send_orders(&http, &urls, &Orders::default()).await;
+            send_orders(&http, &urls, &BreakpointSettings::default()).await;
         });
 
         Self { point: point.to_owned(), name, waiting, release_tx, renew_task }
@@ -113,7 +113,7 @@ impl Breakpoint {
 }
 
 /// Sends the settings to each instance. Returns the total number of waiting requests.
-async fn send_orders(http: &reqwest::Client, urls: &[String], orders: &Orders) -> u64 {
+async fn send_orders(http: &reqwest::Client, urls: &[String], orders: &BreakpointSettings) -> u64 {
     let mut waiting_count = 0;
     for url in urls {
         let result = http.put(url).json(orders).send().await;

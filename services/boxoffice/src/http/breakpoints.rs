@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Request, State};
 use futures::future::join_all;
-use service_kit::breakpoints::Orders;
+use service_kit::breakpoints::BreakpointSettings;
 use service_kit::{ApiPath, Problem};
 use ticketing_types::ProblemKind;
 use ticketing_types::stepping::Step;
@@ -35,7 +35,7 @@ const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
         example = "inventory.ana",
         description = "A service, a dot, and a name of your choice"
     )),
-    request_body(content = Orders, example = json!({"wait_at": ["read"], "pause": true})),
+    request_body(content = BreakpointSettings, example = json!({"wait_at": ["read"], "pause": true})),
     responses(
         (
             status = 200,

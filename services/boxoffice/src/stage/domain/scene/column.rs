@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use serde::Serialize;
-use service_kit::breakpoints::Orders;
+use service_kit::breakpoints::BreakpointSettings;
 use ticketing_types::stepping::{BREAKPOINTS, Report, Step};
 use utoipa::ToSchema;
 
@@ -59,8 +59,8 @@ pub(super) enum KeepAlive {
 }
 
 impl Column {
-    /// Returns the breakpoint settings ([`Orders`]) for a service's instances.
-    pub(super) fn orders(&self, service: &str, challenge: Challenge) -> Orders {
+    /// Returns the breakpoint settings ([`BreakpointSettings`]) for a service's instances.
+    pub(super) fn orders(&self, service: &str, challenge: Challenge) -> BreakpointSettings {
         // `BREAKPOINTS[n]` pauses the request after step `n`. Include all later ones, because the request may
         // reach the next service before new settings do.
         let current_step = self.started.saturating_sub(1);
@@ -72,7 +72,7 @@ impl Column {
             }
         }
 
-        Orders {
+        BreakpointSettings {
             wait_at,
             pause: self.keep_alive == KeepAlive::Stopped,
             drop_reply_at: self.loses_reply.then(|| "gateway.after-charge".to_owned()),

@@ -14,7 +14,7 @@ use std::time::Instant;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use service_kit::Problem;
-use service_kit::breakpoints::Orders;
+use service_kit::breakpoints::BreakpointSettings;
 use ticketing_types::audit::AuditReport;
 use ticketing_types::stepping::Row;
 use ticketing_types::{EventId, ProblemKind};
@@ -143,7 +143,7 @@ impl Scene {
     }
 
     /// Returns one purchase's breakpoint settings for a service's instances.
-    pub(crate) fn orders(&self, column: usize, service: &str) -> Orders {
+    pub(crate) fn orders(&self, column: usize, service: &str) -> BreakpointSettings {
         self.columns[column].orders(service, self.setup.challenge)
     }
 

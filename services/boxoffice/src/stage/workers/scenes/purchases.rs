@@ -9,7 +9,7 @@ use futures::future::join_all;
 use lock_api::Lock;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-use service_kit::breakpoints::Orders;
+use service_kit::breakpoints::BreakpointSettings;
 use service_kit::instances::Status;
 use service_kit::{Outgoing, Problem};
 use ticketing_types::ProblemKind;
@@ -130,8 +130,10 @@ impl Purchases {
     /// Lets both purchases run to completion. An instance that misses this call releases them when its
     /// breakpoints expire.
     pub(super) async fn release(self, state: &AppState) {
-        let calls =
-            self.purchases.iter().map(|purchase| purchase.set_breakpoints(state, |_| Orders::default()));
+        let calls = self
+            .purchases
+            .iter()
+            .map(|purchase| purchase.set_breakpoints(state, |_| BreakpointSettings::default()));
         join_all(calls).await;
     }
 }
@@ -160,7 +162,7 @@ impl Purchase {
     async fn set_breakpoints(
         &self,
         state: &AppState,
-        orders: impl Fn(&str) -> Orders,
+        orders: impl Fn(&str) -> BreakpointSettings,
     ) -> Result<Vec<(Report, Instant)>, Problem> {
         let mut calls = Vec::new();
         // Billing has no breakpoints, and only forwards their name.
