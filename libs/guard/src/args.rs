@@ -1,6 +1,6 @@
 //! Command-line flags for locking, and the [`Guards`] built from them.
 //!
-//! Inventory takes [`GuardArgs`]; checkout and billing take [`ChargeArgs`]. The *rivals* are Redis, etcd and
+//! Inventory takes [`GuardArgs`]; checkout and billing take [`ChargeArgs`]. The *lock_servers* are Redis, etcd and
 //! Consul, with which the shop compares its own lock cluster. To *pass on* a lock is a local handoff: the
 //! lock goes directly to the next request of the same instance.
 
@@ -18,7 +18,7 @@ use crate::Guards;
 /// available.
 #[derive(Debug, Clone, Default, clap::Args)]
 #[allow(rustdoc::broken_intra_doc_links, reason = "the brackets mark an optional part in --help")]
-pub struct RivalArgs {
+pub struct LockServerArgs {
     /// Redis URL for the `redis` strategy (redis://[USER:PASSWORD@]HOST:PORT, or rediss:// for TLS)
     #[arg(long, env = "REDIS_URL", value_name = "URL", hide_env_values = true)]
     pub redis_url: Option<String>,
@@ -53,7 +53,7 @@ pub struct GuardArgs {
 
     /// The servers of other strategies.
     #[command(flatten)]
-    pub rivals: RivalArgs,
+    pub lock_servers: LockServerArgs,
 
     /// Lock wait timeout
     #[arg(
@@ -129,7 +129,7 @@ impl GuardArgs {
         Guards::new(cluster)
             .passing_on(self.passing.pass_on)
             .in_database(db)
-            .with_rivals(&self.rivals, self.session_ttl)
+            .with_lock_servers(&self.lock_servers, self.session_ttl)
     }
 }
 

@@ -64,7 +64,7 @@ impl GuardArgs {
     /// Builds guards for the lock services only. They connect on first use.
     fn guards_without_database(&self) -> anyhow::Result<Guards> {
         Guards::new(ClientConfig::new(self.cluster.lock_urls.clone()))
-            .with_rivals(&self.rivals, self.session_ttl)
+            .with_lock_servers(&self.lock_servers, self.session_ttl)
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use boxoffice::PublicUrl;
 use clap::builder::{FalseyValueParser, PathBufValueParser};
-use guard::{ChargeArgs, GuardArgs, PassingArgs, RivalArgs};
+use guard::{ChargeArgs, GuardArgs, LockServerArgs, PassingArgs};
 use lock_node::{Member, NodeConfig, Timing};
 use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
@@ -154,7 +154,7 @@ pub struct ShopConfig {
 
     /// The third-party lock servers: Redis, etcd and Consul.
     #[command(flatten)]
-    pub rivals: RivalArgs,
+    pub lock_servers: LockServerArgs,
 
     /// Local handoff: whether an instance passes a lock on to its own waiting buyers.
     #[command(flatten)]
@@ -316,7 +316,7 @@ impl ShopConfig {
             guard: GuardArgs {
                 strategy: self.strategy,
                 cluster: self.cluster(),
-                rivals: self.rivals.clone(),
+                lock_servers: self.lock_servers.clone(),
                 session_ttl: self.session_ttl,
                 passing: self.passing,
                 ..defaults()

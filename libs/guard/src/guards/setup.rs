@@ -1,7 +1,7 @@
 //! Builds the [`Guards`] of an instance, checks that they are ready, and closes them.
 //!
 //! The lock cluster is the usual lock service. Redis, etcd and Consul are optional. The code calls
-//! them *rivals*, because the shop has them only to compare them with the lock cluster.
+//! them *lock_servers*, because the shop has them only to compare them with the lock cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use service_kit::args::defaults;
 
 use super::Guards;
 use crate::ShopRun;
-use crate::args::{PassingArgs, RivalArgs};
+use crate::args::{LockServerArgs, PassingArgs};
 use crate::handoff::HandoffQueues;
 use crate::metrics::LockMetrics;
 use crate::strategy::consul::Consul;
@@ -73,22 +73,22 @@ impl Guards {
     ///
     /// # Errors
     /// A URL is not valid.
-    pub fn with_rivals(mut self, rivals: &RivalArgs, ttl: Duration) -> anyhow::Result<Self> {
+    pub fn with_lock_servers(mut self, lock_servers: &LockServerArgs, ttl: Duration) -> anyhow::Result<Self> {
         // Compose files and `.env` files often set a variable to the empty string.
         let is_set = |url: &&str| !url.trim().is_empty();
 
-        if let Some(url) = rivals.redis_url.as_deref().filter(is_set) {
+        if let Some(url) = lock_servers.redis_url.as_deref().filter(is_set) {
             let redis = Redis::new(url, ttl).context("--redis-url")?;
             self.redis = Some(HandoffQueues::new(SessionPool::new(redis)));
         }
 
-        let etcd_urls: Vec<_> = rivals.etcd_urls.iter().map(String::as_str).filter(is_set).collect();
+        let etcd_urls: Vec<_> = lock_servers.etcd_urls.iter().map(String::as_str).filter(is_set).collect();
         if !etcd_urls.is_empty() {
             let etcd = Etcd::new(&etcd_urls, ttl).context("--etcd-urls")?;
             self.etcd = Some(HandoffQueues::new(SessionPool::new(etcd)));
         }
 
-        if let Some(url) = rivals.consul_url.as_deref().filter(is_set) {
+        if let Some(url) = lock_servers.consul_url.as_deref().filter(is_set) {
             let consul = Consul::new(url, ttl).context("--consul-url")?;
             self.consul = Some(HandoffQueues::new(SessionPool::new(consul)));
         }

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
 
-use guard::{ClientConfig, Entry, GuardError, Guards, RivalArgs};
+use guard::{ClientConfig, Entry, GuardError, Guards, LockServerArgs};
 use serde_json::Value;
 use service_db::{Db, Tx, with_tx};
 use service_kit::Metrics;
@@ -64,13 +64,15 @@ impl Fixture {
                 Guards::new(ClientConfig { ttl, ..ClientConfig::new(cluster.urls()) })
             }
             Server::External(server) => {
-                let mut rivals = RivalArgs::default();
+                let mut lock_servers = LockServerArgs::default();
                 match self.strategy.properties().lock {
-                    Lock::Redis => rivals.redis_url = Some(server.url()),
-                    Lock::Etcd => rivals.etcd_urls = vec![server.url()],
-                    _ => rivals.consul_url = Some(server.url()),
+                    Lock::Redis => lock_servers.redis_url = Some(server.url()),
+                    Lock::Etcd => lock_servers.etcd_urls = vec![server.url()],
+                    _ => lock_servers.consul_url = Some(server.url()),
                 }
-                Guards::new(ClientConfig::default()).with_rivals(&rivals, ttl).expect("valid URLs")
+                Guards::new(ClientConfig::default())
+                    .with_lock_servers(&lock_servers, ttl)
+                    .expect("valid URLs")
             }
             Server::Database(database) => {
                 let db = connect_and_insert_events(database).await;

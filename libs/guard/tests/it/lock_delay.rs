@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use guard::{Entry, GuardError, RivalArgs};
+use guard::{Entry, GuardError, LockServerArgs};
 use serde_json::json;
 use testkit::{DEADLINE, LockServer, send};
 use ticketing_types::Strategy;
@@ -19,7 +19,7 @@ async fn enter_during_lock_delay(
     delay: &str,
     wait: Duration,
 ) -> Result<Entry, GuardError> {
-    let guards = guards_for(RivalArgs { consul_url: Some(server.url()), ..RivalArgs::default() });
+    let guards = guards_for(LockServerArgs { consul_url: Some(server.url()), ..LockServerArgs::default() });
     let http = testkit::http_client();
     let put = |path: &str| http.put(format!("{}/v1/{path}", server.url()));
 

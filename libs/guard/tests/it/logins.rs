@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use guard::RivalArgs;
+use guard::LockServerArgs;
 use serde_json::json;
 use testkit::{DEADLINE, LockServer, eventually};
 use ticketing_types::Strategy;
@@ -107,7 +107,7 @@ async fn an_etcd_login_may_outlast_the_per_member_timeout() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rejected_redis_login_is_retried_and_a_slow_one_succeeds() {
     let Some(server) = LockServer::start("redis").await else { return };
-    let redis_guards = |url| guards_for(RivalArgs { redis_url: Some(url), ..RivalArgs::default() });
+    let redis_guards = |url| guards_for(LockServerArgs { redis_url: Some(url), ..LockServerArgs::default() });
     let guards = redis_guards(server.url().replace("://", URL_CREDENTIALS));
     lock_and_release(&guards, Strategy::Redis).await.expect_err("the user does not exist yet");
 

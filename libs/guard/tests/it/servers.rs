@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use guard::{ClientConfig, GuardError, Guards, RivalArgs};
+use guard::{ClientConfig, GuardError, Guards, LockServerArgs};
 use serde_json::{Value, json};
 use testkit::{DEADLINE, LockServer, eventually};
 use ticketing_types::Strategy;
@@ -15,12 +15,14 @@ use crate::stalls;
 const LONG_WAIT: Duration = Duration::from_secs(30);
 
 /// Returns the guards of a new service instance that uses these Redis, etcd or Consul servers.
-pub(crate) fn guards_for(rivals: RivalArgs) -> Guards {
-    Guards::new(ClientConfig::default()).with_rivals(&rivals, Duration::from_secs(10)).expect("valid URLs")
+pub(crate) fn guards_for(lock_servers: LockServerArgs) -> Guards {
+    Guards::new(ClientConfig::default())
+        .with_lock_servers(&lock_servers, Duration::from_secs(10))
+        .expect("valid URLs")
 }
 
 pub(crate) fn etcd_guards(etcd_urls: Vec<String>) -> Guards {
-    guards_for(RivalArgs { etcd_urls, ..RivalArgs::default() })
+    guards_for(LockServerArgs { etcd_urls, ..LockServerArgs::default() })
 }
 
 pub(crate) async fn lock_and_release(guards: &Guards, strategy: Strategy) -> Result<(), GuardError> {
@@ -90,8 +92,8 @@ async fn etcd_gets_the_user_and_password_of_its_url_and_no_error_shows_them() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_events_stay_within_the_consul_connection_limit_and_leave_no_keys() {
     let Some(server) = LockServer::start("consul").await else { return };
-    let instances =
-        [(); 2].map(|()| guards_for(RivalArgs { consul_url: Some(server.url()), ..RivalArgs::default() }));
+    let instances = [(); 2]
+        .map(|()| guards_for(LockServerArgs { consul_url: Some(server.url()), ..LockServerArgs::default() }));
 
     // Consul accepts 200 connections, fewer than there are buyers. Each event has one buyer per instance.
     join_all((0..240).map(async |buyer: usize| {
@@ -114,7 +116,8 @@ async fn many_events_stay_within_the_consul_connection_limit_and_leave_no_keys()
 async fn the_first_request_after_a_restart_of_redis_gets_its_lock() {
     let Some(mut server) = LockServer::start("redis").await else { return };
     let url_without_scheme = server.url().replace("redis://", "");
-    let guards = guards_for(RivalArgs { redis_url: Some(url_without_scheme), ..RivalArgs::default() });
+    let guards =
+        guards_for(LockServerArgs { redis_url: Some(url_without_scheme), ..LockServerArgs::default() });
 
     // Open the connection that the restart will close.
     let _connected = stalls::enter_retrying(&guards, Strategy::Redis, &["other".to_owned()], LONG_WAIT)
@@ -129,8 +132,11 @@ async fn the_first_request_after_a_restart_of_redis_gets_its_lock() {
 #[tokio::test]
 async fn an_empty_url_counts_as_not_configured() {
     let empty = Some(String::new());
-    let guards =
-        guards_for(RivalArgs { redis_url: empty.clone(), etcd_urls: vec![String::new()], consul_url: empty });
+    let guards = guards_for(LockServerArgs {
+        redis_url: empty.clone(),
+        etcd_urls: vec![String::new()],
+        consul_url: empty,
+    });
     for strategy in [Strategy::Redis, Strategy::Etcd, Strategy::Consul] {
         assert!(
             matches!(lock_and_release(&guards, strategy).await, Err(GuardError::NotConfigured(_))),

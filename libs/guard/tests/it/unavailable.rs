@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use guard::{ClientConfig, GuardError, Guards, RivalArgs};
+use guard::{ClientConfig, GuardError, Guards, LockServerArgs};
 use testkit::{DEADLINE, LockServer, eventually, free_ports};
 use ticketing_types::Strategy;
 use tokio::io::AsyncWriteExt as _;
@@ -19,12 +19,14 @@ const WAIT: Duration = Duration::from_secs(30);
 /// Returns the guards of an instance that expects Redis, etcd and Consul all at `address`.
 pub(crate) fn guards_at(address: &str) -> Guards {
     let http = format!("http://{address}");
-    let rivals = RivalArgs {
+    let lock_servers = LockServerArgs {
         redis_url: Some(format!("redis://{address}")),
         etcd_urls: vec![http.clone()],
         consul_url: Some(http),
     };
-    Guards::new(ClientConfig::default()).with_rivals(&rivals, Duration::from_secs(5)).expect("valid URLs")
+    Guards::new(ClientConfig::default())
+        .with_lock_servers(&lock_servers, Duration::from_secs(5))
+        .expect("valid URLs")
 }
 
 /// Asserts that a lock request fails with an error that names the strategy.

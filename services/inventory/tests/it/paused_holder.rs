@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use guard::RivalArgs;
+use guard::LockServerArgs;
 use testkit::{Breakpoint, LockCluster, LockServer, Reply};
 use ticketing_types::Strategy;
 
@@ -64,7 +64,7 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_str
     let cluster = LockCluster::start(1).await;
     let db = testkit::sqlite();
     let lock_servers =
-        RivalArgs { redis_url: Some(redis.url()), etcd_urls: vec![etcd.url()], consul_url: None };
+        LockServerArgs { redis_url: Some(redis.url()), etcd_urls: vec![etcd.url()], consul_url: None };
 
     // Each strategy has its own instances, so that the pauses run concurrently.
     let open_shop = || {
@@ -73,7 +73,7 @@ async fn after_a_long_pause_redis_and_raft_unfenced_oversell_and_the_checked_str
             // Only the sessions of the paused instance must expire.
             let is_paused = config.service.instance == "inventory-1";
             config.guard.session_ttl = Duration::from_secs(if is_paused { 2 } else { 60 });
-            config.guard.rivals = lock_servers.clone();
+            config.guard.lock_servers = lock_servers.clone();
         })
     };
 
@@ -94,7 +94,7 @@ async fn after_a_long_pause_consul_never_oversells() {
     let Some(consul) = LockServer::start("consul").await else { return };
     let db = testkit::sqlite();
     let shop = Shop::open_with(&db, 2, |config| {
-        config.guard.rivals.consul_url = Some(consul.url());
+        config.guard.lock_servers.consul_url = Some(consul.url());
         config.guard.lock_wait = Duration::from_secs(60);
     });
     assert_never_oversells(shop.await, Strategy::Consul).await;

@@ -85,8 +85,8 @@ impl LockServers {
     /// Starts a shop with these servers. Returns it, and the correct strategies that it offers.
     pub(crate) async fn shop(&self, db: TestDb) -> (AllInOne, Vec<Strategy>) {
         let shop = AllInOne::start(Some(db), |config| {
-            config.rivals.etcd_urls = vec![self.etcd.url()];
-            config.rivals.consul_url = Some(self.consul.url());
+            config.lock_servers.etcd_urls = vec![self.etcd.url()];
+            config.lock_servers.consul_url = Some(self.consul.url());
         })
         .await;
 

@@ -53,9 +53,9 @@ async fn sales_continue_after_redis_was_flushed_and_etcd_and_consul_were_killed(
         tokio::join!(LockServer::start("redis"), LockServer::start("etcd"), LockServer::start("consul"));
     let (Some(mut redis), Some(mut etcd), Some(mut consul)) = servers else { return };
     let shop = AllInOne::with_config(|config| {
-        config.rivals.redis_url = Some(redis.url());
-        config.rivals.etcd_urls = vec![etcd.url()];
-        config.rivals.consul_url = Some(consul.url());
+        config.lock_servers.redis_url = Some(redis.url());
+        config.lock_servers.etcd_urls = vec![etcd.url()];
+        config.lock_servers.consul_url = Some(consul.url());
     })
     .await;
 

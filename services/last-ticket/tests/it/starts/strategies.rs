@@ -73,9 +73,9 @@ async fn a_strategy_with_its_server_sells() {
         let shop = AllInOne::with_config(|config| {
             config.strategy = strategy;
             match strategy {
-                Strategy::Redis => config.rivals.redis_url = Some(server.url()),
-                Strategy::Etcd => config.rivals.etcd_urls = vec![server.url()],
-                _ => config.rivals.consul_url = Some(server.url()),
+                Strategy::Redis => config.lock_servers.redis_url = Some(server.url()),
+                Strategy::Etcd => config.lock_servers.etcd_urls = vec![server.url()],
+                _ => config.lock_servers.consul_url = Some(server.url()),
             }
         })
         .await;
