@@ -77,13 +77,13 @@ pub struct GuardArgs {
 
     /// Whether a lock is passed on inside an instance.
     #[command(flatten)]
-    pub passing: PassingArgs,
+    pub handoff: HandoffArgs,
 }
 
 /// Whether a lock is passed on inside an instance. It applies to the lock cluster, Redis, etcd and Consul
 /// alike.
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub struct PassingArgs {
+pub struct HandoffArgs {
     /// Local handoff window: how long an inventory instance may hand a lock from request to request before
     /// releasing it. 0 disables handoff
     #[arg(
@@ -93,7 +93,7 @@ pub struct PassingArgs {
         default_value = "25",
         value_parser = ms(0..=1_000)
     )]
-    pub pass_on: Duration,
+    pub window: Duration,
 }
 
 /// How checkout and billing reach the lock cluster. They also work without one.
@@ -127,7 +127,7 @@ impl GuardArgs {
         let cluster =
             ClientConfig { token_floor, ..client_config(&self.cluster, instance, self.session_ttl) };
         Guards::new(cluster)
-            .passing_on(self.passing.pass_on)
+            .with_handoff(self.handoff.window)
             .in_database(db)
             .with_lock_servers(&self.lock_servers, self.session_ttl)
     }

@@ -57,7 +57,7 @@ impl GuardArgs {
         // Use the real locks' prefix, because the server's ACL may allow no other. The process id
         // distinguishes instances with the same name.
         let lock_name = format!("event/probe:{instance}:{}", std::process::id());
-        let guards = self.guards_without_database()?.passing_on(Duration::ZERO);
+        let guards = self.guards_without_database()?.with_handoff(Duration::ZERO);
         Ok(Some(ServerProbe { guards, strategy: self.strategy, server, lock_name }))
     }
 

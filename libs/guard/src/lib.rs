@@ -38,7 +38,7 @@ mod queue;
 mod strategy;
 mod wait_times;
 
-pub use args::{ChargeArgs, GuardArgs, LockServerArgs, PassingArgs};
+pub use args::{ChargeArgs, GuardArgs, HandoffArgs, LockServerArgs};
 pub use cluster_check::ShopRun;
 pub use connection::ClientConnection;
 pub use default_strategy::ServerProbe;

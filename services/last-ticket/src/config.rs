@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use boxoffice::PublicUrl;
 use clap::builder::{FalseyValueParser, PathBufValueParser};
-use guard::{ChargeArgs, GuardArgs, LockServerArgs, PassingArgs};
+use guard::{ChargeArgs, GuardArgs, HandoffArgs, LockServerArgs};
 use lock_node::{Member, NodeConfig, Timing};
 use service_kit::args::{OrDefault, defaults, ms};
 use service_kit::{Hosts, LockArgs, PresenterArgs, Secret, ServiceArgs};
@@ -158,7 +158,7 @@ pub struct ShopConfig {
 
     /// Local handoff: whether an instance passes a lock on to its own waiting buyers.
     #[command(flatten)]
-    pub passing: PassingArgs,
+    pub handoff: HandoffArgs,
 
     /// Lock session TTL: how long an unresponsive instance keeps its locks
     #[arg(
@@ -318,7 +318,7 @@ impl ShopConfig {
                 cluster: self.cluster(),
                 lock_servers: self.lock_servers.clone(),
                 session_ttl: self.session_ttl,
-                passing: self.passing,
+                handoff: self.handoff,
                 ..defaults()
             },
             ..defaults()

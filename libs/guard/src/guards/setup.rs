@@ -14,7 +14,7 @@ use service_kit::args::defaults;
 
 use super::Guards;
 use crate::ShopRun;
-use crate::args::{LockServerArgs, PassingArgs};
+use crate::args::{HandoffArgs, LockServerArgs};
 use crate::handoff::HandoffQueues;
 use crate::metrics::LockMetrics;
 use crate::strategy::consul::Consul;
@@ -45,7 +45,7 @@ impl Guards {
         Self {
             raft: cluster.has_urls().then(|| HandoffQueues::new(cluster.clone())),
             cluster,
-            handoff_window: defaults::<PassingArgs>().pass_on,
+            handoff_window: defaults::<HandoffArgs>().window,
             redis: None,
             etcd: None,
             consul: None,
@@ -57,10 +57,10 @@ impl Guards {
         }
     }
 
-    /// Sets the local handoff window: for `pass_on` after a grant, the lock may go directly to this
+    /// Sets the local handoff window: for `window` after a grant, the lock may go directly to this
     /// instance's next request.
-    pub fn passing_on(self, pass_on: Duration) -> Self {
-        Self { handoff_window: pass_on, ..self }
+    pub fn with_handoff(self, window: Duration) -> Self {
+        Self { handoff_window: window, ..self }
     }
 
     /// Adds the strategies that run in a transaction of this database.

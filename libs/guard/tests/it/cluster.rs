@@ -234,7 +234,7 @@ async fn only_the_right_client_token_is_accepted_and_the_error_names_the_variabl
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_charge_lock_is_never_handed_off() {
     let cluster = LockCluster::start(1).await;
-    let guards = new_instance(&cluster, "one").passing_on(LONG_WAIT);
+    let guards = new_instance(&cluster, "one").with_handoff(LONG_WAIT);
 
     // The holder yields, so the other request is queued before the release. A handoff would repeat the token.
     let enter = async || {

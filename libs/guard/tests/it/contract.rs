@@ -194,7 +194,7 @@ async fn tasks_exclude_each_other_and_later_holders_have_higher_tokens(fixture: 
 async fn requests_of_one_instance_share_a_grant_unless_that_is_switched_off(fixture: &Fixture) {
     // Three requests need one grant with local handoff, and three without.
     for (handoff_window, expected_grants) in [(LONG_WAIT, 1), (Duration::ZERO, 3)] {
-        let guards = fixture.guards(TTL_LONG).await.passing_on(handoff_window);
+        let guards = fixture.guards(TTL_LONG).await.with_handoff(handoff_window);
         let metrics = Metrics::new("test", "test-1");
         guards.register(&metrics);
 

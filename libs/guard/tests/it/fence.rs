@@ -55,7 +55,7 @@ async fn a_lock_with_a_stale_token_is_not_handed_off() {
     let cluster = LockCluster::start(1).await;
     // A long TTL and handoff window, so that only a stale token can prevent the handoff.
     let config = ClientConfig { ttl: DEADLINE, ..ClientConfig::new(cluster.urls()) };
-    let guards = Guards::new(config).passing_on(DEADLINE);
+    let guards = Guards::new(config).with_handoff(DEADLINE);
     let names = ["event/1".to_owned()];
     let enter =
         async || guards.enter(Strategy::Raft, &names, Duration::from_secs(60)).await.expect("the lock");
