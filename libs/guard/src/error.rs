@@ -23,7 +23,7 @@ pub enum GuardError {
     #[error(
         "the lock cluster rejected this service's client token; set LOCK_CLIENT_TOKEN to the cluster's token"
     )]
-    LockRefused,
+    TokenRejected,
     /// The configuration does not allow this strategy. The text says what to change.
     #[error("{0}")]
     NotConfigured(String),
@@ -56,7 +56,7 @@ impl GuardError {
                 "the lock cluster did not respond; nothing was done".into(),
                 RETRY_SOON,
             ),
-            Self::LockRefused => (
+            Self::TokenRejected => (
                 ProblemKind::LockUnavailable.slug(),
                 "the lock cluster rejected this service's client token; nothing was done".into(),
                 RETRY_AFTER_RECONFIGURATION,
@@ -82,7 +82,7 @@ impl GuardError {
             Self::LockUnavailable(_) | Self::Unavailable { .. } => {
                 tracing::warn!(target: LOCK_ERRORS, error = %self, "lock not acquired")
             }
-            Self::LockRefused => tracing::error!(target: LOCK_ERRORS, error = %self, "lock not acquired"),
+            Self::TokenRejected => tracing::error!(target: LOCK_ERRORS, error = %self, "lock not acquired"),
         }
     }
 }
@@ -94,7 +94,7 @@ impl From<GuardError> for Problem {
         let (slug, detail, retry_after) = error.answer();
         let problem = Self::busy(slug, retry_after).detail(detail);
         match error {
-            GuardError::NotConfigured(_) | GuardError::LockRefused => {
+            GuardError::NotConfigured(_) | GuardError::TokenRejected => {
                 problem.with(GuardError::PERMANENT, true)
             }
             _ => problem,

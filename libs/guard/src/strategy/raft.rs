@@ -239,7 +239,7 @@ impl SlowChecks {
 fn guard_error(error: LockError) -> GuardError {
     match error {
         LockError::Held | LockError::WaitTimeout => GuardError::WaitTimeout,
-        LockError::Invalid { ref slug, .. } if slug == "unauthorized" => GuardError::LockRefused,
+        LockError::Invalid { ref slug, .. } if slug == "unauthorized" => GuardError::TokenRejected,
         LockError::Unavailable { .. }
         | LockError::SessionLost
         | LockError::NotFound { .. }

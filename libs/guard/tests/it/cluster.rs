@@ -214,7 +214,7 @@ async fn only_the_right_client_token_is_accepted_and_the_error_names_the_variabl
         for strategy in [Strategy::Raft, Strategy::RaftUnfenced] {
             let error =
                 unauthorized.enter(strategy, &both_locks(), LONG_WAIT).await.expect_err("a wrong token");
-            assert_eq!(error, GuardError::LockRefused, "{strategy}");
+            assert_eq!(error, GuardError::TokenRejected, "{strategy}");
             assert!(error.to_string().contains("LOCK_CLIENT_TOKEN"), "{error}");
             let (slug, _, _) = error.answer();
             assert_eq!(slug, "lock-unavailable");

@@ -22,7 +22,7 @@ fn all_problems() -> Vec<Problem> {
         PaymentError::Unknown,
         PaymentError::GatewayRefused(String::new()),
         GuardError::WaitTimeout.into(),
-        GuardError::LockRefused.into(),
+        GuardError::TokenRejected.into(),
         PaymentError::Database(sqlx::Error::PoolTimedOut),
         PaymentError::NothingDone(sqlx::Error::PoolTimedOut),
     ];
