@@ -44,7 +44,7 @@ impl GuardError {
     pub const PERMANENT: &'static str = service_kit::problem::PERMANENT;
 
     /// Returns the response's slug, detail and `Retry-After` delay. Its status is always 503.
-    pub fn answer(&self) -> (&'static str, Cow<'static, str>, Duration) {
+    pub fn response_parts(&self) -> (&'static str, Cow<'static, str>, Duration) {
         match self {
             Self::WaitTimeout => (
                 ProblemKind::LockWaitTimeout.slug(),
@@ -91,7 +91,7 @@ impl GuardError {
 impl From<GuardError> for Problem {
     fn from(error: GuardError) -> Self {
         error.log();
-        let (slug, detail, retry_after) = error.answer();
+        let (slug, detail, retry_after) = error.response_parts();
         let problem = Self::busy(slug, retry_after).detail(detail);
         match error {
             GuardError::NotConfigured(_) | GuardError::TokenRejected => {

@@ -216,7 +216,7 @@ async fn only_the_right_client_token_is_accepted_and_the_error_names_the_variabl
                 unauthorized.enter(strategy, &both_locks(), LONG_WAIT).await.expect_err("a wrong token");
             assert_eq!(error, GuardError::TokenRejected, "{strategy}");
             assert!(error.to_string().contains("LOCK_CLIENT_TOKEN"), "{error}");
-            let (slug, _, _) = error.answer();
+            let (slug, _, _) = error.response_parts();
             assert_eq!(slug, "lock-unavailable");
         }
         let result = unauthorized.enter(Strategy::Atomic, &both_locks(), SHORT_WAIT).await;

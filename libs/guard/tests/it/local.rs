@@ -9,7 +9,7 @@ const WAIT: Duration = Duration::from_millis(50);
 
 /// Returns the problem type with which a service reports `error`.
 fn slug(error: GuardError) -> &'static str {
-    let (slug, _, _) = error.answer();
+    let (slug, _, _) = error.response_parts();
     slug
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn guards_at(address: &str) -> Guards {
 async fn assert_unavailable(guards: &Guards, strategy: Strategy, scenario: &str) {
     let error = guards.enter(strategy, &["event/a".to_owned()], WAIT).await.expect_err(scenario);
     assert!(matches!(error, GuardError::Unavailable { .. }), "{strategy}, {scenario}: {error}");
-    let (slug, detail, _) = error.answer();
+    let (slug, detail, _) = error.response_parts();
     assert_eq!(slug, "strategy-unavailable");
     assert!(detail.contains(strategy.name()), "{detail}");
 }
