@@ -6,7 +6,7 @@
 use ticketing_types::ChargeStrategy;
 use ticketing_types::audit::AuditReport;
 
-use crate::{Burst, LockPrice, LockUse, Phase, Plan, Progress, Record, Shop};
+use crate::{Burst, LockTimings, LockUse, Phase, Plan, Progress, Record, Shop};
 
 /// The result of the durability check: whether acknowledged purchases still exist unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Evidence {
     /// The burst's requests and responses.
     pub burst: Burst,
     /// Mean lock timings during the burst, if inventory's counters could be read.
-    pub lock_price: Option<LockPrice>,
+    pub lock_price: Option<LockTimings>,
     /// The services' lock metrics for the burst.
     pub lock_use: LockUse,
     /// The retry storm's requests and responses.
@@ -55,7 +55,7 @@ impl Evidence {
         shop: &Shop,
         plan: &Plan,
         burst: Burst,
-        lock_price: Option<LockPrice>,
+        lock_price: Option<LockTimings>,
         storm: Vec<Record>,
         progress: &Progress,
     ) -> Self {

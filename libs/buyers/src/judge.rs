@@ -25,7 +25,7 @@ use crate::failover::timeline::Failover;
 use crate::held_lock::observations::Observations;
 use crate::stats::{Percentiles, ServedWithin, mean, median};
 use crate::{
-    Account, Evidence, LockPrice, Medians, PurchaseResponse, Record, RoundReport, StormReport,
+    Account, Evidence, LockTimings, Medians, PurchaseResponse, Record, RoundReport, StormReport,
     StrategyReport, StrategyVerdict, storm,
 };
 
@@ -254,8 +254,8 @@ fn storm_report(evidence: &Evidence) -> StormReport {
 /// Returns the median of each figure across the rounds.
 fn medians(rounds: &[RoundReport]) -> Medians {
     let median_of = |field: fn(&RoundReport) -> f64| median(rounds.iter().map(field));
-    let prices: Vec<LockPrice> = rounds.iter().filter_map(|round| round.lock_price).collect();
-    let median_price = |phase: fn(&LockPrice) -> f64| median(prices.iter().map(phase));
+    let prices: Vec<LockTimings> = rounds.iter().filter_map(|round| round.lock_price).collect();
+    let median_price = |phase: fn(&LockTimings) -> f64| median(prices.iter().map(phase));
     // A round that served too few buyers for a percentile counts as the slowest.
     let median_within = |ms: fn(&RoundReport) -> Option<f64>| ServedWithin::of(rounds.iter().map(ms)).p50;
     let admission_waits: Vec<f64> = rounds.iter().filter_map(|round| round.admission_wait_ms).collect();
@@ -274,7 +274,7 @@ fn medians(rounds: &[RoundReport]) -> Medians {
             p99: median_within(|round| round.served_within_ms.p99),
         },
         admission_wait_ms: (!admission_waits.is_empty()).then(|| median(admission_waits)),
-        lock_price: (!prices.is_empty()).then(|| LockPrice {
+        lock_price: (!prices.is_empty()).then(|| LockTimings {
             waiting: median_price(|price| price.waiting),
             holding: median_price(|price| price.holding),
             releasing: median_price(|price| price.releasing),

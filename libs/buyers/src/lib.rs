@@ -48,7 +48,7 @@ pub use account::Account;
 pub use answer::{PurchaseResponse, Record};
 pub use burst::{Burst, Request};
 pub use evidence::{Evidence, Kept};
-pub use lock_price::{LockCounters, LockPrice, LockUse};
+pub use lock_price::{LockCounters, LockTimings, LockUse};
 pub use order::Order;
 pub use plan::{Plan, RunId, StormPlan};
 pub use progress::{Phase, Progress, RoundProgress};

@@ -20,7 +20,8 @@ const START_TIME_METRIC: &str = "process_start_time_seconds";
 
 /// Mean milliseconds per critical section.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct LockPrice {
+#[schema(as = LockPrice)]
+pub struct LockTimings {
     /// In the queue for the lock.
     #[serde(serialize_with = "ticketing_types::milliseconds::rounded")]
     pub waiting: f64,
@@ -43,7 +44,7 @@ pub struct LockCounters {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LockUse {
     /// Inventory's mean lock timings, if its strategy uses a lock.
-    pub price: Option<LockPrice>,
+    pub price: Option<LockTimings>,
     /// Lock grants, for each service that reported a count.
     pub grants: BTreeMap<&'static str, f64>,
     /// Writes rejected by the database, for each service that reported a count.
@@ -106,7 +107,7 @@ impl LockCounters {
     }
 
     /// Returns inventory's mean lock timings, or `None` if no critical section with a lock was measured.
-    fn price(&self, earlier: &Self, strategy: Strategy) -> Option<LockPrice> {
+    fn price(&self, earlier: &Self, strategy: Strategy) -> Option<LockTimings> {
         if !strategy.takes_lock() {
             return None; // its critical sections are timed too, but they hold no lock
         }
@@ -117,7 +118,7 @@ impl LockCounters {
                 self.increase(earlier, "inventory", SECTION_SECONDS_METRIC, &[strategy.name(), phase]);
             seconds.unwrap_or(0.0) * 1000.0 / sections
         };
-        let price = LockPrice {
+        let price = LockTimings {
             waiting: mean_ms("waiting"),
             holding: mean_ms("holding"),
             releasing: mean_ms("releasing"),
@@ -210,7 +211,7 @@ mod tests {
     fn the_price_is_the_mean_of_the_sections_between_two_readings() {
         // 20 sections share 2 seconds of waiting and 2 grants.
         let lock_use = lock_use_between(Strategy::Raft, 10, 30);
-        assert_eq!(lock_use.price, Some(LockPrice { waiting: 100.0, holding: 0.0, releasing: 0.0 }));
+        assert_eq!(lock_use.price, Some(LockTimings { waiting: 100.0, holding: 0.0, releasing: 0.0 }));
         assert_eq!(lock_use.grants_per_sale(20)["inventory"], 0.1);
         assert_eq!(lock_use_between(Strategy::Raft, 10, 10).price, None);
     }

@@ -13,7 +13,7 @@ use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
 
 use crate::stats::{Percentiles, ServedWithin};
-use crate::{Account, LockPrice};
+use crate::{Account, LockTimings};
 
 /// The verdict on a round or on a strategy. A strategy gets the greatest verdict of its rounds, in this
 /// order.
@@ -120,7 +120,7 @@ pub struct RoundReport {
     pub lock_wait_ms: Percentiles,
     /// Timings of inventory's lock, if the strategy has one and the counters could be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lock_price: Option<LockPrice>,
+    pub lock_price: Option<LockTimings>,
     /// Grants of a lock service per ticket sold, for `inventory`, `checkout` and `billing` if they have
     /// counted them.
     pub grants_per_sale: BTreeMap<String, f64>,
@@ -189,7 +189,7 @@ pub struct Medians {
     pub admission_wait_ms: Option<f64>,
     /// The price of the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lock_price: Option<LockPrice>,
+    pub lock_price: Option<LockTimings>,
 }
 
 /// The result of a strategy.

@@ -69,7 +69,7 @@ fn correct_round(strategy: Strategy) -> Evidence {
         storm: Vec::new(),
         at_rest: true,
         lock_use: LockUse::default(),
-        lock_price: Some(LockPrice { waiting: 3.0, holding: 2.0, releasing: 1.0 }),
+        lock_price: Some(LockTimings { waiting: 3.0, holding: 2.0, releasing: 1.0 }),
         audits: Some(vec![audit(&plan, 2)]),
         storm_audit: None,
         kept: Kept { seen: 2, ..Kept::default() },

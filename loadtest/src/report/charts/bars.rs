@@ -1,7 +1,7 @@
 //! The bar charts for the `last-tickets` experiment, with one bar per strategy.
 
 use buyers::stats::ServedWithin;
-use buyers::{LockPrice, StrategyReport, StrategyVerdict};
+use buyers::{LockTimings, StrategyReport, StrategyVerdict};
 use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{Strategy, plural};
 
@@ -150,7 +150,7 @@ fn lock_price_bar(strategy: &StrategyReport) -> Bar {
     let queued = queued_ms.map_or("unknown".to_owned(), |ms| format!("{ms:.1}"));
     let mut segments = vec![queued_ms.unwrap_or(0.0)];
     let caption = match strategy.medians.lock_price {
-        Some(LockPrice { waiting, holding, releasing }) => {
+        Some(LockTimings { waiting, holding, releasing }) => {
             segments.extend([waiting, holding, releasing]);
             format!("{queued} + {waiting:.1} + {holding:.1} + {releasing:.1} ms")
         }
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn the_price_of_a_lock_begins_with_the_admission_queue() {
-        let lock_price = Some(LockPrice { waiting: 2400.0, holding: 22.0, releasing: 1.5 });
+        let lock_price = Some(LockTimings { waiting: 2400.0, holding: 22.0, releasing: 1.5 });
         for (name, admission_wait_ms, lock_price, total_ms, caption) in [
             (Strategy::Raft, Some(9000.0), lock_price, 11_423.5, "9000.0 + 2400.0 + 22.0 + 1.5 ms"),
             (Strategy::Raft, None, lock_price, 2423.5, "unknown + 2400.0 + 22.0 + 1.5 ms"),

@@ -3,7 +3,7 @@
 //! Each table has one row per *side*: a variant of the experiment, such as one strategy.
 
 use buyers::stats::median;
-use buyers::{LockPrice, RoundReport, StrategyReport, StrategyVerdict};
+use buyers::{LockTimings, RoundReport, StrategyReport, StrategyVerdict};
 use service_kit::table_of_numbers;
 
 use super::cells::refused_writes;
@@ -131,7 +131,7 @@ fn speed_table(strategies: &[StrategyReport]) -> String {
     ];
     let mut table = table_of_numbers(headers, 1);
     for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
-        let lock_time = |part: fn(&LockPrice) -> f64| match &report.medians.lock_price {
+        let lock_time = |part: fn(&LockTimings) -> f64| match &report.medians.lock_price {
             None if report.name.takes_lock() => "?".to_owned(),
             price => milliseconds(price.as_ref().map(part)),
         };
@@ -190,7 +190,7 @@ mod tests {
         let medians = buyers::Medians {
             purchases_per_s,
             admission_wait_ms: Some(5678.0),
-            lock_price: Some(buyers::LockPrice { waiting: 1234.4, holding: 12.34, releasing: 0.81 }),
+            lock_price: Some(buyers::LockTimings { waiting: 1234.4, holding: 12.34, releasing: 0.81 }),
             ..buyers::Medians::default()
         };
         let verdict = StrategyVerdict::RaceNotReproduced;
