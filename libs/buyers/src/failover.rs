@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
 pub use self::timeline::{Failover, Leader, Pause};
-use crate::shop::cluster::{Cluster, CutOwner};
+use crate::shop::cluster::{Cluster, FaultOwner};
 use crate::{Burst, Phase, Plan, Progress, RoundReport, Shop, ShopError, judge, round};
 
 /// The seats that the plan must have.
@@ -88,7 +88,7 @@ pub async fn run<E: From<ShopError>>(
 ) -> Result<(RoundReport, Failover), E> {
     check_shop(shop).await?;
     // The shop keeps the partition only while this owner exists.
-    let fault_owner = shop.cut_owner().await?;
+    let fault_owner = shop.fault_owner().await?;
     let arrivals = Arc::new(Arrivals::new());
     let mut timeline = Failover::default();
 
@@ -126,7 +126,7 @@ pub async fn run<E: From<ShopError>>(
 async fn replace_leader(
     shop: &Shop,
     plan: &Plan,
-    fault_owner: &CutOwner,
+    fault_owner: &FaultOwner,
     arrivals: &Arrivals,
     timeline: &mut Failover,
 ) -> Option<()> {

@@ -23,7 +23,7 @@ use self::observations::{Election, Observations, has_acquire_since_term};
 pub use self::observations::{GrantHistory, grant_history};
 use crate::failover::{self, LEADER_WAIT_MAX, skip_error, wait_for_leader, wait_for_successor};
 use crate::paused::buy_with_retries;
-use crate::shop::cluster::{Cluster, CutOwner};
+use crate::shop::cluster::{Cluster, FaultOwner};
 use crate::stepper::POLL_INTERVAL;
 use crate::{Burst, Evidence, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop, judge};
 
@@ -45,7 +45,7 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
         return Err(skip_error("this shop has one inventory instance, and the rival must wait on another"));
     }
     shop.prepare_as("leader-fails", plan).await?;
-    let fault_owner = shop.cut_owner().await?;
+    let fault_owner = shop.fault_owner().await?;
 
     // Stop the holder after it has read the stock.
     let started_at = Instant::now();
@@ -102,7 +102,7 @@ struct Round<'a> {
 
 impl Round<'_> {
     /// Records each step that succeeds, and stops at the first that does not.
-    async fn hold_across_election(&mut self, fault_owner: &CutOwner) -> Option<()> {
+    async fn hold_across_election(&mut self, fault_owner: &FaultOwner) -> Option<()> {
         // 1. Note the holder, and queue a rival behind it.
         let holder = self.read_lock().await?.holder?;
         let token = holder.fencing_token;

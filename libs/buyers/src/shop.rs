@@ -24,7 +24,7 @@ use ticketing_types::{Capacity, Card, Currency, Effect, EventId, EventName, Mone
 use tower::util::MapFutureLayer;
 
 use self::accept_queue::AcceptQueue;
-pub use self::cluster::CutOwner;
+pub use self::cluster::FaultOwner;
 use crate::{LockCounters, Order, Plan, PurchaseResponse};
 
 /// Timeout of a request that is not a purchase.

@@ -81,7 +81,7 @@ async fn can_delay(shop: &Shop) -> anyhow::Result<bool> {
 /// Runs each strategy at each latency in several passes, and keeps the fastest times.
 async fn measure(harness: &Harness) -> anyhow::Result<Times> {
     // Register as the fault's owner, so that the shop removes the delay if the lab is killed.
-    let owner = harness.shop.cut_owner().await.ok();
+    let owner = harness.shop.fault_owner().await.ok();
     let mut times = Times::default();
 
     for pass in 1..=ATTEMPTS_MAX {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use buyers::shop::CutOwner;
+use buyers::shop::FaultOwner;
 use buyers::{Order, Plan, PurchaseResponse, RoundReport, RunId, Shop, ShopError, Tether};
 use exercises::Lang;
 use reqwest::Method;
@@ -201,7 +201,7 @@ impl Harness {
     pub(crate) async fn delay_members(
         &self,
         delay: Duration,
-        owner: Option<&CutOwner>,
+        owner: Option<&FaultOwner>,
     ) -> anyhow::Result<()> {
         self.has_delayed.store(true, Relaxed);
         Ok(self.shop.delay_members(delay, owner).await?)

@@ -1,7 +1,7 @@
 //! Reads the lock cluster's state, partitions ("cuts off") a member, and delays messages between members.
 //!
 //! A partition must not outlive the load test, even if that is killed. So a fault can be tied to an open
-//! stream ([`CutOwner`]): the shop's edge service, the *front door*, removes it after the stream closes.
+//! stream ([`FaultOwner`]): the shop's edge service, the *front door*, removes it after the stream closes.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ impl Cluster {
 
 /// An open stream to the front door that owns injected faults. They end 5 seconds after it is dropped.
 #[derive(Debug)]
-pub struct CutOwner {
+pub struct FaultOwner {
     /// Ties a fault to the stream: both requests send it as their `page` parameter.
     name: String,
     _stream: reqwest::Response,
@@ -74,24 +74,28 @@ impl Shop {
     }
 
     /// Opens a stream for [`Shop::cut_off`] or [`Shop::delay_members`].
-    pub async fn cut_owner(&self) -> Result<CutOwner, ShopError> {
+    pub async fn fault_owner(&self) -> Result<FaultOwner, ShopError> {
         let name = uuid::Uuid::new_v4().simple().to_string();
         // reqwest's own timeout covers the body, so it would also end the stream.
         let request = self.http.get(format!("{}/v1/stream?page={name}", self.base)).send();
         match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
-            Ok(Ok(stream)) if stream.status().is_success() => Ok(CutOwner { name, _stream: stream }),
+            Ok(Ok(stream)) if stream.status().is_success() => Ok(FaultOwner { name, _stream: stream }),
             _ => Err(ShopError::StrategyUnavailable { detail: STREAM_UNAVAILABLE.into() }),
         }
     }
 
     /// Partitions a member: all messages to and from it are dropped. Without an owner, the partition lasts
     /// until [`Shop::reconnect`].
-    pub async fn cut_off(&self, member: u64, owner: Option<&CutOwner>) -> Result<(), ShopError> {
+    pub async fn cut_off(&self, member: u64, owner: Option<&FaultOwner>) -> Result<(), ShopError> {
         self.arm_with_owner(owner, &format!("raft.peer/{member}"), "error=503").await
     }
 
     /// Adds this latency, in whole milliseconds, to each round trip between members.
-    pub async fn delay_members(&self, latency: Duration, owner: Option<&CutOwner>) -> Result<(), ShopError> {
+    pub async fn delay_members(
+        &self,
+        latency: Duration,
+        owner: Option<&FaultOwner>,
+    ) -> Result<(), ShopError> {
         self.arm_with_owner(owner, Self::ROUND_TRIP, &format!("delay={}ms", latency.as_millis())).await
     }
 
@@ -103,7 +107,7 @@ impl Shop {
     /// Like [`Shop::arm`], but ties the fault to the owner's stream, if there is an owner.
     async fn arm_with_owner(
         &self,
-        owner: Option<&CutOwner>,
+        owner: Option<&FaultOwner>,
         point: &str,
         effect: &str,
     ) -> Result<(), ShopError> {
