@@ -199,7 +199,7 @@ pub struct NodeSetup {
     pub host: Option<String>,
     /// Whether that program hosts all members, and may give them other ports at each start. The
     /// member and its clients then use the addresses in `config`, never earlier ones in the log.
-    pub is_among_all: bool,
+    pub hosts_all_members: bool,
     /// Log entries between two snapshots, if a test needs more snapshots than usual.
     pub(crate) snapshot_every: Option<u64>,
 }
@@ -207,7 +207,7 @@ pub struct NodeSetup {
 impl NodeSetup {
     /// Adds the defaults to a configuration.
     pub fn new(config: NodeConfig) -> Self {
-        Self { config, timing: Timing::default(), host: None, is_among_all: false, snapshot_every: None }
+        Self { config, timing: Timing::default(), host: None, hosts_all_members: false, snapshot_every: None }
     }
 }
 

@@ -92,9 +92,9 @@ impl Node {
 
     /// Starts the components from the disk up, so that clients are served last.
     async fn start_components(setup: NodeSetup) -> anyhow::Result<Self> {
-        let NodeSetup { mut config, timing, host, is_among_all, snapshot_every } = setup;
+        let NodeSetup { mut config, timing, host, hosts_all_members, snapshot_every } = setup;
         let snapshot_every = snapshot_every.unwrap_or(SNAPSHOT_EVERY);
-        let addresses = if is_among_all { Addresses::Configured } else { Addresses::Logged };
+        let addresses = if hosts_all_members { Addresses::Configured } else { Addresses::Logged };
 
         // 1. Check the configuration, and bind both ports.
         config.validate()?;
@@ -110,11 +110,8 @@ impl Node {
         let faults = NodeFaults::new(config.enable_faults, &config.members);
         let dir = &config.data_dir;
         let stale_marker = StaleMarker::in_directory(dir);
-        let advice = RecoveryAdvice {
-            member: me.clone(),
-            stale_marker: stale_marker.clone(),
-            hosts_all_members: is_among_all,
-        };
+        let advice =
+            RecoveryAdvice { member: me.clone(), stale_marker: stale_marker.clone(), hosts_all_members };
         let (DataDir { identity, log, snapshots }, watchdog) = open_data_dir(dir, &faults, &advice)?;
         let disk_monitor = log.monitor.clone();
         let log = LogStore::new(Box::new(log));
@@ -167,7 +164,7 @@ impl Node {
         // 5. Start the tasks that serve the peer port, bootstrap the cluster, and watch members and disk.
         let closing = CancellationToken::new();
         let peer_port = PeerPort { network: network.clone(), consensus: consensus.clone() };
-        let monitors = run_monitors(&consensus, &network, &peers, &disk_monitor, watchdog, is_among_all);
+        let monitors = run_monitors(&consensus, &network, &peers, &disk_monitor, watchdog, hosts_all_members);
         let bootstrap = Bootstrap {
             network,
             consensus: consensus.clone(),
@@ -190,7 +187,7 @@ impl Node {
         let client_server = service_kit::serve(client_listener, router, hosts, closing.clone());
         tracing::info!(node.id = config.id, client_url, "member of the lock cluster started");
         Ok(Self {
-            hosts_all_members: is_among_all,
+            hosts_all_members,
             client_url,
             service,
             consensus,

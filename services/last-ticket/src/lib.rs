@@ -174,7 +174,7 @@ impl Shop {
             let mut setup = NodeSetup::new(node.clone());
             setup.timing = config.max_round_trip;
             setup.host = Some("last-ticket".to_owned());
-            setup.is_among_all = true;
+            setup.hosts_all_members = true;
             HostedNode::start_from(setup, &self.shutdown)
         });
         let results = join_all(starting).await;
