@@ -40,7 +40,7 @@ pub use starting::{args, limits, shutdown};
 
 pub use calling::outgoing::{NoResponse, Outgoing};
 pub use calling::peer::{CallError, Peer, PeerResponse, http_client, http_client_builder};
-pub use calling::retries::{Attempts, pause_after};
+pub use calling::retries::{Attempts, backoff_after};
 pub use experiments::fault_syntax::{Effect, FaultSpec};
 pub use experiments::faults::{Faults, RequestFault};
 pub use kit_text::{Secret, address, file, input, secret, shell_word, table, table_of_numbers};

@@ -54,7 +54,7 @@ impl Attempts {
 }
 
 /// Returns the backoff after this number of failures: `first`, then twice as long each time, up to `longest`.
-pub fn pause_after(failures: u32, first: Duration, longest: Duration) -> Duration {
+pub fn backoff_after(failures: u32, first: Duration, longest: Duration) -> Duration {
     let doublings = failures.saturating_sub(1);
     let factor = 2_u32.saturating_pow(doublings);
     first.saturating_mul(factor).min(longest)
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn the_backoff_doubles_up_to_its_cap() {
         let backoff =
-            |failures| pause_after(failures, Duration::from_secs(5), Duration::from_secs(300)).as_secs();
+            |failures| backoff_after(failures, Duration::from_secs(5), Duration::from_secs(300)).as_secs();
         assert_eq!([1, 2, 3, 6, 7, u32::MAX].map(backoff), [5, 10, 20, 160, 300, 300]);
     }
 }

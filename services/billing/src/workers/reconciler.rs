@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use service_kit::{pause_after, repeat};
+use service_kit::{backoff_after, repeat};
 use ticketing_types::{CallContext, ChargeStrategy, PaymentKey};
 use tokio_util::sync::CancellationToken;
 
@@ -83,7 +83,7 @@ impl Reconciler {
                     | PaymentError::GatewayRefused(_)),
                 ) => {
                     let failures = refund.tries.unsigned_abs() + 1;
-                    let backoff = pause_after(failures, self.stale_after, BACKOFF_MAX);
+                    let backoff = backoff_after(failures, self.stale_after, BACKOFF_MAX);
                     self.payments.store.postpone_refund(&refund, Utc::now() + backoff).await?;
                     return Err(error);
                 }

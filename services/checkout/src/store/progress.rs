@@ -9,7 +9,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use guard::fence;
 use service_db::{Db, with_writer};
-use service_kit::{Attempts, pause_after};
+use service_kit::{Attempts, backoff_after};
 use sqlx::QueryBuilder;
 use sqlx::types::Json;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
@@ -71,7 +71,7 @@ impl Store {
 
         let drivers_so_far = u32::try_from(purchase.claim_no).unwrap_or(u32::MAX);
         let first_backoff = self.lease_settings.claim_ttl / FIRST_BACKOFF_DIVISOR;
-        let lease = Lease::Release { backoff: pause_after(drivers_so_far, first_backoff, BACKOFF_MAX) };
+        let lease = Lease::Release { backoff: backoff_after(drivers_so_far, first_backoff, BACKOFF_MAX) };
 
         let mut attempts = Attempts::within(self.lease_settings.silence_max);
         loop {
