@@ -92,7 +92,7 @@ impl LockClient {
 
         let started_at = Instant::now();
         // Allow a distant cluster three commits: the session, the acquire and the wait's expiry.
-        let deadline = || started_at + wait + RESPONSE_GRACE + 3 * self.answer_time();
+        let deadline = || started_at + wait + RESPONSE_GRACE + 3 * self.response_time();
         let mut has_replaced_session = false;
         loop {
             let attempt = Attempt::begin(&self.shared, deadline()).await?;
@@ -145,8 +145,8 @@ impl LockClient {
 
     /// Returns the leader's latest response time for a session open or keep-alive, or zero before the first.
     /// Acquiring a free lock takes about as long. Use it to scale your deadlines for a distant cluster.
-    pub fn answer_time(&self) -> Duration {
-        self.shared.transport.answer_time()
+    pub fn response_time(&self) -> Duration {
+        self.shared.transport.response_time()
     }
 
     /// Makes the tokens of later acquires higher than `token`. Call it when your storage rejects a write

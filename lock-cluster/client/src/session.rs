@@ -170,7 +170,7 @@ pub(crate) async fn run(
         () = closing.cancelled() => {}
     }
 
-    let deadline = Instant::now() + session.time_left().min(CLOSE_TIMEOUT + transport.answer_time());
+    let deadline = Instant::now() + session.time_left().min(CLOSE_TIMEOUT + transport.response_time());
     // Mark it lost before sending: the cluster may grant the locks to others before its response arrives.
     session.update(rules::Session::lose);
     let hedge_after = CLOSE_TIMEOUT / 3;

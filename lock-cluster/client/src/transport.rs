@@ -108,7 +108,7 @@ impl Transport {
     }
 
     /// Returns the leader's response time for the last open or keep-alive.
-    pub(crate) fn answer_time(&self) -> Duration {
+    pub(crate) fn response_time(&self) -> Duration {
         Duration::from_millis(self.answer_time_ms.load(Ordering::Relaxed))
     }
 

@@ -151,7 +151,7 @@ impl Cluster {
         let started_at = Instant::now();
         loop {
             let silent_for = started_at.max(*self.committed_at.lock()).elapsed();
-            let limit = QUORUM_TIMEOUT.max(RESPONSE_TIME_FACTOR * client.answer_time());
+            let limit = QUORUM_TIMEOUT.max(RESPONSE_TIME_FACTOR * client.response_time());
             let Some(time_left) = limit.checked_sub(silent_for) else {
                 return GuardError::LockUnavailable(format!("no response from a quorum for {limit:?}"));
             };
@@ -171,7 +171,7 @@ impl Cluster {
     /// The readiness check: passes if a lock could be acquired now.
     pub(crate) async fn check_ready(&self) -> Result<(), LockError> {
         let client = self.client().await?.clone();
-        let scaled_timeout = RESPONSE_TIME_FACTOR * client.answer_time();
+        let scaled_timeout = RESPONSE_TIME_FACTOR * client.response_time();
         if scaled_timeout <= READY_TIMEOUT {
             return client.check(READY_TIMEOUT).await;
         }

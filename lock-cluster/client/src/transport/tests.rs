@@ -179,7 +179,7 @@ async fn a_session_that_opens_too_late_for_its_callers_serves_the_next_one() {
     let calls: Vec<_> = received.lock().unwrap().iter().map(|entry| entry.call.clone()).collect();
     assert!(matches!(calls[..], [Call::Open(..), Call::Release(..)]), "{calls:?}");
     // Compare whole seconds: a response that arrives during a backoff is read only afterwards.
-    assert_eq!(client.answer_time().as_secs(), 5);
+    assert_eq!(client.response_time().as_secs(), 5);
 }
 
 #[tokio::test(start_paused = true)]
