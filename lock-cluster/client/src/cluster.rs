@@ -59,7 +59,7 @@ impl ClusterClient {
     ///
     /// # Errors
     /// [`LockError::Unavailable`] if the member does not respond.
-    pub async fn node_status_of(&self, url: &str) -> Result<NodeStatus, LockError> {
+    pub async fn status_of(&self, url: &str) -> Result<NodeStatus, LockError> {
         let request =
             self.transport.request(Method::GET, &format!("{url}/v1/cluster")).timeout(STATUS_TIMEOUT);
         let unavailable = |error| LockError::unavailable(format!("{url}: {error}"));

@@ -222,8 +222,7 @@ async fn fetch_statuses(cluster: &ClusterClient) -> Vec<Response> {
 async fn fetch_status(cluster: &ClusterClient, url: &str) -> Response {
     let redacted_url = without_password(url);
     let sent_at = Instant::now();
-    let result =
-        announce_if_slow(&format!("the status of {redacted_url}"), cluster.node_status_of(url)).await;
+    let result = announce_if_slow(&format!("the status of {redacted_url}"), cluster.status_of(url)).await;
     let is_silent = result.is_err() && sent_at.elapsed() >= SLOW_RESPONSE;
     Response { url: redacted_url, result, is_silent }
 }

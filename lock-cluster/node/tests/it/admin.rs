@@ -88,7 +88,7 @@ async fn the_admin_client_sees_every_member() {
 
     let status = eventually(DEADLINE, "both followers to catch up", async || {
         let leader = cluster.url(cluster.leader().await);
-        let status = admin.node_status_of(&leader).await.ok()?.status;
+        let status = admin.status_of(&leader).await.ok()?.status;
         let all_caught_up = status.replication.iter().all(|follower| follower.lag == 0);
         (all_caught_up && status.replication.len() == 2).then_some(status)
     })

@@ -200,7 +200,7 @@ async fn a_member_with_a_mistyped_address_is_not_added() {
         let error = cluster.admin().add_member(&member).await.unwrap_err().to_string();
         assert!(error.contains(field) && error.contains("is not a host name"), "{error}");
     }
-    assert_eq!(cluster.admin().node_status_of(&cluster.url(0)).await.unwrap().status.members.len(), 1);
+    assert_eq!(cluster.admin().status_of(&cluster.url(0)).await.unwrap().status.members.len(), 1);
 }
 
 /// Single-threaded, because tokio can pause its clock only on that runtime.

@@ -31,7 +31,7 @@ async fn start_all(members: &[Member], root_dir: &Path) -> Vec<Program> {
 pub(crate) async fn wait_for_leader(cluster: &ClusterClient, timeout: Duration) -> usize {
     let id = eventually(timeout, "a leader", async || {
         for url in cluster.urls() {
-            let status = cluster.node_status_of(url).await.ok().map(|node| node.status);
+            let status = cluster.status_of(url).await.ok().map(|node| node.status);
             if let Some(status) = status.filter(|status| status.role == lock_api::Role::Leader) {
                 return Some(status.id);
             }

@@ -16,7 +16,7 @@ impl Cluster {
     async fn until_round_trips_reach(&self, at: usize, round_trip_ms: f64) {
         let cluster_client = self.cluster_client();
         eventually(DEADLINE, "the round trips", async || {
-            let round_trips = cluster_client.node_status_of(&self.url(at)).await.ok()?.round_trips;
+            let round_trips = cluster_client.status_of(&self.url(at)).await.ok()?.round_trips;
             let matching_peers =
                 round_trips.iter().filter(|peer| peer.round_trip_ms >= round_trip_ms).count();
             (matching_peers == 2).then_some(())

@@ -188,7 +188,7 @@ async fn a_leader_on_an_older_copy_stops_too() {
     let witness = (restored + 1) % 3;
     let mut measurements = Vec::new();
     eventually(DEADLINE, "two more probes", async || {
-        let round_trips = cluster.node_status_of(&fleet.url(witness)).await.unwrap().round_trips;
+        let round_trips = cluster.status_of(&fleet.url(witness)).await.unwrap().round_trips;
         measurements.extend(round_trips.into_iter().filter(|peer| peer.id == fleet.members[restored].id));
         measurements.dedup();
         (measurements.len() > 2).then_some(())

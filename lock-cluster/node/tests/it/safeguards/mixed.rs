@@ -28,8 +28,8 @@ async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
     let admin = |fleet: &Fleet| ClusterClient::new(fleet.client_config(Some(ADMIN_TOKEN))).expect("a client");
     let our_admin = admin(&ours);
     let their_admin = admin(&theirs);
-    let before = their_admin.node_status_of(&theirs.url(0)).await.expect("the node responds").status;
-    let our_status = our_admin.node_status_of(&ours.url(0)).await.expect("the node responds").status;
+    let before = their_admin.status_of(&theirs.url(0)).await.expect("the node responds").status;
+    let our_status = our_admin.status_of(&ours.url(0)).await.expect("the node responds").status;
     let our_id = our_status.cluster_id.expect("a cluster id");
     let their_id = before.cluster_id.expect("a cluster id");
     assert_ne!(our_id, their_id);
@@ -52,7 +52,7 @@ async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
     theirs.until_logged(&[0], &reason).await;
 
     // Their cluster is unaffected.
-    let after = their_admin.node_status_of(&theirs.url(0)).await.expect("the node responds").status;
+    let after = their_admin.status_of(&theirs.url(0)).await.expect("the node responds").status;
     assert_eq!(after.term, before.term);
     assert_eq!(after.members.len(), 1);
     assert_eq!(after.cluster_id, Some(their_id));

@@ -199,7 +199,7 @@ impl Fleet {
 
     async fn status(&self, at: usize) -> ClusterStatus {
         let cluster = ClusterClient::new(self.client_config(None)).expect("a client");
-        cluster.node_status_of(&self.url(at)).await.expect("a status").status
+        cluster.status_of(&self.url(at)).await.expect("a status").status
     }
 
     /// Asserts that the cluster grants locks.

@@ -50,7 +50,7 @@ async fn followers_send_clients_to_the_new_address_of_the_leader() {
         // A member trusts an announced address only on a connection that it opened, and an election can
         // finish before that.
         eventually(DEADLINE, "its calls to both other members", async || {
-            let status = cluster_client.node_status_of(&fleet.url(at)).await.ok()?;
+            let status = cluster_client.status_of(&fleet.url(at)).await.ok()?;
             (status.round_trips.len() == 2).then_some(())
         })
         .await;

@@ -68,8 +68,7 @@ async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_clus
             start_without_member_list(&mut fleet, FOUNDER, &[])
         }
         // It must not create a second cluster, which it would do after half a second.
-        let founder_cluster_id =
-            async || admin.node_status_of(&fleet.url(FOUNDER)).await.ok()?.status.cluster_id;
+        let founder_cluster_id = async || admin.status_of(&fleet.url(FOUNDER)).await.ok()?.status.cluster_id;
         assert_eq!(testkit::found_within(Duration::from_secs(2), founder_cluster_id).await, None);
 
         // After the founder has rejoined, the lock is still exclusive.
