@@ -36,7 +36,7 @@ enum Outcome {
     /// No final response, for example 202, 503 or a timeout.
     NotServed,
     /// A final rejection other than "sold out", such as a declined card.
-    Refused,
+    Rejected,
     SoldOut,
     Ticket,
 }
@@ -65,7 +65,7 @@ impl Account {
         let count = match Outcome::of(answer) {
             Outcome::Ticket => &mut self.with_ticket,
             Outcome::SoldOut => &mut self.sold_out,
-            Outcome::Refused => self.refused.entry(answer.label()).or_default(),
+            Outcome::Rejected => self.refused.entry(answer.label()).or_default(),
             Outcome::NotServed | Outcome::InProgress => self.unserved.entry(answer.label()).or_default(),
         };
         *count += 1;
@@ -124,7 +124,7 @@ impl Outcome {
         match answer.problem_kind() {
             Some(ProblemKind::SoldOut) => Self::SoldOut,
             Some(ProblemKind::PurchaseInProgress) => Self::InProgress,
-            _ if answer.is_final() => Self::Refused,
+            _ if answer.is_final() => Self::Rejected,
             _ => Self::NotServed,
         }
     }

@@ -221,11 +221,11 @@ fn unsuitable_reason(cluster: &Cluster) -> Option<&'static str> {
 /// Turns an error response into the reason for skipping the round.
 fn into_skip_reason(error: ShopError) -> ShopError {
     match error {
-        ShopError::Refused { status: 401, .. } => {
+        ShopError::Rejected { status: 401, .. } => {
             skip_error("partitioning the leader needs the presenter's token: use --presenter-token-file")
         }
-        ShopError::Refused { status: 403, .. } => skip_error(FAULTS_DISABLED),
-        ShopError::Refused { .. } => skip_error(&format!("this shop cannot partition its leader ({error})")),
+        ShopError::Rejected { status: 403, .. } => skip_error(FAULTS_DISABLED),
+        ShopError::Rejected { .. } => skip_error(&format!("this shop cannot partition its leader ({error})")),
         error => error,
     }
 }

@@ -214,7 +214,7 @@ impl Round<'_> {
 /// Turns a rejected breakpoint into the reason for skipping the round.
 fn into_skip_reason(error: ShopError) -> ShopError {
     match error {
-        ShopError::Refused { .. } => skip_error(&format!("this shop cannot stop a lock holder ({error})")),
+        ShopError::Rejected { .. } => skip_error(&format!("this shop cannot stop a lock holder ({error})")),
         error => error,
     }
 }

@@ -129,10 +129,10 @@ pub(crate) async fn buy_with_retries(
 /// Turns a rejected breakpoint into the reason for skipping the round.
 fn into_skip_reason(error: ShopError) -> ShopError {
     let detail = match error {
-        ShopError::Refused { status: 403, .. } => {
+        ShopError::Rejected { status: 403, .. } => {
             "this shop does not allow faults, so it cannot pause a lock holder"
         }
-        ShopError::Refused { status: 404 | 405, .. } => {
+        ShopError::Rejected { status: 404 | 405, .. } => {
             "this shop has no breakpoints, so it cannot pause a lock holder"
         }
         error => return error,

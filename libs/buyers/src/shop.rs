@@ -53,7 +53,7 @@ pub enum ShopError {
     Unreachable { what: &'static str, base: String, cause: String },
     /// The response was an error, or could not be read.
     #[error("{what}: {status} {detail}")]
-    Refused { what: &'static str, status: u16, detail: String },
+    Rejected { what: &'static str, status: u16, detail: String },
     /// The strategy exists, but this shop has no server or database for it, or does not allow the round's
     /// fault.
     #[error("{detail}")]
@@ -196,7 +196,7 @@ impl Shop {
             let budget_left = deadline.saturating_duration_since(Instant::now());
             let Some(pause) = answer.retry_pause_within(budget_left) else {
                 let status = answer.status.unwrap_or(0);
-                return Err(ShopError::Refused {
+                return Err(ShopError::Rejected {
                     what: "the purchase that tests the strategy",
                     status,
                     detail,
@@ -247,7 +247,7 @@ impl Shop {
         name: &str,
         capacity: u32,
     ) -> Result<EventView, ShopError> {
-        let invalid = |error: ticketing_types::Invalid| ShopError::Refused {
+        let invalid = |error: ticketing_types::Invalid| ShopError::Rejected {
             what: CREATING_EVENT,
             status: 400,
             detail: error.to_string(),
@@ -361,7 +361,7 @@ impl Shop {
             // A request that cannot be cloned, such as one with a streaming body, gets one attempt.
             let Some(copy) = request.try_clone() else { return self.send_once(what, request).await };
             match self.send_once(what, copy).await {
-                Err(ShopError::Unreachable { .. } | ShopError::Refused { status: 500.., .. })
+                Err(ShopError::Unreachable { .. } | ShopError::Rejected { status: 500.., .. })
                     if Instant::now() < deadline =>
                 {
                     tokio::time::sleep(RETRY_INTERVAL).await;
@@ -404,7 +404,7 @@ impl Shop {
                 status: status.as_u16(),
             });
         }
-        Err(ShopError::Refused { what, status: status.as_u16(), detail })
+        Err(ShopError::Rejected { what, status: status.as_u16(), detail })
     }
 }
 

@@ -24,7 +24,7 @@ pub enum Proposal {
     /// This instance has pinned its value.
     Accepted,
     /// Another process has pinned a different value.
-    Refused,
+    Rejected,
 }
 
 impl Agreement {

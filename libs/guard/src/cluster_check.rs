@@ -62,7 +62,7 @@ enum Verdict {
     Unknown(String),
     Admitted,
     /// The database is in use with another shop or cluster. Contains the message for the operator.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 /// A handle to the background task. Dropping it stops the checks.
@@ -93,9 +93,9 @@ impl ClusterIdCheck {
         let may_start = |verdict: &Verdict| match verdict {
             Verdict::Unknown(_) => is_standalone,
             Verdict::Admitted => true,
-            Verdict::NotChecked | Verdict::Refused(_) => false,
+            Verdict::NotChecked | Verdict::Rejected(_) => false,
         };
-        if let Verdict::Refused(reason) = id_check.wait_for(may_start, ADMISSION_TIMEOUT).await {
+        if let Verdict::Rejected(reason) = id_check.wait_for(may_start, ADMISSION_TIMEOUT).await {
             bail!(reason);
         }
         Ok(id_check)
@@ -110,7 +110,7 @@ impl ClusterIdCheck {
         let verdict = Box::pin(self.wait_for(|verdict| *verdict == Verdict::Admitted, wait)).await;
         let reason = match verdict {
             Verdict::Admitted => return Ok(()),
-            Verdict::Refused(reason) => return Err(GuardError::NotConfigured(reason.to_owned())),
+            Verdict::Rejected(reason) => return Err(GuardError::NotConfigured(reason.to_owned())),
             Verdict::Unknown(reason) => reason,
             Verdict::NotChecked => "no response yet".to_owned(),
         };
@@ -171,11 +171,11 @@ impl Checker {
             let verdict = match (self.check().await, &previous) {
                 (Ok(verdict), _) => verdict,
                 // Keep the last verdict: an unreachable database cannot admit another instance either.
-                (Err(_), Verdict::Admitted | Verdict::Refused(_)) => previous.clone(),
+                (Err(_), Verdict::Admitted | Verdict::Rejected(_)) => previous.clone(),
                 (Err(error), _) => Verdict::Unknown(error.to_string()),
             };
             // Warn only when the verdict changes. `start` reports a rejection by the first check.
-            if let Verdict::Refused(reason) = &verdict
+            if let Verdict::Rejected(reason) = &verdict
                 && matches!(previous, Verdict::Unknown(_) | Verdict::Admitted)
             {
                 tracing::warn!("this instance takes no locks for now: {reason}");
@@ -190,9 +190,9 @@ impl Checker {
     /// Proposes the shop run, if there is one, and then the cluster id to the database.
     async fn check(&mut self) -> anyhow::Result<Verdict> {
         if let Some(ShopRun(shop)) = self.shop
-            && self.agreement.propose("shop", shop).await? == Proposal::Refused
+            && self.agreement.propose("shop", shop).await? == Proposal::Rejected
         {
-            return Ok(Verdict::Refused(OTHER_SHOP));
+            return Ok(Verdict::Rejected(OTHER_SHOP));
         }
 
         self.cluster_id = self.fetch_cluster_id().await.or(self.cluster_id);
@@ -200,7 +200,7 @@ impl Checker {
             self.cluster_id.context("no lock cluster member reports its cluster id at /v1/cluster")?;
         Ok(match self.agreement.propose("lock-cluster", cluster_id).await? {
             Proposal::Accepted => Verdict::Admitted,
-            Proposal::Refused => Verdict::Refused(OTHER_CLUSTER),
+            Proposal::Rejected => Verdict::Rejected(OTHER_CLUSTER),
         })
     }
 

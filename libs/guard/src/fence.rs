@@ -52,7 +52,7 @@ const WRITE_IF_FREE: &str = "
 pub enum Write {
     Saved,
     /// Nothing was written: this request has lost its lock, or another request was first.
-    Refused,
+    Rejected,
 }
 
 /// Returns the id of what was created under `name`, and stores the token. Under `raft`, earlier holders of
@@ -84,10 +84,10 @@ pub async fn write(db: &Db, name: &str, rule: WriteRule, owner: &str, row: NewRo
         .then_insert([row])
         .commit(db)
         .await?;
-    Ok(if was_saved { Write::Saved } else { Write::Refused })
+    Ok(if was_saved { Write::Saved } else { Write::Rejected })
 }
 
-/// After a [`Write::Refused`], warns if the row shows a later lock holder. A valid holder's write is also
+/// After a [`Write::Rejected`], warns if the row shows a later lock holder. A valid holder's write is also
 /// rejected if its unused row was deleted, or a request without a lock wrote first.
 pub async fn log_if_stale(db: &Db, name: &str, rule: WriteRule, buyer: Option<&str>) {
     if let Some(token) = rule.fencing_token()

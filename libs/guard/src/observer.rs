@@ -109,14 +109,14 @@ pub trait ObservedWrite {
 
 impl ObservedWrite for fence::Write {
     fn is_refused_by_rule(&self) -> bool {
-        *self == Self::Refused
+        *self == Self::Rejected
     }
 
     fn step(&self, rule: WriteRule) -> Step {
         match (self, rule) {
             (Self::Saved, _) => Step::Written,
-            (Self::Refused, WriteRule::Fenced(_)) => Step::RefusedToken,
-            (Self::Refused, _) => Step::RefusedChange,
+            (Self::Rejected, WriteRule::Fenced(_)) => Step::RefusedToken,
+            (Self::Rejected, _) => Step::RefusedChange,
         }
     }
 }

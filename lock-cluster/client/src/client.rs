@@ -124,7 +124,9 @@ impl LockClient {
                 Acquired::Granted(_) | Acquired::Ended => {}
                 // Retry in a new session, but only once.
                 Acquired::SessionUnusable(_) if !has_replaced_session => has_replaced_session = true,
-                Acquired::SessionUnusable(problem) | Acquired::Refused(problem) => return Err(problem.into()),
+                Acquired::SessionUnusable(problem) | Acquired::Rejected(problem) => {
+                    return Err(problem.into());
+                }
                 Acquired::Held if wait.is_zero() => return Err(LockError::Held),
                 Acquired::Held => return Err(LockError::WaitTimeout),
             }

@@ -46,7 +46,7 @@ pub enum Reply {
     /// The reply to `RaiseTokenFloor`. All future tokens are higher than `floor`.
     TokenFloor { floor: FencingToken },
     /// The command was rejected and changed nothing, except that [`Rejection::NotHeld`] may leave a tombstone.
-    Refused(Rejection),
+    Rejected(Rejection),
 }
 
 /// The state of an acquisition. An [`Event`](crate::Event) announces when a queued one is granted or ends.

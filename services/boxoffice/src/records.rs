@@ -92,7 +92,7 @@ pub(crate) async fn read(services: &[Upstream; 4], event_id: &EventId) -> Result
     );
     let inventory_records = match inventory_result {
         // Match the error's kind, because a proxy's 404 says nothing about the event.
-        Err(CallError::Refused { problem, .. })
+        Err(CallError::Rejected { problem, .. })
             if ProblemKind::of(&problem) == Some(ProblemKind::EventNotFound) =>
         {
             // A purchase gets its price when inventory holds its seats, so a price proves that the event

@@ -38,7 +38,7 @@ impl RejectionKind {
     /// Classifies a failed call. Returns `None` if it was not rejected, for example after a timeout.
     pub(crate) fn from_error(error: &CallError) -> Option<Self> {
         match error {
-            CallError::Refused { problem, .. } => Some(Self::from_problem(problem)),
+            CallError::Rejected { problem, .. } => Some(Self::from_problem(problem)),
             CallError::Unknown { problem: Some(problem), .. }
                 if problem.member(GATEWAY_REFUSED_FIELD) == Some(true) =>
             {

@@ -116,7 +116,7 @@ async fn reserve(harness: &Harness, instances: usize) -> anyhow::Result<usize> {
         let call = inventory.put(format!("/v1/holds/{}", order.idempotency_key)).json(&hold);
         match call.context(&CallContext::with_strategy(Strategy::Process)).send::<HoldView>().await {
             Ok(_) => Ok(1),
-            Err(CallError::Refused { .. }) => Ok(0), // sold out
+            Err(CallError::Rejected { .. }) => Ok(0), // sold out
             Err(error) => Err(error),
         }
     });

@@ -41,7 +41,7 @@ pub(crate) async fn connect(args: &LabArgs, needs_faults: bool) -> anyhow::Resul
     }
     // Only a 401 means that the token is missing or wrong.
     let access = shop.without_retries().send::<()>("checking the token", request).await;
-    if let Err(ShopError::Refused { status: 401, .. }) = access {
+    if let Err(ShopError::Rejected { status: 401, .. }) = access {
         bail!("{url}: {}", explain_rejection(args.presenter.presenter_token.as_ref(), lang));
     }
     Ok(Some(shop))

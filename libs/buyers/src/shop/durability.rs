@@ -61,8 +61,8 @@ impl Shop {
         }
         match self.purchase_view(id).await {
             Ok(current) => compare(id, tickets, &current),
-            Err(ShopError::Refused { status: 404, .. }) => ReadBack::Lost(format!("{id} is unknown")),
-            Err(ShopError::Unreachable { .. } | ShopError::Refused { status: 502..=504, .. }) => {
+            Err(ShopError::Rejected { status: 404, .. }) => ReadBack::Lost(format!("{id} is unknown")),
+            Err(ShopError::Unreachable { .. } | ShopError::Rejected { status: 502..=504, .. }) => {
                 is_shop_down.store(true, Relaxed);
                 ReadBack::Unreadable
             }

@@ -92,7 +92,7 @@ async fn a_refused_breakpoint_is_removed_and_its_request_is_not_sent() {
 
     let result = Stepper::start(&recorder.shop, Stop::KeepingLock("read"), request).await;
 
-    assert!(matches!(result, Err(ShopError::Refused { status: 403, .. })), "{result:?}");
+    assert!(matches!(result, Err(ShopError::Rejected { status: 403, .. })), "{result:?}");
     assert!(!is_sent);
     recorder.wait_for_orders(&BreakpointSettings::default(), 1).await;
 }

@@ -72,14 +72,14 @@ impl AdvisoryLocks {
         let mut session = self.take_session().await?;
         if self.refused_until.get(topic).is_some_and(|retry_at| Instant::now() < *retry_at) {
             self.session = Some(session);
-            return Ok(Proposal::Refused);
+            return Ok(Proposal::Rejected);
         }
 
         let proposal = session.propose(topic, value).await?;
         match proposal {
             Proposal::Accepted => self.refused_until.remove(topic),
             // The next attempt may follow at once, unless `take_session` reconnects and postpones it.
-            Proposal::Refused => self.refused_until.insert(topic, Instant::now()),
+            Proposal::Rejected => self.refused_until.insert(topic, Instant::now()),
         };
         self.session = Some(session);
         Ok(proposal)
@@ -121,7 +121,7 @@ impl Session {
         tx.commit().await?;
 
         if locked.is_none() {
-            return Ok(Proposal::Refused);
+            return Ok(Proposal::Rejected);
         }
         self.held.insert(topic, value);
         Ok(Proposal::Accepted)

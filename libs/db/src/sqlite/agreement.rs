@@ -47,7 +47,7 @@ impl FileLocks {
         let mut stored = [0; size_of::<i32>()];
         file.read_exact_at(&mut stored, 0)?;
         if stored != value.to_be_bytes() {
-            return Ok(Proposal::Refused);
+            return Ok(Proposal::Rejected);
         }
         self.held.insert(topic, HeldLock { value, _file: file });
         Ok(Proposal::Accepted)

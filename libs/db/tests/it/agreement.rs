@@ -14,11 +14,11 @@ async fn a_refused_instance_lets_the_running_one_take_its_lock_again() {
     let mut running = Agreement::of(&db);
     let mut refused = Agreement::of(&db);
     assert_eq!(running.propose("shop", 1).await.unwrap(), Proposal::Accepted);
-    assert_eq!(refused.propose("shop", 2).await.unwrap(), Proposal::Refused);
+    assert_eq!(refused.propose("shop", 2).await.unwrap(), Proposal::Rejected);
 
     // As in a restart, the server forgets all locks.
     database.end_sessions().await;
-    assert_eq!(refused.propose("shop", 2).await.unwrap(), Proposal::Refused);
+    assert_eq!(refused.propose("shop", 2).await.unwrap(), Proposal::Rejected);
     assert_eq!(running.propose("shop", 1).await.unwrap(), Proposal::Accepted);
 
     // The value can change once its holder is gone.

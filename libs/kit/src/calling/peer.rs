@@ -38,7 +38,7 @@ const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
 pub enum CallError {
     /// A 4xx: not done, and a retry would not change that.
     #[error("{peer} refused: {problem}")]
-    Refused { peer: &'static str, problem: Problem },
+    Rejected { peer: &'static str, problem: Problem },
     /// 503 or 429 with `Retry-After`: not done, a retry may succeed.
     #[error("{peer} is busy: {problem}")]
     Busy { peer: &'static str, problem: Problem },
@@ -59,7 +59,7 @@ impl CallError {
     /// Returns the problem that the other service sent, if nothing was done.
     pub fn problem(&self) -> Option<&Problem> {
         match self {
-            Self::Refused { problem, .. } | Self::Busy { problem, .. } => Some(problem),
+            Self::Rejected { problem, .. } | Self::Busy { problem, .. } => Some(problem),
             Self::Unreachable { .. } | Self::Unknown { .. } => None,
         }
     }
@@ -75,7 +75,7 @@ impl From<CallError> for Problem {
     fn from(error: CallError) -> Self {
         let detail = error.to_string();
         match error {
-            CallError::Refused { problem, .. } | CallError::Busy { problem, .. } => problem,
+            CallError::Rejected { problem, .. } | CallError::Busy { problem, .. } => problem,
             CallError::Unreachable { peer, .. } => {
                 Self::busy(format!("{peer}-unavailable"), RETRY_AFTER_DEFAULT).detail(detail)
             }
@@ -297,10 +297,10 @@ impl Call<'_> {
         Err(CallError::Unreachable { peer, reason: instances.why_none().unwrap_or(last_refusal) })
     }
 
-    /// Retries until the request succeeds or gets [`CallError::Refused`]. No retry is scheduled later than
+    /// Retries until the request succeeds or gets [`CallError::Rejected`]. No retry is scheduled later than
     /// `limit` from now. Use it only for idempotent requests.
     ///
-    /// Once an attempt has an unknown outcome, only a success or [`CallError::Refused`] resolves it. A later
+    /// Once an attempt has an unknown outcome, only a success or [`CallError::Rejected`] resolves it. A later
     /// attempt that was not executed says nothing about the earlier one.
     pub async fn retry_for<T: DeserializeOwned>(
         &self,
@@ -310,7 +310,7 @@ impl Call<'_> {
         let mut unknown_outcome = None;
         loop {
             let error = match self.send().await {
-                result @ (Ok(_) | Err(CallError::Refused { .. })) => return result,
+                result @ (Ok(_) | Err(CallError::Rejected { .. })) => return result,
                 Err(error) => error,
             };
             if matches!(error, CallError::Unknown { .. }) {
@@ -350,7 +350,7 @@ fn classify<T: DeserializeOwned>(
         problem = problem.retry_after(RETRY_AFTER_DEFAULT);
     }
     Err(match problem.failure() {
-        Failure::Refused => CallError::Refused { peer, problem },
+        Failure::Rejected => CallError::Rejected { peer, problem },
         Failure::Later(_) | Failure::Permanent(_) => CallError::Busy { peer, problem },
         Failure::Unknown => CallError::Unknown { peer, reason: problem.to_string(), problem: Some(problem) },
     })

@@ -58,7 +58,7 @@ pub struct Parts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failure {
     /// Not done, and a retry would not change that.
-    Refused,
+    Rejected,
     /// Not done. A retry after this time may succeed.
     Later(Duration),
     /// Not done, and no retry succeeds until an operator changes the settings. A client that retries anyway
@@ -194,7 +194,7 @@ impl Problem {
         match self.retry_after {
             Some(wait) if is_busy && self.member(PERMANENT) == Some(true) => Failure::Permanent(wait),
             Some(wait) if is_busy => Failure::Later(wait),
-            _ if self.status.is_client_error() => Failure::Refused,
+            _ if self.status.is_client_error() => Failure::Rejected,
             _ => Failure::Unknown,
         }
     }
@@ -396,8 +396,8 @@ mod tests {
         let wait = Duration::from_secs(7);
         let error = |status| Problem::new(StatusCode::from_u16(status).expect("a status"), "x");
         for (problem, expected) in [
-            (error(409), Failure::Refused),
-            (error(409).retry_after(wait), Failure::Refused),
+            (error(409), Failure::Rejected),
+            (error(409).retry_after(wait), Failure::Rejected),
             (error(429).retry_after(wait), Failure::Later(wait)),
             (error(503).retry_after(wait), Failure::Later(wait)),
             (error(503).retry_after(wait).with(PERMANENT, false), Failure::Later(wait)),

@@ -45,7 +45,7 @@ async fn a_4xx_is_a_refusal_with_the_peers_own_problem() {
     let demo = start(Router::new().route("/", get(sold_out)));
     for url in local_and_network_urls(&demo) {
         let error = peer(&[&url]).get("/").send::<Value>().await.unwrap_err();
-        let CallError::Refused { problem, .. } = error else { panic!("{error}") };
+        let CallError::Rejected { problem, .. } = error else { panic!("{error}") };
         assert_eq!(problem.slug, "sold-out");
         assert_eq!(problem.member::<Vec<u8>>("lines"), Some(vec![1]));
     }

@@ -51,7 +51,7 @@ pub enum Acquired {
     /// The session accepts no more attempts. Make a new attempt in a new session, once.
     SessionUnusable(Problem),
     /// The cluster rejected the request.
-    Refused(Problem),
+    Rejected(Problem),
 }
 
 impl Session {
@@ -189,7 +189,7 @@ impl Session {
                     self.retire();
                     return Acquired::SessionUnusable(problem);
                 }
-                Acquired::Refused(problem)
+                Acquired::Rejected(problem)
             }
         }
     }
@@ -289,7 +289,7 @@ mod tests {
         let [first, second] = [(); 2].map(|()| session.begin(START).unwrap());
 
         for (id, in_doubt) in [(first, false), (second, true)] {
-            assert!(matches!(session.acquired(id, queue_full(), in_doubt), Acquired::Refused(_)));
+            assert!(matches!(session.acquired(id, queue_full(), in_doubt), Acquired::Rejected(_)));
         }
         assert!(session.has_finished(first));
         assert!(!session.has_finished(second));

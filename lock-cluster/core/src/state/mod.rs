@@ -136,7 +136,7 @@ impl LockState {
 
         #[cfg(debug_assertions)]
         self.check_invariants_periodically();
-        Applied { reply: result.unwrap_or_else(Reply::Refused), events: changes.events }
+        Applied { reply: result.unwrap_or_else(Reply::Rejected), events: changes.events }
     }
 
     /// Makes all future tokens higher than `floor`. Never lowers the counter.

@@ -66,7 +66,7 @@ fn sessions_have_a_limit() {
     let mut state = state_with_limits(|limits| limits.sessions = 2);
     open(&mut state, ANA);
     open(&mut state, BEN);
-    assert_eq!(open(&mut state, CARL), Reply::Refused(Rejection::TooManySessions));
+    assert_eq!(open(&mut state, CARL), Reply::Rejected(Rejection::TooManySessions));
     assert!(
         matches!(open(&mut state, BEN), Reply::SessionOpened { created: false, .. }),
         "an open session can be reopened at the limit"
@@ -85,7 +85,7 @@ fn a_session_has_at_most_1024_unacknowledged_requests() {
         release(&mut state, ANA, acquire_id);
     }
 
-    let limit_reached = Reply::Refused(Rejection::TooManyUnacknowledged);
+    let limit_reached = Reply::Rejected(Rejection::TooManyUnacknowledged);
     assert_eq!(acquire(&mut state, ANA, 1_025, &["a"], NO_WAIT), limit_reached);
     assert_eq!(release(&mut state, ANA, 1_026), limit_reached, "a tombstone needs space too");
     let retry_reply = acquire(&mut state, ANA, 1_024, &["a"], NO_WAIT);
@@ -110,7 +110,7 @@ fn requests_have_a_limit_over_all_sessions() {
     acquire(&mut state, ANA, 1, &["a"], NO_WAIT);
     acquire(&mut state, BEN, 1, &["a"], NO_WAIT);
 
-    let limit_reached = Reply::Refused(Rejection::TooManyAcquisitions);
+    let limit_reached = Reply::Rejected(Rejection::TooManyAcquisitions);
     assert_eq!(acquire(&mut state, BEN, 2, &["b"], NO_WAIT), limit_reached);
     assert_eq!(release(&mut state, BEN, 2), limit_reached);
 
@@ -124,7 +124,7 @@ fn names_have_a_limit() {
     open(&mut state, ANA);
     assert_granted(&acquire(&mut state, ANA, 1, &["a"], NO_WAIT));
 
-    let limit_reached = Reply::Refused(Rejection::TooManyNames);
+    let limit_reached = Reply::Rejected(Rejection::TooManyNames);
     assert_eq!(acquire(&mut state, ANA, 2, &["b", "c"], NO_WAIT), limit_reached);
     assert_eq!(acquire(&mut state, ANA, 2, &["a", "b", "c"], 1), limit_reached);
     assert_eq!(acquire(&mut state, ANA, 2, &["a", "b"], 1), QUEUED, "only new names count");
@@ -150,7 +150,7 @@ fn a_name_has_at_most_4096_waiters() {
         assert_eq!(acquire(&mut state, client, acquire_id, &["a"], 60_000), QUEUED);
     }
 
-    let limit_reached = Reply::Refused(Rejection::TooManyWaiters);
+    let limit_reached = Reply::Rejected(Rejection::TooManyWaiters);
     assert_eq!(acquire(&mut state, ANA, 1, &["b", "a"], 60_000), limit_reached);
     assert_eq!(state.lock("b"), None, "a refused request changes nothing");
     assert_eq!(acquire(&mut state, ANA, 2, &["a"], NO_WAIT), HELD);
@@ -195,5 +195,5 @@ fn tokens_can_be_raised_to_2_to_the_power_of_62() {
 
     let floor = FencingToken::new(floor.get() + 1);
     let reply = apply(&mut state, Command::RaiseTokenFloor { floor });
-    assert_eq!(reply, Reply::Refused(Rejection::TokenFloorTooHigh));
+    assert_eq!(reply, Reply::Rejected(Rejection::TokenFloorTooHigh));
 }

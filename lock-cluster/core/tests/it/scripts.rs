@@ -217,7 +217,7 @@ impl Runner {
             }
             Reply::Expired { sessions, waits } => format!("expired: {sessions} sessions, {waits} waits"),
             Reply::TokenFloor { floor } => format!("the next token is higher than {floor}"),
-            Reply::Refused(rejection) => format!("refused: {rejection}"),
+            Reply::Rejected(rejection) => format!("refused: {rejection}"),
         }
     }
 

@@ -91,7 +91,7 @@ async fn a_silent_session_expires_also_across_an_election() {
 
     let late_keep_alive =
         cluster.propose(Command::KeepAlive { session_id: silent_session, acknowledged: None }).await;
-    assert_eq!(late_keep_alive, Ok(Reply::Refused(Rejection::SessionExpired)));
+    assert_eq!(late_keep_alive, Ok(Reply::Rejected(Rejection::SessionExpired)));
 }
 
 #[thorough::only]

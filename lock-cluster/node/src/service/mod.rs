@@ -141,7 +141,7 @@ impl<R: ServiceRt> LockService<R> {
             Reply::SessionClosed => Ok(CallResponse::Closed),
             // `Acknowledged` means that the client had already finished with this id, so there is nothing
             // left to release.
-            Reply::Released | Reply::Refused(Rejection::Acknowledged) => Ok(CallResponse::Released),
+            Reply::Released | Reply::Rejected(Rejection::Acknowledged) => Ok(CallResponse::Released),
             reply => Err(error_for_reply(reply)),
         }
     }
@@ -203,7 +203,7 @@ impl<R: ServiceRt> LockService<R> {
         let result = match self.propose(batching, command).await {
             Ok(Reply::Acquire(AcquireStatus::Queued)) => self.wait_for_grant(&mut wake_rx, wait).await,
             Ok(Reply::Acquire(answer)) => Ok(answer),
-            Ok(Reply::Refused(rejection)) => Err(rejection.into()),
+            Ok(Reply::Rejected(rejection)) => Err(rejection.into()),
             Ok(other) => unreachable!("an acquire is never answered with {other:?}"),
             Err(error) => Err(error),
         };
@@ -348,7 +348,7 @@ pub(crate) fn acquire_response(acquire_id: AcquireId, answer: AcquireStatus) -> 
 /// Converts the reply to a rejected command into an error.
 pub(crate) fn error_for_reply(reply: Reply) -> Problem {
     match reply {
-        Reply::Refused(rejection) => rejection.into(),
+        Reply::Rejected(rejection) => rejection.into(),
         reply => {
             tracing::error!(?reply, "a command got the reply to another one");
             Reason::Internal.into()

@@ -69,7 +69,7 @@ impl Payments {
 
         match write {
             fence::Write::Saved => Ok(BeginOutcome::Saved(payment)),
-            fence::Write::Refused => Ok(BeginOutcome::WriteRejected),
+            fence::Write::Rejected => Ok(BeginOutcome::WriteRejected),
         }
     }
 }

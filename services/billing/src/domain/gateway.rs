@@ -46,7 +46,7 @@ pub(super) enum GatewayError {
     OverRefund,
     /// A rejection that billing has no rule for, with the gateway's message.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// No definite response. The gateway may have executed the call.
     #[error("no answer")]
     Unknown,
@@ -54,7 +54,7 @@ pub(super) enum GatewayError {
 
 impl From<CallError> for GatewayError {
     fn from(error: CallError) -> Self {
-        let CallError::Refused { problem, .. } = error else { return Self::Unknown };
+        let CallError::Rejected { problem, .. } = error else { return Self::Unknown };
         match ProblemKind::of(&problem) {
             Some(ProblemKind::CardDeclined) => Self::Declined,
             Some(ProblemKind::KeyReused) => Self::KeyReused,
@@ -62,7 +62,7 @@ impl From<CallError> for GatewayError {
             Some(ProblemKind::AuthorizationVoided) => Self::AuthorizationVoided,
             Some(ProblemKind::AlreadyCaptured) => Self::AlreadyCaptured,
             Some(ProblemKind::OverRefund) => Self::OverRefund,
-            _ => Self::Refused(problem.to_string()),
+            _ => Self::Rejected(problem.to_string()),
         }
     }
 }
@@ -108,7 +108,7 @@ impl Payments {
             let call = self.gateway.post(path).context(context).json(&build_body()).timeout(timeout);
             let error = match call.send().await {
                 Ok(response) => return Ok(response.body),
-                Err(error @ CallError::Refused { .. }) => return Err(error.into()),
+                Err(error @ CallError::Rejected { .. }) => return Err(error.into()),
                 Err(error) => error,
             };
             let has_timed_out = sent_at.elapsed() >= timeout;

@@ -100,7 +100,7 @@ impl Payments {
         // 4. Call the gateway, unless it has already decided.
         match refund.status {
             RefundStatus::Done => Ok(RefundOutcome { view: into_view(refund), is_new: false }),
-            RefundStatus::Refused => Err(over_refund(payment.refundable_minor())),
+            RefundStatus::Rejected => Err(over_refund(payment.refundable_minor())),
             RefundStatus::Pending => self.send_refund(context, refund).await,
         }
     }

@@ -134,7 +134,7 @@ fn find_conflict(payment: &Payment, refunds: &[RefundRow]) -> Option<String> {
         return Some("has a refund of another payment".to_owned());
     }
 
-    let accepted = refunds.iter().filter(|row| row.refund.status != RefundStatus::Refused);
+    let accepted = refunds.iter().filter(|row| row.refund.status != RefundStatus::Rejected);
     let sum = accepted.map(|row| row.refund.amount.amount_minor()).fold(0, i64::saturating_add);
     let refunded = payment.refunded_minor;
     if sum != refunded {
@@ -143,7 +143,7 @@ fn find_conflict(payment: &Payment, refunds: &[RefundRow]) -> Option<String> {
 
     // While a refund is pending, it lowers the `refundable_minor` stored with later refunds, and a refusal
     // does not correct those. So that column is checked only if no refund was refused.
-    if refunds.iter().any(|row| row.refund.status == RefundStatus::Refused) {
+    if refunds.iter().any(|row| row.refund.status == RefundStatus::Rejected) {
         return None;
     }
     let refundable_after_last_refund = refunds.iter().map(|row| row.refund.refundable_minor).min()?;

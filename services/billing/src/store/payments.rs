@@ -38,7 +38,7 @@ impl Store {
             .set("created_at", payment.created_at)
             .set("updated_at", Utc::now());
         let write = fence::write(&self.db, id, rule, attempt_id, row).await?;
-        if write == fence::Write::Refused {
+        if write == fence::Write::Rejected {
             fence::log_if_stale(&self.db, id, rule, payment.buyer.as_ref().map(Buyer::as_str)).await;
         }
         Ok(write)

@@ -21,10 +21,10 @@ pub(crate) enum RefundStatus {
     /// The money was returned.
     Done,
     /// The gateway rejected the amount, which is no longer reserved.
-    Refused,
+    Rejected,
 }
 
-ticketing_types::text_column!(RefundStatus { Pending = "pending", Done = "done", Refused = "refused" });
+ticketing_types::text_column!(RefundStatus { Pending = "pending", Done = "done", Rejected = "refused" });
 
 /// A row of the table `refund`.
 #[derive(Debug, Clone, PartialEq, sqlx::FromRow)]
@@ -76,7 +76,7 @@ impl Store {
             })?;
             match existing {
                 // The gateway does not store the key of a rejected refund, so the id can be reused.
-                Some(refund) if refund.status == RefundStatus::Refused && request.amount.is_none() => {
+                Some(refund) if refund.status == RefundStatus::Rejected && request.amount.is_none() => {
                     with_tx!(tx, c => {
                         let delete = sqlx::query(DELETE).bind(&payment.payment_id).bind(&request.id);
                         delete.execute(c).await.map(|_| ())
@@ -171,7 +171,7 @@ impl Store {
             set refunded_minor = refunded_minor - $2, version = version + 1, updated_at = $3 \
             where attempt_id = $1";
 
-        let status = if gateway_entry_id.is_some() { RefundStatus::Done } else { RefundStatus::Refused };
+        let status = if gateway_entry_id.is_some() { RefundStatus::Done } else { RefundStatus::Rejected };
         let finish = |mut tx: Tx| async move {
             let rows_finished = with_tx!(tx, c => sqlx::query(FINISH)
                 .bind(&refund.payment_id)
@@ -186,7 +186,7 @@ impl Store {
             )?;
 
             // Only the request that changed the status frees the amount, or it would be freed twice.
-            if rows_finished > 0 && status == RefundStatus::Refused {
+            if rows_finished > 0 && status == RefundStatus::Rejected {
                 with_tx!(tx, c => sqlx::query(FREE_AMOUNT)
                     .bind(&refund.attempt_id)
                     .bind(refund.amount.amount_minor())

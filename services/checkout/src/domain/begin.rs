@@ -70,7 +70,7 @@ impl Checkout {
 
         match write {
             fence::Write::Saved => Ok(BeginOutcome::Saved),
-            fence::Write::Refused => Ok(BeginOutcome::WriteRejected),
+            fence::Write::Rejected => Ok(BeginOutcome::WriteRejected),
         }
     }
 }

@@ -89,7 +89,7 @@ impl<'a> Driver<'a> {
             // 2. Save. No further step may run unless that has succeeded.
             match self.write().await {
                 Ok(PurchaseWrite::Done) => self.log_saved_status(),
-                Ok(PurchaseWrite::Refused) => return self.give_up().await,
+                Ok(PurchaseWrite::Rejected) => return self.give_up().await,
                 Err(error) => {
                     tracing::error!(purchase.id = %self.purchase.id, %error, "a purchase cannot be saved");
                     return self.give_up().await;

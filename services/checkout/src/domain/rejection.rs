@@ -72,5 +72,5 @@ impl From<Problem> for Rejection {
 
 /// The [`Failure`] of a rejection that a retry cannot change.
 fn final_failure() -> Failure {
-    Failure::Refused
+    Failure::Rejected
 }

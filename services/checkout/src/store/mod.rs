@@ -150,10 +150,10 @@ impl Store {
 
         // If an earlier attempt inserted this purchase, either the fence or the primary key rejects this one.
         match fence::write(&self.db, &order.fence_name(), rule, id.as_str(), row).await {
-            Ok(fence::Write::Refused) if self.get(id).await?.is_some() => Ok(fence::Write::Saved),
-            Ok(fence::Write::Refused) => {
+            Ok(fence::Write::Rejected) if self.get(id).await?.is_some() => Ok(fence::Write::Saved),
+            Ok(fence::Write::Rejected) => {
                 fence::log_if_stale(&self.db, &order.fence_name(), rule, Some(order.buyer.as_str())).await;
-                Ok(fence::Write::Refused)
+                Ok(fence::Write::Rejected)
             }
             Err(error) if ONE_PURCHASE_PER_ID.violated_by(&error) => Ok(fence::Write::Saved),
             result => result,

@@ -28,7 +28,7 @@ const FIRST_BACKOFF_DIVISOR: u32 = 5;
 pub enum PurchaseWrite {
     Done,
     /// The row is unchanged, and another driver must continue the purchase.
-    Refused,
+    Rejected,
 }
 
 impl Store {
@@ -48,7 +48,7 @@ impl Store {
             deleted.map(|result| result.rows_affected())
         })?;
         fence::delete_unused(&self.db, &purchase.order.fence_name()).await;
-        Ok(if deleted_rows == 1 { PurchaseWrite::Done } else { PurchaseWrite::Refused })
+        Ok(if deleted_rows == 1 { PurchaseWrite::Done } else { PurchaseWrite::Rejected })
     }
 
     /// Saves a purchase, and releases its lease. The next takeover is delayed with exponential backoff, so
@@ -211,7 +211,7 @@ pub(super) async fn update_all(db: &Db, updates: &[Update]) -> sqlx::Result<Vec<
     // The id is not enough: two drivers of one purchase may save it at the same moment.
     let result_of = |update: &Update| {
         let is_updated = updated.iter().any(|(id, claim)| *id == update.id && *claim == update.claim);
-        if is_updated { PurchaseWrite::Done } else { PurchaseWrite::Refused }
+        if is_updated { PurchaseWrite::Done } else { PurchaseWrite::Rejected }
     };
     Ok(updates.iter().map(result_of).collect())
 }

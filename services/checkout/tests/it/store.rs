@@ -8,7 +8,7 @@ use std::time::Duration;
 use checkout::domain::purchase::{Order, Purchase, Terms, now};
 use checkout::domain::rejection::Rejection;
 use checkout::domain::saga::Outcome;
-use checkout::store::PurchaseWrite::{Done, Refused};
+use checkout::store::PurchaseWrite::{Done, Rejected};
 use checkout::store::{Driving, Store};
 use futures::future::join_all;
 use service_db::with_writer;
@@ -106,10 +106,10 @@ for_each_engine! {
 
         // Both drivers save at the same moment.
         let results = futures::join!(store.update(&replaced, now()), store.update(&successor, now()));
-        assert!(matches!(results, (Ok(Refused), Ok(Done))), "{results:?}");
+        assert!(matches!(results, (Ok(Rejected), Ok(Done))), "{results:?}");
 
         replaced.saga.record(busy());
-        assert_eq!(store.delete(&replaced).await.unwrap(), Refused);
+        assert_eq!(store.delete(&replaced).await.unwrap(), Rejected);
         let stored = store.get(&replaced.id).await.unwrap().unwrap();
         assert_eq!(stored.saga.resume(), successor.saga);
     }

@@ -160,5 +160,5 @@ async fn baseline_audit(shop: &Shop, id: EventId) -> Baseline {
 }
 
 fn is_absent(audit: &Result<AuditReport, ShopError>) -> bool {
-    matches!(audit, Err(ShopError::Refused { status: 404, .. }))
+    matches!(audit, Err(ShopError::Rejected { status: 404, .. }))
 }

@@ -110,7 +110,7 @@ impl Model {
         let mut events = vec![];
         let reply = match self.execute(command, &mut events) {
             Ok(reply) => reply,
-            Err(rejection) => Reply::Refused(rejection),
+            Err(rejection) => Reply::Rejected(rejection),
         };
         self.grant(&mut events);
 
