@@ -1,4 +1,5 @@
-//! [`PurchaseResponse`]: the response to a purchase request, or its transport error. [`Record`] adds buyer and timing.
+//! [`PurchaseResponse`]: the response to a purchase request, or its transport error. [`Record`] adds buyer
+//! and timing.
 //!
 //! The shop's JSON error responses are called *problems*, and a *slug* such as `sold-out` names their kind.
 //! Reports count responses by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`,

@@ -1,8 +1,8 @@
 //! Command-line flags for locking, and the [`Guards`] built from them.
 //!
-//! Inventory takes [`GuardArgs`]; checkout and billing take [`ChargeArgs`]. The *lock_servers* are Redis, etcd and
-//! Consul, with which the shop compares its own lock cluster. To *pass on* a lock is a local handoff: the
-//! lock goes directly to the next request of the same instance.
+//! Inventory takes [`GuardArgs`]; checkout and billing take [`ChargeArgs`]. The *lock servers* are Redis,
+//! etcd and Consul, with which the shop compares its own lock cluster. In a *local handoff*, a lock goes
+//! directly to the next request of the same instance.
 
 use std::time::Duration;
 

@@ -45,7 +45,7 @@ pub enum Reply {
     },
     /// The reply to `RaiseTokenFloor`. All future tokens are higher than `floor`.
     TokenFloor { floor: FencingToken },
-    /// The command was rejected and changed nothing, except that [`Rejection::NotHeld`] may leave a tombstone.
+    /// The command was rejected and changed nothing, but [`Rejection::NotHeld`] may leave a tombstone.
     Rejected(Rejection),
 }
 

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::DEADLINE;
 
-/// A mock shop that records the breakpoint settings ([`BreakpointSettings`]) it receives. It always responds that no
+/// A mock shop that records the [`BreakpointSettings`] that it receives. It always responds that no
 /// request has reached the breakpoint.
 struct Recorder {
     shop: Shop,

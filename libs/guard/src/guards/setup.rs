@@ -1,7 +1,7 @@
 //! Builds the [`Guards`] of an instance, checks that they are ready, and closes them.
 //!
-//! The lock cluster is the usual lock service. Redis, etcd and Consul are optional. The code calls
-//! them *lock_servers*, because the shop has them only to compare them with the lock cluster.
+//! The lock cluster is the usual lock service. Redis, etcd and Consul are optional. The shop has these
+//! *lock servers* only to compare them with the lock cluster.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Breakpoints: places at which one chosen request waits until it is released, as in a debugger.
 //!
-//! A controller, such as a test, sends named settings, called [`BreakpointSettings`], to every instance
+//! A controller, such as a test, sends named [`BreakpointSettings`] to every instance
 //! (`PUT /v1/breakpoints/{name}`), and then a request with the header `Breakpoints: <name>`. The request
 //! waits at a breakpoint for as long as the settings list it. The `PUT` response reports what the waiting
 //! request observed, and how long it has waited. Every [fault point](crate::experiments::faults) is also a

@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 
 use crate::DEADLINE;
 
-/// How often a breakpoint's settings ([`BreakpointSettings`]) are resent. They expire unless renewed, and each response
+/// How often the [`BreakpointSettings`] are resent. They expire unless renewed, and each response
 /// reports how many requests are waiting.
 const RENEW_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -247,7 +247,7 @@ mod tests {
                 target: STEPS,
                 covers: |target, level| level == Level::INFO && [STEPS, "app::retries"].contains(&target),
                 flood: Flood::Traffic,
-                report: |Omitted { count: omitted, .. }| tracing::info!(target: STEPS, omitted, "steps omitted"),
+                report: |lines| tracing::info!(target: STEPS, omitted = lines.count, "steps omitted"),
             },
             Quota {
                 target: OUTAGES,

@@ -59,7 +59,7 @@ pub(super) enum KeepAlive {
 }
 
 impl Column {
-    /// Returns the breakpoint settings ([`BreakpointSettings`]) for a service's instances.
+    /// Returns the [`BreakpointSettings`] for a service's instances.
     pub(super) fn orders(&self, service: &str, challenge: Challenge) -> BreakpointSettings {
         // `BREAKPOINTS[n]` pauses the request after step `n`. Include all later ones, because the request may
         // reach the next service before new settings do.
