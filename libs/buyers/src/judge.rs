@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use ticketing_types::Strategy;
 use ticketing_types::audit::{AuditReport, Invariant, Verdict};
 
-use self::promises::HolderPauses;
+pub use self::promises::HolderPauses;
 pub use self::promises::{Promises, Subject};
 pub use self::race::Race;
 use self::reasons::{round_reason, strategy_reason};
@@ -56,25 +56,15 @@ pub fn round(evidence: &Evidence) -> RoundReport {
 }
 
 /// Judges one round of an experiment. It passes only if its race actually occurred. Unless the experiment
-/// pauses a holder, even the unfenced lock (`raft-unfenced`) must prevent all anomalies.
-pub fn experiment(evidence: &Evidence, race: Race) -> RoundReport {
+/// or an injected fault pauses a holder, even the unfenced lock (`raft-unfenced`) must prevent all anomalies.
+pub fn experiment(evidence: &Evidence, race: Race, by_faults: HolderPauses) -> RoundReport {
     let pauses = match race {
         Race::PausedHolder { .. } => HolderPauses::Possible,
-        Race::Buyers | Race::Clicks | Race::Repeats => HolderPauses::RuledOut,
+        Race::Buyers | Race::Clicks | Race::Repeats => by_faults,
     };
-    judge_experiment(Promises::of(evidence, pauses), evidence, race)
-}
-
-/// Like [`experiment`], for a shop in which an injected fault pauses lock holders. An unfenced lock
-/// guarantees nothing there.
-pub fn experiment_with_pauses(evidence: &Evidence, race: Race) -> RoundReport {
-    judge_experiment(Promises::of(evidence, HolderPauses::Possible), evidence, race)
-}
-
-fn judge_experiment(promises: Promises, evidence: &Evidence, race: Race) -> RoundReport {
     let mut checks = checks::all(evidence);
     checks.insert(RACE.into(), race.check(evidence));
-    build_report(evidence, promises, checks)
+    build_report(evidence, Promises::of(evidence, pauses), checks)
 }
 
 /// Judges a round in which the lock cluster's leader is partitioned. It passes only if another member became

@@ -92,7 +92,8 @@ impl<'a> Holder<'a> {
             evidence.lock_use.refused_writes.insert("inventory", audit.stale_tokens_rejected.unsigned_abs());
         }
 
-        let mut report = judge::experiment(&evidence, Race::PausedHolder { was_overtaken });
+        let mut report =
+            judge::experiment(&evidence, Race::PausedHolder { was_overtaken }, judge::HolderPauses::Possible);
         if !report.is_counted() {
             // The audit is incomplete, so its count is unreliable.
             report.refused_writes.clear();

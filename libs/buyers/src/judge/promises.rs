@@ -25,9 +25,11 @@ pub struct Promises {
 }
 
 /// Whether a lock holder may be paused until its lock expires. Only fencing stops such a holder's write.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum HolderPauses {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HolderPauses {
+    /// A holder may have been paused.
     Possible,
+    /// No holder was paused.
     RuledOut,
 }
 

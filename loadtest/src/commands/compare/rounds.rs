@@ -128,11 +128,10 @@ impl Rounds<'_> {
             bail!(ShopError::StrategyUnavailable { detail });
         }
 
-        let report = if self.surroundings.pauses_holders_in(self.experiment.service()) {
-            judge::experiment_with_pauses(&evidence, self.experiment.race())
-        } else {
-            judge::experiment(&evidence, self.experiment.race())
-        };
+        let has_pause_fault = self.surroundings.pauses_holders_in(self.experiment.service());
+        let pauses =
+            if has_pause_fault { judge::HolderPauses::Possible } else { judge::HolderPauses::RuledOut };
+        let report = judge::experiment(&evidence, self.experiment.race(), pauses);
         let report = RoundReport { goose_requests, ..report };
         Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
     }

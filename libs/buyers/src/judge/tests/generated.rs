@@ -145,7 +145,7 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
             Flaw::None | Flaw::NoOverlap => RaceNotReproduced,
             Flaw::NothingSold | Flaw::AuditMissing | Flaw::InvariantUnknown | Flaw::StillPending => Unknown,
         };
-        let report = experiment(&evidence, race);
+        let report = experiment(&evidence, race, HolderPauses::RuledOut);
         assert_eq!(report.verdict, expected, "seed {seed}: {race:?}, {side}, {flaw:?}: {}", report.reason);
         covered.insert((format!("{race:?}"), side, flaw));
     }
@@ -204,7 +204,11 @@ fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
 
 #[test]
 fn a_paused_holder_that_never_wrote_has_not_tested_the_check() {
-    let report = experiment(&correct_round(Strategy::Raft), Race::PausedHolder { was_overtaken: true });
+    let report = experiment(
+        &correct_round(Strategy::Raft),
+        Race::PausedHolder { was_overtaken: true },
+        HolderPauses::RuledOut,
+    );
     assert_eq!(report.verdict, Unknown);
 }
 
@@ -212,6 +216,6 @@ fn a_paused_holder_that_never_wrote_has_not_tested_the_check() {
 fn an_oversold_seat_shows_that_a_paused_holder_wrote() {
     let mut evidence = correct_round(Strategy::RaftUnfenced);
     evidence.audits = Some(vec![audit(&evidence.plan, 3)]);
-    let report = experiment(&evidence, Race::PausedHolder { was_overtaken: true });
+    let report = experiment(&evidence, Race::PausedHolder { was_overtaken: true }, HolderPauses::RuledOut);
     assert_eq!(report.checks[RACE].verdict, Verdict::Pass);
 }

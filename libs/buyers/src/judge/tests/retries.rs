@@ -53,7 +53,7 @@ fn a_round_is_unknown_only_if_retries_explain_all_its_damage() {
             StrategyVerdict::Pass
         };
 
-        let report = experiment(&evidence, Race::Repeats);
+        let report = experiment(&evidence, Race::Repeats, HolderPauses::RuledOut);
         assert_eq!(report.verdict, expected, "seed {seed}: {}", report.reason);
         assert_eq!(report.reason.contains("late or lost"), expected == StrategyVerdict::Unknown);
         assert_eq!(report.double_charged, by_retries + by_races);
