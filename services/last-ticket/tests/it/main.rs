@@ -39,7 +39,7 @@
 //! | [`labs`] | the labs of the workshop |
 //! | [`metrics`] | the oversold seats and double charges in `/metrics`, compared with the audit |
 //! | [`traces`] | the OpenTelemetry trace of one purchase |
-//! | [`releases`] | the data, routes and flags of earlier releases |
+//! | [`releases`] | the data of earlier releases, and the last one's routes and flags |
 //! | [`outputs`] | the four programs with outputs that are closed, stalled or on a full disk |
 //! | [`starts`] | strategies without a server, damaged data folders, several shops on one machine, and services as pods |
 //! | [`lifecycle`] | startup, restart, graceful shutdown and startup failures |

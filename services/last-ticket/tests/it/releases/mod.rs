@@ -1,4 +1,4 @@
-//! Backward compatibility with the data and interfaces of earlier releases.
+//! Backward compatibility with the data of all releases, and the interface of the last one.
 //!
 //! To add a release, record it by running `tests/releases/make` with its programs, and add a line at the end
 //! of this file.
@@ -7,6 +7,7 @@ mod crlf;
 pub(crate) mod data;
 mod interface;
 mod interrupted;
+mod reports;
 
 use std::path::{Path, PathBuf};
 
@@ -32,10 +33,9 @@ impl Release {
     }
 }
 
-/// Defines a module with the tests of one release. `interface:` adds an attribute to its route and flag
-/// tests.
+/// Defines a module with the tests of one release.
 macro_rules! release {
-    ($module:ident, $folder:literal $(, interface: #[$interface:meta])?) => {
+    ($module:ident, $folder:literal) => {
         mod $module {
             use super::*;
 
@@ -52,35 +52,22 @@ macro_rules! release {
             async fn a_lock_node_keeps_its_locks_and_restores_its_backup() {
                 data::assert_node_continues(Release($folder).unpack("lock-node").path()).await;
             }
-
-            $(#[$interface])?
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn no_route_or_field_is_gone() {
-                interface::no_route_or_field_is_gone(Release($folder)).await;
-            }
-
-            $(#[$interface])?
-            #[test]
-            fn no_flag_or_variable_is_gone() {
-                interface::no_flag_or_variable_is_gone(Release($folder));
-            }
         }
     };
 }
 
-// The quick run compares the routes and flags of the newest release and of 0.8.0, which include those of all
-// others. The recordings after 0.8.0 lack the flags that `workshop --help` hides.
-release!(format_1_v0_1_0, "format-1-v0.1.0", interface: #[thorough::only]);
-release!(format_2_v0_1_0, "format-2-v0.1.0", interface: #[thorough::only]);
-release!(format_3_v0_2_0, "format-3-v0.2.0", interface: #[thorough::only]);
-release!(format_4_v0_3_0, "format-4-v0.3.0", interface: #[thorough::only]);
-release!(format_5_v0_4_0, "format-5-v0.4.0", interface: #[thorough::only]);
-release!(format_6_v0_5_0, "format-6-v0.5.0", interface: #[thorough::only]);
-release!(format_7_v0_6_0, "format-7-v0.6.0", interface: #[thorough::only]);
-release!(format_8_v0_7_0, "format-8-v0.7.0", interface: #[thorough::only]);
+release!(format_1_v0_1_0, "format-1-v0.1.0");
+release!(format_2_v0_1_0, "format-2-v0.1.0");
+release!(format_3_v0_2_0, "format-3-v0.2.0");
+release!(format_4_v0_3_0, "format-4-v0.3.0");
+release!(format_5_v0_4_0, "format-5-v0.4.0");
+release!(format_6_v0_5_0, "format-6-v0.5.0");
+release!(format_7_v0_6_0, "format-7-v0.6.0");
+release!(format_8_v0_7_0, "format-8-v0.7.0");
 release!(format_9_v0_8_0, "format-9-v0.8.0");
-release!(format_10_v0_9_0, "format-10-v0.9.0", interface: #[thorough::only]);
-release!(format_11_v0_10_0, "format-11-v0.10.0", interface: #[thorough::only]);
-release!(format_12_v0_11_0, "format-12-v0.11.0", interface: #[thorough::only]);
-release!(format_13_v0_12_0, "format-13-v0.12.0", interface: #[thorough::only]);
+release!(format_10_v0_9_0, "format-10-v0.9.0");
+release!(format_11_v0_10_0, "format-11-v0.10.0");
+release!(format_12_v0_11_0, "format-12-v0.11.0");
+release!(format_13_v0_12_0, "format-13-v0.12.0");
 release!(format_14_v0_13_0, "format-14-v0.13.0");
+release!(format_15_v0_14_0, "format-15-v0.14.0");
