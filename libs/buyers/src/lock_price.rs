@@ -197,7 +197,7 @@ mod tests {
                  critical_section_seconds_total{{strategy=\"{strategy}\",phase=\"holding\"}} 0.5\n\
                  refused_writes_total{{strategy=\"{strategy}\"}} {sections}\n\
                  lock_grants_total{{strategy=\"{strategy}\"}} {tenth}\n\
-                 process_start_time_seconds {started}\n",
+                 process_start_time_seconds{{service=\"any\"}} {started}\n",
                 tenth = sections / 10,
                 started = u8::from(sections < before)
             );

@@ -230,7 +230,7 @@ mod tests {
 
         assert_eq!(
             flags(line.clone().with("strategy", "raft")),
-            r"--users 3 --threshold 'p95<9' --threshold 'it'\''s' --details --notes=-x --target 'http://me:***@shop' --strategy raft"
+            r#"--users 3 --threshold 'p95<9' --threshold "it's" --details --notes=-x --target 'http://me:***@shop' --strategy raft"#
         );
         assert_eq!(flags(line.for_same_shop()), "--target 'http://me:***@shop'");
     }

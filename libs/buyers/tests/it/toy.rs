@@ -141,7 +141,7 @@ async fn create_event(State(state): State<AppState>, Json(event): Json<Value>) -
 
     let view = json!({"id": id, "name": event["name"], "capacity": capacity, "price": event["price"],
         "available": capacity, "held": 0, "sold": 0, "oversold": 0, "availability": "available",
-        "created_at": chrono::Utc::now()});
+        "returned": 0, "resell_cancelled": false, "created_at": chrono::Utc::now()});
     (StatusCode::CREATED, Json(view)).into_response()
 }
 
@@ -251,7 +251,7 @@ async fn audit(State(state): State<AppState>, Path(event): Path<String>) -> Resp
         "sold": sold, "oversold": (sold - capacity).max(0), "undersold": 0,
         "purchases": {"completed": sold, "declined": 0, "sold_out": 0, "pending": 0, "other": 0},
         "charged": sold, "double_charged": double_charged, "charged_without_ticket": 0,
-        "ticket_without_charge": 0,
+        "ticket_without_charge": 0, "returned": 0, "charged_by_retries": 0,
         "stale_tokens_rejected": 0, "invariants": invariants, "verdict": verdict_on("I4")});
     Json(report).into_response()
 }

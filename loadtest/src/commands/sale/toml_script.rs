@@ -225,11 +225,19 @@ mod tests {
     }
 
     #[test]
+    fn a_script_can_be_utf_16_with_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let text = "\u{feff}stages = [{ duration = '10s', target = 5 }]\r\n";
+        std::fs::write(&file, Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).expect("room");
+        assert_eq!(Script::read(file.path()).expect("a script").stages.len(), 1);
+    }
+
+    #[test]
     fn an_oversized_file_gets_a_short_error() {
         let file = tempfile::NamedTempFile::new().expect("a file");
         file.as_file().set_len(21_000_000).expect("a size");
         let error = format!("{:#}", Script::read(file.path()).expect_err("too large"));
-        assert!(error.ends_with("a script has at most 64 KiB"));
+        assert!(error.ends_with("is too large: the limit is 64 KiB"));
     }
 
     #[test]

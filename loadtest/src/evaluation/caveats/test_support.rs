@@ -62,7 +62,8 @@ pub(crate) fn round(rng: &mut StdRng, buyers: u64, seats: u64, labels: &[&str]) 
     let times = json!({ "p50": 1.0, "p95": 1.0, "p99": 1.0, "max": 1.0 });
     let passed = json!({ "verdict": "pass", "detail": "kept" });
     let round = json!({
-        "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable",
+        "seed": 1, "event_id": "e", "strategy": "raft", "charge_strategy": "raft", "payment_key": "stable",
+        "unavailable": 0, "charged_by_retries": 0, "served_within_ms": {}, "grants_per_sale": {},
         "capacity": seats, "buyers": buyers, "unserved": buyers - served, "account": account,
         "sold": account.with_ticket, "sold_out": account.sold_out, "oversold": 0, "undersold": 0,
         "double_charged": 0, "charged_without_ticket": 0, "ticket_without_charge": 0, "outcomes": {},

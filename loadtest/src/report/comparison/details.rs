@@ -218,7 +218,7 @@ mod tests {
         let table = table(&speeds.map(|(name, speed)| report(name, speed)));
         assert!(!table.contains('×'), "{table}");
         assert!(
-            table.ends_with(" throughput --strategies raft,atomic --charge-strategy unique\n"),
+            table.ends_with(" throughput --strategies 'raft,atomic' --charge-strategy unique\n"),
             "{table}"
         );
     }

@@ -18,15 +18,18 @@ fn price() -> Value {
     json!({"amount_minor": 5000, "currency": "EUR"})
 }
 
-/// The one purchase that the stubs agree about.
-fn purchase(status: &str) -> Value {
-    let details = json!({
+fn purchase_details() -> Value {
+    json!({
         "card": "card_ok",
         "currency": "EUR",
         "charge_strategy": "raft",
         "ticket_ids": ["t-1"],
         "key_owner": "p-1"
-    });
+    })
+}
+
+/// The one purchase that the stubs agree about.
+fn purchase(status: &str) -> Value {
     let now = chrono::Utc::now();
     json!({
         "id": "p-1",
@@ -41,7 +44,7 @@ fn purchase(status: &str) -> Value {
         "payment_key": "stable",
         "created_at": now,
         "updated_at": now,
-        "details": details
+        "details": purchase_details()
     })
 }
 
@@ -238,7 +241,8 @@ async fn payments_are_looked_up_a_thousand_at_a_time() {
             "strategy": "raft",
             "payment_key": "stable",
             "created_at": TIMESTAMP,
-            "updated_at": TIMESTAMP
+            "updated_at": TIMESTAMP,
+            "details": purchase_details()
         })
     };
     let records = json!({"purchases": (0..2500).map(purchase).collect::<Vec<_>>()});
@@ -275,7 +279,8 @@ async fn findings_reveal_no_purchase_id_or_idempotency_key() {
         "strategy": "none",
         "payment_key": "fresh",
         "created_at": TIMESTAMP,
-        "updated_at": TIMESTAMP
+        "updated_at": TIMESTAMP,
+        "details": purchase_details()
     });
     let records = json!({"purchases": [purchase]});
     let checkout = Router::new().route("/v1/audit-records/{id}", get(move || async move { Json(records) }));
@@ -283,6 +288,8 @@ async fn findings_reveal_no_purchase_id_or_idempotency_key() {
         "reference": id,
         "authorizations": 2,
         "captures": 2,
+        "voided_authorizations": 0,
+        "entries": [],
         "captured_minor": 10000,
         "refunded_minor": 0
     });

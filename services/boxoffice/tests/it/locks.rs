@@ -15,7 +15,9 @@ async fn the_locks_come_from_whichever_node_leads_and_have_no_session_ids() {
     let not_leader = async || Problem::new(StatusCode::MISDIRECTED_REQUEST, "not-leader");
     let follower = Stub::start(Router::new().fallback(not_leader));
 
-    let holder = json!({"session_id": "secret", "label": "inventory-1", "fencing_token": 7, "held_ms": 3});
+    let holder = json!({
+        "session_id": "secret", "acquire_id": 1, "label": "inventory-1", "fencing_token": 7, "held_ms": 3
+    });
     let lock = json!({"name": "event/gala", "holder": holder, "waiters": [], "waiters_total": 0});
     let leader = Stub::start(Router::new().route("/v1/locks/event/gala", get(async move || Json(lock))));
 

@@ -57,6 +57,8 @@ async fn a_strategy_that_is_not_available_is_skipped_with_its_reason() {
             "available": 1,
             "held": 0,
             "sold": 0,
+            "returned": 0,
+            "resell_cancelled": false,
             "oversold": 0,
             "availability": "available",
             "created_at": "2026-11-30T12:00:00Z"

@@ -160,8 +160,8 @@ pub(crate) fn leader_routes(id: u64) -> Router {
     });
     let lock = json!({
         "name": "event/gala",
-        "holder": {"label": "inventory-1", "fencing_token": 7, "held_ms": 3},
-        "waiters": [{"label": "inventory-2"}],
+        "holder": {"acquire_id": 1, "label": "inventory-1", "fencing_token": 7, "held_ms": 3},
+        "waiters": [{"acquire_id": 1, "label": "inventory-2"}],
         "waiters_total": 1
     });
     let locks = json!({"locks": [lock]});

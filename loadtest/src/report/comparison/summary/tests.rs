@@ -60,7 +60,9 @@ fn round(experiment: Experiment, outcome: Outcome, damage: i64, refused: Option<
     let refused: serde_json::Map<_, _> =
         refused.map(|n| (experiment.service().to_owned(), n.into())).into_iter().collect();
     let round = json!({
-        "seed": 1, "event_id": "e", "strategy": "raft", "payment_key": "stable",
+        "seed": 1, "event_id": "e", "strategy": "raft", "charge_strategy": "raft", "payment_key": "stable",
+        "unavailable": 0, "unserved": 0, "account": buyers::Account::default(),
+        "charged_by_retries": 0, "served_within_ms": {}, "grants_per_sale": {},
         "capacity": 100, "buyers": 1000,
         "sold": 100, "sold_out": if outcome == NoShortage { 0 } else { 900 },
         "oversold": oversold, "undersold": 0,

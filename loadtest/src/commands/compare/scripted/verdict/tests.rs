@@ -30,7 +30,7 @@ fn audit(AuditDelta { sold, oversold, double_charged }: AuditDelta, is_unsettled
             "pending": 0,
             "other": 0
         },
-        "charged": sold,
+        "charged": sold, "returned": 0, "charged_by_retries": 0,
         "double_charged": double_charged, "charged_without_ticket": 0,
         "ticket_without_charge": 0, "stale_tokens_rejected": 0,
         "invariants": {
