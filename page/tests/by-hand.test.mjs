@@ -60,29 +60,26 @@ test("buying by hand, the locks and the audit", (t) =>
     const fits = (name) => eventually(() => checkLayout(page, name, [PHONE, PROJECTOR]));
     let eventId;
 
-    await t.test(
-      "in Buy, an empty shop offers its example",
-      async () => {
-        await shows(page, "#views [aria-current=true], #events", ["Buy", "Opening gala · 100 seats"]);
-        assert.equal(page.url(), `${shop.url}/explore?lang=en#sale`);
-        assert.equal(await page.getByRole("link", { name: "API" }).getAttribute("href"), "/docs/");
-        await button(page, "Skip the menu").press("Enter");
-        await page.keyboard.press("Tab");
-        await page.locator("#events:focus").waitFor();
-        await page.click("#create-box summary");
-        await fits("create");
-        await field("capacity").fill("8");
-        await field("max_per_buyer").fill("4");
-        await field("resell_cancelled").check();
-        await page.route("**/v1/events", (route) => route.abort(), { times: 1 });
-        eventId = (await sentBy("Create the event")).postDataJSON().id;
-        await shows(page, "#event-notice", "The last request was lost. Try again.");
-        await press(page, "Create the event");
-        await shows(page, "#stock-words", "8 of 8 left · €50.00");
-        const event = await shop.get(`/v1/events/${eventId}`);
-        assert.deepEqual([event.name, event.max_per_buyer, event.resell_cancelled], ["Gala night", 4, true]);
-      },
-    );
+    await t.test("in Buy, an empty shop offers its example", async () => {
+      await shows(page, "#views [aria-current=true], #events", ["Buy", "Opening gala · 100 seats"]);
+      assert.equal(page.url(), `${shop.url}/explore?lang=en#sale`);
+      assert.equal(await page.getByRole("link", { name: "API" }).getAttribute("href"), "/docs/");
+      await button(page, "Skip the menu").press("Enter");
+      await page.keyboard.press("Tab");
+      await page.locator("#events:focus").waitFor();
+      await page.click("#create-box summary");
+      await fits("create");
+      await field("capacity").fill("8");
+      await field("max_per_buyer").fill("4");
+      await field("resell_cancelled").check();
+      await page.route("**/v1/events", (route) => route.abort(), { times: 1 });
+      eventId = (await sentBy("Create the event")).postDataJSON().id;
+      await shows(page, "#event-notice", "The last request was lost. Try again.");
+      await press(page, "Create the event");
+      await shows(page, "#stock-words", "8 of 8 left · €50.00");
+      const event = await shop.get(`/v1/events/${eventId}`);
+      assert.deepEqual([event.name, event.max_per_buyer, event.resell_cancelled], ["Gala night", 4, true]);
+    });
 
     await t.test("each field reaches the shop, and only a repeated request keeps its key", async () => {
       const again = "Buy again, as a new order";
