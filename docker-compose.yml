@@ -39,6 +39,7 @@ x-environment: &environment
   LOCK_URLS: http://lock-1:8501,http://lock-2:8501,http://lock-3:8501
   LOCK_CLIENT_TOKEN: &lock-client-token ${LOCK_CLIENT_TOKEN:-} # if set, lock cluster clients must send this token
   SESSION_TTL_MS: ${SESSION_TTL_MS:-5000} # increase this if latency between members is high
+  ACCEPT_DATABASES: ${ACCEPT_DATABASES:-} # only after a database was lost; the error gives the value
   ENABLE_FAULTS: "true" # fault injection for the experiments; never enable this in production
   OTEL_EXPORTER_OTLP_ENDPOINT: &traces ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   RUST_LOG: ${RUST_LOG:-}

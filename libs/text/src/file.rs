@@ -1,10 +1,11 @@
-//! Reads the files that users name, such as scripts, secrets and backups.
+//! Reads the files that users name, such as scripts, secrets and backups, and creates data folders.
 //!
 //! Each read has a limit, so that a wrong path such as `/dev/zero` gets a quick error.
 
 use std::borrow::Cow;
-use std::fs::File;
-use std::io::Read;
+use std::fs::{DirBuilder, File};
+use std::io::{self, Read};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use anyhow::{anyhow, ensure};
@@ -57,6 +58,15 @@ pub fn decode(bytes: &[u8], path: impl AsRef<Path>) -> anyhow::Result<Cow<'_, st
 /// Those of [`read`] and [`decode`].
 pub fn read_text(path: impl AsRef<Path>, bytes_max: usize) -> anyhow::Result<String> {
     Ok(decode(&read(&path, bytes_max)?, &path)?.into_owned())
+}
+
+/// Creates a folder for private data, and its missing parents, with access only for their owner. An existing
+/// folder keeps its permissions.
+///
+/// # Errors
+/// A folder cannot be created.
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
 #[cfg(test)]

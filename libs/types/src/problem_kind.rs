@@ -110,6 +110,7 @@ problem_kinds! {
     Overloaded = (SERVICE_UNAVAILABLE, "overloaded"),
     OutcomeUnknown = (SERVICE_UNAVAILABLE, "outcome-unknown"),
     DatabaseBusy = (SERVICE_UNAVAILABLE, "database-busy"),
+    DatabaseMismatch = (SERVICE_UNAVAILABLE, "database-mismatch"),
 }
 
 impl ProblemKind {

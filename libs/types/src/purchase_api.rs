@@ -34,6 +34,7 @@ const ERRORS: &[(&[ProblemKind], &str)] = {
             &[LockUnavailable, StrategyUnavailable],
             ": likewise, but with `permanent` set, retries fail until the shop is reconfigured",
         ),
+        (&[DatabaseMismatch], ": not executed, and retries fail until the operator has acted"),
         (&[OutcomeUnknown], ": the purchase may have been executed, so retry with the same key"),
     ]
 };

@@ -22,6 +22,7 @@ export const PROBLEMS = {
   "not-ready": "Un servicio aún no está listo.",
   "outcome-unknown": "Se perdió una respuesta, y quizá la petición se ejecutó. Repítela sin cambios.",
   "database-busy": `La base de datos está ocupada o no responde. ${RETRY}`,
+  "database-mismatch": "Las bases de datos de la tienda no se corresponden. Avisa a quien la administra.",
   "injected-fault": "Se provocó un fallo a propósito.",
   "unspecified": "Otro servidor, quizá un proxy, respondió con un error.",
   // events and purchases

@@ -28,6 +28,7 @@ mod workers;
 
 use std::time::Duration;
 
+use database_ids::Partners;
 use guard::{Guards, fence};
 use service_db::Db;
 use service_kit::{Faults, HttpService, Peer, Running, Starting, Tasks};
@@ -67,8 +68,10 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
     // Connect to the dependencies.
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
-    let gateway =
-        Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TIMEOUT)?.only_to("gateway");
+    let partners = Partners::open("billing", &db, &service).await?;
+    let gateway = Peer::new(&service_kit::http_client(), "gateway", &gateway_urls, SHORT_TIMEOUT)?
+        .only_to("gateway")
+        .checked_with(partners.clone());
     gateway.instances().log_as(&service.instance);
     let guards = locks.guards(&service.instance);
     guards.require_one_cluster(&db, None).await?;
@@ -86,15 +89,16 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
     let state = http::AppState { payments: payments.clone(), default_strategy: strategy };
     let http = HttpService::new("billing", &service.instance);
     guards.register(&http.metrics);
-    let router = http
+    let http = http
         .faults(payments.faults.clone())
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
         .ready_if("locks", guards.clone(), Guards::ready)
         .calls(payments.gateway.clone())
-        .with_long_bodies(&["/v1/captures", "/v1/audit-records"])
-        .router(http::routes().with_state(state).split_for_parts());
+        .with_long_bodies(&["/v1/captures", "/v1/audit-records"]);
+    let router = partners.protect(http, http::routes().with_state(state).split_for_parts());
 
     // Start the background work.
+    let partner_watch = tokio::spawn(partners.watch(vec![payments.gateway.clone()], shutdown.clone()).await);
     let tasks = payments.tasks.clone();
     tasks.spawn(fence::delete_all_unused(db.clone()));
     let reconciler = Reconciler { payments, stale_after: settle_after, scan_interval: settle_every };
@@ -105,5 +109,8 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
         guards.close().await;
         db.close().await;
     };
-    Ok(service_kit::serve(listener, router, service.hosts, shutdown).also(reconciler).finally(cleanup))
+    Ok(service_kit::serve(listener, router, service.hosts, shutdown)
+        .also(partner_watch)
+        .also(reconciler)
+        .finally(cleanup))
 }

@@ -36,6 +36,7 @@ pub use store::MIGRATIONS;
 use std::time::Duration;
 
 use axum::Router;
+use database_ids::Partners;
 use guard::{Guards, fence};
 use service_db::Db;
 use service_kit::server::DRAIN;
@@ -110,16 +111,20 @@ pub fn start(config: Config, shutdown: CancellationToken) -> Starting {
 async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::Result<Running> {
     let listener = service_kit::bind(config.service.listen)?;
     let mut checkout = assemble(&config, &shutdown).await?;
-    for peer in [&checkout.inventory, &checkout.billing] {
+    let partners = Partners::open("checkout", &checkout.store.db, &config.service).await?;
+    for peer in [&mut checkout.inventory, &mut checkout.billing] {
         peer.instances().log_as(&config.service.instance);
+        *peer = peer.clone().checked_with(partners.clone());
     }
     checkout.guards.require_one_cluster(&checkout.store.db, None).await?;
 
     let (capture_tx, capture_rx) = mpsc::channel(captures::QUEUE_MAX);
     checkout.sold = capture_tx;
-    let router = build_router(&config, &checkout);
+    let router = build_router(&config, &checkout, &partners);
 
     // Prepare the background work.
+    let callees = vec![checkout.inventory.clone(), checkout.billing.clone()];
+    let partner_watch = partners.watch(callees, shutdown.clone()).await;
     let lease_renewal = renew_leases(checkout.store.clone(), config.recovery_stale, shutdown.clone());
     let writer_keep_alive = keep_writers_open(checkout.store.db.clone(), shutdown.clone());
     checkout.tasks.spawn(fence::delete_all_unused(checkout.store.db.clone()));
@@ -127,6 +132,7 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
     let drain = drain_at_shutdown(checkout.tasks.clone(), shutdown.clone());
 
     Ok(service_kit::serve(listener, router, config.service.hosts, shutdown)
+        .also(tokio::spawn(partner_watch))
         .also(tokio::spawn(lease_renewal))
         .also(tokio::spawn(writer_keep_alive))
         .also(tokio::spawn(recovery.run()))
@@ -140,7 +146,7 @@ async fn start_instance(config: Config, shutdown: CancellationToken) -> anyhow::
 }
 
 /// Builds the routes, with their readiness checks and metrics.
-fn build_router(config: &Config, checkout: &Checkout) -> Router {
+fn build_router(config: &Config, checkout: &Checkout, partners: &Partners) -> Router {
     let mut service = HttpService::new("checkout", &config.service.instance);
     let strategy = config.strategy;
     let needs_external_server = strategy.server().is_some_and(|server| server != Server::LockCluster);
@@ -153,13 +159,13 @@ fn build_router(config: &Config, checkout: &Checkout) -> Router {
     checkout.guards.register(&service.metrics);
     checkout.admission.register(&service.metrics);
 
-    service
+    let service = service
         .faults(checkout.faults.clone())
         .ready_if("database", checkout.store.db.clone(), |db| async move { db.ping().await })
         .ready_if("locks", checkout.guards.clone(), Guards::ready)
         .calls(checkout.inventory.clone())
-        .calls(checkout.billing.clone())
-        .router(http::routes().with_state(checkout.clone()).split_for_parts())
+        .calls(checkout.billing.clone());
+    partners.protect(service, http::routes().with_state(checkout.clone()).split_for_parts())
 }
 
 /// Renews this process's leases (*claims*) on its purchases, because a lock wait can outlast a lease. One

@@ -15,6 +15,7 @@ mod domain;
 mod http;
 mod store;
 
+use database_ids::Partners;
 use service_db::Db;
 use service_kit::{Faults, HttpService, Running, Starting};
 use tokio_util::sync::CancellationToken;
@@ -37,16 +38,18 @@ async fn serve(config: Config, shutdown: CancellationToken) -> anyhow::Result<Ru
     let Config { service, late } = config;
     let listener = service_kit::bind(service.listen)?;
     let db = Db::connect(&service.database_url, store::MIGRATIONS).await?;
+    let partners = Partners::open("gateway", &db, &service).await?;
 
     let faults = Faults::new(service.enable_faults, &http::FAULT_POINTS);
     let ledger = Ledger { store: Store::new(db.clone()) };
     let state = http::AppState { ledger, faults: faults.clone(), slow_card_delay: late };
-    let router = HttpService::new("gateway", &service.instance)
+    let http = HttpService::new("gateway", &service.instance)
         .faults(faults)
         .ready_if("database", db.clone(), |db| async move { db.ping().await })
-        .with_long_bodies(&["/v1/captures/many", "/v1/ledger/lookup"])
-        .router(http::routes().with_state(state).split_for_parts());
+        .with_long_bodies(&["/v1/captures/many", "/v1/ledger/lookup"]);
+    let router = partners.protect(http, http::routes().with_state(state).split_for_parts());
 
-    let running = service_kit::serve(listener, router, service.hosts, shutdown);
+    let partner_watch = tokio::spawn(partners.watch(Vec::new(), shutdown.clone()).await);
+    let running = service_kit::serve(listener, router, service.hosts, shutdown).also(partner_watch);
     Ok(running.finally(async move { db.close().await }))
 }

@@ -22,6 +22,7 @@ mod store;
 
 use std::time::Duration;
 
+use database_ids::Partners;
 use guard::{Guards, ServerProbe, ShopRun};
 use service_kit::telemetry::CONTEXT;
 use service_kit::{Faults, HttpService, Running, Starting, Tasks, repeat};
@@ -66,6 +67,7 @@ async fn start_instance(
     // Connect to the dependencies.
     let listener = service_kit::bind(service.listen)?;
     let store = Store::connect(&service.database_url).await?;
+    let partners = Partners::open("inventory", &store.db, &service).await?;
     let token_floor = store.highest_token().await?;
     let guards = guard.guards(&service.instance, token_floor, store.db.clone())?;
     guards.require_one_cluster(&store.db, shop).await?;
@@ -85,11 +87,11 @@ async fn start_instance(
         http = http.ready_if("strategy", probe, ServerProbe::run);
     }
     guards.register(&http.metrics);
-    let router = http
+    let http = http
         .faults(inventory.faults.clone())
         .ready_if("database", store.clone(), |store| async move { store.db.ping().await })
-        .ready_if("locks", guards.clone(), Guards::ready)
-        .router(http::routes().with_state(state).split_for_parts());
+        .ready_if("locks", guards.clone(), Guards::ready);
+    let router = partners.protect(http, http::routes().with_state(state).split_for_parts());
 
     let tasks = inventory.tasks.clone();
     // Every instance runs the expiry worker. A conditional update ensures that only one ends each hold.
@@ -104,6 +106,7 @@ async fn start_instance(
         guards.close().await;
         store.db.close().await;
     };
-    let server = service_kit::serve(listener, router, service.hosts, shutdown);
+    let partner_watch = tokio::spawn(partners.watch(Vec::new(), shutdown.clone()).await);
+    let server = service_kit::serve(listener, router, service.hosts, shutdown).also(partner_watch);
     Ok(server.also(tokio::spawn(expiry_worker.instrument(expiry_span))).finally(cleanup))
 }

@@ -141,6 +141,10 @@ pub struct ShopConfig {
     #[arg(long, env = "DATABASE_URL", value_name = "URL", hide_env_values = true)]
     pub database_url: Option<String>,
 
+    /// The databases to accept in place of lost ones.
+    #[command(flatten)]
+    pub accept: service_kit::args::AcceptArgs,
+
     /// The default strategy.
     #[arg(
         long,
@@ -390,6 +394,7 @@ impl ShopConfig {
         ServiceArgs {
             listen: loopback(port),
             hosts: self.hosts.clone(),
+            accept: self.accept.clone(),
             enable_faults: !self.no_faults,
             ..ServiceArgs::new(instance, database_url)
         }

@@ -11,7 +11,6 @@
 //! | [`lab`] | starts a shop for a lab of the workshop |
 //! | `resources` | reserves the data folder and the ports, and reassigns default ports that are in use |
 //! | `lock_folders` | rejects inconsistent data folders of the lock cluster |
-//! | `lost_database` | warns if one SQLite file is missing or empty while others have sales |
 //! | `embedded` | runs a lock cluster member inside a service |
 //! | `dedicated_thread` | gives a latency-sensitive component its own thread |
 //! | `public_url` | parses `--public-url` |
@@ -23,7 +22,6 @@ mod dedicated_thread;
 mod embedded;
 pub mod lab;
 mod lock_folders;
-mod lost_database;
 mod public_url;
 pub mod ready;
 mod resources;
@@ -32,11 +30,12 @@ mod secret;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use database_ids::Mismatch;
 use futures::future::{BoxFuture, join_all};
 use guard::ShopRun;
 use lock_node::{HostedNode, NodeConfig, NodeSetup};
 use service_db::Db;
-use service_kit::{Running, Starting};
+use service_kit::{Peer, Running, Starting};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -103,7 +102,6 @@ impl Shop {
             let secret = secret::peer_secret(&config.data_dir)?;
             let nodes = [1, 2, 3].map(|id| config.lock_node(id, &secret));
             check_stores(&config, &nodes).await?;
-            lost_database::warn(&config).await;
 
             let mut shop = Self {
                 upstream_shutdown: cancel_after(shutdown.clone(), CHECKOUT_HEAD_START_MAX),
@@ -163,6 +161,7 @@ impl Shop {
     async fn start_components(&mut self, config: &ShopConfig, nodes: &[NodeConfig]) -> anyhow::Result<()> {
         self.start_lock_cluster(config, nodes).await?;
         self.start_services(config).await?;
+        self.check_databases_match().await?;
 
         let ready = self.wait_until_ready(nodes);
         self.shutdown.run_until_cancelled(ready).await.context("the shop was stopped before it was ready")?
@@ -223,6 +222,19 @@ impl Shop {
             self.services.push((name, service));
         }
         Ok(())
+    }
+
+    /// Fails at once if a database does not belong to the others, because waiting would not help.
+    async fn check_databases_match(&self) -> anyhow::Result<()> {
+        let urls: Vec<_> = self
+            .services
+            .iter()
+            .map(|(_, service)| format!("http://{}", boxoffice::reachable(service.addr)))
+            .collect();
+        let all =
+            Peer::checked_by_caller(&service_kit::http_client(), "the shop", &urls, SERVICE_CHECK_TIMEOUT)?;
+        all.identify().await;
+        Mismatch::find([&all]).map_or(Ok(()), |mismatch| Err(mismatch.into()))
     }
 
     /// Waits until the members and the front door are ready. Logs the cause if the front door is slow.

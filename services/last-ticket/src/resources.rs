@@ -100,7 +100,8 @@ struct FolderLock(File);
 impl FolderLock {
     fn take(dir: &Path) -> anyhow::Result<Self> {
         let path = dir.display();
-        fs::create_dir_all(dir).with_context(|| format!("cannot create the data folder {path}"))?;
+        service_kit::file::create_private_dir(dir)
+            .with_context(|| format!("cannot create the data folder {path}"))?;
         let file = File::create(dir.join(LOCK_FILE))
             .with_context(|| format!("cannot write to the data folder {path}"))?;
 

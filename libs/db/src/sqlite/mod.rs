@@ -9,7 +9,6 @@
 //! sqlx has no migration lock for SQLite, so a lock on a file next to the database stands in for it.
 
 mod agreement;
-mod contents;
 pub(crate) mod files;
 mod path;
 mod writability;
@@ -28,7 +27,6 @@ use sqlx_sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, Sql
 use tokio::time::timeout;
 
 pub(crate) use self::agreement::FileLocks;
-pub use self::contents::SqliteContents;
 use self::files::{FileId, Files, file_id};
 pub use self::path::sqlite_url;
 use self::path::{has_unused_query, path_of, uri_of, with_suffix};
@@ -75,7 +73,8 @@ impl SqliteDb {
             tracing::warn!(file = %path.display(), "query parameters have no effect in a SQLite URL");
         }
         if let Some(parent) = path.parent() {
-            std::fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+            kit_text::file::create_private_dir(parent)
+                .with_context(|| format!("cannot create {}", parent.display()))?;
         }
 
         let options = SqliteConnectOptions::new()

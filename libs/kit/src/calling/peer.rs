@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{HeaderValue, Response};
 use parking_lot::Mutex;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -88,6 +89,16 @@ impl From<CallError> for Problem {
 #[derive(Debug, Clone)]
 pub struct Peer {
     inner: Arc<Inner>,
+    call_check: Option<Arc<dyn CallCheck>>,
+}
+
+/// Adds headers to a peer's calls, and checks those of its successful responses.
+pub trait CallCheck: std::fmt::Debug + Send + Sync {
+    /// Adds the headers to a request.
+    fn add_headers(&self, request: &mut HeaderMap);
+
+    /// After an error, the response is discarded, and the call's outcome is unknown.
+    fn check<'a>(&'a self, response: &'a HeaderMap, is_write: bool) -> BoxFuture<'a, Result<(), Problem>>;
 }
 
 #[derive(Debug)]
@@ -182,7 +193,7 @@ impl Peer {
             timeout,
         };
         inner.start_health_checks();
-        Ok(Self { inner: Arc::new(inner) })
+        Ok(Self { inner: Arc::new(inner), call_check: None })
     }
 
     /// Sends work only to instances of the [`HttpService`](crate::HttpService) with this name. A URL that
@@ -191,6 +202,18 @@ impl Peer {
     pub fn only_to(self, service: &'static str) -> Self {
         self.inner.instances.expect_service(service);
         self
+    }
+
+    /// Applies `check` to each call.
+    #[must_use]
+    pub fn checked_with(self, check: impl CallCheck + 'static) -> Self {
+        Self { call_check: Some(Arc::new(check)), ..self }
+    }
+
+    /// Asks each instance for `/healthz`, which renews its
+    /// [`health_headers`](crate::instances::Instance::health_headers). Takes at most a second.
+    pub async fn identify(&self) {
+        self.inner.instances.identify(&self.inner.http).await;
     }
 
     /// The base URLs as they were configured, without a trailing slash.
@@ -237,7 +260,13 @@ impl Peer {
     #[track_caller]
     fn call(&self, method: Method, path: impl Into<String>) -> Call<'_> {
         let request = Outgoing::new(method, path);
-        Call { peer: &self.inner, call_site: Location::caller(), request, timeout: self.inner.timeout }
+        Call {
+            peer: &self.inner,
+            check: self.call_check.as_deref(),
+            call_site: Location::caller(),
+            request,
+            timeout: self.inner.timeout,
+        }
     }
 }
 
@@ -246,6 +275,7 @@ impl Peer {
 #[must_use = "nothing is sent until `.send()`"]
 pub struct Call<'p> {
     peer: &'p Inner,
+    check: Option<&'p dyn CallCheck>,
     call_site: CallSite,
     request: Outgoing,
     timeout: Duration,
@@ -281,12 +311,28 @@ impl Call<'_> {
 
         let mut request = self.request.clone();
         traces::propagate(&mut request.headers);
+        if let Some(check) = self.check {
+            check.add_headers(&mut request.headers);
+        }
 
         let call_number = self.peer.next_call_number(self.call_site);
         let mut last_refusal = String::new();
         for instance in instances.round_robin(call_number) {
             match instance.send(http, &request, self.timeout).await {
-                Ok(response) => return classify(peer, &response),
+                Ok(response) => {
+                    if let Some(check) = self.check.filter(|_| response.status().is_success()) {
+                        let checked = check.check(response.headers(), !request.method.is_safe()).await;
+                        // Its text may say that nothing was done, but this call has been executed.
+                        let reason =
+                            |problem: Problem| format!("its response was discarded ({})", problem.slug);
+                        checked.map_err(|problem| CallError::Unknown {
+                            peer,
+                            reason: reason(problem),
+                            problem: None,
+                        })?;
+                    }
+                    return classify(peer, &response);
+                }
                 Err(NoResponse::NotSent(reason)) => last_refusal = reason,
                 // The instance may have executed the request, so only the caller can decide to resend it.
                 Err(error) => {

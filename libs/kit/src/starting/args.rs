@@ -73,9 +73,22 @@ pub struct ServiceArgs {
     )]
     pub database_url: String,
 
+    /// The databases to accept in place of lost ones.
+    #[command(flatten)]
+    pub accept: AcceptArgs,
+
     /// Enable fault injection (the Fault header and /v1/faults). Not for production
     #[arg(long, env = "ENABLE_FAULTS", value_parser = FalseyValueParser::new())]
     pub enable_faults: bool,
+}
+
+/// The way to continue after a database was lost.
+#[derive(Debug, Clone, clap::Args)]
+pub struct AcceptArgs {
+    /// Continue with these new databases, although the records in their predecessors are lost. The error
+    /// names their ids
+    #[arg(long, env = "ACCEPT_DATABASES", value_name = "IDS", value_delimiter = ',')]
+    pub accept_databases: Vec<String>,
 }
 
 impl ServiceArgs {

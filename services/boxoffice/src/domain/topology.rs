@@ -166,6 +166,9 @@ fn is_in_contact(leader: &ClusterStatus, id: u64) -> bool {
 pub(crate) struct Topology {
     pub(crate) services: Vec<ServiceView>,
     pub(crate) cluster: ClusterView,
+    /// Why the services' databases do not belong together.
+    #[serde(skip)]
+    pub(crate) database_mismatch: Option<database_ids::Mismatch>,
 }
 
 impl Topology {
@@ -173,6 +176,11 @@ impl Topology {
     pub(crate) fn unready_reasons(&self) -> Vec<String> {
         if self.services.is_empty() {
             return vec!["the instances have not been checked yet".to_owned()];
+        }
+
+        // This is the cause of any other reason, and its text ends with a setting to copy.
+        if let Some(mismatch) = &self.database_mismatch {
+            return vec![mismatch.to_string()];
         }
 
         let mut reasons = self.service_reasons();
@@ -299,6 +307,7 @@ mod tests {
     #[test]
     fn a_service_with_one_instance_left_still_sells() {
         let mut topology = Topology {
+            database_mismatch: None,
             services: vec![service("inventory", &[Health::Down, Health::Up])],
             cluster: ClusterView { leader: Some(1), ..ClusterView::default() },
         };
@@ -320,7 +329,8 @@ mod tests {
                 status.cluster_id = cluster_id.map(|id| format!("{id:032}").parse().expect("an id"));
             }
             let services = vec![service("billing", &[Health::Up])];
-            let topology = Topology { services, cluster: ClusterView::from_nodes(nodes) };
+            let topology =
+                Topology { services, cluster: ClusterView::from_nodes(nodes), database_mismatch: None };
 
             assert_eq!(topology.unready_reasons().len(), expected, "{cluster_ids:?}");
         }

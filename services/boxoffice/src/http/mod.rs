@@ -125,5 +125,5 @@ async fn topology(State(state): State<AppState>, ApiQuery(query): ApiQuery<Topol
     let cluster = state.topology.borrow().cluster.clone();
     // Use the services' live health, which is newer than the last check: failed requests also update it.
     let services = state.services.iter().map(|service| service.view()).collect();
-    Json(Topology { services, cluster })
+    Json(Topology { services, cluster, database_mismatch: None })
 }

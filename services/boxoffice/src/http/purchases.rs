@@ -45,6 +45,10 @@ pub(super) async fn buy(
     State(stage): State<Stage>,
     request: Request,
 ) -> Result<Response, Problem> {
+    // Each instance protects its own sales, but only the front door sees all instances of checkout.
+    if let Some(mismatch) = state.topology.borrow().database_mismatch.clone() {
+        return Err(mismatch.into());
+    }
     let _in_flight = state.shedder.start_purchase()?;
     let mut request = upstream::to_outgoing(request).await?;
     let key = idempotency_key(&request.headers);

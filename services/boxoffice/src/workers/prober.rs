@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use database_ids::Mismatch;
 use futures::future::{join_all, pending};
 use lock_api::{ClusterStatus, Lock, LockList};
 use serde::Deserialize;
@@ -48,6 +49,7 @@ async fn probe_all(state: &AppState, interval: Duration) -> Result<(), Infallibl
 
     state.topology.send_modify(|topology| {
         topology.services = state.services.iter().map(Upstream::view).collect();
+        topology.database_mismatch = Mismatch::find(state.services.iter().map(|service| &service.peer));
         let results = state.lock_cluster.backends().into_iter().zip(http_statuses);
         for (view, (node, http_status)) in topology.cluster.nodes.iter_mut().zip(results) {
             view.instance = instance_view(&node, http_status);

@@ -71,6 +71,7 @@ pub(super) async fn check_where(
 pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
     let result = instance.send_even_if_wrong(http, &Outgoing::get("/readyz"), READYZ_TIMEOUT).await;
     instance.record_service(result.as_ref().ok().and_then(service_in));
+    instance.record_health_headers(result.as_ref().ok());
 
     match result {
         Ok(response) => instance.change_health(|health| {
@@ -86,8 +87,13 @@ pub(super) async fn check(instance: &Instance, http: &reqwest::Client) {
 /// dependencies.
 pub(super) async fn identify(instances: &[Arc<Instance>], http: &reqwest::Client) {
     join_all(instances.iter().map(async |instance| {
-        if let Ok(response) = Outgoing::get("/healthz").send(http, instance.url(), HEALTHZ_TIMEOUT).await {
-            instance.record_service(service_in(&response));
+        let response = Outgoing::get("/healthz").send(http, instance.url(), HEALTHZ_TIMEOUT).await.ok();
+        if let Some(response) = &response {
+            instance.record_service(service_in(response));
+        }
+        // Another process, even one of another shop, can have taken over a discovered address.
+        if instance.identity.is_none() {
+            instance.record_health_headers(response.as_ref());
         }
     }))
     .await;

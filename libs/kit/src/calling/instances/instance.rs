@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{HeaderValue, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -36,6 +36,7 @@ pub struct Instance {
     /// The service that identified itself at the last check. A peer with a single URL may never be checked.
     actual_service: Mutex<Option<String>>,
     is_wrong_url_logged: AtomicBool,
+    health_headers: Mutex<HeaderMap>,
     health: Mutex<Health>,
     /// Notified to abort the in-flight requests.
     aborted: Notify,
@@ -62,6 +63,7 @@ impl Instance {
             expected_service: OnceLock::new(),
             actual_service: Mutex::default(),
             is_wrong_url_logged: AtomicBool::new(false),
+            health_headers: Mutex::default(),
             health: Health::new(status, Instant::now()).into(),
             aborted: Notify::new(),
             misses: AtomicU32::new(0),
@@ -99,6 +101,15 @@ impl Instance {
     /// Returns why the URL is wrong, if the last check found another of our services there.
     pub fn why_wrong(&self) -> Option<String> {
         why_wrong(self.expected_service.get()?, self.actual_service.lock().as_deref())
+    }
+
+    /// Returns the response headers of the last health check. They are empty if it got no response.
+    pub fn health_headers(&self) -> HeaderMap {
+        self.health_headers.lock().clone()
+    }
+
+    pub(super) fn record_health_headers(&self, response: Option<&Response<Bytes>>) {
+        *self.health_headers.lock() = response.map(|response| response.headers().clone()).unwrap_or_default();
     }
 
     /// Records which of our services, if any, responded at the URL.

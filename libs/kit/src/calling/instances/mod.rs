@@ -128,6 +128,10 @@ impl Instances {
         }
     }
 
+    pub(crate) async fn identify(&self, http: &reqwest::Client) {
+        checks::identify(&self.list(), http).await;
+    }
+
     /// Before the first request to a list of several URLs, asks which program is at each. Later, the checks
     /// do that.
     pub async fn identify_once(&self, http: &reqwest::Client) {

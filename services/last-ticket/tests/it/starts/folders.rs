@@ -11,7 +11,6 @@ use ticketing_types::EventId;
 
 use super::{buy, startup_error};
 use crate::support::client::assert_audit_passes;
-use crate::support::console::ShopConsole;
 use crate::support::program;
 use crate::support::{ApiClient, free_ports};
 
@@ -54,43 +53,6 @@ async fn follow_advice(error: &str, dir: &Path, ports: &Ports) {
     assert_eq!(audit.sold, 2);
     assert_eq!(audit.charged, 2);
     shop.kill().await;
-}
-
-/// Starts a shop, and returns the files that it reports as missing or empty.
-async fn lost_databases(dir: &Path, ports: &Ports) -> Vec<String> {
-    // The shop logs its warnings before it starts a member.
-    let mut command = program::command(dir, ports);
-    let mut shop = ShopConsole::start(command.env("RUST_LOG", "warn,lock_node::node=info")).await;
-    let log = shop.read_log_until("member of the lock cluster started").await;
-    shop.kill().await;
-
-    let mut files = Vec::new();
-    for line in log.lines() {
-        let Some((up_to_path, advice)) = line.split_once(" is missing or empty") else { continue };
-        assert!(advice.contains("*.db* files"), "the -wal files hold sales too: {advice}");
-        assert!(advice.contains("GET /v1/audit"), "{advice}");
-        let file_name = up_to_path.rsplit('/').next().unwrap();
-        files.push(file_name.to_owned());
-    }
-    files
-}
-
-#[thorough::only]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_database_is_named_only_if_another_one_has_sales() {
-    let temp = tempfile::tempdir().unwrap();
-    let ports = free_ports();
-    let dir = temp.path();
-    assert_eq!(lost_databases(dir, &ports).await, [""; 0], "a new folder");
-
-    shell("rm checkout.db*", dir).await;
-    assert_eq!(lost_databases(dir, &ports).await, [""; 0], "nothing was sold");
-
-    sell_one(dir, &ports).await;
-    assert_eq!(lost_databases(dir, &ports).await, [""; 0], "nothing is lost");
-
-    shell("rm checkout.db* billing.db*; touch checkout.db", dir).await;
-    assert_eq!(lost_databases(dir, &ports).await, ["billing.db", "checkout.db"]);
 }
 
 #[thorough::only]
@@ -189,6 +151,7 @@ async fn the_manuals_commands_back_up_and_restore_a_shop() {
         assert_audit_passes(&audit);
         assert_eq!(audit.sold, 2);
         assert_eq!(audit.charged, 2);
+        assert_eq!(dir.metadata().unwrap().mode() & 0o777, 0o700, "only its owner may read the data");
         shop.kill().await;
     }
 }

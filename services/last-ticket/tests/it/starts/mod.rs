@@ -1,5 +1,6 @@
 //! Startup either yields a working shop, or fails with the cause.
 
+mod database_ids;
 mod database_wait;
 mod databases;
 mod folders;

@@ -100,6 +100,14 @@ impl Deployment {
         self.running.insert(name, program);
     }
 
+    /// Like [`Self::restart`], with one more environment variable.
+    pub(crate) async fn restart_with_variable(&mut self, name: ProcessName, variable: &str, value: &str) {
+        let mut command = self.command(name);
+        command.env(variable, value);
+        self.running.insert(name, Program::spawn(name.0, command).unwrap());
+        self.running.get_mut(&name).unwrap().ready(DEADLINE).await;
+    }
+
     /// Kills a process, and restarts it with a different value for `flag`.
     pub(crate) async fn restart_with(&mut self, name: ProcessName, flag: &str, value: &str) {
         self.kill(name).await;

@@ -1,0 +1,236 @@
+//! The shop sells only while its four databases belong together.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+
+use last_ticket::{Shop, ShopConfig};
+use reqwest::Method;
+use serde_json::json;
+use testkit::{DEADLINE, TestDb, eventually, for_each_engine, wait_ready};
+use tokio_util::sync::CancellationToken;
+
+use super::buy;
+use crate::releases::Release;
+use crate::releases::data::stored_shop;
+use crate::support::ApiClient;
+use crate::support::client::{cart, local_url, send_retrying};
+use crate::support::deployment::{Deployment, Topology};
+
+const SERVICES: [&str; 4] = ["checkout", "inventory", "billing", "gateway"];
+
+/// A stopped one-process shop, whose databases can be set aside.
+struct Stopped<'a> {
+    config: ShopConfig,
+    db: &'a TestDb,
+}
+
+impl<'a> Stopped<'a> {
+    fn new(dir: &std::path::Path, db: &'a TestDb) -> Self {
+        let mut config = ShopConfig::on_free_ports(dir).unwrap();
+        config.database_url = Some(db.url().to_owned()).filter(|url| !url.starts_with("sqlite:"));
+        Self { config, db }
+    }
+
+    async fn start(&self) -> Result<(Shop, ApiClient), String> {
+        let started = Shop::start(self.config.clone(), CancellationToken::new()).await;
+        Ok((started.map_err(|error| format!("{error:#}"))?, ApiClient::at(&self.config.ports)))
+    }
+
+    /// Starts the shop, sells a ticket of a new event to `buyer`, and stops.
+    async fn sell_to(&self, buyer: &str) {
+        let (shop, api) = self.start().await.unwrap();
+        api.event(buyer, 1).await;
+        send_retrying(api.purchase("k", &cart(buyer, "card_ok", &[buyer]))).await.is(201);
+        shop.stop().await.unwrap();
+    }
+
+    /// Checks that the shop does not start, and names exactly these services. Returns their new ids.
+    async fn assert_refuses(&self, lost: &str) -> Vec<String> {
+        let error = self.start().await.expect_err("the shop must not start");
+        assert!(error.contains(&format!("another database of {lost},")), "{error}");
+        error.split_once("ACCEPT_DATABASES=").unwrap().1.split(',').map(str::to_owned).collect()
+    }
+
+    /// Moves the database `from` to the name `to`, and deletes what was there.
+    async fn rename(&self, from: &str, to: &str) {
+        if self.config.database_url.is_some() {
+            self.db.end_sessions().await;
+            let drop = format!("drop database if exists {{db}}_{to}");
+            return self
+                .db
+                .administer(&[&drop, &format!("alter database {{db}}_{from} rename to {{db}}_{to}")])
+                .await;
+        }
+        for suffix in ["db", "db-wal", "db-shm"] {
+            let file = |name| self.config.data_dir.join(format!("{name}.{suffix}"));
+            _ = fs::remove_file(file(to));
+            if file(from).exists() {
+                fs::rename(file(from), file(to)).unwrap();
+            }
+        }
+    }
+}
+
+/// Waits until `/readyz` on this port fails, and its body contains `text`. Returns the body.
+async fn wait_unready(api: &ApiClient, port: u16, text: &str) -> String {
+    eventually(DEADLINE, &format!("/readyz to say: {text}"), async || {
+        let response = api.request_on(port, Method::GET, "/readyz").send().await.ok()?;
+        let is_unready = response.status() == 503;
+        response.text().await.ok().filter(|body| is_unready && body.contains(text))
+    })
+    .await
+}
+
+/// Checks that a purchase is rejected at the front door, and at this instance of checkout.
+async fn assert_does_not_sell(api: &ApiClient, checkout_port: u16) {
+    for port in [api.ports().front_door, checkout_port] {
+        let request = api.request_on(port, Method::POST, "/v1/purchases").header("idempotency-key", "k");
+        let reply = testkit::send(request.json(&cart("ana", "card_ok", &["gala"]))).await;
+        reply.problem(503, "database-mismatch");
+    }
+}
+
+for_each_engine! {
+    on_postgres: #[thorough::only];
+
+    async fn each_lost_database_stops_the_shop_until_it_is_back(db: TestDb) {
+        let dir = tempfile::tempdir().unwrap();
+        let shop = Stopped::new(dir.path(), &db);
+        shop.sell_to("ana").await;
+
+        for service in testkit::sample(SERVICES, if thorough::enabled!() { 4 } else { 1 }) {
+            shop.rename(service, "aside").await;
+            shop.assert_refuses(service).await;
+            // The first start has created the database.
+            shop.assert_refuses(service).await;
+            shop.rename("aside", service).await;
+        }
+        shop.sell_to("ben").await;
+    }
+
+    async fn the_operator_can_accept_new_databases_once(db: TestDb) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut shop = Stopped::new(dir.path(), &db);
+        shop.sell_to("ana").await;
+        shop.rename("checkout", "aside").await;
+        shop.rename("gateway", "aside").await;
+
+        shop.config.accept.accept_databases = vec!["checkout-".to_owned(), "gateway-mistyped".to_owned()];
+        shop.config.accept.accept_databases = shop.assert_refuses("checkout and gateway").await;
+        shop.sell_to("ben").await;
+        let accepted = std::mem::take(&mut shop.config.accept.accept_databases);
+        shop.sell_to("cleo").await;
+
+        // A forgotten setting does not cover the next loss.
+        shop.config.accept.accept_databases = accepted;
+        shop.rename("checkout", "aside").await;
+        shop.assert_refuses("checkout").await;
+    }
+
+    async fn an_incomplete_set_of_an_earlier_release_is_refused(db: TestDb) {
+        let (_dir, config) = stored_shop(Release("format-15-v0.14.0"), &db).await;
+        let shop = Stopped { config, db: &db };
+        for service in testkit::sample(SERVICES, if thorough::enabled!() { 4 } else { 1 }) {
+            shop.rename(service, "aside").await;
+            shop.assert_refuses(service).await;
+            shop.rename("aside", service).await;
+        }
+        shop.sell_to("ana").await;
+    }
+
+    async fn new_databases_are_harmless_before_the_first_sale_and_all_together(db: TestDb) {
+        let dir = tempfile::tempdir().unwrap();
+        let shop = Stopped::new(&dir.path().join("new"), &db);
+        shop.start().await.unwrap().0.stop().await.unwrap();
+        assert_eq!(shop.config.data_dir.metadata().unwrap().mode() & 0o777, 0o700);
+
+        shop.rename("inventory", "aside").await;
+        shop.sell_to("ana").await;
+        for service in SERVICES {
+            shop.rename(service, "aside").await;
+        }
+        shop.sell_to("ana").await;
+    }
+
+    async fn a_service_that_was_used_alone_can_join_a_shop(db: TestDb) {
+        let dir = tempfile::tempdir().unwrap();
+        let shop = Stopped::new(dir.path(), &db);
+        let (running, api) = shop.start().await.unwrap();
+        api.event("gala", 5).await;
+        let inventory = |method, path| api.request_on(api.ports().inventory[0], method, path);
+        let hold = json!({"buyer": "ana", "items": [{"event_id": "gala", "quantity": 1}]});
+        send_retrying(inventory(Method::PUT, "/v1/holds/own").json(&hold)).await.is(201);
+        send_retrying(inventory(Method::POST, "/v1/holds/own/confirm")).await.is(200);
+        running.stop().await.unwrap();
+
+        for service in ["checkout", "billing", "gateway"] {
+            shop.rename(service, "aside").await;
+        }
+        shop.sell_to("ben").await;
+    }
+
+    #[thorough::only]
+    async fn separate_services_sell_only_while_their_databases_match(db: TestDb) {
+        let other_database = ["checkout", "inventory"].map(|service| db.url_for(&format!("other_{service}")));
+        let mut shop = Deployment::start_with(Topology::Balanced, Some(db), &[]).await;
+        let api = shop.api.clone();
+        let ports = api.ports().clone();
+        api.event("gala", 5).await;
+
+        // Before any sale, only the front door can see that checkout has two databases.
+        shop.restart_with(("checkout", 2), "--database-url", &other_database[0]).await;
+        wait_unready(&api, ports.front_door, "two instances of checkout use different databases").await;
+        let purchase = api.purchase("k", &cart("ana", "card_ok", &["gala"]));
+        testkit::send(purchase).await.problem(503, "database-mismatch");
+        shop.kill(("checkout", 2)).await;
+        wait_ready(DEADLINE, &local_url(ports.front_door)).await;
+        buy(&api, "ana").await;
+
+        // Afterwards, the wrong instance can see it, too.
+        shop.restart(("checkout", 2)).await;
+        shop.restart_with(("checkout", 2), "--database-url", &other_database[0]).await;
+        wait_unready(&api, ports.checkout[1], "another database of checkout").await;
+        wait_unready(&api, ports.front_door, "two instances of checkout").await;
+        assert_does_not_sell(&api, ports.checkout[1]).await;
+        shop.kill(("checkout", 2)).await;
+
+        shop.restart_with(("inventory", 2), "--database-url", &other_database[1]).await;
+        for port in [ports.front_door, ports.checkout[0]] {
+            wait_unready(&api, port, "two instances of inventory").await;
+        }
+        assert_does_not_sell(&api, ports.checkout[0]).await;
+
+        // If only the new database is left, the operator can accept it.
+        shop.kill(("inventory", 1)).await;
+        let readiness = wait_unready(&api, ports.front_door, "another database of inventory").await;
+        let new_id = readiness.split_once("ACCEPT_DATABASES=").unwrap().1.split('"').next().unwrap();
+        shop.kill(("checkout", 1)).await;
+        shop.restart_with_variable(("checkout", 1), "ACCEPT_DATABASES", new_id).await;
+        wait_ready(DEADLINE, &local_url(ports.front_door)).await;
+        api.event("gala", 5).await;
+        buy(&api, "ben").await;
+    }
+}
+
+/// A periodic check alone would leave a gap after each start.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_call_is_checked_and_only_one_of_two_first_callers_is_accepted() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = testkit::sqlite();
+    let (shop, api) = Stopped::new(dir.path(), &db).start().await.unwrap();
+    api.event("gala", 5).await;
+    let hold = async |index: usize, id: &str, ids: &str| {
+        let request = api.request_on(api.ports().inventory[index], Method::PUT, &format!("/v1/holds/{id}"));
+        let body = json!({"buyer": id, "items": [{"event_id": "gala", "quantity": 1}]});
+        let request = request.header("database-ids", ids).header("lock-strategy", "atomic");
+        testkit::send(request.json(&body)).await
+    };
+
+    hold(0, "a", "checkout-1,inventory-another").await.problem(503, "database-mismatch");
+    let (first, second) = tokio::join!(hold(0, "b", "checkout-1"), hold(1, "c", "checkout-2"));
+    let (accepted, rejected) = if first.status == 201 { (first, second) } else { (second, first) };
+    accepted.is(201);
+    rejected.problem(503, "database-mismatch");
+    assert_eq!(api.get("/v1/events/gala").await.body["held"], 1);
+    shop.stop().await.unwrap();
+}
