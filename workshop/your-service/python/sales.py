@@ -38,7 +38,7 @@ class Cancelled(Exception):
     """The buyer has cancelled this purchase."""
 
 
-class LockLost(Exception):
+class StaleGrant(Exception):
     """The purchase is still open. Another attempt needs a new grant."""
 
 
@@ -71,12 +71,12 @@ class Shop:
             try:
                 with self.locks.lock("stock", wait=LOCK_WAIT) as grant:
                     self.sell(buyer, key, grant)
-            except LockLost:
+            except StaleGrant:
                 # A cluster that has lost its data counts from 1 again. This makes it continue above the
                 # stored token.
                 with self.transaction() as db:
                     self.locks.raise_token_floor(db.execute("select token from stock").fetchone()[0])
-        raise LockLost("the lock was lost in each attempt")
+        raise StaleGrant("the lock was lost in each attempt")
 
     def save(self, buyer: str, key: str) -> int | None:
         """Saves the purchase unless it exists. Returns its ticket, or None if it is still open."""
@@ -130,7 +130,7 @@ class Shop:
                 ).rowcount
                 == 0
             ):
-                raise LockLost
+                raise StaleGrant
 
         # 2. Read. Another copy of the request may have decided while this one waited.
         with self.transaction() as db:
@@ -146,13 +146,13 @@ class Shop:
         #    after it.
         time.sleep(WORK)
         if grant.is_lost():
-            raise LockLost
+            raise StaleGrant
 
         # 4. Write, if the token is still ours. The ticket is in the same transaction, so the check covers it,
         #    too.
         if not self.take_seat(buyer, key, token):
             print(f"refused the late write of {buyer!r} with token {token}", flush=True)
-            raise LockLost
+            raise StaleGrant
 
     def cancel(self, buyer: str, key: str) -> bool:
         """Returns whether the purchase is cancelled now. Only the request that changes the status returns the

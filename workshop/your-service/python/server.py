@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from lock_client import LockClient, LockError
-from sales import Cancelled, LockLost, Shop, SoldOut
+from sales import Cancelled, Shop, SoldOut, StaleGrant
 
 BODY_BYTES_MAX = 4096
 TEXT_BYTES_MAX = 200
@@ -39,7 +39,7 @@ class Routes(BaseHTTPRequestHandler):
     def answer(self) -> None:
         try:
             status, body = self.route()
-        except (LockError, LockLost, sqlite3.Error) as cause:
+        except (LockError, StaleGrant, sqlite3.Error) as cause:
             # Never say "failed": a commit may have succeeded, or an earlier request with the same key.
             print(f"answered 503: {cause}", file=sys.stderr)
             status = 503

@@ -7,7 +7,7 @@ from contextlib import suppress
 from http import HTTPStatus
 
 from lock_client import LockClient, LockError
-from sales import LOCK_WAIT, LockLost, Shop, SoldOut
+from sales import LOCK_WAIT, Shop, SoldOut, StaleGrant
 
 FLAGS = json.loads(os.environ["SHOP_FLAGS"])
 locks = LockClient(FLAGS["--lock"], token=os.environ["LOCK_CLIENT_TOKEN"], ttl=2)
@@ -46,7 +46,7 @@ def wsgi(request, start_response):
         status, answer = (
             (201, {"id": shop.buy(body["buyer"], "key")}) if "buyer" in body else other_route(body)
         )
-    except (SoldOut, LockError, LockLost) as error:
+    except (SoldOut, LockError, StaleGrant) as error:
         status, answer = refusal(error)
     start_response(f"{status} {HTTPStatus(status).phrase}", [])
     return [json.dumps(answer).encode()]
@@ -54,7 +54,7 @@ def wsgi(request, start_response):
 
 async def buy(buyer):
     while (ticket := await asyncio.to_thread(shop.save, buyer, "key")) is None:
-        with suppress(LockLost):
+        with suppress(StaleGrant):
             async with locks.lock("stock", wait=LOCK_WAIT) as grant:
                 await asyncio.to_thread(shop.sell, buyer, "key", grant)
     return ticket
