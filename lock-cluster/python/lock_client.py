@@ -38,7 +38,7 @@ import threading
 import time
 import uuid
 import weakref
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, suppress
 from dataclasses import dataclass, field
@@ -88,6 +88,14 @@ class LockTimeout(LockError):
 
 class LockUnavailable(LockError):
     """No leader answered in time, or the cluster is at one of its limits. Retry later."""
+
+
+class LockLost(Exception):
+    """The block or decorated call has run to its end, but its lock was lost meanwhile. Another holder may
+    have run at the same time, so check the work's effects.
+
+    This is not a LockError, because a handler that retries after a LockError would repeat the work.
+    """
 
 
 class LockClient:
@@ -155,8 +163,9 @@ class LockClient:
         decorator refuses a function with `yield`, whose body runs after the call. Take the lock inside such a
         function.
 
-        If the locks are lost, as `Grant.is_lost` defines it, the end of the block or call logs one warning
-        with this module's logger. It raises no exception.
+        If the locks were lost, as `Grant.is_lost` defines it, the end of the block or call raises LockLost.
+        It only logs the loss if the body has raised its own exception, or handles a loss itself: it has read
+        `grant.fencing_token`, or called `is_lost` or `wait_until_lost`. A slow or failed release is no loss.
         """
         kind = _BareDecorator if names and inspect.isroutine(names[0]) else Lock
         return kind(self, names, wait)
@@ -190,8 +199,8 @@ class Lock:
             self._request.release()
             raise
 
-    def __exit__(self, *_: object) -> None:
-        closed = self._request.end_block()
+    def __exit__(self, kind: type[BaseException] | None = None, *_: object) -> None:
+        closed = self._request.end_block(has_raised=kind is not None)
         if closed and not _callers_loop():
             concurrent.futures.wait([closed], ELECTION_TIME)
 
@@ -208,7 +217,7 @@ class Lock:
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         # The release begins before the first `await`, so a further cancellation only ends the wait for its
         # confirmation.
-        closed = self._request.end_block(is_destroyed=kind is GeneratorExit)
+        closed = self._request.end_block(has_raised=kind is not None, is_destroyed=kind is GeneratorExit)
         if closed and kind is not GeneratorExit:  # a coroutine that is being destroyed cannot wait
             await _wait_for_future(
                 closed, LAST_ANSWER_TIME if kind is asyncio.CancelledError else ELECTION_TIME
@@ -225,24 +234,20 @@ class Lock:
 
         async def locked_async(*args: Any, **kwargs: Any) -> Any:
             async with Lock(self._client, self._names, self._wait):
-                return await function(*args, **kwargs)
+                result = await function(*args, **kwargs)
+                if _hides_yield(function, result):
+                    raise TypeError(too_late)
+                return result
 
         def locked(*args: Any, **kwargs: Any) -> Any:
             _refuse_in_event_loop("`@locks.lock(...)` on a plain `def`", "it directly above an `async def`")
             with Lock(self._client, self._names, self._wait):
                 result = function(*args, **kwargs)
-            # Another decorator has hidden an `async def`.
-            if inspect.iscoroutine(result) or inspect.isasyncgen(result):
-                raise TypeError(too_late)
-            if _has_yield(inspect.unwrap(function)) and isinstance(
-                result, (AbstractContextManager, AbstractAsyncContextManager)
-            ):
-                raise TypeError(too_late)
-            # Another decorator has hidden a `yield`. Only a warning, because programs rely on such a call.
-            if inspect.isgenerator(result) and _has_yield(original := inspect.unwrap(function)):
-                if result.gi_code is getattr(original, "__code__", None):
-                    _log.warning("%s: %s", result.gi_code.co_name, too_late)
-            return result
+                # Inside the block, so that no LockLost says that this work has run.
+                hides_async_def = inspect.iscoroutine(result) or inspect.isasyncgen(result)
+                if hides_async_def or _hides_yield(function, result):
+                    raise TypeError(too_late)
+                return result
 
         return cast(
             _Function,
@@ -285,13 +290,22 @@ class Grant:
     """Locks that are held. The process can be paused after any check, so only the fencing token protects your
     data.
 
-    A background thread keeps the locks alive. Their loss raises no exception: ask `is_lost`, which sends no
-    request, or call `wait_until_lost`. In an event loop, await `wait_until_lost_async` instead.
+    A background thread keeps the locks alive. Their loss does not interrupt the block: ask `is_lost`, which
+    sends no request, or call `wait_until_lost`. In an event loop, await `wait_until_lost_async` instead.
+
+    Code that uses any of these, or reads `fencing_token`, must handle a loss itself, and gets no LockLost.
     """
 
     def __init__(self, fencing_token: int, session: "_Session") -> None:
-        self.fencing_token = fencing_token
+        self._fencing_token = fencing_token
         self._session = session
+        self._caller_handles_loss = False
+
+    @property
+    def fencing_token(self) -> int:
+        """Grows with each grant. Send it with each write, so that the database can reject a stale one."""
+        self._caller_handles_loss = True
+        return self._fencing_token
 
     def is_lost(self) -> bool:
         """Is true before another client can get the locks, with two exceptions that only the next keep-alive
@@ -300,12 +314,14 @@ class Grant:
         These are an administrator's break, and a cluster that has lost its data. In a forked child, the
         parent's grants are lost.
         """
+        self._caller_handles_loss = True
         return self._session.has_ended()
 
     def wait_until_lost(self, timeout: float | None = None) -> bool:
         """Sleeps until the locks are lost, or for `timeout` seconds. Returns whether they are lost."""
         if timeout != 0:
             _refuse_in_event_loop("`grant.wait_until_lost()`", "`await grant.wait_until_lost_async()`")
+        self._caller_handles_loss = True
         until = math.inf if timeout is None else _now() + timeout
         while seconds := self._session.time_to_next_check(until):
             time.sleep(seconds)
@@ -313,6 +329,7 @@ class Grant:
 
     async def wait_until_lost_async(self, timeout: float | None = None) -> bool:
         """Does the same as `wait_until_lost`, while other tasks run."""
+        self._caller_handles_loss = True
         until = math.inf if timeout is None else _now() + timeout
         while seconds := self._session.time_to_next_check(until):
             await asyncio.sleep(seconds)
@@ -321,6 +338,18 @@ class Grant:
 
 def _has_yield(function: object) -> bool:
     return inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+
+
+def _hides_yield(function: Callable[..., Any], result: object) -> bool:
+    """Is true if `function` wraps a function with `yield`, whose body will run only when `result` is used."""
+    if not _has_yield(inspect.unwrap(function)):
+        return False
+    if inspect.isgenerator(result) and result.gi_code.co_name == "<genexpr>":
+        # The wrapper may have collected all items already, as in `(item for item in list(items()))`.
+        return any(map(inspect.isgenerator, inspect.getgeneratorlocals(result).values()))
+    return isinstance(
+        result, (Generator, AsyncGenerator, AbstractContextManager, AbstractAsyncContextManager)
+    )
 
 
 def _refuse_in_event_loop(blocking: str, instead: str) -> None:
@@ -380,8 +409,8 @@ class _Request:
         self._background.loop().call_soon_threadsafe(self._wake)
         return self._closed
 
-    def end_block(self, is_destroyed: bool = False) -> Future[None] | None:
-        """Does the same as `release`, and logs a warning if the locks were lost before.
+    def end_block(self, has_raised: bool, is_destroyed: bool = False) -> Future[None] | None:
+        """Does the same as `release`. If the locks were lost before, raises LockLost or logs the loss.
 
         Runs on the caller's thread, because a slow log handler on the background thread would delay all
         keep-alives.
@@ -394,15 +423,20 @@ class _Request:
         closed = self.release()
         # A forked child has nothing to close, and has lost nothing.
         if closed and was_lost and self.grant.done():
-            _log.warning(
-                "the lock on %s (fencing token %d) was lost before its release, so another holder may have "
-                "run at the same time. Possible causes: a pause or an outage that outlasted the session "
-                "(ttl=%g), or an administrator's break. To protect your data, write `with locks.lock(...) as "
-                "grant`, and let the database check `grant.fencing_token`",
-                ", ".join(self.names),
-                self.grant.result().fencing_token,
-                self.client._ttl,
+            grant = self.grant.result()
+            loss = (
+                f"the lock on {', '.join(self.names)} (fencing token {grant._fencing_token}) was lost before "
+                "its release, so another holder may have run at the same time. Possible causes: a pause or "
+                f"an outage that outlasted the session (ttl={self.client._ttl:g}), or an administrator's "
+                "break"
             )
+            if not has_raised and not grant._caller_handles_loss:
+                raise LockLost(
+                    f"{loss}. The work has run, so check its effects before you repeat it. To protect your "
+                    "data, write `with locks.lock(...) as grant`, and let the database check "
+                    "`grant.fencing_token`"
+                )
+            _log.warning("%s", loss)
         return closed
 
     def is_abandoned(self) -> bool:
@@ -790,7 +824,10 @@ class _Cluster:
                 "with TLS, every URL must begin with https://, or some requests would not be encrypted"
             )
         if not token.isprintable():
-            raise ValueError("the token must be one line of text")
+            raise ValueError(
+                "the client token cannot be sent in an HTTP header, because it has a line break or another "
+                "unprintable character; use a token of one line, such as one from `openssl rand -hex 32`"
+            )
         self.failure = ""  # the last one since a leader has answered
         self.measured_time = 0.0  # of the last answer to a request without a wait
         self._nodes = nodes
@@ -1011,7 +1048,7 @@ class _Cluster:
                 raise asyncio.CancelledError
             sent_at = _now()
             current.due_at = time.monotonic() + call.wait + self._answer_time
-            writer.write("\r\n".join([*lines, "", body]).encode("latin-1"))
+            writer.write("\r\n".join([*lines, "", body]).encode())  # members compare the token as UTF-8
             current.active_at = time.monotonic()
             current.is_sent = True
             if call.wait:

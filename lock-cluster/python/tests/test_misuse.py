@@ -3,7 +3,7 @@
 import asyncio
 import functools
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
@@ -15,6 +15,10 @@ from lock_client import LockClient, LockTimeout
 
 NESTED = "the calling thread 'MainThread' has already acquired door, .* not reentrant"
 UNKNOWN = "another client, thread or task is the holder, or is ahead in the queue"
+
+
+def seats() -> Iterator[int]:
+    yield 1
 
 
 @patch("lock_client.LAST_ANSWER_TIME", PATIENCE)  # so that a slow answer is no LockUnavailable
@@ -124,14 +128,38 @@ class MisuseTests(WithClients):
         self.assertRaisesRegex(TypeError, r"wait=10\); got 'door', 5", self.shared.lock("door", 5).__enter__)
         self.assertRaisesRegex(TypeError, "seconds, not None", self.shared.lock("door", wait=None).__enter__)
 
-    def test_a_generator_that_another_decorator_hides_logs_a_warning(self) -> None:
-        def seats() -> Iterator[int]:
-            yield 1
+    def test_a_generator_that_another_decorator_hides_is_refused(self) -> None:
+        def relay(items: Iterable[int]) -> Iterator[int]:
+            yield from items
+
+        async def async_wrapper() -> Iterator[int]:
+            return seats()
 
         locked = self.shared.lock("door", wait=PATIENCE)
-        lazy = locked(functools.wraps(seats)(lambda: seats()))
-        eager = locked(functools.wraps(seats)(lambda: (seat for seat in list(seats()))))
-        with self.assertLogs("lock_client") as log:
-            self.assertEqual([*lazy(), *eager()], [1, 1])
-        (message,) = log.output
-        self.assertRegex(message, "seats: .* would protect nothing")
+        for wrapper in (lambda: seats(), lambda: relay(seats()), lambda: (seat for seat in seats())):
+            self.assertRaisesRegex(TypeError, "protect nothing", locked(functools.wraps(seats)(wrapper)))
+        call = locked(functools.wraps(seats)(async_wrapper))()
+        self.assertRaisesRegex(TypeError, "protect nothing", asyncio.run, call)
+        self.assert_nothing_is_left()
+
+    def test_a_generator_that_has_run_under_the_lock_is_accepted(self) -> None:
+        locked = self.shared.lock("door", wait=PATIENCE)
+        for wrapper in (lambda: list(seats()), lambda: (seat for seat in list(seats()))):
+            self.assertEqual(list(locked(functools.wraps(seats)(wrapper))()), [1])
+
+    def test_a_function_without_yield_may_return_a_generator(self) -> None:
+        self.assertEqual(list(self.shared.lock("door", wait=PATIENCE)(lambda: seats())()), [1])
+
+
+class TokenTests(WithClients):
+    MEMBERS = (1,)
+    TOKEN = "contraseña 鍵 +/="
+
+    def test_a_token_that_cannot_be_sent_is_rejected_at_once_and_not_shown(self) -> None:
+        for token in ("secret\nsecret\n", "secret\rsecret", "secret\0", "secret\udcff"):
+            with self.assertRaisesRegex(ValueError, "client token .* `openssl rand -hex 32`") as raised:
+                self.client(token=token)
+            self.assertNotIn("secret", str(raised.exception))
+
+    def test_a_token_may_have_any_letters_and_a_final_line_break(self) -> None:
+        self.assertEqual(self.take(self.client(token=f"{self.TOKEN}\r\n")), 1)
