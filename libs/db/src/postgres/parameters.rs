@@ -238,7 +238,13 @@ impl Parameters {
     }
 
     fn tls(&self) -> anyhow::Result<Tls<'_>> {
-        Tls::new(self.get("sslmode"), self.get("sslrootcert"), self.get("sslcert"), self.get("sslkey"))
+        Tls::new(
+            self.get("sslmode"),
+            self.get("sslrootcert"),
+            self.get("sslcert"),
+            self.get("sslkey"),
+            env::home_dir().as_deref(),
+        )
     }
 
     fn get(&self, key: &str) -> Option<&str> {

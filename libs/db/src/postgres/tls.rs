@@ -1,7 +1,7 @@
 //! [`Tls`]: `sslmode` and its files, with the
 //! [rules of psql](https://www.postgresql.org/docs/current/libpq-ssl.html).
 
-use std::{env, path::Path};
+use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use sqlx_postgres::{PgConnectOptions, PgSslMode};
@@ -9,27 +9,32 @@ use sqlx_postgres::{PgConnectOptions, PgSslMode};
 /// TLS options. Each certificate or key is either a file path or inline PEM.
 pub(super) struct Tls<'a> {
     mode: PgSslMode,
-    root_cert: Option<&'a str>,
+    root_cert: Option<String>,
     client_cert: Option<&'a str>,
     client_key: Option<&'a str>,
 }
 
 impl<'a> Tls<'a> {
-    /// Takes the values of `sslmode`, `sslrootcert`, `sslcert` and `sslkey`.
+    /// Takes the values of `sslmode`, `sslrootcert`, `sslcert` and `sslkey`, and the user's home folder.
     pub(super) fn new(
         mode: Option<&str>,
-        root_cert: Option<&'a str>,
+        root_cert: Option<&str>,
         client_cert: Option<&'a str>,
         client_key: Option<&'a str>,
+        home: Option<&Path>,
     ) -> anyhow::Result<Self> {
         ensure!(
             root_cert != Some("system"),
             "sslrootcert=system is not supported; set it to the CA certificate file"
         );
-        // Unlike in psql, a root certificate does not make `require` verify the server. Many servers use a
-        // certificate that is its own CA, which the driver would reject.
-        let Ok(mode) = mode.unwrap_or("prefer").parse() else {
-            bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full");
+        let default_file = home.map(|home| home.join(".postgresql/root.crt")).filter(|file| file.exists());
+        let root_cert = root_cert.or(default_file.as_deref().and_then(Path::to_str)).map(str::to_owned);
+
+        let mode = match mode.unwrap_or("prefer").parse() {
+            // psql skips the verification if the named file is missing. Here a mistyped path is an error.
+            Ok(PgSslMode::Require) if root_cert.is_some() => PgSslMode::VerifyCa,
+            Ok(mode) => mode,
+            Err(_) => bail!("sslmode must be disable, allow, prefer, require, verify-ca or verify-full"),
         };
         Ok(Self { mode, root_cert, client_cert, client_key })
     }
@@ -52,12 +57,10 @@ impl<'a> Tls<'a> {
         }
 
         if self.checks_certificate() {
-            let default_file = env::home_dir().unwrap_or_default().join(".postgresql/root.crt");
-            let root_cert =
-                self.root_cert.or(default_file.to_str()).filter(|root_cert| is_available(root_cert));
-            let root_cert = root_cert.context(
+            let root_cert = self.root_cert.as_deref().context(
                 "this sslmode verifies the server's certificate; set sslrootcert to the CA certificate file",
             )?;
+            ensure!(is_available(root_cert), "the sslrootcert (or PGSSLROOTCERT) file is missing");
             options = if is_pem(root_cert) {
                 options.ssl_root_cert_from_pem(root_cert.into())
             } else {
@@ -84,10 +87,10 @@ impl<'a> Tls<'a> {
     }
 }
 
-/// Returns advice for a certificate that psql accepts but the driver rejects with this message.
+/// Returns advice for a certificate that the driver rejects with this message.
 pub(super) fn remedy(error: &str) -> Option<&'static str> {
     /// A substring of the driver's message, and the advice for it.
-    const REMEDIES: [(&str, &str); 3] = [
+    const REMEDIES: [(&str, &str); 4] = [
         (
             "UnsupportedCertVersion",
             "the server or client certificate is X.509 version 1, but version 3 is required. Sign it again, \
@@ -96,7 +99,14 @@ pub(super) fn remedy(error: &str) -> Option<&'static str> {
         ),
         (
             "CaUsedAsEndEntity",
-            "the server presents a CA certificate, which cannot be verified; give it one with CA:FALSE",
+            "the server presents a CA certificate, which cannot be verified. Reissue it with CA:FALSE. Or \
+             connect without verification: use sslmode=require, and remove sslrootcert, PGSSLROOTCERT and \
+             ~/.postgresql/root.crt",
+        ),
+        (
+            "UnknownIssuer",
+            "the CA in sslrootcert, PGSSLROOTCERT or ~/.postgresql/root.crt has not signed the server's \
+             certificate. Check the host, and set sslrootcert to this server's CA certificate file",
         ),
         (
             "not valid for name",
@@ -114,4 +124,26 @@ fn is_available(path_or_pem: &str) -> bool {
 
 fn is_pem(path_or_pem: &str) -> bool {
     path_or_pem.trim_start().starts_with("-----BEGIN")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_root_certificate_makes_require_verify_the_server() {
+        let home = tempfile::tempdir().unwrap();
+        let tls = |mode, root_cert| Tls::new(Some(mode), root_cert, None, None, Some(home.path())).unwrap();
+        assert!(!tls("require", None).checks_certificate());
+        assert!(tls("require", Some("ca.crt")).checks_certificate());
+        assert!(!tls("require", Some("ca.crt")).checks_name());
+
+        std::fs::create_dir(home.path().join(".postgresql")).unwrap();
+        std::fs::write(home.path().join(".postgresql/root.crt"), "").unwrap();
+        assert!(tls("require", None).checks_certificate());
+        assert_eq!(tls("require", Some("ca.crt")).root_cert.as_deref(), Some("ca.crt"));
+        for mode in ["disable", "allow", "prefer"] {
+            assert!(!tls(mode, None).checks_certificate(), "{mode}");
+        }
+    }
 }

@@ -18,6 +18,9 @@ use crate::support::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_can_require_tls() {
     let (Some(server), Some(openssl)) = (testkit::own_postgres().await, Tool::OPENSSL.find()) else { return };
+    if std::env::home_dir().is_some_and(|home| home.join(".postgresql/root.crt").exists()) {
+        return testkit::skip("a home folder without .postgresql/root.crt");
+    }
     // `copy … to program` runs a shell command on the server, so that the files belong to its user.
     let create_certificate = "copy (select where false) to program \
         'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
@@ -33,11 +36,12 @@ async fn a_url_can_require_tls() {
     assert!(has_tls);
 
     let dir = tempfile::tempdir().unwrap();
-    assert_only_verify_modes_check_the_certificate(&server, &openssl, dir.path()).await;
+    assert_a_root_certificate_is_checked(&server, &openssl, dir.path()).await;
+    assert_a_ca_as_server_is_refused_with_a_working_remedy(&server, dir.path()).await;
     assert_x509_v1_is_refused_with_working_remedies(&server).await;
 }
 
-async fn assert_only_verify_modes_check_the_certificate(server: &TestDb, openssl: &Path, dir: &Path) {
+async fn assert_a_root_certificate_is_checked(server: &TestDb, openssl: &Path, dir: &Path) {
     let base_url = server.url();
 
     // Trust a CA that has not signed the server's certificate.
@@ -46,9 +50,11 @@ async fn assert_only_verify_modes_check_the_certificate(server: &TestDb, openssl
     let mut openssl = testkit::blocking_command(openssl);
     assert!(openssl.args(request.split(' ')).current_dir(dir).output().unwrap().status.success());
     let wrong_ca = format!("sslrootcert={}/root", dir.display());
-    Db::connect(&format!("{base_url}?sslmode=require&{wrong_ca}"), MIGRATIONS).await.unwrap();
-    let error = open_error(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}")).await;
-    assert!(error.contains("certificate"), "{error}");
+    Db::connect(&format!("{base_url}?sslmode=prefer&{wrong_ca}"), MIGRATIONS).await.unwrap();
+    for mode in ["require", "verify-ca"] {
+        let error = open_error(&format!("{base_url}?sslmode={mode}&{wrong_ca}")).await;
+        assert!(error.contains("has not signed the server's certificate"), "{mode}: {error}");
+    }
     let waited = Db::wait_for_server(&format!("{base_url}?sslmode=verify-ca&{wrong_ca}"), DEADLINE).await;
     waited.expect("a refused certificate is no reason to wait");
 
@@ -69,6 +75,26 @@ async fn assert_only_verify_modes_check_the_certificate(server: &TestDb, openssl
         let result = Db::connect(&url, MIGRATIONS).await;
         assert_eq!(result.is_ok(), should_connect, "{host}, {mode}: {result:?}");
     }
+}
+
+async fn assert_a_ca_as_server_is_refused_with_a_working_remedy(server: &TestDb, dir: &Path) {
+    // PostgreSQL's manual creates such a certificate, and psql accepts it as its own root certificate.
+    let create_certificate = "copy (select where false) to program \
+        'openssl req -x509 -key server.key -subj /CN=localhost -config /dev/null \
+        -addext basicConstraints=critical,CA:TRUE -out server.crt'";
+    server.administer(&[create_certificate, "select pg_reload_conf()"]).await;
+    let unverified = format!("{}?sslmode=require", server.url());
+    let root_cert = dir.join("ca");
+    std::fs::write(&root_cert, query_text(&unverified, "select pg_read_file('server.crt')").await).unwrap();
+
+    // Until the reload, the server presents its earlier certificate, which gets another error.
+    let verified = format!("{unverified}&sslrootcert={}", root_cert.display());
+    let error = eventually(DEADLINE, "the advice to reissue the certificate", async || {
+        Some(open_error(&verified).await).filter(|error| error.contains("Reissue it with CA:FALSE"))
+    })
+    .await;
+    assert!(error.contains("remove sslrootcert"), "{error}");
+    connect(&unverified).await;
 }
 
 async fn assert_x509_v1_is_refused_with_working_remedies(server: &TestDb) {

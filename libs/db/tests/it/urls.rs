@@ -70,6 +70,7 @@ const BOTH_REJECT: &[(&str, &str)] = &[
     ("postgres://postgres@{server}/shop?ssl=true", "TLS"),
     ("postgres://postgres@{server}/shop?requiressl=1", "TLS"),
     ("postgres://postgres@{server}/shop?sslmode=verify-full&sslrootcert={folder}/missing", "sslrootcert"),
+    ("postgres://postgres@{server}/shop?sslmode=require&sslrootcert={folder}/missing", "sslrootcert"),
     ("postgres://postgres@{server}/shop?sslmode=require&sslcert={folder}/missing", "sslcert"),
     ("postgres://postgres@{server}/shop?channel_binding=require", "channel_binding"),
     ("postgres://postgres@{server}/shop?target_session_attrs=standby", "target_session_attrs"),
