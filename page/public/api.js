@@ -64,7 +64,7 @@ export async function ask(method, path, request = {}) {
 /** Asks for the presenter's token, except if another request has just done so. Returns whether there is a new token. */
 function askForToken(used, detail, why = t("This needs the presenter's token.")) {
   if (tabStorage.getItem("presenter-token") === used) {
-    const where = t("The shop has printed it at its start, or has read it from PRESENTER_TOKEN. On Kubernetes, see helm status. Under Docker Compose:");
+    const where = t("The shop has printed it at its start, or has read it from PRESENTER_TOKEN. Behind a tunnel or proxy, start the shop with --public-url. On Kubernetes, see helm status. Under Docker Compose:");
     const words = ifEnglish(detail) ?? `${why} ${where} docker compose exec boxoffice cat /secrets/presenter`;
     const entered = prompt(`${words}\n\n${t("Presenter's token:")}`)?.trim();
     if (!entered) return false;

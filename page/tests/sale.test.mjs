@@ -18,6 +18,12 @@ test("seats and money", (t) =>
     assert.equal(page.url(), `${shop.url}/explore`, "the room can see the address bar");
     // A second screen without the token shows the same views in the other language and the other colours.
     const spanish = await visit("/explore?lang=es", { colorScheme: "dark" });
+    /** @type {string[]} */
+    const prompts = [];
+    spanish.on("dialog", (dialog) => {
+      prompts.push(dialog.message());
+      return dialog.dismiss();
+    });
 
     async function checkScreens(name) {
       await spanish.evaluate((hash) => {
@@ -27,6 +33,7 @@ test("seats and money", (t) =>
       await checkLayout(page, `${name}-en`);
       await checkSpanish(spanish);
       await checkLayout(spanish, `${name}-es`);
+      assert.deepEqual(prompts, [], "a guest who only watches is not asked for the token");
     }
 
     /** Returns how many seats two buyers got. */
@@ -127,6 +134,17 @@ test("seats and money", (t) =>
         "With the lock",
         "Every buyer pays once. Tickets sold: 16.",
       ]);
+    });
+
+    await t.test("a guest sees the result, but no statement and no error", async () => {
+      const rejection = spanish.waitForResponse("**/statements");
+      await spanish.goto("/explore?lang=es#money");
+      assert.equal((await rejection).status(), 401);
+      const count = "#money [data-audit=double_charged]";
+      await shows(spanish, count, await page.locator(count).allTextContents());
+      await shows(spanish, "#money .charge", []);
+      assert.equal(await spanish.textContent("#notice"), "");
+      await checkScreens("money-guest");
     });
 
     await t.test("a unique constraint charges no card twice either", async () => {

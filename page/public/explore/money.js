@@ -28,7 +28,7 @@ const menu = /** @type {HTMLSelectElement} */ (find("#money select"));
 class Side {
   /** @type {Round | undefined} */
   round;
-  /** Whether the statements on the screen are final. */
+  /** Whether the statements on the screen are final, or only the presenter may read them. */
   isRead = false;
   /** @type {import("../pictures/cards.js").Statement[] | undefined} */
   statements;
@@ -72,8 +72,12 @@ class Side {
   async readStatements() {
     const { round } = this;
     if (!round || this.isRead || round.progress.phase === "preparing") return;
-    const { ok, body } = await ask("GET", `/v1/audit/${round.event_id}/statements`);
-    if (!ok || round.id !== this.round?.id) return;
+    const path = `/v1/audit/${round.event_id}/statements`;
+    const { ok, status, body } = await ask("GET", path, { mayPrompt: false });
+    if (round.id !== this.round?.id) return;
+    // A guest sees the round's result, and a question mark on each card.
+    if (status === 401) this.isRead = true;
+    if (!ok) return;
     this.isRead = round.status !== "running";
     this.statements = body.statements;
     this.showCards();

@@ -16,7 +16,8 @@ export const PROBLEMS = {
   "unsupported-media-type": "La petición debe ser JSON.",
   "wrong-service": "Una dirección de la tienda lleva a otro servicio. No se hizo nada.",
   "wrong-instance": `La petición era para otra instancia. ${RETRY}`,
-  "unknown-host": "La tienda no conoce este nombre de servidor. Añádelo con --allowed-hosts.",
+  "unknown-host":
+    "La tienda no conoce este nombre de servidor. Detrás de un túnel o proxy, iníciala con --public-url.",
   "internal": "El servicio tuvo un error inesperado. Su registro tiene la causa.",
   "overloaded": `Hay demasiadas peticiones en curso. ${RETRY}`,
   "not-ready": "Un servicio aún no está listo.",

@@ -27,7 +27,7 @@ export default {
   "Fields: {0}.": "Campos: {0}.",
   "This link is used or too old.": "Este enlace ya se usó o caducó.",
   "This needs the presenter's token.": "Esto necesita el token del presentador.",
-  "The shop has printed it at its start, or has read it from PRESENTER_TOKEN. On Kubernetes, see helm status. Under Docker Compose:":
-    "La tienda lo mostró al iniciar, o lo leyó de PRESENTER_TOKEN. En Kubernetes, mira helm status. Con Docker Compose:",
+  "The shop has printed it at its start, or has read it from PRESENTER_TOKEN. Behind a tunnel or proxy, start the shop with --public-url. On Kubernetes, see helm status. Under Docker Compose:":
+    "La tienda lo mostró al iniciar, o lo leyó de PRESENTER_TOKEN. Detrás de un túnel o proxy, inicia la tienda con --public-url. En Kubernetes, mira helm status. Con Docker Compose:",
   "Presenter's token:": "Token del presentador:",
 };
