@@ -120,8 +120,7 @@ fn build_router(config: &Config, state: &AppState, stage: &Stage, page_files: Pa
     http::add_load_shedding(router, state.clone(), metrics)
 }
 
-/// Rejects settings that would let guests act as the presenter. `--allowed-hosts` without a token only causes
-/// a warning.
+/// Rejects settings that would let guests act as the presenter.
 fn check_access(config: &Config) -> anyhow::Result<()> {
     let has_token = config.presenter.presenter_token.is_some();
     let public_url = config.public_url.fixed();
@@ -131,15 +130,6 @@ fn check_access(config: &Config) -> anyhow::Result<()> {
         "other machines can reach the front door at {}, so it needs --presenter-token-file",
         public_url.map_or(config.listen.to_string(), str::to_owned)
     );
-
-    if !has_token {
-        for name in config.hosts.names() {
-            tracing::warn!(
-                "anyone who reaches the shop as {name} can act as its presenter. To require the presenter's \
-                 token, use --public-url instead of --allowed-hosts"
-            );
-        }
-    }
     Ok(())
 }
 

@@ -55,12 +55,6 @@ impl Hosts {
         Self { offers_public_url: true, public_origin, ..self }
     }
 
-    /// Returns the allowed names, without `localhost`.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
-        let names = self.allowed_hosts.iter().map(|entry| host_of(entry));
-        names.filter(|name| !name.is_empty() && !name.eq_ignore_ascii_case("localhost"))
-    }
-
     /// Also allows the host of `host:port`.
     #[must_use]
     pub fn and(mut self, address: &str) -> Self {

@@ -1,21 +1,24 @@
 //! The public port's access policy: who may call each route of the front door.
 //!
-//! The *presenter* is the person who controls the shop, and proves that with a secret token.
+//! The *presenter* is the person who controls the shop, and proves that with a secret token. If the shop has
+//! no token, the presenter is whoever calls it directly from this machine. Everyone else is a *guest*.
 //!
 //! Other machines may reach this port, so the table is an allow-list: an unlisted route is for the presenter
 //! only. Holds, payments, the payment gateway and all changes to the lock cluster have no route here; they
 //! are called on their own ports. Health, metrics and `/openapi.json` are open, as in every service. So are
 //! the redirects to `/buy`.
 
-use axum::http::{HeaderMap, Method};
+use axum::http::{HeaderMap, Method, header};
 use ticketing_types::header::{BREAKPOINTS, CHARGE_STRATEGY, FAULT, LOCK_STRATEGY, PAYMENT_KEY};
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
+
+use crate::public_url::is_loopback;
 
 /// Who may call a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Anyone,
-    /// Requests with the presenter's token; all requests if the front door has no token.
+    /// Requests with the presenter's token. If the front door has none, those that pass [`is_local`].
     Presenter,
 }
 
@@ -53,7 +56,7 @@ static ROUTES: &[(Method, &str, Caller)] = &[
     (Method::GET, "/v1/stream", Anyone),
     (Method::GET, "/v1/audit", Presenter), // scans all four databases
     (Method::GET, "/v1/audit/{event_id}", Anyone),
-    (Method::GET, "/v1/audit/{event_id}/statements", Anyone),
+    (Method::GET, "/v1/audit/{event_id}/statements", Presenter), // what each buyer has paid
     (Method::GET, "/v1/rounds", Anyone),
     (Method::GET, "/v1/rounds/{id}", Anyone),
     (Method::POST, "/v1/rounds", Presenter),
@@ -82,6 +85,19 @@ pub(crate) fn allowed_caller(method: &Method, path: &str, headers: &HeaderMap) -
         route_method == method && *route_path == path && *caller == Anyone
     });
     if is_open && has_only_safe_headers(headers) { Anyone } else { Presenter }
+}
+
+/// Whether a request is addressed to `localhost` or a loopback address, and shows no sign of a proxy.
+///
+/// The client's IP address cannot decide this, because a tunnel also connects from this machine. A proxy that
+/// rewrites `Host` and adds no header passes, because it looks like an SSH port forward.
+pub(crate) fn is_local(headers: &HeaderMap) -> bool {
+    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
+    let is_forwarded = headers
+        .keys()
+        .map(|name| name.as_str())
+        .any(|name| matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-"));
+    !is_forwarded && host.is_some_and(|host| is_loopback(&format!("http://{host}")))
 }
 
 /// Whether the headers ask for no fault, no breakpoints, and no setting that can oversell or charge twice.

@@ -3,7 +3,6 @@
 //! The presenter's requests carry a secret token, which [`authorize`] checks before any handler runs. The
 //! page gets that token with [`sign_in`], from a link that the shop prints at startup.
 
-use std::sync::Once;
 use std::time::Instant;
 
 use axum::Json;
@@ -14,54 +13,37 @@ use axum::response::{IntoResponse as _, Response};
 use serde::Serialize;
 use service_kit::{Secret, bearer};
 
-use crate::domain::access_policy::{Caller, allowed_caller};
+use crate::domain::access_policy::{Caller, allowed_caller, is_local};
 use crate::state::AppState;
 
-const PROXY_HEADERS: [&str; 3] = ["forwarded", "x-forwarded-for", "x-forwarded-host"];
+const PUBLIC_URL_HINT: &str = "this is for the presenter only. Open the shop at 127.0.0.1, without a tunnel \
+    or proxy. To present through one, restart the shop with its URL, as in --public-url \
+    https://talk.example, and use the presenter's link that the shop then prints";
 
 const TOKEN_LOCATION_HINT: &str = "Under Docker Compose, `docker compose exec boxoffice cat \
     /secrets/presenter` prints the token. On Kubernetes, `helm status` shows how to get it. Otherwise it \
     is set by PRESENTER_TOKEN or --presenter-token-file; without these, the shop's startup message says \
     where it is";
 
-/// Responds 401 if a request needs the presenter's token and lacks it. A front door without a token allows
-/// every request.
+/// Responds 401 to a guest's request for something that only the presenter may do.
 pub(super) async fn authorize(State(token): State<Option<Secret>>, request: Request, next: Next) -> Response {
-    let Some(token) = token else {
-        warn_if_proxied(request.headers());
-        return next.run(request).await;
-    };
-
+    let headers = request.headers();
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     // A request without a route continues, and gets 404.
-    let is_open =
-        path.is_none_or(|path| allowed_caller(request.method(), path, request.headers()) == Caller::Anyone);
-    if is_open || bearer::shows(request.headers(), &token) {
-        return next.run(request).await;
-    }
-    bearer::unauthorized(&format!(
-        "this needs the presenter's token (Authorization: Bearer …). {TOKEN_LOCATION_HINT}"
-    ))
-}
-
-/// Warns once if a request came through a proxy. Some tunnels replace the host name with `localhost`, so no
-/// error tells the presenter that the shop needs `--public-url`.
-fn warn_if_proxied(headers: &HeaderMap) {
-    static WARNING: Once = Once::new();
-    if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
-        WARNING.call_once(|| {
-            tracing::warn!(
-                "a request came through a tunnel or proxy, and everyone who reaches that can act as the \
-                 presenter. To require the presenter's token, start the shop with --public-url"
-            );
-        });
+    let is_open = path.is_none_or(|path| allowed_caller(request.method(), path, headers) == Caller::Anyone);
+    match token {
+        Some(token) if !is_open && !bearer::shows(headers, &token) => bearer::unauthorized(&format!(
+            "this needs the presenter's token (Authorization: Bearer …). {TOKEN_LOCATION_HINT}"
+        )),
+        None if !is_open && !is_local(headers) => bearer::unauthorized(PUBLIC_URL_HINT),
+        _ => next.run(request).await,
     }
 }
 
 /// Check whether the caller has presenter access.
 #[utoipa::path(
     get, path = "/v1/presenter", tag = "page", operation_id = "check_presenter",
-    responses((status = 204, description = "The request has the presenter's token, or the shop needs none"))
+    responses((status = 204, description = "The caller is the presenter"))
 )]
 pub(super) async fn check() -> StatusCode {
     // `authorize` already rejected all other callers.

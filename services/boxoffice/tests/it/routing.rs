@@ -10,7 +10,7 @@ use axum::routing::{any, get, post};
 use axum::{Json, Router};
 use boxoffice::Config;
 use serde_json::{Value, json};
-use service_kit::{PresenterArgs, Problem, Secret};
+use service_kit::{Hosts, PresenterArgs, Problem, Secret};
 use testkit::DEADLINE;
 use tokio::sync::Barrier;
 use tokio_util::sync::CancellationToken;
@@ -203,6 +203,7 @@ async fn beyond_loopback_the_presenters_routes_and_headers_require_the_token() {
     let presenter_only = [
         ("POST", "/v1/events", None),
         ("POST", "/v1/rounds", None),
+        ("GET", "/v1/audit/gala/statements", None),
         ("PUT", "/v1/faults/inventory.after-hold", None),
         ("DELETE", "/v1/faults/inventory.after-hold", None),
         ("POST", "/v1/purchases", Some(("lock-strategy", "none"))),
@@ -225,6 +226,47 @@ async fn beyond_loopback_the_presenters_routes_and_headers_require_the_token() {
     let public_config = Config { listen: ([0, 0, 0, 0], 0).into(), ..config() };
     let result = boxoffice::start(public_config, CancellationToken::new()).await;
     assert!(result.is_err(), "a front door that others can reach needs a presenter's token");
+}
+
+#[tokio::test]
+async fn without_a_token_only_a_direct_local_request_is_the_presenters() {
+    let checkout = Stub::echo("checkout");
+    let hosts = Hosts::default().and("talk.example").and("localhost.example");
+    let door = FrontDoor::start(Config { checkout_urls: vec![checkout.url()], hosts, ..config() }).await;
+    let buy = async |strategy: &str, (name, value): (&str, &str)| {
+        let request = door.http.post(door.url("/v1/purchases")).header("lock-strategy", strategy);
+        request.header(name, value).send().await.expect("a response")
+    };
+
+    // An SSH port forward may change the port. The manual's commands send an empty token.
+    for header in [
+        ("host", "localhost"),
+        ("host", "LocalHost:9000"),
+        ("host", "127.0.0.1:8080"),
+        ("host", "127.0.0.2"),
+        ("host", "[::1]:8080"),
+        ("authorization", "Bearer "),
+    ] {
+        assert_eq!(buy("none", header).await.status(), 200, "{header:?}");
+    }
+
+    for header in [
+        ("host", "talk.example"),
+        ("host", "localhost.example"),
+        ("host", "192.0.2.7:8080"),
+        ("host", "[2001:db8::7]"),
+        ("forwarded", "for=192.0.2.7"),
+        ("via", "1.1 proxy"),
+        ("x-forwarded-for", "127.0.0.1"),
+        ("x-forwarded-host", "talk.example"),
+        ("x-forwarded-proto", "https"),
+        ("x-real-ip", "192.0.2.7"),
+    ] {
+        let rejection = buy("none", header).await;
+        assert_eq!(rejection.status(), 401, "{header:?}");
+        assert!(rejection.text().await.expect("a body").contains("--public-url"), "{header:?}");
+        assert_eq!(buy("raft", header).await.status(), 200, "a guest may buy: {header:?}");
+    }
 }
 
 #[tokio::test]

@@ -71,13 +71,13 @@ async fn with_a_public_url_guests_can_vote_and_buy_but_not_use_presenter_routes(
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_public_url_the_errors_and_warnings_advise_it() {
+async fn without_a_public_url_the_errors_advise_it() {
     let dir = tempfile::tempdir().unwrap();
     let ports = free_ports();
     let api = ApiClient::at(&ports);
     let mut command = program::command(dir.path(), &ports);
     command.args(["--allowed-hosts", "shop.example,*.tunnel.example"]).env("PUBLIC_URL", "");
-    let mut shop = ShopConsole::start_quiet(&mut command).await;
+    let _shop = ShopConsole::start_quiet(&mut command).await;
 
     // An unknown host gets the same advice as JSON and in a browser.
     let open_page = || api.request(Method::GET, "/buy").header("host", "talk.example");
@@ -87,16 +87,17 @@ async fn without_a_public_url_the_errors_and_warnings_advise_it() {
     assert!(page.contains(&format!("--public-url {PUBLIC_URL}")), "{page}");
     assert!(!page.contains("--allowed-hosts"), "{page}");
 
-    // An allowed host needs no token, which the log warns about.
-    send_retrying(api.request(Method::GET, "/healthz").header("host", "abc.tunnel.example")).await.is(200);
-    let proxied = api.request(Method::GET, "/v1/presenter").header("x-forwarded-for", "192.0.2.7");
-    send_retrying(proxied.header("host", "shop.example")).await.is(204);
-    let warnings = shop.read_log_until("a request came through a tunnel").await;
-    for expected in
-        ["as shop.example can act as its presenter", "as *.tunnel.example can act as its presenter"]
+    // A tunnel preserves an allowed host name, or rewrites it and adds a header. Both bring only guests.
+    for (name, value) in
+        [("host", "shop.example"), ("host", "abc.tunnel.example"), ("x-forwarded-for", "192.0.2.7")]
     {
-        assert!(warnings.contains(expected), "{warnings}");
+        let guest_request = |method, path: &str| api.request(method, path).header(name, value);
+        send_retrying(guest_request(Method::GET, "/v1/events")).await.is(200);
+        for (method, path) in presenter_routes() {
+            send_retrying(guest_request(method, &path)).await.problem(401, "unauthorized");
+        }
     }
+    api.get("/v1/presenter").await.is(204);
 }
 
 #[tokio::test]
