@@ -105,7 +105,11 @@ async fn the_first_frame_ends_with_a_true_flag_and_the_dialed_address() {
     let peers = Peers::new(None);
 
     // The far end closes the connection without a response.
-    let read_frame = async move { far.receiver.expect_frame().await.unwrap() };
+    let read_frame = async move {
+        let frame = far.receiver.expect_frame().await.unwrap();
+        drop(far);
+        frame
+    };
     let (_, frame) = tokio::join!(initiate(&mut near, &handshake, "p", None, &peers), read_frame);
 
     // The request is followed by no extension, the flag, and the address with its length.
