@@ -27,9 +27,8 @@ pub(crate) fn settings(snapshot_every: u64, timing: Timing) -> Config {
         // openraft's leader lease: for this long after a heartbeat, the leader accepts commands, and its
         // followers reject other candidates. Reads do not rely on it.
         election_timeout_max: timeout_ms,
-        // Restoring leadership is unsafe with asynchronous flushes. A leader that crashed before its fsync
-        // would resume the same term, and write a different entry under a log id that its followers already
-        // have.
+        // Otherwise a restarted leader campaigns at once, despite `enable_elect` and without a pre-vote. Its
+        // higher term could depose the leader that has replaced it.
         enable_leader_restore: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
         max_in_snapshot_log_to_keep: RETAINED_ENTRIES.min(snapshot_every),
@@ -46,11 +45,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restarted_leader_must_be_elected_again() {
+    fn a_restarted_leader_does_not_skip_the_pre_vote() {
         assert_eq!(
             settings(SNAPSHOT_EVERY, Timing::default()).enable_leader_restore,
             Some(false),
-            "unsafe with an asynchronous log, see settings.rs"
+            "it could depose its successor"
         );
     }
 

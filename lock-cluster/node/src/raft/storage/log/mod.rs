@@ -23,7 +23,6 @@ use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use futures::{Stream, TryStreamExt as _};
 use openraft::OptionalSend;
 use openraft::async_runtime::{Oneshot, OneshotSender};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -35,9 +34,6 @@ use crate::runtime::ServiceRt;
 /// The size limit for the entries in one request to a follower. Even one more entry of maximum size still
 /// fits into a frame.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// How many entries are read at once for the state machine, so that catching up does not load the whole log
-/// into memory.
-const APPLY_ENTRIES_MAX: u64 = 64;
 
 /// The log of one member. Clones share it.
 pub struct LogStore<R> {
@@ -118,31 +114,6 @@ impl<R: ServiceRt> RaftLogReader<Cfg<R>> for LogStore<R> {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         self.entries(start..end, READ_BYTES_MAX)
-    }
-
-    async fn entries_stream<RB>(
-        &mut self,
-        range: RB,
-    ) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        let Range { start, end } = half_open(&range);
-        let log = self.clone();
-
-        // Read each chunk only when the previous one has been consumed. An empty chunk ends the stream.
-        let chunks = futures::stream::try_unfold(start, move |next_index| {
-            let chunk_end = end.min(next_index.saturating_add(APPLY_ENTRIES_MAX));
-            let chunk = log.entries(next_index..chunk_end, READ_BYTES_MAX);
-            async move {
-                let chunk = chunk?;
-                let Some(last) = chunk.last() else { return Ok(None) };
-                let next_index = last.log_id.index + 1;
-                let entries = futures::stream::iter(chunk.into_iter().map(Ok));
-                Ok::<_, io::Error>(Some((entries, next_index)))
-            }
-        });
-        Box::pin(chunks.try_flatten())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
