@@ -13,7 +13,9 @@
 //! after the command get [`LINGER`] to end by themselves, and are then stopped.
 
 use std::ffi::OsString;
-use std::io::{self, ErrorKind};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read as _};
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
@@ -96,7 +98,8 @@ async fn run_command(
     let command = match start_command(grant, args) {
         Ok(command) => command,
         Err(error) => {
-            errln!("lockctl: {}: {error}", args.command[0].display());
+            let program = Path::new(&args.command[0]);
+            errln!("lockctl: {}: {}", program.display(), describe_start_error(program, &error));
             let code = match error.kind() {
                 ErrorKind::NotFound => exit::COMMAND_NOT_FOUND,
                 _ => exit::COMMAND_NOT_EXECUTABLE,
@@ -207,6 +210,30 @@ fn spawn(grant: &Grant, argv: &[OsString]) -> io::Result<Pid> {
         .env("LOCK_FENCING_TOKEN", grant.fencing_token().to_string())
         .env_remove(keeper::SUPERVISOR_VAR);
     command.spawn().map(|child| Pid::from_child(&child))
+}
+
+/// Explains why `program` did not start. The system reports a missing interpreter as a missing program.
+fn describe_start_error(program: &Path, error: &io::Error) -> String {
+    /// Linux reads no more of a `#!` line.
+    const SHEBANG_BYTES_MAX: u64 = 256;
+
+    let file = if program.components().count() > 1 {
+        Some(program.to_owned()).filter(|file| file.is_file())
+    } else {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        std::env::split_paths(&path).map(|dir| dir.join(program)).find(|file| file.is_file())
+    };
+    let Some(file) = file.filter(|_| error.kind() == ErrorKind::NotFound) else { return error.to_string() };
+
+    let mut start = Vec::new();
+    // If the file is unreadable, the message only lacks the line.
+    let _ = File::open(file).and_then(|file| file.take(SHEBANG_BYTES_MAX).read_to_end(&mut start));
+    let summary = "the file exists, but its interpreter does not";
+    match String::from_utf8_lossy(&start).split('\n').next().filter(|line| line.starts_with("#!")) {
+        // The quoted form reveals the carriage return of a Windows line ending.
+        Some(line) => format!("{summary}. Install it, or correct the first line: {line:?}"),
+        None => format!("{summary}. It may have been built for another system"),
+    }
 }
 
 /// Waits until the lock is lost, or has only `grace_period` left because no keep-alive succeeds.

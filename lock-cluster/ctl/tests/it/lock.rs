@@ -35,6 +35,33 @@ async fn the_command_gets_the_lock_name_and_token_and_its_exit_code_is_passed_th
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_interpreter_is_not_reported_as_a_missing_script() {
+    let shell = Shell::start().await;
+    let dir = tempfile::tempdir().expect("a folder");
+    // A child writes the script. A file that this process has open for writing can leak into another test's
+    // child, and then cannot be executed.
+    let mut write = testkit::command("sh");
+    write.args(["-c", r"printf '#!/bin/sh\r\n' > job.sh && chmod +x job.sh"]).current_dir(&dir);
+    assert!(write.status().await.expect("sh starts").success());
+
+    let no_interpreter =
+        r##"its interpreter does not. Install it, or correct the first line: "#!/bin/sh\r""##;
+    // (the command, PATH, the error)
+    let cases = [
+        ("./job.sh", "/nowhere".as_ref(), no_interpreter),
+        ("job.sh", dir.path(), no_interpreter),
+        ("job.sh", "/nowhere".as_ref(), "No such file"),
+        ("./other.sh", dir.path(), "No such file"),
+    ];
+    for (program, path, expected) in cases {
+        let mut command = shell.command(&["lock", "x", "--", program]);
+        let output = command.current_dir(&dir).env("PATH", path).output().await.expect("lockctl starts");
+        assert_eq!(output.status.code(), Some(127), "{output:?}");
+        assert!(text(&output.stderr).contains(expected), "{output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_held_lock_is_shown_and_a_second_command_waits_or_gives_up() {
     let shell = Shell::start().await;
     let (mut holder, holder_stdin) = shell.hold("gate", TTL_LONG, "echo held; read line").await;
