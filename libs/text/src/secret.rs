@@ -37,16 +37,39 @@ impl Secret {
         }
     }
 
-    /// Parses a flag that names a secret: the path of a file, or `env:NAME` for an environment variable,
+    /// Like [`Secret::read`], for a token that is sent in an HTTP header.
+    ///
+    /// # Errors
+    /// The file cannot be read or is empty, or [the token cannot be sent](Secret::into_token).
+    pub fn read_token(file: Option<&Path>, variable: &str) -> anyhow::Result<Option<Self>> {
+        let source = file.map_or(variable.to_owned(), |file| file.display().to_string());
+        Self::read(file, variable)?.map(|secret| secret.into_token(source)).transpose()
+    }
+
+    /// Parses a flag that names a token: the path of a file, or `env:NAME` for an environment variable,
     /// which may be missing.
     ///
     /// # Errors
-    /// The file cannot be read, or is empty.
+    /// See [`Secret::read_token`].
     pub fn from_flag(flag: &str) -> Result<Option<Self>, String> {
-        match flag.strip_prefix("env:") {
-            Some(variable) => Ok(Self::from_env(variable)),
-            None => Self::from_file(Path::new(flag)).map(Some).map_err(|error| format!("{error:#}")),
-        }
+        let token = match flag.strip_prefix("env:") {
+            Some(variable) => Self::read_token(None, variable),
+            None => Self::read_token(Some(Path::new(flag)), ""),
+        };
+        token.map_err(|error| format!("{error:#}"))
+    }
+
+    /// Checks that an HTTP header can carry this secret. `source` names its file or variable.
+    ///
+    /// # Errors
+    /// The secret has a control character other than a tab (RFC 9110 §5.5).
+    pub fn into_token(self, source: impl fmt::Display) -> anyhow::Result<Self> {
+        anyhow::ensure!(
+            !self.0.contains(|c: char| c.is_ascii_control() && c != '\t'),
+            "the token in {source} has a line break or another control character, so it cannot be sent in \
+             an HTTP header. Generate one with: openssl rand -hex 32"
+        );
+        Ok(self)
     }
 
     /// Returns the text. Do not log or show it.
@@ -84,6 +107,23 @@ mod tests {
         assert_eq!(format!("{secret:?}"), "Secret(…)");
         assert_eq!(secret.expose(), "the secret");
         assert_eq!(Secret::new("  "), None);
+    }
+
+    #[test]
+    fn a_token_must_fit_in_a_header_but_another_secret_need_not() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let flag = file.path().to_str().unwrap();
+        for text in ["first\nsecond", "first\r\nsecond", "first\0second", "first\u{7f}second"] {
+            std::fs::write(&file, text).unwrap();
+            let error = Secret::from_flag(flag).unwrap_err();
+            assert!(error.contains(flag) && error.contains("line break"), "{error}");
+            assert!(!error.contains("second"), "{error}");
+            assert_eq!(Secret::from_file(file.path()).unwrap().expose(), text);
+        }
+        for text in ["a+b/c==", "two words", "a\ttab", "contraseña"] {
+            std::fs::write(&file, format!("{text}\r\n\n")).unwrap();
+            assert_eq!(Secret::from_flag(flag).unwrap().unwrap().expose(), text);
+        }
     }
 
     #[test]

@@ -82,6 +82,10 @@ impl Transport {
         if urls.is_empty() {
             return Err(LockError::invalid("no-nodes", "a lock client needs the URL of at least one member"));
         }
+        if config.token.as_deref().is_some_and(|token| header::HeaderValue::from_str(token).is_err()) {
+            let detail = "the token has a line break or another control character, so it cannot be sent";
+            return Err(LockError::invalid("invalid-token", detail));
+        }
         Ok(Self {
             http: http::client()?,
             token: config.token.clone(),

@@ -211,7 +211,9 @@ fn read_token(file: Option<&Path>, env_var: &str) -> anyhow::Result<Option<Strin
     };
 
     // `Secret` strips what an editor may add, such as a byte order mark or a final newline.
-    Ok(token.and_then(Secret::new).map(|token| token.expose().to_owned()))
+    let Some(secret) = token.and_then(Secret::new) else { return Ok(None) };
+    let source = file.map_or(env_var.to_owned(), |file| file.display().to_string());
+    Ok(Some(secret.into_token(source)?.expose().to_owned()))
 }
 
 /// Parses a duration. A number without a unit means seconds.

@@ -132,9 +132,9 @@ impl EmbeddedNodeArgs {
     /// Reads the token that the members require from their clients, if there is one.
     ///
     /// # Errors
-    /// Its file cannot be read.
+    /// Its file cannot be read, or the token cannot be sent.
     pub fn client_token(&self) -> anyhow::Result<Option<Secret>> {
-        Secret::read(self.member.client_token_file.as_deref(), CLIENT_TOKEN_ENV)
+        Secret::read_token(self.member.client_token_file.as_deref(), CLIENT_TOKEN_ENV)
     }
 }
 
@@ -172,8 +172,8 @@ impl MemberArgs {
             data_dir: self.data_dir.unwrap_or_else(|| PathBuf::from(format!("data/lock-node-{id}"))),
             bootstrap: self.bootstrap,
             peer_secret: Secret::read(self.peer_secret_file.as_deref(), PEER_SECRET_ENV)?,
-            admin_token: Secret::read(self.admin_token_file.as_deref(), ADMIN_TOKEN_ENV)?,
-            client_token: Secret::read(self.client_token_file.as_deref(), CLIENT_TOKEN_ENV)?,
+            admin_token: Secret::read_token(self.admin_token_file.as_deref(), ADMIN_TOKEN_ENV)?,
+            client_token: Secret::read_token(self.client_token_file.as_deref(), CLIENT_TOKEN_ENV)?,
             enable_faults,
         };
         config.validate()?;

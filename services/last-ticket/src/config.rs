@@ -282,7 +282,8 @@ impl ShopConfig {
         }
 
         let file = self.data_dir.join("presenter-token");
-        self.presenter.presenter_token = Some(crate::secret::read_or_create(&file)?);
+        self.presenter.presenter_token =
+            Some(crate::secret::read_or_create(&file)?.into_token(file.display())?);
         Ok(Some(file))
     }
 

@@ -166,7 +166,7 @@ fn http_client() -> reqwest::Result<reqwest::Client> {
 /// Reads the ACL token from the same environment variables as Consul's CLI.
 fn read_token() -> anyhow::Result<Option<Secret>> {
     let file = std::env::var_os("CONSUL_HTTP_TOKEN_FILE").filter(|path| !path.is_empty());
-    Secret::read(file.map(PathBuf::from).as_deref(), "CONSUL_HTTP_TOKEN")
+    Secret::read_token(file.map(PathBuf::from).as_deref(), "CONSUL_HTTP_TOKEN")
 }
 
 impl SessionServer for Consul {

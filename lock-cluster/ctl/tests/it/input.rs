@@ -23,6 +23,14 @@ async fn urls_durations_and_token_files_work_as_people_write_them() {
     assert!(output.status.success(), "{output:?}");
 }
 
+#[tokio::test]
+async fn a_token_of_two_lines_is_rejected_with_its_source() {
+    let mut command = lockctl(&format!("127.0.0.1:{}", testkit::free_ports(1)[0]), &["status"]);
+    let output = command.env("LOCK_ADMIN_TOKEN", "one\ntwo").output().await.expect("lockctl starts");
+    assert_eq!(output.status.code(), Some(EXIT_FAILURE), "{output:?}");
+    assert!(text(&output.stderr).contains("the token in LOCK_ADMIN_TOKEN has a line break"), "{output:?}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_huge_or_endless_file_is_rejected_with_its_name_and_the_limit() {
     const HUGE_BYTES: u64 = 2 << 30;

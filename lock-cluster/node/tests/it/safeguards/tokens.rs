@@ -75,3 +75,24 @@ async fn a_node_with_a_client_token_answers_nobody_else_and_no_secret_is_ever_sh
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_of_two_lines_is_rejected_at_the_start_but_such_a_peer_secret_works() {
+    const TWO_LINES: &str = "the-first-line\nthe-second-line";
+    for variable in ["LOCK_NODE_CLIENT_TOKEN", "LOCK_NODE_ADMIN_TOKEN"] {
+        let mut fleet = Fleet::with_size(1);
+        fleet.set_env(variable, TWO_LINES);
+        fleet.start(0, &[]);
+        assert!(!fleet.wait_for_exit(0).await.success());
+        let log = fleet.log(0);
+        assert!(log.contains(&format!("the token in {variable} has a line break")), "{log}");
+        assert!(!log.contains("second-line"), "{log}");
+    }
+
+    let mut fleet = Fleet::with_size(1);
+    let error = ClusterClient::new(fleet.client_config(Some(TWO_LINES))).expect_err("no client");
+    assert!(error.to_string().contains("line break"), "{error}");
+
+    fleet.set_env("LOCK_NODE_PEER_SECRET", TWO_LINES);
+    fleet.start_all().await;
+}
