@@ -6,6 +6,7 @@
 use std::net::{Ipv6Addr, SocketAddr};
 
 use rustls_pki_types::DnsName;
+use url::Url;
 
 /// Short forms of 127.0.0.1 and 0.0.0.0 that people use on purpose. Any other short IPv4 address is a typo.
 const SHORT_FORMS: [&str; 2] = ["127.1", "0"];
@@ -36,6 +37,21 @@ pub fn host_and_port(text: &str) -> Result<String, String> {
     }
 }
 
+/// Like [`host_and_port`], for an address that clients put in a URL.
+///
+/// # Errors
+/// Also rejects a name that ends in a number, which a URL parser takes for an IPv4 address, and an IPv6 zone.
+pub fn url_host_and_port(text: &str) -> Result<String, String> {
+    let address = host_and_port(text)?;
+    match Url::parse(&format!("http://{address}")) {
+        Ok(_) => Ok(address),
+        Err(_) => Err(format!(
+            "clients cannot use {address:?} in a URL: give a host name whose last part is not a number, or \
+             an IP address without a zone"
+        )),
+    }
+}
+
 /// Whether this is a name, and not a mistyped IPv4 address.
 fn is_host_name(host: &str) -> bool {
     let is_numeric = host.chars().all(|c| c.is_ascii_digit() || c == '.');
@@ -58,6 +74,18 @@ mod tests {
         }
         assert_eq!(host_and_port(" http://lock:8501/ ").as_deref(), Ok("lock:8501"));
         assert_eq!(host_and_port("::1:8601").as_deref(), Ok("[::1]:8601"));
+    }
+
+    #[test]
+    fn an_address_for_clients_must_be_valid_in_a_url() {
+        for text in ["shop_lock.1:8501", "lock.0x1:8501", "[fe80::1%2]:8501"] {
+            assert!(url_host_and_port(text).expect_err(text).contains("in a URL"));
+        }
+        for text in
+            "0.0.0.0:0 127.1:1 shop_lock_1:80 shop.1.lock:1 4f2a9c:1 lock-0.lock.:1 [::1]:1".split(' ')
+        {
+            assert_eq!(url_host_and_port(text).as_deref(), Ok(text));
+        }
     }
 
     #[test]

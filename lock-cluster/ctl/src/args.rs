@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand};
-use kit_text::address::host_and_port;
+use kit_text::address::{host_and_port, url_host_and_port};
 use kit_text::file::{MIB, read_text};
 use kit_text::{Secret, input};
 use lock_client::ClientConfig;
@@ -149,7 +149,7 @@ pub(crate) enum MembersCommand {
         #[arg(long, env = "LOCKCTL_PEER_ADDR", value_name = "HOST:PORT", value_parser = host_and_port)]
         peer_addr: String,
         /// Address that clients connect to
-        #[arg(long, env = "LOCKCTL_CLIENT_ADDR", value_name = "HOST:PORT", value_parser = host_and_port)]
+        #[arg(long, env = "LOCKCTL_CLIENT_ADDR", value_name = "HOST:PORT", value_parser = url_host_and_port)]
         client_addr: String,
         /// Add the member as a learner, which receives the log but does not vote
         #[arg(long, env = "LOCKCTL_LEARNER", value_parser = clap::builder::FalseyValueParser::new())]

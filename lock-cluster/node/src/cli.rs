@@ -7,9 +7,10 @@
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use clap::Args;
 use service_kit::Hosts;
+use service_kit::address::url_host_and_port;
 
 use crate::config::{Member, NodeConfig, NodeSetup, Secret};
 use crate::reachability::{self, Port};
@@ -160,7 +161,9 @@ impl MemberArgs {
         // Without `--member`, this member is the whole cluster.
         let mut members = self.members;
         if members.is_empty() {
-            members.push(Member { id, peer_addr: peer_addr.clone(), client_addr: client_addr.clone() });
+            let client_addr =
+                url_host_and_port(&client_addr).map_err(|cause| anyhow!("invalid --client-addr: {cause}"))?;
+            members.push(Member { id, peer_addr: peer_addr.clone(), client_addr });
         }
 
         let config = NodeConfig {
@@ -239,6 +242,13 @@ mod tests {
         ];
         let error = testkit::parse_flags::<Program>(args).node.into_setup().unwrap_err().to_string();
         assert!(error.ends_with("with --peer-addr 0.0.0.0:1 --client-addr 0.0.0.0:2"), "{error}");
+    }
+
+    #[test]
+    fn a_lone_node_rejects_a_listen_address_that_its_clients_cannot_use() {
+        let args = ["lock-node", "--id", "1", "--client-addr", "[::1%1]:8501"];
+        let error = testkit::parse_flags::<Program>(args).node.into_setup().unwrap_err().to_string();
+        assert!(error.contains("--client-addr: clients cannot use"), "{error}");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 use service_kit::Hosts;
 pub use service_kit::Secret;
-use service_kit::address::host_and_port;
+use service_kit::address::{host_and_port, url_host_and_port};
 
 use crate::timing::Timing;
 
@@ -67,7 +67,7 @@ fn parse_member(text: &str) -> Result<Member, String> {
     Ok(Member {
         id: id.trim().parse().map_err(|_| format!("the id {id:?} is not a number"))?,
         peer_addr: host_and_port(peer_addr)?,
-        client_addr: host_and_port(client_addr)?,
+        client_addr: url_host_and_port(client_addr)?,
     })
 }
 
@@ -342,6 +342,7 @@ mod tests {
             ("1=a:8601,b:8601,c:8601", "two addresses"),
             ("1=a:8601,a:8501;b:8502", r#""a:8501;b" is not a host name"#),
             ("1=a:8601;b:8602,a:8501", r#""a:8601;b" is not a host name"#),
+            ("1=shop_lock.1:8601,shop_lock.1:8501", r#"cannot use "shop_lock.1:8501" in a URL"#),
             ("one=a:8601,a:8501", "is not a number"),
         ];
         for (text, cause) in cases {

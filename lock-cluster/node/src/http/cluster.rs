@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use lock_api::{AddMember, Backup, ClusterStatus, LogTail, NodeStatus, Restored, RoundTrip};
 use serde::Deserialize;
-use service_kit::address::host_and_port;
+use service_kit::address::{host_and_port, url_host_and_port};
 use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use utoipa::IntoParams;
 
@@ -73,7 +73,8 @@ pub(crate) async fn add_member(
     ApiJson(AddMember { id, peer_addr, client_addr, voter }): ApiJson<AddMember>,
 ) -> Result<Json<ClusterStatus>, ApiError> {
     let peer_addr = host_and_port(&peer_addr).map_err(|cause| Problem::invalid("/peer_addr", cause))?;
-    let client_addr = host_and_port(&client_addr).map_err(|cause| Problem::invalid("/client_addr", cause))?;
+    let client_addr =
+        url_host_and_port(&client_addr).map_err(|cause| Problem::invalid("/client_addr", cause))?;
 
     api.service.add_learner(Member { id, peer_addr, client_addr }).await?;
     if voter {

@@ -194,11 +194,16 @@ async fn a_change_that_would_stop_the_cluster_is_refused() {
 async fn a_member_with_a_mistyped_address_is_not_added() {
     let cluster = Cluster::start(1).await;
     let (right, wrong) = ("127.0.0.1:1", "127.0.0.1:1;127.0.0.1:2");
-    for (peer, client, field) in [(wrong, right, "peer_addr"), (right, wrong, "client_addr")] {
+    let cases = [
+        (wrong, right, "peer_addr", "is not a host name"),
+        (right, wrong, "client_addr", "is not a host name"),
+        (right, "shop_lock.1:8501", "client_addr", "in a URL"),
+    ];
+    for (peer, client, field, cause) in cases {
         let member =
             lock_api::AddMember { id: 2, peer_addr: peer.into(), client_addr: client.into(), voter: false };
         let error = cluster.admin().add_member(&member).await.unwrap_err().to_string();
-        assert!(error.contains(field) && error.contains("is not a host name"), "{error}");
+        assert!(error.contains(field) && error.contains(cause), "{error}");
     }
     assert_eq!(cluster.admin().status_of(&cluster.url(0)).await.unwrap().status.members.len(), 1);
 }
