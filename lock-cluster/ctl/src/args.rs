@@ -111,13 +111,13 @@ pub(crate) enum Command {
     /// Raises the new cluster's fencing tokens above those of the lost one. Sessions and locks are not
     /// restored. Requires the admin token.
     ///
-    /// First stop all clients and old members, and start the new members with empty data directories. After
-    /// restoring, make a new backup, and only then start the clients.
+    /// First stop all clients and old members, and start the new members with empty data directories. Start
+    /// the clients only after restoring.
     Restore {
         /// File written by `lockctl backup`
         file: PathBuf,
-        /// Issue only fencing tokens above this value, which must be at least the backup's token [default:
-        /// the backup's token plus 2^32, to cover grants since the backup]
+        /// Issue only fencing tokens above this value. Choose one above all tokens ever issued, including
+        /// those since the backup [default: the leader's Unix time in microseconds]
         #[arg(long, env = "LOCKCTL_TOKEN_FLOOR", value_name = "N")]
         token_floor: Option<u64>,
     },

@@ -41,7 +41,7 @@ pub(crate) async fn backup(cluster: &ClusterClient, file: &Path, json: bool) -> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs `lockctl restore`. Without a `token_floor`, the floor is the backup's token plus a safety margin.
+/// Runs `lockctl restore`. Without a `token_floor`, the leader takes the floor from its clock.
 pub(crate) async fn restore(
     cluster: &ClusterClient,
     file: &Path,

@@ -44,7 +44,7 @@ async fn restore_mismatched_copies() -> Cluster {
         cluster.launch(index).await;
     }
     // Raise the fencing tokens, as an operator does after a restore.
-    cluster.retry_at_leader(async |leader| leader.restore_tokens(0, None).await).await.unwrap();
+    cluster.retry_at_leader(async |leader| leader.restore_tokens(0, 1 << 32).await).await.unwrap();
     cluster
 }
 

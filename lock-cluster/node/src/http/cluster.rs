@@ -9,6 +9,7 @@ use service_kit::{ApiJson, ApiPath, ApiQuery, Problem};
 use utoipa::IntoParams;
 
 use super::access::Admin;
+use super::restore_floor::default_floor;
 use super::{Api, ApiError};
 use crate::config::Member;
 
@@ -155,16 +156,16 @@ pub(crate) async fn backup(State(api): State<Api>, _admin: Admin) -> Result<Json
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(crate) struct RestoreQuery {
-    /// Issue only fencing tokens above this value, which must be at least `last_token`. Defaults to
-    /// `last_token` plus 2^32.
+    /// Issue only fencing tokens above this value, which must be at least `last_token`. Defaults to the
+    /// leader's Unix time in microseconds, and is required if tokens are already ahead of that time.
     token_floor: Option<u64>,
 }
 
 /// Restore a backup
 ///
-/// Raises fencing tokens above those of the lost cluster, by default with a margin for grants since the
-/// backup. Existing sessions and locks are unaffected. Tokens never decrease, so it is safe to retry, or to
-/// restore into a cluster that has been used.
+/// Raises fencing tokens above those of the lost cluster, including those granted since the backup. Existing
+/// sessions and locks are unaffected. Tokens never decrease, so it is safe to retry, or to restore into a
+/// cluster that has been used.
 #[utoipa::path(
     post, path = "/v1/cluster/restore", tag = "cluster", security(("admin" = [])), params(RestoreQuery),
     request_body = Backup,
@@ -184,7 +185,11 @@ pub(crate) async fn restore(
     ApiQuery(RestoreQuery { token_floor }): ApiQuery<RestoreQuery>,
     ApiJson(Backup { last_token }): ApiJson<Backup>,
 ) -> Result<Json<Restored>, ApiError> {
-    let floor = api.service.restore_tokens(last_token, token_floor).await?;
+    let floor = match token_floor {
+        Some(floor) => floor,
+        None => default_floor(last_token.max(api.service.last_token().await?.get()))?,
+    };
+    let floor = api.service.restore_tokens(last_token, floor).await?;
     tracing::warn!(%floor, last_token, "a backup was restored: fencing tokens continue above its own");
     Ok(Json(Restored { token_floor: floor.get() }))
 }

@@ -27,6 +27,7 @@ mod locks;
 mod metrics;
 mod openapi;
 mod pipe;
+mod restore_floor;
 mod sessions;
 mod waiter_limit;
 

@@ -19,10 +19,6 @@ use crate::raft::Consensus;
 use crate::runtime::ServiceRt;
 use crate::timing::Timing;
 
-/// How far a restore goes above the backup's counter: more than a cluster grants in days at full speed. The
-/// lost cluster granted an unknown number of tokens after the backup was made.
-const RESTORE_MARGIN: u64 = 1 << 32;
-
 /// The interval between checks for an unfinished membership change.
 const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -82,13 +78,8 @@ impl<R: ServiceRt> LockService<R> {
     }
 
     /// Makes all later tokens higher than those of a lost cluster, whose backup ends at `last`. Returns the
-    /// new floor. Without `floor`, it is far above `last`.
-    pub(crate) async fn restore_tokens(
-        &self,
-        last: u64,
-        floor: Option<u64>,
-    ) -> Result<FencingToken, Problem> {
-        let floor = floor.unwrap_or(last.saturating_add(RESTORE_MARGIN));
+    /// new floor.
+    pub(crate) async fn restore_tokens(&self, last: u64, floor: u64) -> Result<FencingToken, Problem> {
         if floor < last {
             let detail = format!("token_floor must be {last} or higher (the backup's last token)");
             return Err(Problem::new(Reason::InvalidRequest, detail));

@@ -2,15 +2,13 @@
 //!
 //! A restore brings back no locks. It only raises the *token floor*, which all later fencing tokens exceed.
 
-use lock_api::Restored;
+use futures::future::join_all;
+use lock_api::{Backup, Restored};
 use lock_client::LockError;
 use reqwest::Method;
 use serde_json::json;
 
 use crate::cluster::{ADMIN_TOKEN, Cluster, TTL, WAIT};
-
-/// How far a restore skips ahead by default, to cover the tokens that were granted after the backup.
-const RESTORE_MARGIN: u64 = 1 << 32;
 
 /// Asserts that a restore was rejected, and returns the kind of error.
 fn error_slug(result: Result<Restored, LockError>) -> String {
@@ -36,7 +34,7 @@ async fn a_restored_cluster_continues_above_all_tokens_of_the_lost_one() {
     let before_restore = client.acquire(&["own".to_owned()], WAIT).await.expect("granted");
     let restored = new_cluster.admin().restore(&backup, None).await.expect("restored");
     assert_eq!(backup.last_token, before_backup.fencing_token());
-    assert_eq!(restored.token_floor, before_backup.fencing_token() + RESTORE_MARGIN);
+    assert!((1 << 32..1 << 53).contains(&restored.token_floor), "{restored:?}");
 
     let after_restore = client.acquire(&["held".to_owned()], WAIT).await;
     let after_restore = after_restore.expect("the locks of the lost cluster are not brought back");
@@ -53,6 +51,37 @@ async fn a_restored_cluster_continues_above_all_tokens_of_the_lost_one() {
     assert_eq!(restored.token_floor, higher_floor);
     let last = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted");
     assert_eq!(last.fencing_token(), higher_floor + 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_restores_of_one_backup_share_no_token_even_if_it_was_made_just_after_a_restore() {
+    let clusters = join_all([1; 4].map(Cluster::start)).await;
+    let mut backup = Backup { last_token: 7 };
+    let mut highest_token = backup.last_token;
+    for (index, cluster) in clusters.iter().enumerate() {
+        let restored = cluster.admin().restore(&backup, None).await.expect("restored");
+        assert!(restored.token_floor >= highest_token, "restore {index} reissues {highest_token}");
+        if index == 1 {
+            backup = cluster.admin().backup().await.expect("a backup");
+        }
+        let client = cluster.client("somebody", TTL).await;
+        highest_token = client.acquire(&["gate".to_owned()], WAIT).await.expect("granted").fencing_token();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tokens_that_are_ahead_of_the_clock_need_an_explicit_floor() {
+    const AHEAD: u64 = 1 << 53;
+    let cluster = Cluster::start(1).await;
+    let admin = cluster.admin();
+
+    // First the backup is ahead, and then the cluster.
+    for last_token in [AHEAD, 7] {
+        let backup = Backup { last_token };
+        let error = admin.restore(&backup, None).await.expect_err("no default floor is safe");
+        assert!(error.to_string().contains("--token-floor"), "{error}");
+        assert_eq!(admin.restore(&backup, Some(AHEAD)).await.expect("restored").token_floor, AHEAD);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -174,5 +174,5 @@ async fn a_session_can_raise_the_tokens_but_not_use_them_up() {
     assert_eq!(session.expect_grant(3, &["c"], 0).await, CLIENT_TOKEN_FLOOR_MAX + 1);
     let admin = cluster.admin();
     let backup = admin.backup().await.expect("a backup");
-    admin.restore(&backup, None).await.expect("there is room for a restore");
+    admin.restore(&backup, Some(backup.last_token + (1 << 32))).await.expect("there is room for a restore");
 }

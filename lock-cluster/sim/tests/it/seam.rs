@@ -42,11 +42,15 @@ fn the_simulated_code_uses_only_its_runtime() {
     assert_sources_avoid(&FORBIDDEN, &simulated_paths, &NOT_SIMULATED);
 }
 
-/// A wall clock that jumps cannot affect a session if it is never read.
+/// A wall clock that jumps cannot affect a session if only a restore reads it, to choose a token floor.
 #[test]
-fn no_wall_clock_is_read() {
+fn only_a_restore_reads_the_wall_clock() {
     let clocks = ["SystemTime", "Utc::now", "Local::now"];
-    assert_sources_avoid(&clocks, &["core/src", "api/src", "node/src", "client/src"], &[]);
+    assert_sources_avoid(
+        &clocks,
+        &["core/src", "api/src", "node/src", "client/src"],
+        &["http/restore_floor.rs"],
+    );
 }
 
 /// Asserts that no source file at these paths contains one of the words, outside comment lines.

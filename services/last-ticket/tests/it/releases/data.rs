@@ -25,8 +25,6 @@ use crate::support::client::{LOCK_WAIT, assert_audit_passes, send_retrying};
 
 /// The recorded status of a request during which the shop was killed.
 const NO_RESPONSE: u16 = 0;
-/// How far a restore advances the fencing tokens.
-const RESTORE_MARGIN: u64 = 1 << 32;
 
 /// A purchase that the release handled: a line of `purchases.jsonl`.
 #[derive(Deserialize)]
@@ -126,15 +124,16 @@ pub(super) async fn assert_node_continues(dir: &Path) {
     // The release's backup can be restored.
     let mut restore = testkit::command(testkit::binary("lockctl"));
     restore.args(["--url", node.client_url(), "restore"]).arg(dir.join("backup"));
-    assert!(restore.env("LOCK_ADMIN_TOKEN", "admin").status().await.unwrap().success());
-    assert_eq!(next_token().await, 4 + RESTORE_MARGIN);
+    let output = restore.env("LOCK_ADMIN_TOKEN", "admin").output().await.unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("last token is 3)"), "{output:?}");
+    assert!((1 << 32..1 << 53).contains(&next_token().await), "the restore has raised the tokens");
     let grant = client.acquire(&["new".to_owned()], LOCK_WAIT).await.unwrap();
     assert_eq!(cluster.lock("new").await.unwrap().unwrap().holder.unwrap().acquire_id, grant.acquire_id());
 
     // A truncated backup is rejected.
     let backup = fs::read(dir.join("backup")).unwrap();
     fs::write(dir.join("backup"), &backup[..backup.len() - 1]).unwrap();
-    assert_eq!(restore.status().await.unwrap().code(), Some(1), "a damaged backup is refused");
+    assert_eq!(restore.output().await.unwrap().status.code(), Some(1), "a damaged backup is refused");
     client.close().await;
     node.shutdown().await;
 }
