@@ -13,10 +13,6 @@ use crate::show::format_age;
 use crate::status::{fetch_best_status, is_leader};
 use crate::table::{Table, or_dash};
 
-/// Completes the advice that is printed after adding or removing a member.
-const SAFE_START_ADVICE: &str = "without --bootstrap, or with all members in --member.\n\
-    Otherwise a member with an empty data directory can create a second cluster.";
-
 /// Makes the requested change, if any, and then prints the members.
 pub(crate) async fn run(
     cluster: &ClusterClient,
@@ -27,7 +23,6 @@ pub(crate) async fn run(
         MembersCommand::List => {}
         MembersCommand::Add { id, peer_addr, client_addr, learner } => {
             cluster.add_member(&AddMember { id, peer_addr, client_addr, voter: !learner }).await?;
-            errln!("From now on, start each member {SAFE_START_ADVICE}");
         }
         MembersCommand::Promote { id } => {
             cluster.promote_member(id).await?;
@@ -42,7 +37,7 @@ pub(crate) async fn run(
             if was_absent {
                 errln!("{id} is not a member, so nothing has changed");
             }
-            errln!("Start a replacement {SAFE_START_ADVICE}");
+            errln!("Start a replacement without --bootstrap, or with all members in --member.");
         }
     }
     list(cluster, json).await

@@ -77,8 +77,7 @@ struct MemberArgs {
     data_dir: Option<PathBuf>,
 
     /// Create the cluster on first start, once all members are reachable. Set it on every initial member.
-    /// Afterwards, keep it only if --member lists all members: otherwise a member with an empty data
-    /// directory can create a second cluster
+    /// To grow a cluster of one, first restart its member without this flag
     #[arg(long, env = "LOCK_NODE_BOOTSTRAP", value_parser = clap::builder::FalseyValueParser::new())]
     bootstrap: bool,
 

@@ -88,7 +88,8 @@ pub struct NodeConfig {
     /// The directory of the log, the vote and the snapshots. Only one process can use it.
     pub data_dir: PathBuf,
     /// Whether this member may bootstrap the cluster. Set it on every initial member, at every start: the
-    /// cluster is bootstrapped only once, when all of them have responded.
+    /// cluster is bootstrapped only once, when all of them have responded. If `members` has only this member,
+    /// the cluster cannot grow until this is unset.
     pub bootstrap: bool,
     /// The shared secret that authenticates the members and encrypts their connections.
     pub peer_secret: Option<Secret>,

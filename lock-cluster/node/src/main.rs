@@ -72,10 +72,7 @@ To add a member:
 
 To replace a member that has lost its data:
   1. Run: lockctl members remove ID
-  2. Add it again as above.
-
-Start a replacement without --bootstrap, or with all members in --member.
-Otherwise it can create a second cluster (split brain).";
+  2. Add it again as above.";
 
 /// The layout of the help: a short summary, and the headings that group the flags.
 const HELP: Help = Help {

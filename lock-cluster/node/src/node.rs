@@ -66,7 +66,7 @@ impl Node {
     ///
     /// # Errors
     /// The configuration is invalid, a port or the directory is in use, or the data on the disk is corrupt or
-    /// known to be a stale copy.
+    /// known to be a stale copy. Or the cluster has other members, but this one would bootstrap alone.
     pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
         Self::start_from(NodeSetup::new(config))
     }
@@ -152,6 +152,7 @@ impl Node {
         let contact_peers = peers.clone();
         let consensus = consensus
             .with_addresses(address_book)
+            .with_bootstrap_flag(config.bootstrap)
             .with_leader_contact(move || contact_peers.since_leader_contact());
         // Give `peers` access to the disk ids and addresses in the log.
         peers.set_metrics(consensus.raft().metrics());
@@ -173,6 +174,10 @@ impl Node {
             has_bootstrap_flag: config.bootstrap,
             is_on_loopback: config.peer_addr.ip().is_loopback(),
         };
+        if let Err(error) = bootstrap.prepare() {
+            consensus.shutdown().await;
+            return Err(error);
+        }
         let tasks = [
             tokio::spawn(peer_port.serve(peer_listener, closing.clone())),
             tokio::spawn(bootstrap.run(closing.clone())),

@@ -101,6 +101,13 @@ impl LockCluster {
         self.nodes[index] = Some(Node::start_from(self.setup(index)).await.expect("a node starts"));
     }
 
+    /// Restarts a sole founder without `--bootstrap`, with which it could not add members.
+    pub async fn allow_growth(&mut self) {
+        self.stop(0).await;
+        self.configs[0].bootstrap = false;
+        self.start_all().await;
+    }
+
     /// Stops one node.
     pub async fn stop(&mut self, index: usize) {
         self.nodes[index].take().expect("the node runs").shutdown().await;

@@ -40,6 +40,7 @@ async fn members_are_added_promoted_and_removed() {
     let mut shell = Shell::start().await;
     // `lockctl` knows only the first node, so the second one must not take over.
     shell.cluster.make_steady();
+    shell.cluster.allow_growth().await;
     shell.cluster.launch(1).await;
     let Member { peer_addr, client_addr, .. } = shell.cluster.member(1).clone();
 
@@ -50,9 +51,7 @@ async fn members_are_added_promoted_and_removed() {
     let members = shell.json(&["members", "promote", "2"]).await;
     assert_eq!(members[1]["voter"], true);
 
-    // Adding a member prints advice on how to start it safely.
-    let advice = "without --bootstrap, or with all members in --member";
-    assert!(text(&shell.run(&add_args).await.stderr).contains(advice));
+    assert!(shell.run(&add_args).await.status.success(), "adding is idempotent");
 
     let table = eventually(DEADLINE, "a list from the leader", async || {
         let output = shell.run(&["members"]).await;
@@ -69,6 +68,7 @@ async fn members_are_added_promoted_and_removed() {
     let output = shell.run(&["members", "remove", "2"]).await;
     assert!(output.status.success(), "{output:?}");
     assert!(text(&output.stderr).contains("2 is not a member"), "{output:?}");
+    let advice = "without --bootstrap, or with all members in --member";
     assert!(text(&output.stderr).contains(advice), "{output:?}");
 
     // A removed member cannot be promoted, and the last voter cannot be removed.

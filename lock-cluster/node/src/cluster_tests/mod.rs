@@ -117,6 +117,12 @@ impl Cluster {
         self.members.push(member_on_free_ports(member_id(index)));
         self.dirs.push(tempfile::tempdir().unwrap());
         self.nodes.push(None);
+        if index == 1 {
+            // A founder that lists only itself adds no members, so restart it with the longer list.
+            self.leader().await;
+            self.stop(0).await;
+            self.launch(0).await;
+        }
         self.launch(index).await;
         self.add(index).await.unwrap();
         index

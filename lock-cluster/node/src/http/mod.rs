@@ -35,7 +35,7 @@ use std::sync::Arc;
 
 use axum::routing::{delete, get, post, put};
 use axum::{Router, middleware};
-use lock_api::{ClusterStatus, Role};
+use lock_api::Role;
 use service_kit::{Faults, HttpService, Metrics, limits};
 use tokio_util::sync::CancellationToken;
 use utoipa::OpenApi as _;
@@ -112,14 +112,18 @@ pub(crate) fn router(api: Api, faults: Faults, disk: DiskMonitor) -> Router {
     let mut http = HttpService::new("lock-node", &instance_name(&api.service))
         .faults(faults)
         .in_flight_max(REQUESTS_IN_FLIGHT_MAX)
-        .ready_if("leader", api.service.clone(), |service| async move { check_leader(&service.status()) })
+        .ready_if("leader", api.service.clone(), |service| async move { check_leader(&service) })
         .ready_if("disk", disk, move |disk| async move { disk.check(timing) });
     http.metrics = api.metrics.clone();
     http.router((routes(api), openapi::Document::openapi()))
 }
 
 /// The readiness check that fails unless this member knows a working leader.
-fn check_leader(status: &ClusterStatus) -> Result<(), &'static str> {
+fn check_leader(service: &LockService) -> Result<(), &'static str> {
+    if let Some(reason) = service.suspension() {
+        return Err(reason);
+    }
+    let status = service.status();
     match status.leader {
         Some(_) => Ok(()),
         // A leader names itself in `leader` only while a majority follows it.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use lock_api::{Leader, Problem, Reason};
@@ -53,6 +53,11 @@ pub struct Consensus<R: ServiceRt> {
     pub(super) is_campaigning: Arc<AtomicBool>,
     /// Whether this member leads, but cannot commit (`leadership/health.rs`).
     pub(super) is_stalled: Arc<AtomicBool>,
+    /// Why this leader must not serve requests now, if another cluster may exist (`membership/bootstrap.rs`).
+    pub(super) suspension: Arc<Mutex<Option<&'static str>>>,
+    /// Whether this member has `--bootstrap` and lists only itself. On an empty disk it creates a cluster
+    /// without asking anyone, so it must never belong to a larger one.
+    pub(super) bootstraps_alone: bool,
     /// Whether this member's process has begun to shut down. Only logging uses this.
     pub(crate) is_stopping: Arc<AtomicBool>,
     /// The latest round-trip time to each reachable peer (`transport/prober.rs`).
@@ -77,6 +82,8 @@ impl<R: ServiceRt> Clone for Consensus<R> {
             timing: self.timing,
             is_campaigning: self.is_campaigning.clone(),
             is_stalled: self.is_stalled.clone(),
+            suspension: self.suspension.clone(),
+            bootstraps_alone: self.bootstraps_alone,
             is_stopping: self.is_stopping.clone(),
             round_trips: self.round_trips.clone(),
             stopping: self.stopping.clone(),
@@ -100,6 +107,11 @@ impl<R: ServiceRt> Consensus<R> {
     /// Sets the address book that supplies the members' addresses for clients.
     pub(crate) fn with_addresses(self, addresses: Arc<AddressBook>) -> Self {
         Self { addresses, ..self }
+    }
+
+    /// Sets whether this member was started with `--bootstrap`.
+    pub(crate) fn with_bootstrap_flag(self, has_flag: bool) -> Self {
+        Self { bootstraps_alone: has_flag && self.configured.len() == 1, ..self }
     }
 
     /// Whether this member may found (bootstrap) the cluster: it has the lowest configured id, and its log is
@@ -135,20 +147,36 @@ impl<R: ServiceRt> Consensus<R> {
     /// Returns the term in which this member believes that it leads. This check is local, so a deposed leader
     /// can still pass it.
     pub(crate) fn leader_term(&self) -> Result<u64, Problem> {
+        if let Some(reason) = self.suspension() {
+            return Err(Problem::new(Reason::NoLeader, reason));
+        }
         match self.raft.as_leader() {
             Ok(leader) => Ok(leader.leader_id().term),
             Err(forward) => Err(self.not_leader(&forward)),
         }
     }
 
-    /// Whether this member leads, but no quorum has acknowledged its heartbeats or entries in time.
+    /// Returns why this member, the only voter of its cluster, must not serve requests now.
+    pub(crate) fn suspension(&self) -> Option<&'static str> {
+        *self.suspension.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets or clears the suspension, and returns the previous one.
+    pub(super) fn set_suspension(&self, reason: Option<&'static str>) -> Option<&'static str> {
+        std::mem::replace(&mut self.suspension.lock().unwrap_or_else(PoisonError::into_inner), reason)
+    }
+
+    /// Whether this member leads, but is suspended, or no quorum has acknowledged its heartbeats or entries
+    /// in time.
     pub(crate) fn cannot_commit(&self) -> bool {
         let quorum_acked_at = self.raft.as_leader().ok().and_then(|leader| leader.last_quorum_acked());
         // The timers do not count a pause of the process, so `is_stalled` misses a leader that has just
         // resumed. The age of the last acknowledgement reveals that case.
         let is_ack_overdue =
             quorum_acked_at.is_some_and(|at| R::since(at) > self.timing.scale(CONTACT_TIMEOUT));
-        self.is_stalled.load(Ordering::Relaxed) || (is_ack_overdue && self.has_other_voters())
+        self.is_stalled.load(Ordering::Relaxed)
+            || (is_ack_overdue && self.has_other_voters())
+            || self.suspension().is_some()
     }
 
     /// Whether other voters exist. If not, openraft never updates the time of the last quorum
@@ -196,7 +224,9 @@ impl<R: ServiceRt> Consensus<R> {
     pub(crate) async fn read_index(&self) -> Result<(), Problem> {
         // ReadIndex sends heartbeats, which would prevent the followers from replacing a stalled leader.
         if self.cannot_commit() {
-            return Err(Reason::NoLeader.into());
+            return Err(self
+                .suspension()
+                .map_or(Reason::NoLeader.into(), |why| Problem::new(Reason::NoLeader, why)));
         }
 
         let timeout = self.timing.scale(READ_TIMEOUT);

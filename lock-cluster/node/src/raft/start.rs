@@ -50,6 +50,8 @@ impl<R: ServiceRt> Consensus<R> {
             timing,
             is_campaigning: Arc::new(AtomicBool::new(true)),
             is_stalled: Arc::default(),
+            suspension: Arc::default(),
+            bootstraps_alone: false,
             is_stopping: Arc::default(),
             round_trips: Arc::default(),
             stopping: CancellationToken::new(),

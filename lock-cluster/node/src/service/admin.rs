@@ -28,6 +28,11 @@ impl<R: ServiceRt> LockService<R> {
         self.inner.consensus.status(&self.inner.replica, self.inner.queue.len())
     }
 
+    /// Returns why this member, the only voter of its cluster, must not serve requests now.
+    pub(crate) fn suspension(&self) -> Option<&'static str> {
+        self.inner.consensus.suspension()
+    }
+
     /// The latest round-trip time to each reachable peer.
     pub(crate) fn round_trips(&self) -> BTreeMap<u64, Duration> {
         self.inner.consensus.round_trips()

@@ -27,6 +27,7 @@ fn node_id(at: usize) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn growing_and_shrinking_under_load_loses_no_session_and_grants_nothing_twice() {
     let mut cluster = Cluster::start_with_guests(1, 5).await;
+    cluster.allow_growth().await;
     let load = Load::start(&cluster, SESSIONS).await;
     load.wait_for_grants(GRANTS_PER_STEP).await;
 
@@ -133,6 +134,7 @@ async fn a_rolling_restart_under_load_loses_no_session_and_grants_nothing_twice(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_administrators_at_once_do_not_undo_each_others_change() {
     let mut cluster = Cluster::start_with_guests(1, 4).await;
+    cluster.allow_growth().await;
     for at in 1..5 {
         cluster.join(at, JoinAs::Learner).await;
     }
@@ -212,6 +214,7 @@ async fn a_member_with_a_mistyped_address_is_not_added() {
 #[tokio::test]
 async fn only_a_learner_that_answers_is_promoted_and_the_last_voter_stays() {
     let mut cluster = Cluster::start_with_guests(1, 1).await;
+    cluster.allow_growth().await;
     let unknown = cluster.admin().promote_member(9).await;
     assert!(expect_rejection(unknown, "membership-refused").contains("add it first"));
 

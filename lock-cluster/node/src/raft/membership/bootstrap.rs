@@ -4,6 +4,10 @@
 //!   others, and initializes the cluster once each has reported that it has none. If one has a cluster, this
 //!   member has lost its disk or was never added, and waits to be added. A sole configured member first waits
 //!   for a leader to connect, because its cluster may have grown before its disk was lost.
+//! * **A member that bootstraps alone cannot have peers.** That wait proves nothing if its peers are down. So
+//!   it adds no member, joins no cluster, and does not start if its log has other members.
+//! * **A sole voter checks its listed peers,** because each may have bootstrapped alone before the list was
+//!   completed. It serves no request while one responds as a member of another cluster.
 //! * **A removed member must ask.** The leader stops replicating to a member when it appends the removal, so
 //!   that member may never receive the entry. A member without a leader therefore queries all peers that it
 //!   knows. If it has lost its disk, their handshakes reject it.
@@ -13,10 +17,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all, select_ok};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::cluster_log::log_cluster;
 use crate::raft::consensus::Consensus;
 use crate::raft::ids::{ClusterId, DiskId};
 use crate::raft::storage::identity::Identity;
@@ -39,6 +44,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a member waits for a leader before it queries its peers. Longer than an election.
 const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Why a sole voter is suspended at its start.
+const CHECKING_PEERS: &str = "this member is checking that no member in --member belongs to another cluster";
+/// Why a sole voter is suspended after that check has failed.
+const SPLIT_BRAIN: &str = "this member is a cluster of one, and grants no locks while another member in its \
+    --member list belongs to a different cluster (split brain). Keep one cluster: stop the other's members, \
+    and add them with empty data directories. See docs/reference/failures.md#a-member-leads-alone";
+
 /// The background task that bootstraps the cluster, detects this member's removal, and updates the members'
 /// records.
 pub(crate) struct Bootstrap {
@@ -58,21 +70,25 @@ struct PeerReport {
 }
 
 impl Bootstrap {
-    /// Runs until `closing` is cancelled.
-    pub(crate) async fn run(self, closing: CancellationToken) {
-        let _ = closing.run_until_cancelled(self.bootstrap_and_maintain()).await;
+    /// Fails if this member must not run with its flags, and suspends a sole voter until it has checked its
+    /// peers. Call it before the member serves requests.
+    pub(crate) fn prepare(&self) -> anyhow::Result<()> {
+        if self.consensus.bootstraps_alone && !self.consensus.peers().is_empty() {
+            anyhow::bail!(self.consensus.lone_bootstrap_error());
+        }
+        if self.is_sole_voter_with_listed_peers() {
+            self.consensus.set_suspension(Some(CHECKING_PEERS));
+        }
+        Ok(())
     }
 
-    async fn bootstrap_and_maintain(self) {
-        if self.is_alone_despite_configuration() {
-            tracing::warn!(
-                "--member lists several members, but this data directory has a cluster of only this one, \
-                 which grants locks without the others. If you are adding them, run `lockctl members add`. \
-                 If --member was mistyped at the first start, see \
-                 docs/reference/failures.md#a-member-leads-alone"
-            );
-        }
+    /// Runs until `closing` is cancelled.
+    pub(crate) async fn run(self, closing: CancellationToken) {
+        let work = join(self.bootstrap_and_maintain(), self.suspend_during_split_brain());
+        let _ = closing.run_until_cancelled(work).await;
+    }
 
+    async fn bootstrap_and_maintain(&self) {
         let wants_bootstrap = self.has_bootstrap_flag && self.identity.cluster().is_none();
         if wants_bootstrap && matches!(self.consensus.may_found().await, Ok(true)) {
             self.bootstrap_unless_cluster_exists().await;
@@ -87,18 +103,8 @@ impl Bootstrap {
         // Query at once the first time: a member that has lost its disk must halt before it does anything
         // else.
         let mut has_queried = false;
-        let mut has_warned = false;
         let mut logged_at = Instant::now();
         loop {
-            if !has_warned && self.could_bootstrap_second_cluster() {
-                has_warned = true;
-                tracing::warn!(
-                    "the cluster has grown, but this member has --bootstrap and lists only itself. With an \
-                     empty data directory it would create a second cluster, and a lock could have two \
-                     holders. From now on, start it without --bootstrap, or with all members in --member"
-                );
-            }
-
             if self.consensus.leader_term().is_ok() {
                 self.update_member_records().await;
             } else if !has_queried || self.peers.since_leader_contact() > contact_timeout {
@@ -128,15 +134,39 @@ impl Bootstrap {
         self.consensus.record_disks(&disks).await;
     }
 
-    /// Whether the log has only this member, and the configuration has others. Any other difference between
-    /// the two is normal after a membership change.
-    fn is_alone_despite_configuration(&self) -> bool {
-        self.consensus.configured.len() > 1 && self.consensus.logged_members().keys().eq([&self.consensus.id])
+    /// Loops forever. Suspends a sole voter while a listed peer responds as a member of another cluster.
+    async fn suspend_during_split_brain(&self) {
+        let me = self.consensus.id;
+        loop {
+            let foreign_peer = self.find_foreign_peer().await;
+            let previous = self.consensus.set_suspension(foreign_peer.map(|_| SPLIT_BRAIN));
+            match (foreign_peer, previous == Some(SPLIT_BRAIN)) {
+                (Some(id), false) => log_cluster!(ERROR, me, peer.id = id, "{SPLIT_BRAIN}"),
+                (None, true) => log_cluster!(RECOVERY, me, "no other cluster responds: granting locks again"),
+                (Some(_), true) | (None, false) => {}
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
-    /// Whether this configuration would bootstrap a second cluster if the disk were lost.
-    fn could_bootstrap_second_cluster(&self) -> bool {
-        self.has_bootstrap_flag && self.consensus.configured.len() == 1 && !self.consensus.peers().is_empty()
+    /// On a sole voter: returns the first listed peer that responds as a member of another cluster.
+    async fn find_foreign_peer(&self) -> Option<u64> {
+        if !self.is_sole_voter_with_listed_peers() {
+            return None;
+        }
+        let listed = self.consensus.configured.iter().filter(|(id, _)| **id != self.consensus.id);
+        let checks = listed.map(|(&id, node)| {
+            Box::pin(async move { self.network.is_in_other_cluster(id, node).await.then_some(id).ok_or(()) })
+        });
+        select_ok(checks).await.ok().map(|(id, _slower_checks)| id)
+    }
+
+    /// Whether this member alone is a quorum, although its configuration has others. Learners do not count: a
+    /// failed attempt to add a member of another cluster leaves one in the log.
+    fn is_sole_voter_with_listed_peers(&self) -> bool {
+        self.consensus.configured.len() > 1
+            && self.consensus.logged_members().contains_key(&self.consensus.id)
+            && !self.consensus.has_other_voters()
     }
 
     /// Whether this member has `--bootstrap` and an empty log, but must get the log from an existing cluster.

@@ -80,10 +80,8 @@ impl<R: ServiceRt> Consensus<R> {
         if let Some(slow) = round_trip.filter(|time| *time > self.timing.slow_round_trip()) {
             Some(format!("a round trip to it took {} ms. {}", slow.as_millis(), advice(slow)))
         } else if round_trip.is_none() || !view.is_responsive(id, within) {
-            Some(
-                "it is not responding to the leader (if it is running, see the leader's log for the cause)"
-                    .to_owned(),
-            )
+            let advice = "if it is running, see its log and the leader's log for the cause";
+            Some(format!("it is not responding to the leader ({advice})"))
         } else if !view.has_recorded_disk(id) {
             // A voter without that record could lose its disk unnoticed.
             Some("its disk id is not recorded yet".to_owned())

@@ -67,6 +67,16 @@ impl<R: ServiceRt> Consensus<R> {
         others.map(|(id, node)| (*id, node.clone())).collect()
     }
 
+    /// Explains why a member that [bootstraps alone](Consensus::bootstraps_alone) cannot have peers.
+    pub(in crate::raft) fn lone_bootstrap_error(&self) -> String {
+        format!(
+            "member {} has --bootstrap (LOCK_NODE_BOOTSTRAP) and lists only itself, so it cannot be part of \
+             a larger cluster: if it lost its data, it would create a second one. Restart it without \
+             --bootstrap, or with all members in --member",
+            self.id
+        )
+    }
+
     /// Starts an election now, instead of after an election timeout: a new cluster has no leader.
     pub(crate) async fn campaign(&self) {
         let with_pre_vote = true;

@@ -59,6 +59,7 @@ impl<R: ServiceRt> Consensus<R> {
         };
 
         self.change(|view| match view.metrics.membership_config.membership().get_node(&member.id) {
+            None if self.bootstraps_alone => Err(membership_refused(self.lone_bootstrap_error())),
             None => Ok(Some(Change::AddNodes([(member.id, node)].into()))),
             Some(existing) if is_retry(existing) => Ok(None),
             Some(existing) => Err(membership_refused(format!(

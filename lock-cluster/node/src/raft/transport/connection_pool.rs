@@ -16,7 +16,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::channel::{Channel, Key};
 use super::errors::no_response;
-use super::handshake::{HandshakeRequest, Purpose, initiate, is_lost_disk_rejection};
+use super::handshake::{
+    HandshakeRequest, Purpose, Rejection, initiate, is_lost_disk_rejection, rejection_in,
+};
 use super::limits::{CONNECT_DEADLINE, IDLE_PING_INTERVAL, RECONNECT_PAUSE};
 use super::peers::Peers;
 use crate::cluster_log::log_cluster;
@@ -82,6 +84,12 @@ impl PeerNetwork {
 
     pub(super) fn peer(&self, id: u64, node: &PeerNode) -> Peer {
         Peer { network: self.clone(), id, node: node.clone() }
+    }
+
+    /// Whether the peer responds as a member of another cluster.
+    pub(in crate::raft) async fn is_in_other_cluster(&self, id: u64, node: &PeerNode) -> bool {
+        let error = self.peer(id, node).open(Purpose::Rpc).await.err();
+        matches!(error.as_ref().and_then(rejection_in), Some(Rejection::OtherCluster { .. }))
     }
 
     pub(super) fn close_spares(&self, condition: impl Fn(&HandshakeRequest) -> bool) {

@@ -85,8 +85,12 @@ struct Rejected(Rejection);
 
 /// Whether the peer rejected this member for having lost its disk.
 pub(super) fn is_lost_disk_rejection(error: &io::Error) -> bool {
-    let rejected = error.get_ref().and_then(|inner| inner.downcast_ref::<Rejected>());
-    rejected.is_some_and(|Rejected(reason)| *reason == Rejection::LostDisk)
+    rejection_in(error) == Some(Rejection::LostDisk)
+}
+
+/// Returns why the peer rejected this member, if that is the error.
+pub(super) fn rejection_in(error: &io::Error) -> Option<Rejection> {
+    error.get_ref()?.downcast_ref().map(|Rejected(reason)| *reason)
 }
 
 /// Performs the initiator's side. Returns the acceptor's disk id, which must equal `recorded_disk` if that is

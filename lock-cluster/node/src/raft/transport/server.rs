@@ -138,6 +138,9 @@ impl PeerPort {
         if self.network.identity.has_joined(cluster) {
             return Ok(());
         }
+        if self.consensus.bootstraps_alone {
+            return Err(denied(self.consensus.lone_bootstrap_error()));
+        }
         let identity = self.network.identity.clone();
         tokio::task::spawn_blocking(move || identity.join(cluster)).await?
     }

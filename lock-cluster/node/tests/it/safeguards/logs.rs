@@ -4,22 +4,6 @@ use super::*;
 
 const NO_QUORUM: &str = "cannot reach a quorum";
 
-#[tokio::test]
-async fn a_cluster_of_one_warns_once_its_member_list_is_corrected() {
-    const LEADS_ALONE: &str = "docs/reference/failures.md#a-member-leads-alone";
-    let mut fleet = Fleet::new();
-    let others = fleet.members.split_off(1);
-    fleet.start(0, &[]);
-    fleet.until_ready(0).await;
-    fleet.kill(0).await;
-    assert!(!fleet.log(0).contains(LEADS_ALONE), "{}", fleet.log(0));
-
-    fleet.members.extend(others);
-    fleet.start(0, &[]);
-    fleet.until_ready(0).await;
-    fleet.until_logged(&[0], LEADS_ALONE).await;
-}
-
 #[thorough::only]
 #[tokio::test]
 async fn a_member_that_waited_for_the_bootstrap_does_not_report_a_lost_quorum() {

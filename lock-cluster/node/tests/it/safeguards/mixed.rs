@@ -25,6 +25,10 @@ async fn a_member_of_another_cluster_is_rejected_and_both_sides_log_why() {
         fleet.assert_grants().await;
     }
 
+    ours.kill(0).await;
+    ours.start_without_member_list(0, &[]);
+    ours.until_ready(0).await;
+
     let admin = |fleet: &Fleet| ClusterClient::new(fleet.client_config(Some(ADMIN_TOKEN))).expect("a client");
     let our_admin = admin(&ours);
     let their_admin = admin(&theirs);

@@ -11,6 +11,7 @@ mod mixed;
 mod network;
 mod readiness;
 mod replacing;
+mod split_brain;
 mod tokens;
 
 use std::path::PathBuf;
@@ -77,6 +78,15 @@ impl Fleet {
     /// Starts a node with these additional flags. Does not wait until it is ready.
     fn start(&mut self, at: usize, flags: &[String]) {
         let command = self.command(at, flags);
+        self.spawn(at, command);
+    }
+
+    /// Starts a node without `--member`, and without `--bootstrap` unless that is among the flags.
+    fn start_without_member_list(&mut self, at: usize, flags: &[&str]) {
+        let Member { id, peer_addr, client_addr } = &self.members[at];
+        let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-node"));
+        command.args(["--id", &id.to_string(), "--peer-addr", peer_addr, "--client-addr", client_addr]);
+        command.arg("--data-dir").arg(self.data_dir(at)).args(flags).envs(self.environment.clone());
         self.spawn(at, command);
     }
 

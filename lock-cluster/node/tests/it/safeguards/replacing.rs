@@ -14,19 +14,8 @@ use crate::cluster::WAIT;
 
 /// The index of the member that bootstraps the cluster.
 const FOUNDER: usize = 0;
-/// The part of the founder's warning that names the two safe ways to start it.
-const ADVICE: &str = "without --bootstrap, or with all members in --member";
 
-/// Starts a member without `--member`. In contrast, `Fleet::start` lists all members.
-fn start_without_member_list(fleet: &mut Fleet, at: usize, flags: &[&str]) {
-    let Member { id, peer_addr, client_addr } = &fleet.members[at];
-    let mut command = testkit::command(env!("CARGO_BIN_EXE_lock-node"));
-    command.args(["--id", &id.to_string(), "--peer-addr", peer_addr, "--client-addr", client_addr]);
-    command.arg("--data-dir").arg(fleet.data_dir(at)).args(flags).envs(fleet.environment.clone());
-    fleet.spawn(at, command);
-}
-
-async fn add_voter(fleet: &Fleet, admin: &ClusterClient, at: usize) {
+pub(super) async fn add_voter(fleet: &Fleet, admin: &ClusterClient, at: usize) {
     let Member { id, peer_addr, client_addr } = fleet.members[at].clone();
     admin
         .add_member(&AddMember { id, peer_addr, client_addr, voter: true })
@@ -37,25 +26,26 @@ async fn add_voter(fleet: &Fleet, admin: &ClusterClient, at: usize) {
 
 #[thorough::only]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_cluster() {
+async fn both_advised_ways_to_replace_the_founder_keep_one_cluster() {
     let mut fleet = Fleet::new();
     fleet.set_env("LOCK_NODE_ADMIN_TOKEN", ADMIN_TOKEN);
     let admin = ClusterClient::new(fleet.client_config(Some(ADMIN_TOKEN))).expect("a client");
 
-    // Bootstrap a cluster of one, and hold a lock in it.
-    start_without_member_list(&mut fleet, FOUNDER, &["--bootstrap"]);
+    // Bootstrap a cluster of one, restart it so that it can grow, and hold a lock in it.
+    fleet.start_without_member_list(FOUNDER, &["--bootstrap"]);
+    fleet.until_ready(FOUNDER).await;
+    fleet.kill(FOUNDER).await;
+    fleet.start_without_member_list(FOUNDER, &[]);
     fleet.until_ready(FOUNDER).await;
     let holder = fleet.client().await;
     let gate = ["gate".to_owned()];
     let held = holder.acquire(&gate, WAIT).await.expect("granted");
-    assert!(!fleet.log(FOUNDER).contains(ADVICE), "a lone member needs no warning");
 
     // Grow the cluster to three members.
-    start_without_member_list(&mut fleet, 1, &[]);
+    fleet.start_without_member_list(1, &[]);
     add_voter(&fleet, &admin, 1).await;
     fleet.start(2, &[]);
     add_voter(&fleet, &admin, 2).await;
-    fleet.until_logged(&[FOUNDER], ADVICE).await;
 
     // Replace the founder in each of the advised ways.
     for lists_all_members in [false, true] {
@@ -65,7 +55,7 @@ async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_clus
         if lists_all_members {
             fleet.start(FOUNDER, &[])
         } else {
-            start_without_member_list(&mut fleet, FOUNDER, &[])
+            fleet.start_without_member_list(FOUNDER, &[])
         }
         // It must not create a second cluster, which it would do after half a second.
         let founder_cluster_id = async || admin.status_of(&fleet.url(FOUNDER)).await.ok()?.status.cluster_id;
@@ -77,8 +67,4 @@ async fn the_founder_is_warned_and_both_advised_ways_to_replace_it_keep_one_clus
         assert!(second_acquire.is_err());
         assert!(!held.is_lost());
     }
-
-    // Only the founder was warned, and only once.
-    let warnings_per_member = [0, 1, 2].map(|at| fleet.log(at).matches(ADVICE).count());
-    assert_eq!(warnings_per_member, [1, 0, 0]);
 }
