@@ -33,6 +33,7 @@ fn own_problems() -> Vec<Problem> {
         CheckoutError::purchase_missing().into(),
         CheckoutError::Busy(Rejection::new("overloaded", "")).into(),
         CheckoutError::NotFound.into(),
+        database_ids::Mismatch::Split("inventory".to_owned()).into(),
     ]);
     problems
 }
