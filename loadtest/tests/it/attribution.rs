@@ -230,7 +230,7 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
     let (status, output) = loadtest(&args, dir.path()).await;
 
     assert_eq!(status, Some(exit::OK));
-    assert!(output.contains("this shop has no lock cluster of three or more members"));
+    assert!(output.contains("this shop cannot partition its leader"));
     assert_eq!(read_side(dir.path(), 1, "raft")["verdict"], "skipped");
     assert!(output.contains("this shop has no breakpoints"));
     assert!(has_row(&output, "raft Raft lock with a fencing token 0 pass"), "{output}");

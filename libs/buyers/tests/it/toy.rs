@@ -238,10 +238,13 @@ async fn audit(State(state): State<AppState>, Path(event): Path<String>) -> Resp
     let buyers: BTreeSet<_> = sales.iter().map(|sale| sale.body["buyer"].to_string()).collect();
     let double_charged = if state.has_defect(Defect::ForgetsKeys) { sold - buyers.len() as i64 } else { 0 };
 
-    // Overselling fails every invariant. A double charge fails only I4 (one purchase per key), so I4's
-    // verdict is also the overall one.
-    let verdict = if sold > capacity { "fail" } else { "pass" };
-    let verdict_on = |name| if name == "I4" && double_charged > 0 { "fail" } else { verdict };
+    // Overselling fails I1 and I2 (the stock), and a double charge I4 (one purchase per key).
+    let verdict = |is_violated| if is_violated { "fail" } else { "pass" };
+    let verdict_on = |name| match name {
+        "I1" | "I2" => verdict(sold > capacity),
+        "I4" => verdict(double_charged > 0),
+        _ => "pass",
+    };
     let invariants: BTreeMap<_, _> = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"]
         .into_iter()
         .map(|name| (name, json!({"verdict": verdict_on(name), "detail": "toy"})))
@@ -252,6 +255,7 @@ async fn audit(State(state): State<AppState>, Path(event): Path<String>) -> Resp
         "purchases": {"completed": sold, "declined": 0, "sold_out": 0, "pending": 0, "other": 0},
         "charged": sold, "double_charged": double_charged, "charged_without_ticket": 0,
         "ticket_without_charge": 0, "returned": 0, "charged_by_retries": 0,
-        "stale_tokens_rejected": 0, "invariants": invariants, "verdict": verdict_on("I4")});
+        "stale_tokens_rejected": 0, "invariants": invariants,
+        "verdict": verdict(sold > capacity || double_charged > 0)});
     Json(report).into_response()
 }

@@ -82,7 +82,7 @@ impl AuditedSale<'_> {
         if !is_tested(wrong_seats, contested, self.plan.strategy.never_oversells()) {
             untested.push(LAST_SEAT.to_owned());
         }
-        if !is_tested(double_charged, double_clicks, self.charge_strategy().never_charges_twice()) {
+        if !is_tested(double_charged, double_clicks, self.report.charge_strategy.never_charges_twice()) {
             untested.push(DOUBLE_CHARGES.to_owned());
         }
 
@@ -250,11 +250,11 @@ impl AuditedSale<'_> {
             let line = line.without(&["throttle-requests"]).with("double-clicks", percent);
             return (reasons, FollowUp { purpose: "To test double clicks, too", line });
         }
-        if !self.charge_strategy().never_charges_twice() {
+        if !self.report.charge_strategy.never_charges_twice() {
             reasons.push(format!(
                 "But the charge strategy {} does not guarantee one charge. That race did not happen in \
                  this sale.",
-                self.charge_strategy()
+                self.report.charge_strategy
             ));
             return (reasons, FollowUp { purpose: MORE_CHANCES, line: line.with("double-clicks", 100) });
         }
@@ -288,11 +288,6 @@ impl AuditedSale<'_> {
 
     fn apply_advice(&self, advice: &Advice, line: CommandLine) -> CommandLine {
         advice.apply(self.plan, self.thresholds, line)
-    }
-
-    /// Returns the charge strategy in the report, or else the planned one.
-    fn charge_strategy(&self) -> ChargeStrategy {
-        self.report.charge_strategy
     }
 }
 

@@ -84,6 +84,7 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let charge_strategy = (strategy == Strategy::None && seed % 2 == 0).then_some(ChargeStrategy::None);
         let plan = &Plan { charge_strategy, ..Plan::new(RunId::named("a"), strategy) };
         let (report, tickets) = &random_sale(rng, strategy);
+        let report = &RoundReport { charge_strategy: plan.charge_strategy(), ..report.clone() };
         let load = Load { users_max: 50, double_clicks: 0, is_throttled: false, has_default_size: false };
 
         let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contention(load, report));
