@@ -2,11 +2,24 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use sqlx::Connection as _;
+use sqlx_sqlite::SqliteConnection;
 use testkit::{DEADLINE, eventually};
 
 use super::{COMPLETION_TIMEOUT, Purchase, says_nothing_was_done};
 use crate::support::client::{ApiClient, send_retrying};
 use crate::support::deployment::{Deployment, Topology};
+
+/// Backs up a service's SQLite database, and returns the copy's URL. Unlike a new database, the shop accepts
+/// it later, because it has the same id.
+async fn back_up(deployment: &Deployment, service: &str) -> String {
+    let copy = deployment.database("backup");
+    let mut original = SqliteConnection::connect(&deployment.database(service)).await.unwrap();
+    let vacuum = sqlx::query("vacuum into $1").bind(copy.strip_prefix("sqlite://").unwrap());
+    vacuum.execute(&mut original).await.unwrap();
+    original.close().await.unwrap();
+    copy
+}
 
 /// Waits until the purchase asks for an operator's decision, and returns it.
 async fn wait_until_stuck(api: &ApiClient, purchase: &Purchase) -> Value {
@@ -21,14 +34,14 @@ async fn a_cancellation_that_billing_rejects_needs_an_operator_and_finishes_afte
     let variables = &[("PURCHASE_BUDGET_MS", "0"), ("LOCK_WAIT_MS", "1000"), ("RECOVERY_STALE_MS", "500")];
     let mut deployment = Deployment::start_with(Topology::Embedded, None, variables).await;
     let api = &deployment.api.clone();
+    let backup = back_up(&deployment, "billing").await;
     let purchase = Purchase::prepare(api, "stranded", "card_ok").await;
     let id = purchase.finish(api).await["id"].take();
 
-    // Billing gets an empty database, and so does not know the payment.
+    // Billing is restored from the backup, and so does not know the payment.
     let billing_instances = [("billing", 1), ("billing", 2)];
-    let empty_database = deployment.database("empty");
     for instance in billing_instances {
-        deployment.restart_with(instance, "--database-url", &empty_database).await;
+        deployment.restart_with(instance, "--database-url", &backup).await;
     }
     api.cancel(&id).await.is(202);
 
@@ -65,16 +78,16 @@ async fn a_purchase_with_a_lost_authorization_finishes_after_a_manual_void() {
     let variables = &[("LOCK_WAIT_MS", "1000"), ("RECOVERY_STALE_MS", "4000")];
     let mut deployment = Deployment::start_with(Topology::Embedded, None, variables).await;
     let api = &deployment.api.clone();
+    let backup = back_up(&deployment, "gateway").await;
     let purchase = Purchase::prepare(api, "forgotten", "card_ok").await;
 
-    // Between authorization and capture, the payment gateway loses its data, as if restored from an old
-    // backup.
+    // Between authorization and capture, the payment gateway is restored from the backup.
     let breakpoint = api.breakpoint("checkout.after-authorize").await;
     let request = breakpoint.holds(purchase.request(api));
     // The short lock wait timeout can cause 503s.
     let buyer_task = tokio::spawn(testkit::retry_provoked(request, says_nothing_was_done));
     breakpoint.reached_by(1).await;
-    deployment.restart_with(("gateway", 1), "--database-url", &deployment.database("empty")).await;
+    deployment.restart_with(("gateway", 1), "--database-url", &backup).await;
     breakpoint.release().await;
     buyer_task.await.unwrap();
 
