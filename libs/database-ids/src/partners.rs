@@ -62,6 +62,8 @@ impl Partners {
     pub async fn open(service: &'static str, db: &Db, args: &ServiceArgs) -> anyhow::Result<Self> {
         let accepted: Vec<_> = args.accept.accept_databases.iter().map(|id| id.trim().to_owned()).collect();
         let known = Known::read(db, service, &accepted).await.context("cannot read the database's id")?;
+        // Calls carry the cached id, so it must stay that of the database in use.
+        db.pin(format!("select id from database_id where service = '{service}'"), known.ids.own.clone());
         Ok(Self(Arc::new(Inner {
             db: db.clone(),
             service,

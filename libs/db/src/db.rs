@@ -88,6 +88,15 @@ impl Db {
         }
     }
 
+    /// Rejects each later connection on which `query` does not return the text `result`. Otherwise this
+    /// process would reconnect to a new database of the same name without noticing. Only PostgreSQL needs
+    /// this: a replaced SQLite file is always detected.
+    pub fn pin(&self, query: String, result: String) {
+        if let Inner::Postgres(engine) = &self.inner {
+            engine.pin(query, result);
+        }
+    }
+
     pub fn engine(&self) -> Engine {
         match &self.inner {
             Inner::Sqlite(_) => Engine::Sqlite,

@@ -6,13 +6,13 @@
 use std::{
     fmt, io,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
-use sqlx::{ConnectOptions as _, Connection as _};
+use sqlx::{ConnectOptions as _, Connection as _, Row as _};
 use sqlx_postgres::{PgConnectOptions, PgConnection};
 use tokio::time::timeout;
 
@@ -36,6 +36,9 @@ const INVALID_CATALOG_NAME: &str = "3D000";
 const POOLER_ADVICE: &str = "a connection pooler such as PgBouncer does not forward the settings that the \
     shop needs; connect directly to PostgreSQL";
 
+const OTHER_DATABASE: &str =
+    "the database was replaced while this instance was running; restore it, or restart the instance";
+
 /// The same database on one or more hosts.
 #[derive(Clone)]
 pub(super) struct HostList {
@@ -49,6 +52,8 @@ pub(super) struct HostList {
     pub(super) primary: Arc<Primary>,
     /// The highest WAL timeline seen on a primary. Promoting a standby starts a higher one.
     timeline: Arc<AtomicU32>,
+    /// A query and its result: see [`crate::Db::pin`].
+    pub(super) pinned: Arc<OnceLock<(String, String)>>,
 }
 
 /// What a new connection will be used for.
@@ -86,6 +91,7 @@ impl HostList {
             preferred: Arc::default(),
             primary: Arc::default(),
             timeline: Arc::default(),
+            pinned: Arc::default(),
         })
     }
 
@@ -163,6 +169,16 @@ impl HostList {
             && timeline < self.timeline.fetch_max(timeline, Relaxed)
         {
             return Ok((connection, SessionAccess::Replaced));
+        }
+
+        if matches!(access, SessionAccess::Writable(_) | SessionAccess::ReadOnly)
+            && let Some((query, expected)) = self.pinned.get()
+        {
+            // Not prepared, which saves a round trip.
+            let row = sqlx::raw_sql(sqlx::AssertSqlSafe(query.as_str())).fetch_one(&mut connection).await?;
+            if row.try_get::<&str, _>(0)? != expected {
+                return Err(io::Error::other(OTHER_DATABASE).into());
+            }
         }
         Ok((connection, access))
     }

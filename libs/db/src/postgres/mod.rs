@@ -100,6 +100,10 @@ impl PostgresDb {
         Ok(Work::new(self.readers.acquire().await?))
     }
 
+    pub(crate) fn pin(&self, query: String, result: String) {
+        self.hosts.pinned.get_or_init(|| (query, result));
+    }
+
     pub(crate) fn writers(&self) -> &Arc<Pool<PgConnection>> {
         &self.writers
     }

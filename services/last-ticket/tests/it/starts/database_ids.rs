@@ -6,6 +6,8 @@ use std::os::unix::fs::MetadataExt as _;
 use last_ticket::{Shop, ShopConfig};
 use reqwest::Method;
 use serde_json::json;
+use sqlx::{AssertSqlSafe, Connection as _};
+use sqlx_postgres::PgConnection;
 use testkit::{DEADLINE, TestDb, eventually, for_each_engine, wait_ready};
 use tokio_util::sync::CancellationToken;
 
@@ -233,4 +235,28 @@ async fn every_call_is_checked_and_only_one_of_two_first_callers_is_accepted() {
     rejected.problem(503, "database-mismatch");
     assert_eq!(api.get("/v1/events/gala").await.body["held"], 1);
     shop.stop().await.unwrap();
+}
+
+#[thorough::only]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_instance_does_not_sell_from_a_recreated_database() {
+    let Some(db) = testkit::postgres().await else { return };
+    let (server, name) =
+        db.url().rsplit_once('/').map(|(server, name)| (server.to_owned(), name.to_owned())).unwrap();
+    let mut shop = Deployment::start_with(Topology::Balanced, Some(db), &[]).await;
+    let api = shop.api.clone();
+    api.event("gala", 5).await;
+    buy(&api, "ana").await;
+
+    // The second instance recreates the database, to which the first one then reconnects.
+    shop.kill(("checkout", 2)).await;
+    let mut admin = PgConnection::connect(&format!("{server}/postgres")).await.unwrap();
+    let drop = AssertSqlSafe(format!("drop database {name}_checkout with (force)"));
+    sqlx::raw_sql(drop).execute(&mut admin).await.unwrap();
+    shop.restart(("checkout", 2)).await;
+
+    let first = api.ports().checkout[0];
+    let retry = api.request_on(first, Method::POST, "/v1/purchases").header("idempotency-key", "k");
+    testkit::send(retry.json(&cart("ana", "card_ok", &["gala"]))).await.is(503);
+    wait_unready(&api, first, "the database was replaced while this instance was running").await;
 }
