@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderName};
 use service_kit::{Peer, Problem};
 use ticketing_types::ProblemKind;
 
-/// The header with an instance's ids, separated by commas. That of its own database is the first.
+/// The header with an instance's ids, separated by commas. Its own database's id comes first.
 pub(crate) const HEADER: HeaderName = HeaderName::from_static("database-ids");
 
 /// Releases before 0.15 stored no ids. If a database has their sales, its id contains this mark, and it
@@ -62,7 +62,7 @@ pub enum Mismatch {
 
 impl Mismatch {
     /// Compares the instances of these services, as of their last health checks. An instance that did not
-    /// respond is no evidence, so the shop recovers as soon as a misconfigured one has stopped.
+    /// respond is skipped, so the shop recovers as soon as a misconfigured one has stopped.
     pub fn find<'a>(services: impl IntoIterator<Item = &'a Peer>) -> Option<Self> {
         Self::between(&Vec::from_iter(last_reported(services)))
     }
@@ -94,18 +94,19 @@ impl fmt::Display for Mismatch {
         match self {
             Self::Split(service) => write!(
                 f,
-                "two instances of {service} use different databases, so a seat could be sold twice or a retry \
-                 charged twice. Give all its instances the same database URL, with an absolute path for SQLite"
+                "two instances of {service} use different databases, so a seat could be sold twice or a \
+                 retry charged twice. Give all its instances the same database URL, with an absolute path \
+                 for SQLite"
             ),
             Self::Replaced(ids) => {
                 let services: Vec<_> = ids.iter().map(|id| service_of(id)).collect();
                 let ids: Vec<_> = ids.iter().map(String::as_str).collect();
                 write!(
                     f,
-                    "the earlier sales were made with another database of {}, so a seat could be sold twice or \
-                     a retry charged twice. Check the database URL, or restore all four databases from one \
-                     backup. To continue without the lost records, start all services with \
-                     ACCEPT_DATABASES={}",
+                    "the earlier sales were made with another database of {}, so a seat could be sold twice \
+                     or a retry charged twice. Check the database URL, or restore all four databases from \
+                     one backup. To continue without the lost records, restart all services with this \
+                     setting, added to any ids that it already has: ACCEPT_DATABASES={}",
                     services.join(" and "),
                     ids.join(",")
                 )
