@@ -218,8 +218,10 @@ impl Parameters {
             name
         };
         let login = Login { hosts: &[password_host, host], port, database, user: &user };
-        let password =
-            self.get("password").map(str::to_owned).or_else(|| login.find_password(self.get("passfile")));
+        let password = match self.get("password") {
+            Some(password) => Some(password.to_owned()),
+            None => login.find_password(self.get("passfile"))?,
+        };
 
         // Pass the values to the driver as a URL with one host.
         let mut url = sqlx_core::Url::parse("postgres://")?;

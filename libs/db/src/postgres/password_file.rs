@@ -6,10 +6,12 @@
 
 use std::{env, fs, os::unix::fs::MetadataExt as _, path::PathBuf};
 
+use anyhow::Context as _;
+
 use super::spelling;
 
 const ROOT_UID: u32 = 0;
-const FILE_BYTES_MAX: usize = service_kit::file::MIB;
+const FILE_BYTES_MAX: usize = kit_text::file::MIB;
 
 /// What a line of the file must match.
 pub(super) struct Login<'a> {
@@ -23,8 +25,11 @@ pub(super) struct Login<'a> {
 impl Login<'_> {
     /// Searches `file` (by default `~/.pgpass`). A line for the database `shop` also applies to
     /// `shop_inventory`, unless that has a line of its own.
-    pub(super) fn find_password(&self, file: Option<&str>) -> Option<String> {
-        let contents = read_if_private(file)?;
+    pub(super) fn find_password(&self, file: Option<&str>) -> anyhow::Result<Option<String>> {
+        let Some(file) = private_file(file) else { return Ok(None) };
+        let bytes = kit_text::file::read(file, FILE_BYTES_MAX).context("cannot use the password file")?;
+        // As in psql, another server's entry may have any encoding.
+        let contents = String::from_utf8_lossy(&bytes);
         let entries: Vec<_> =
             contents.lines().filter(|line| !line.starts_with('#')).map(split_fields).collect();
 
@@ -36,11 +41,11 @@ impl Login<'_> {
             for host in self.hosts {
                 let login = [*host, port.as_str(), database, self.user];
                 if let Some(password) = entries.iter().find_map(|entry| password_if_matches(entry, login)) {
-                    return Some(password.clone());
+                    return Ok(Some(password.clone()));
                 }
             }
         }
-        None
+        Ok(None)
     }
 }
 
@@ -51,8 +56,8 @@ fn password_if_matches<'a>(entry: &'a [String], login: [&str; 4]) -> Option<&'a 
     if is_match { entry.get(login.len()) } else { None }
 }
 
-/// Reads `file` (by default `~/.pgpass`). Returns `None` if it is unreadable, or if other users have access.
-fn read_if_private(file: Option<&str>) -> Option<String> {
+/// Returns `file` (by default `~/.pgpass`), unless it is unreadable, or other users have access.
+fn private_file(file: Option<&str>) -> Option<PathBuf> {
     let file = match file {
         Some(file) => PathBuf::from(file),
         None => env::home_dir()?.join(".pgpass"),
@@ -65,10 +70,7 @@ fn read_if_private(file: Option<&str>) -> Option<String> {
         );
         return None;
     }
-    let bytes = service_kit::file::read(file, FILE_BYTES_MAX);
-    let bytes = bytes.inspect_err(|error| tracing::warn!(%error, "the password file is ignored")).ok()?;
-    // As in psql, another server's entry may have any encoding.
-    Some(String::from_utf8_lossy(&bytes).into_owned())
+    fs::File::open(&file).is_ok().then_some(file)
 }
 
 /// Whether only the owner has access. Unlike in psql, a root-owned file may also be readable by its group,

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
+use kit_text::file::{self, MIB};
 use sqlx_postgres::{PgConnectOptions, PgSslMode};
 
 /// TLS options. Each certificate or key is either a file path or inline PEM.
@@ -60,7 +61,7 @@ impl<'a> Tls<'a> {
             let root_cert = self.root_cert.as_deref().context(
                 "this sslmode verifies the server's certificate; set sslrootcert to the CA certificate file",
             )?;
-            ensure!(is_available(root_cert), "the sslrootcert (or PGSSLROOTCERT) file is missing");
+            check_file("sslrootcert (or PGSSLROOTCERT)", root_cert)?;
             options = if is_pem(root_cert) {
                 options.ssl_root_cert_from_pem(root_cert.into())
             } else {
@@ -70,8 +71,8 @@ impl<'a> Tls<'a> {
 
         let requires_tls = self.checks_certificate() || matches!(self.mode, PgSslMode::Require);
         if requires_tls {
-            ensure!(self.client_cert.is_none_or(is_available), "the sslcert file is missing");
-            ensure!(self.client_key.is_none_or(is_available), "the sslkey file is missing");
+            self.client_cert.map(|file| check_file("sslcert", file)).transpose()?;
+            self.client_key.map(|file| check_file("sslkey", file)).transpose()?;
         }
         options = match self.client_cert {
             Some(pem) if is_pem(pem) => options.ssl_client_cert_from_pem(pem),
@@ -117,9 +118,14 @@ pub(super) fn remedy(error: &str) -> Option<&'static str> {
     REMEDIES.into_iter().find(|(pattern, _)| error.contains(pattern)).map(|(_, remedy)| remedy)
 }
 
-/// Whether the value is inline PEM, or the path of an existing file.
-fn is_available(path_or_pem: &str) -> bool {
-    is_pem(path_or_pem) || Path::new(path_or_pem).exists()
+/// Checks that the value is inline PEM, or a readable file. The driver would read it without a limit.
+fn check_file(keyword: &str, path_or_pem: &str) -> anyhow::Result<()> {
+    if !is_pem(path_or_pem) {
+        // The value may be a malformed key, so this error must not show it.
+        ensure!(Path::new(path_or_pem).exists(), "the {keyword} file is missing");
+        file::read(path_or_pem, MIB).with_context(|| format!("cannot use the {keyword} file"))?;
+    }
+    Ok(())
 }
 
 fn is_pem(path_or_pem: &str) -> bool {

@@ -244,6 +244,18 @@ async fn options_accumulate_and_line_breaks_are_ignored() {
     }
 }
 
+#[tokio::test]
+async fn an_oversized_password_or_certificate_file_is_rejected_before_connecting() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    file.as_file().set_len(2 << 30).unwrap();
+    let path = file.path().display();
+    for keyword in ["passfile", "sslrootcert", "sslcert", "sslkey"] {
+        let error =
+            open_error(&format!("postgres://me@127.0.0.1:1/shop?sslmode=require&{keyword}={path}")).await;
+        assert!(error.contains(&format!("{path} is too large: the limit is 1 MiB")), "{keyword}: {error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_prefix_that_leaves_no_room_for_the_name_of_a_service_is_named_as_the_cause() {
     let Some(db) = testkit::postgres().await else { return };
