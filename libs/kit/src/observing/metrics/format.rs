@@ -43,7 +43,9 @@ impl Format {
 /// Returns the highest weight (`q`) that `Accept` gives this media type, or 0. Wildcards do not count.
 fn accept_weight(headers: &HeaderMap, media_type: &str) -> f32 {
     let lists = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    let ranges = lists.flat_map(|list| list.split(',')).filter_map(|range| range.trim().parse::<Mime>().ok());
+    // HTTP allows whitespace around a semicolon, but the parser does not.
+    let parse = |range: &str| range.replace([' ', '\t'], "").parse::<Mime>().ok();
+    let ranges = lists.flat_map(|list| list.split(',')).filter_map(parse);
     let weight = |range: Mime| range.get_param("q").and_then(|q| q.as_str().parse().ok()).unwrap_or(1.0);
     ranges.filter(|range| range.essence_str() == media_type).map(weight).fold(0.0, f32::max)
 }
@@ -78,6 +80,7 @@ mod tests {
             (prometheus, Format::OpenMetrics),
             ("Application/OpenMetrics-Text", Format::OpenMetrics),
             ("text/plain; q=0.9, application/openmetrics-text; q=0.5", Format::Plain),
+            ("application/openmetrics-text ;\tversion=1.0.0", Format::OpenMetrics),
             ("application/openmetrics-text;q=0", Format::Plain),
             ("text/html,application/xhtml+xml,*/*;q=0.8", Format::Plain),
             ("*/*", Format::Plain),
