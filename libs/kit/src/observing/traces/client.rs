@@ -28,7 +28,8 @@ impl Client {
 impl HttpClient for Client {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let result = self.http.send_bytes(request).await;
-        *self.last_error.lock() = result.as_ref().err().map(|error| causes(&**error));
+        // The error's own text only repeats the URL, which may contain a password.
+        *self.last_error.lock() = result.as_ref().err().and_then(|error| error.source()).map(causes);
         result
     }
 }

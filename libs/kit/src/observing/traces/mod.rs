@@ -258,7 +258,7 @@ impl Exporter {
         tracing::warn!(
             url = without_password(&self.url),
             error = without_password(error),
-            hint = "the collector must accept OTLP over HTTP, usually on port 4318; 4317 is for gRPC",
+            hint = "a collector usually accepts OTLP at http://HOST:4318; its port 4317 is for gRPC",
             "cannot export traces; spans are dropped until the collector responds"
         );
     }
