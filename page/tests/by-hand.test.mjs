@@ -310,7 +310,7 @@ test("buying by hand, the locks and the audit", (t) =>
         await openTab(page, "Locks");
         await openTab(page, "Audit");
         await shows(page, "#audit-age", /^mine,/);
-        await page.goto("/explore#audit");
+        await page.reload();
         await shows(page, "#audit-age", /^newer/);
       },
     );
