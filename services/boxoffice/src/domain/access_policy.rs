@@ -1,7 +1,7 @@
 //! The public port's access policy: who may call each route of the front door.
 //!
 //! The *presenter* is the person who controls the shop, and proves that with a secret token. If the shop has
-//! no token, the presenter is whoever calls it directly from this machine. Everyone else is a *guest*.
+//! no token, any direct call from this machine is the presenter's. Everyone else is a *guest*.
 //!
 //! Other machines may reach this port, so the table is an allow-list: an unlisted route is for the presenter
 //! only. Holds, payments, the payment gateway and all changes to the lock cluster have no route here; they
