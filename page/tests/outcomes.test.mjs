@@ -104,7 +104,7 @@ test("the outcomes in Explore", (t) =>
         (route) => route.abort(),
         unavailable({ type: "/problems/outcome-unknown", outcome: "unknown" }),
         (route) => route.fulfill({ status: 503 }),
-        // An older service, and a proxy.
+        // A service that omits the field `outcome`, and a proxy.
         unavailable({ type: "/problems/outcome-unknown" }),
         unavailable({ error: "upstream timed out" }),
       ]) {

@@ -2,7 +2,7 @@
 //!
 //! A process that gets `kill -9` cannot stop its children, but the kernel closes its pipes. So a watchdog
 //! shell waits for EOF on a pipe, and then kills its own process group, which the children have joined. They
-//! need not cooperate, so this also works for an older `last-ticket`.
+//! need not cooperate.
 
 use std::io;
 use std::process::Stdio;
