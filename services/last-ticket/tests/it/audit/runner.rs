@@ -122,11 +122,12 @@ async fn undo(databases: &mut Databases, edits: &[&Edit]) {
     for (service, database) in databases {
         let service_edits =
             edits.iter().filter(|edit| edit.statements.iter().any(|(target, _)| target == service));
-        let undo_statements: Option<Vec<_>> = service_edits.map(|edit| edit.undo.as_deref()).collect();
-        match undo_statements {
-            Some(statements) if statements.is_empty() => {}
-            Some(statements) => assert!(database.edit(&statements.join(";")).await, "{statements:?}"),
-            None => database.restore().await,
+        let undo_statements: Vec<_> = service_edits.map(|edit| edit.undo.as_deref()).collect();
+        // Run these even before a restore: a trigger rejects deleting a row with malformed JSON.
+        let statements: Vec<_> = undo_statements.iter().flatten().copied().collect();
+        assert!(statements.is_empty() || database.edit(&statements.join(";")).await, "{statements:?}");
+        if undo_statements.contains(&None) {
+            database.restore().await;
         }
     }
 }
