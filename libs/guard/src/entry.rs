@@ -139,6 +139,7 @@ impl Entry {
         }
         self.is_released = true;
         self.metrics.record_section(self.metrics_label, self.waited, self.inside());
+        self.metrics.record_lock_loss(self.metrics_label, self.is_lost());
         // The other kinds of locks are released by being dropped.
         if let Held::Service(lock) = std::mem::replace(&mut self.held, Held::Nothing) {
             self.hand_off_or_release(lock);

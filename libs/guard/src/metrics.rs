@@ -6,6 +6,7 @@
 //! lock_grants_total{strategy="raft"}                                 excludes local handoffs
 //! critical_section_seconds_total{strategy="raft",phase="waiting"}    also "holding" and "releasing"
 //! refused_writes_total{strategy="raft"}                              stale token or version, failed WHERE
+//! lost_locks_total{strategy="raft"}                                  sections that outlived their lock
 //! ```
 
 use std::sync::atomic::AtomicU64;
@@ -22,6 +23,7 @@ pub(crate) struct LockMetrics {
     sections: Family<StrategyLabels, Counter>,
     grants: Family<StrategyLabels, Counter>,
     refused_writes: Family<StrategyLabels, Counter>,
+    lost_locks: Family<StrategyLabels, Counter>,
     phase_seconds: Family<PhaseLabels, Counter<f64, AtomicU64>>,
 }
 
@@ -54,6 +56,8 @@ impl LockMetrics {
                 "Critical section writes rejected by the database, by strategy",
                 self.refused_writes.clone(),
             );
+            let help = "Critical sections whose lock may have expired before they finished, by strategy";
+            registry.register("lost_locks", help, self.lost_locks.clone());
             let help = "Time spent waiting for, holding and releasing locks, by strategy and phase";
             registry.register("critical_section_seconds", help, self.phase_seconds.clone());
         });
@@ -68,6 +72,12 @@ impl LockMetrics {
     /// Records a grant from a lock service, as opposed to a local handoff.
     pub(crate) fn record_grant(&self, strategy: &'static str) {
         self.grants.get_or_create(&StrategyLabels { strategy }).inc();
+    }
+
+    /// Counts a section that lost its lock. Any other only creates the series, so that 0 differs from "not
+    /// measured".
+    pub(crate) fn record_lock_loss(&self, strategy: &'static str, was_lost: bool) {
+        self.lost_locks.get_or_create(&StrategyLabels { strategy }).inc_by(was_lost.into());
     }
 
     /// Counts a rejected write. An accepted write only creates the series, so that 0 differs from "not
