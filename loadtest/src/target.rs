@@ -30,20 +30,20 @@ const PORT_FLAGS: [(&str, usize); 7] = [
     ("--lock-peer-ports", 3),
 ];
 
-/// Variables of `last-ticket` that would make the shop differ from its description in the report.
-const NOT_INHERITED: [&str; 12] = [
-    "ALLOWED_HOSTS",
-    "DATABASE_URL",
-    "LOCK_PASS_ON_MS",
-    "NO_FAULTS",
-    "PAGE_DIR",
-    "PHONES",
-    "PUBLIC_URL",
-    "RECOVERY_STALE_MS",
-    "SESSION_TTL_MS",
-    "SETTLE_AFTER_MS",
-    "STOP_DELAY_MS",
-    "STRATEGY",
+/// The prefixes of the variables that a temporary shop inherits, besides [`INHERITED_SERVERS`]. They say how
+/// to reach and trust servers, or belong to the system. Any other one could be a setting that makes the shop
+/// differ from its description in the report.
+const INHERITED_PREFIXES: [&str; 10] = [
+    "PG",
+    "SSL_CERT_",
+    "CONSUL_HTTP_TOKEN",
+    "OTEL_",
+    "HOME",
+    "PATH",
+    "TMPDIR",
+    "LD_",
+    "DYLD_",
+    "RUST_BACKTRACE",
 ];
 
 /// Inherited variables that make a temporary shop write to external servers. They may be set for another
@@ -90,8 +90,9 @@ impl Target {
         anyhow::ensure!(
             program.exists(),
             "this measurement starts the program `last-ticket`, and {} does not exist. Build it with \
-             `cargo build --release`, or name a running shop with --target",
-            program.display()
+             `{}`, or name a running shop with --target",
+            program.display(),
+            build_command(service_kit::profile::NAME)
         );
         Self::start(args, &program).await
     }
@@ -99,7 +100,14 @@ impl Target {
     /// Starts a `last-ticket` program, and waits until a purchase would succeed.
     pub async fn start(args: &ShopArgs, program: &Path) -> anyhow::Result<Self> {
         #[expect(clippy::disallowed_methods, reason = "not a test")]
-        let command = Command::new(program);
+        let mut command = Command::new(program);
+        let is_inherited = |name: &str| {
+            INHERITED_SERVERS.contains(&name)
+                || INHERITED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        };
+        command
+            .env_clear()
+            .envs(std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_inherited)));
         Self::start_with(args, command).await
     }
 
@@ -108,9 +116,6 @@ impl Target {
         let program = PathBuf::from(command.as_std().get_program());
         let data_dir = tempfile::tempdir().context("cannot create a folder for the shop's files")?;
         command.arg("--data-dir").arg(data_dir.path());
-        for name in NOT_INHERITED {
-            command.env_remove(name);
-        }
         command.envs(args.lock_pass_on.map(|time| ("LOCK_PASS_ON_MS", time.as_millis().to_string())));
 
         assign_free_ports(&mut command)?;
@@ -181,6 +186,15 @@ impl Target {
         let has_token = authorization.is_some();
         let shop = Shop::new(url)?.authorized(authorization);
         Ok(Self { shop, name, temporary, has_token })
+    }
+}
+
+/// Returns the command that builds `last-ticket` into the folder of a `loadtest` with this profile.
+fn build_command(profile: &str) -> String {
+    match profile {
+        "debug" => "cargo build --bin last-ticket".to_owned(),
+        "release" => "cargo build --bin last-ticket --release".to_owned(),
+        other => format!("cargo build --bin last-ticket --profile {other}"),
     }
 }
 
