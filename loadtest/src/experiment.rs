@@ -6,7 +6,7 @@
 //! One table says what each experiment tests, and how. Its sides, the flags that it uses and the rules of its
 //! verdict all follow from that row. CONTRIBUTING.md explains how to add one.
 
-use buyers::judge::Race;
+use buyers::judge::Control;
 use clap::ValueEnum as _;
 use serde::Serialize;
 use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
@@ -168,17 +168,15 @@ impl Experiment {
         }
     }
 
+    /// Returns what the judge compares the sides with.
+    pub(crate) fn control(self) -> Control {
+        let no_damage =
+            if self.is_about_seats() { "no seat was oversold" } else { "no card was charged twice" };
+        Control { setting: self.unprotected(), no_damage, rates: None }
+    }
+
     /// Returns the strategy that protects the tested service with its database alone.
     pub(crate) fn database_alone(self) -> &'static str {
         if self.is_about_seats() { Strategy::Atomic.name() } else { ChargeStrategy::Unique.name() }
-    }
-
-    /// Returns which requests race in this experiment's bursts.
-    pub(crate) fn race(self) -> Race {
-        match self.subject() {
-            SeatStrategy | WriteCheck | Failover => Race::Buyers,
-            CheckoutLock => Race::Clicks,
-            BillingLock | GatewayKey => Race::Repeats,
-        }
     }
 }

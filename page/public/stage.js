@@ -12,7 +12,7 @@ import * as distance from "./explore/distance.js";
 import * as log from "./explore/log.js";
 import * as money from "./explore/money.js";
 import { dismiss, succeeded } from "./explore/notice.js";
-import { play, verdictOf } from "./explore/rounds.js";
+import { play } from "./explore/rounds.js";
 import * as steps from "./explore/steps.js";
 import { LOCK_ALONE, forSeats, halfOf } from "./strategies.js";
 import * as timeline from "./timeline.js";
@@ -127,7 +127,7 @@ function showScores() {
   const rows = aboutSeats().filter(({ status }) => status !== "skipped").reverse().map(({ request, event_id: event, status, result }) => {
     const { strategy, buyers, capacity } = request;
     const numbers = result ? [result.sold, result.oversold] : [t(status), ""];
-    const audit = make("a", { href: `/explore?event=${event}#audit` }, t(verdictOf({ request, result }) ?? "Audit"));
+    const audit = make("a", { href: `/explore?event=${event}#audit` }, t(result?.verdict ?? "Audit"));
     const cells = [buyers, capacity, ...numbers, audit].map((value) => make("td", {}, value));
     return make("tr", { "data-look": lookOf(result) }, make("th", { scope: "row" }, strategy), ...cells);
   });

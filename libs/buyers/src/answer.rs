@@ -5,12 +5,13 @@
 //! Reports count responses by label: `201`, `201 replayed`, `409 sold-out`, `503 lock-wait-timeout`,
 //! `timeout`. Without a response, only the audit of the shop's databases can tell what happened.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use ticketing_types::checkout::{PurchaseStatus, PurchaseTimings};
 use ticketing_types::inventory::Ticket;
-use ticketing_types::{ChargeStrategy, ProblemKind, PurchaseId, header};
+use ticketing_types::{ChargeStrategy, Line, ProblemKind, PurchaseId, header};
 
 use crate::Order;
 
@@ -20,7 +21,7 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RACING_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The parsed response to one purchase request, or its transport error.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct PurchaseResponse {
     /// The HTTP status, or `None` if there was no response.
     pub status: Option<u16>,
@@ -181,7 +182,7 @@ impl PurchaseResponse {
 }
 
 /// One request of one buyer.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Record {
     /// The part of the round that sent it: see [`Order::group`].
     pub group: &'static str,
@@ -191,6 +192,8 @@ pub struct Record {
     pub attempt: u32,
     /// The purchase's idempotency key.
     pub idempotency_key: String,
+    /// The tickets that the buyer wants.
+    pub items: Arc<[Line]>,
     /// When it was sent, in milliseconds after the first request.
     pub sent_ms: f64,
     /// The response time, in milliseconds.
@@ -213,6 +216,7 @@ impl Record {
             index: order.index,
             attempt,
             idempotency_key: order.idempotency_key.clone(),
+            items: order.items.lines().into(),
             sent_ms: sent.as_secs_f64() * 1000.0,
             latency_ms: latency.as_secs_f64() * 1000.0,
             answer,

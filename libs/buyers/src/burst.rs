@@ -3,12 +3,12 @@
 //! This is the step of a round that provokes the race for the seats. So that the purchases arrive together,
 //! the first buyers [open their connections](line_up) in advance.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
-use ticketing_types::ProblemKind;
+use ticketing_types::{Line, ProblemKind};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
@@ -20,7 +20,7 @@ const WARM_CONNECTIONS_MAX: u32 = 128;
 /// How long a buyer waits for its connection. After this time the burst starts anyway.
 const LINE_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The response shared by all requests in [`Burst::sold_out`].
+/// The response shared by all requests in [`Burst::sold_out()`].
 static SOLD_OUT: LazyLock<PurchaseResponse> = LazyLock::new(|| PurchaseResponse {
     status: Some(ProblemKind::SoldOut.status().as_u16()),
     slug: Some(ProblemKind::SoldOut.slug().to_owned()),
@@ -33,9 +33,21 @@ pub struct Burst {
     /// One record for each request that is not in `sold_out`.
     pub records: Vec<Record>,
     /// The sold-out requests that [`Burst::add_briefly`] stored in compact form.
-    pub sold_out: Vec<Request<'static>>,
+    sold_out: Vec<SoldOut>,
+    /// The distinct carts in `sold_out`, and each one's position in that list.
+    carts: Vec<Arc<[Line]>>,
+    cart_numbers: HashMap<Arc<[Line]>, u32>,
     /// The wall-clock time from the first request to the last response.
     pub wall: Duration,
+}
+
+/// A sold-out request in compact form.
+#[derive(Debug, Clone, Copy)]
+struct SoldOut {
+    index: u32,
+    cart_number: u32,
+    sent_ms: f64,
+    latency_ms: f64,
 }
 
 /// The fields of a [`Record`] that statistics need.
@@ -43,6 +55,7 @@ pub struct Burst {
 #[expect(missing_docs, reason = "`Record` explains the fields")]
 pub struct Request<'a> {
     pub index: u32,
+    pub items: &'a [Line],
     pub sent_ms: f64,
     pub latency_ms: f64,
     pub answer: &'a PurchaseResponse,
@@ -52,7 +65,7 @@ impl Burst {
     /// Creates the result of a burst that ended with its last response.
     pub fn of(records: Vec<Record>) -> Self {
         let last_response_ms = records.iter().map(Record::responded_ms).fold(0.0, f64::max);
-        Self { records, sold_out: Vec::new(), wall: Duration::from_secs_f64(last_response_ms / 1000.0) }
+        Self { records, wall: Duration::from_secs_f64(last_response_ms / 1000.0), ..Self::default() }
     }
 
     /// Adds a request.
@@ -61,13 +74,17 @@ impl Burst {
         self.records.push(record);
     }
 
-    /// Like [`Burst::add`], but keeps only the buyer and the timings of a sold-out response, unless it is a
+    /// Like [`Burst::add`], but keeps only the buyer, cart and timings of a sold-out response, unless it is a
     /// replay. This saves memory, because a long sale gets millions of them.
     pub fn add_briefly(&mut self, record: Record) {
         self.extend_wall_time(&record);
         if record.answer.is_sold_out() && !record.answer.replayed {
-            let Record { index, sent_ms, latency_ms, .. } = record;
-            self.sold_out.push(Request { index, sent_ms, latency_ms, answer: &SOLD_OUT });
+            let Record { index, items, sent_ms, latency_ms, .. } = record;
+            let cart_number = *self.cart_numbers.entry(Arc::clone(&items)).or_insert_with(|| {
+                self.carts.push(items);
+                self.carts.len() as u32 - 1
+            });
+            self.sold_out.push(SoldOut { index, cart_number, sent_ms, latency_ms });
         } else {
             self.records.push(record);
         }
@@ -79,8 +96,19 @@ impl Burst {
 
     /// Returns all requests, in no particular order.
     pub fn requests(&self) -> impl Iterator<Item = Request<'_>> + Clone {
-        let sold_out: &[Request<'_>] = &self.sold_out;
-        self.records.iter().map(Request::from).chain(sold_out.iter().copied())
+        self.records.iter().map(Request::from).chain(self.sold_out())
+    }
+
+    /// Returns the requests that [`Burst::add_briefly`] stored in compact form, in the order of their
+    /// responses.
+    pub fn sold_out(&self) -> impl DoubleEndedIterator<Item = Request<'_>> + Clone {
+        self.sold_out.iter().map(|&SoldOut { index, cart_number, sent_ms, latency_ms }| Request {
+            index,
+            items: &self.carts[cart_number as usize],
+            sent_ms,
+            latency_ms,
+            answer: &SOLD_OUT,
+        })
     }
 
     /// Maps each buyer's index to the milliseconds from its first request to a ticket or final rejection. The
@@ -97,7 +125,7 @@ impl Burst {
     }
 
     /// Calls `visit` with the requests of each buyer, in the order in which they were sent.
-    pub(crate) fn for_each_buyer(&self, visit: impl FnMut(&[Request<'_>])) {
+    pub(crate) fn for_each_buyer<'a>(&'a self, visit: impl FnMut(&[Request<'a>])) {
         let mut requests: Vec<_> = self.requests().collect();
         requests.sort_unstable_by(|a, b| a.index.cmp(&b.index).then(a.sent_ms.total_cmp(&b.sent_ms)));
         requests.chunk_by(|a, b| a.index == b.index).for_each(visit);
@@ -113,8 +141,8 @@ impl Request<'_> {
 
 impl<'a> From<&'a Record> for Request<'a> {
     fn from(record: &'a Record) -> Self {
-        let Record { index, sent_ms, latency_ms, ref answer, .. } = *record;
-        Self { index, sent_ms, latency_ms, answer }
+        let Record { index, sent_ms, latency_ms, ref items, ref answer, .. } = *record;
+        Self { index, items, sent_ms, latency_ms, answer }
     }
 }
 

@@ -20,7 +20,7 @@ use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 
 pub use self::timeline::{Failover, Leader, Pause};
 use crate::shop::cluster::{Cluster, FaultOwner};
-use crate::{Burst, Phase, Plan, Progress, RoundReport, Shop, ShopError, judge, round};
+use crate::{Burst, Evidence, Phase, Plan, Progress, Race, RoundReport, Shop, ShopError, judge, round};
 
 /// The seats that the plan must have.
 pub const SEATS: u32 = 100;
@@ -118,7 +118,7 @@ pub async fn run<E: From<ShopError>>(
     let evidence = round::sell_and_audit(shop, plan, progress, sale).await?;
 
     let timeline = timeline.with_sales(&evidence.burst.records);
-    Ok((judge::failover(&evidence, &timeline), timeline))
+    Ok((judge::round(&Evidence { race: Race::Election(timeline.clone()), ..evidence }), timeline))
 }
 
 /// Partitions the leader and waits for its successor. Records each successful step in `timeline`, and

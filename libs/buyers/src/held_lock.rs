@@ -19,13 +19,15 @@ use reqwest::header::HeaderMap;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use self::observations::{Election, Observations, has_acquire_since_term};
-pub use self::observations::{GrantHistory, grant_history};
+use self::observations::{Election, has_acquire_since_term};
+pub use self::observations::{GrantHistory, Observations, grant_history};
 use crate::failover::{self, LEADER_WAIT_MAX, skip_error, wait_for_leader, wait_for_successor};
 use crate::paused::buy_with_retries;
 use crate::shop::cluster::{Cluster, FaultOwner};
 use crate::stepper::POLL_INTERVAL;
-use crate::{Burst, Evidence, Plan, Progress, Record, RoundReport, Shop, ShopError, Stepper, Stop, judge};
+use crate::{
+    Burst, Evidence, Plan, Progress, Race, Record, RoundReport, Shop, ShopError, Stepper, Stop, judge,
+};
 
 /// The shop chooses each rival's instance, so several may be needed until one reaches another instance.
 const RIVALS_MAX: u32 = 8;
@@ -83,8 +85,8 @@ pub async fn run(shop: &Shop, plan: &Plan, progress: &Progress) -> Result<RoundR
     }
     drop(fault_owner);
 
-    let evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
-    Ok(judge::held_lock(&evidence, &observed))
+    let evidence = Evidence::new(plan, Race::HeldLock(observed), Burst::of(records));
+    Ok(judge::round(&evidence.audit(shop, progress).await))
 }
 
 /// The part of the round during which the holder waits at its breakpoint.

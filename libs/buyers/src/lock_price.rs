@@ -14,6 +14,7 @@ use crate::Plan;
 
 const GRANTS_METRIC: &str = "lock_grants_total";
 const REFUSED_WRITES_METRIC: &str = "refused_writes_total";
+const LOST_LOCKS_METRIC: &str = "lost_locks_total";
 const SECTIONS_METRIC: &str = "critical_sections_total";
 const SECTION_SECONDS_METRIC: &str = "critical_section_seconds_total";
 const START_TIME_METRIC: &str = "process_start_time_seconds";
@@ -92,6 +93,14 @@ impl LockCounters {
             }
         }
         lock_use
+    }
+
+    /// Returns how many holders have lost their lock since an earlier scrape, for each service whose
+    /// instances all responded to both.
+    pub(crate) fn lost_locks_since(&self, earlier: &Self) -> BTreeMap<&'static str, u64> {
+        let count =
+            |service| Some((service, self.increase(earlier, service, LOST_LOCKS_METRIC, &[])? as u64));
+        Self::SERVICES.into_iter().filter_map(count).collect()
     }
 
     /// Whether an instance ran critical sections with the `unique` strategy, and none with `requested`.

@@ -16,11 +16,10 @@ use ticketing_types::stepping::Step;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::judge::{self, Race};
 use crate::stepper::POLL_INTERVAL;
 use crate::{
-    Burst, Evidence, Order, Plan, Progress, PurchaseResponse, Record, RoundReport, Shop, ShopError, Stepper,
-    Stop,
+    Burst, Evidence, Order, Plan, Progress, PurchaseResponse, Race, Record, RoundReport, Shop, ShopError,
+    Stepper, Stop, judge,
 };
 
 /// Runs and judges a round for each plan. Each plan must have one seat, and the shop must allow faults. The
@@ -86,14 +85,13 @@ impl<'a> Holder<'a> {
         let was_overtaken = got_ticket && self.is_paused().await?;
         records.extend(self.purchase.finish().await?);
 
-        let mut evidence = Evidence::gather(shop, plan, Burst::of(records), None, Vec::new(), progress).await;
+        let evidence = Evidence::new(plan, Race::PausedHolder { was_overtaken }, Burst::of(records));
+        let mut evidence = evidence.audit(shop, progress).await;
         // Use the event's audit, because an instance's counters also include the concurrent rounds.
-        for audit in evidence.audits.iter().flatten() {
-            evidence.lock_use.refused_writes.insert("inventory", audit.stale_tokens_rejected.unsigned_abs());
-        }
+        let refused = evidence.increase(|audit| audit.stale_tokens_rejected);
+        evidence.lock_use.refused_writes.insert("inventory", refused.unsigned_abs());
 
-        let mut report =
-            judge::experiment(&evidence, Race::PausedHolder { was_overtaken }, judge::HolderPauses::Possible);
+        let mut report = judge::round(&evidence);
         if !report.is_counted() {
             // The audit is incomplete, so its count is unreliable.
             report.refused_writes.clear();

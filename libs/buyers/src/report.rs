@@ -1,63 +1,22 @@
-//! The results of a round and of a strategy, as in `report.json` and in `GET /v1/rounds/{id}`.
+//! The results of a round and of a side, as in `report.json` and in `GET /v1/rounds/{id}`.
 //!
 //! A round is one simulated sale: a *burst* of simultaneous buyers, and optionally a *retry storm* of
-//! duplicate requests. A strategy's *promises* are the invariants that it guarantees. The `judge` module
-//! fills in these types.
+//! duplicate requests. A *side* is one variant of an experiment, with all its rounds. The judge provides
+//! their verdicts, and `figures` their counts and timings.
+
+mod figures;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use ticketing_types::audit::{Invariant, Verdict};
+use ticketing_types::audit::{self, Invariant, InvariantId};
 use ticketing_types::milliseconds::rounded_or_null;
 use ticketing_types::{ChargeStrategy, EventId, PaymentKey, Strategy};
 use utoipa::ToSchema;
 
+use crate::judge::{CheckId, Protections, Verdict, round_names};
 use crate::stats::{Percentiles, ServedWithin};
 use crate::{Account, LockTimings};
-
-/// The verdict on a round or on a strategy. A strategy gets the greatest verdict of its rounds, in this
-/// order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
-pub enum StrategyVerdict {
-    /// The strategy is not available.
-    #[serde(rename = "skipped")]
-    Skipped,
-    /// Every promise was kept.
-    #[serde(rename = "pass")]
-    Pass,
-    /// The strategy promises nothing, and nothing went wrong in this round.
-    #[serde(rename = "race not reproduced")]
-    RaceNotReproduced,
-    /// Records could not be read, an answer was lost, or no buyer was served.
-    #[serde(rename = "unknown")]
-    Unknown,
-    /// The strategy promises nothing, and something went wrong.
-    #[serde(rename = "race reproduced")]
-    RaceReproduced,
-    /// A promise was broken.
-    #[serde(rename = "fail")]
-    Fail,
-}
-
-impl StrategyVerdict {
-    /// The name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Skipped => "skipped",
-            Self::Pass => "pass",
-            Self::RaceNotReproduced => "race not reproduced",
-            Self::Unknown => "unknown",
-            Self::RaceReproduced => "race reproduced",
-            Self::Fail => "fail",
-        }
-    }
-}
-
-impl std::fmt::Display for StrategyVerdict {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.name())
-    }
-}
 
 /// The result of one round. The numbers are those of the burst; `storm` has those of the retry storm.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -133,20 +92,31 @@ pub struct RoundReport {
     /// Completed purchases that a buyer saw and that are missing or have changed.
     pub lost_201: i64,
     /// Each invariant's verdict: the audit's invariants, and those that only buyers can check.
-    pub checks: BTreeMap<String, Invariant>,
+    #[schema(value_type = BTreeMap<String, Invariant>)]
+    pub checks: BTreeMap<CheckId, Invariant>,
     /// The verdict.
-    pub verdict: StrategyVerdict,
+    #[serde(serialize_with = "round_names")]
+    pub verdict: Verdict,
     /// The reason for the verdict.
     pub reason: String,
+    #[serde(skip)]
+    pub protections: Protections,
 }
 
 impl RoundReport {
+    /// Returns an invariant's result, if it was checked.
+    pub fn outcome_of(&self, id: InvariantId) -> Option<audit::Verdict> {
+        self.checks.get(&id.into()).map(|check| check.verdict)
+    }
+
+    /// Whether the audit could decide this invariant.
+    pub fn is_known(&self, id: InvariantId) -> bool {
+        self.outcome_of(id).is_some_and(|outcome| outcome != audit::Verdict::Unknown)
+    }
+
     /// Whether the audit could count the tickets and charges. If not, a count of 0 means nothing.
     pub fn is_counted(&self) -> bool {
-        let is_known =
-            |name: &str| self.checks.get(name).is_some_and(|check| check.verdict != Verdict::Unknown);
-        // Invariant I2 limits the tickets per event, and I4 the charges per idempotency key.
-        is_known("I2") && is_known("I4")
+        self.is_known(InvariantId::I2) && self.is_known(InvariantId::I4)
     }
 
     /// Returns a lower bound on the unserved buyers whose purchase completed without their knowledge.
@@ -175,8 +145,8 @@ pub struct StormReport {
     pub outcomes: BTreeMap<String, u64>,
 }
 
-/// The medians of all rounds of a strategy.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+/// The medians of all rounds of a side.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 pub struct Medians {
     /// Buyers served per second.
     pub purchases_per_s: f64,
@@ -188,33 +158,36 @@ pub struct Medians {
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "rounded_or_null")]
     pub admission_wait_ms: Option<f64>,
     /// The price of the lock.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub lock_price: Option<LockTimings>,
 }
 
-/// The result of a strategy.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+/// The result of one side of an experiment.
+#[derive(Debug, Clone, PartialEq, Serialize)]
 #[allow(missing_docs, reason = "most names say it all")]
-pub struct StrategyReport {
-    /// The strategy.
+pub struct SideReport {
+    /// This side's value of the varied setting, such as `raft` or `fresh`.
+    pub setting: &'static str,
+    /// How inventory protects the seats.
     pub name: Strategy,
-    /// The verdict.
-    pub verdict: StrategyVerdict,
+    #[serde(serialize_with = "round_names")]
+    pub verdict: Verdict,
     /// The reason for the verdict.
     pub reason: String,
+    /// The verdict on the protection that the experiment tests. It differs from `verdict` only if the side
+    /// had expected damage of another kind.
+    #[serde(skip)]
+    pub tested: Verdict,
+    /// Whether the side is untested only because its settings guarantee nothing.
+    #[serde(skip)]
+    pub is_lucky: bool,
     pub rounds: Vec<RoundReport>,
     pub medians: Medians,
 }
 
-impl StrategyReport {
-    /// The result of a strategy that is not available.
-    pub fn skipped(name: Strategy, reason: impl Into<String>) -> Self {
-        Self {
-            name,
-            verdict: StrategyVerdict::Skipped,
-            reason: reason.into(),
-            rounds: Vec::new(),
-            medians: Medians::default(),
-        }
+impl SideReport {
+    /// Counts the buyers who got neither a ticket nor a final rejection, over all rounds.
+    pub fn unserved(&self) -> i64 {
+        self.rounds.iter().map(|round| round.unserved).sum()
     }
 }

@@ -3,7 +3,9 @@
 //! A round is one simulated sale. The *probe* is a single purchase that tests whether the shop offers the
 //! plan's strategy. The [crate documentation](crate) describes the other steps.
 
-use crate::{Burst, Evidence, Phase, Plan, Progress, RoundReport, Shop, ShopError, burst, judge, storm};
+use crate::{
+    Burst, Evidence, Phase, Plan, Progress, Race, RoundReport, Shop, ShopError, burst, judge, storm,
+};
 
 /// Runs one round and judges it. An error means that the round could not start.
 ///
@@ -55,7 +57,9 @@ pub(crate) async fn sell_and_audit<E: From<ShopError>>(
     let lock_use = shop.lock_counters().await.since(&counters_before, plan);
 
     let storm = storm::release(shop, plan, progress).await;
-    let evidence = Evidence::gather(shop, plan, burst, lock_use.price, storm, progress).await;
+    let evidence = Evidence { storm, lock_use, ..Evidence::new(plan, Race::of(plan), burst) };
+    let mut evidence = evidence.audit(shop, progress).await;
+    evidence.check_holders(shop, &counters_before).await;
     progress.enter(Phase::Done, 0);
-    Ok(Evidence { lock_use, ..evidence })
+    Ok(evidence)
 }

@@ -20,12 +20,13 @@ use ticketing_types::audit::{AuditReport, Verdict};
 use ticketing_types::checkout::PurchaseView;
 use ticketing_types::inventory::{CreateEvent, EventView};
 use ticketing_types::shop_url;
-use ticketing_types::{Capacity, Card, Currency, Effect, EventId, EventName, Money, ProblemKind, PurchaseId};
+use ticketing_types::{Capacity, Currency, EventId, EventName, Money, ProblemKind, PurchaseId};
 use tower::util::MapFutureLayer;
 
 use self::accept_queue::AcceptQueue;
 pub use self::cluster::FaultOwner;
-use crate::{LockCounters, Order, Plan, PurchaseResponse};
+pub use self::faults::{Fault, Rule};
+use crate::{LockCounters, Order, Plan, PurchaseResponse, Race};
 
 /// Timeout of a request that is not a purchase.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -208,17 +209,11 @@ impl Shop {
 
     /// Creates the events of a round. Their names state the plan's protections, so orders must use those.
     pub async fn prepare(&self, plan: &Plan) -> Result<(), ShopError> {
-        let has_duplicates = plan.fault.as_ref().is_some_and(|fault| {
-            fault.point == "checkout.payment-request" && matches!(fault.effect, Effect::Duplicate)
-        });
-        let scenario = if plan.clicks > 1 {
-            "double-click"
-        } else if has_duplicates {
-            "delivered-twice"
-        } else if plan.card == Card::CardLostReply {
-            "lost-reply"
-        } else {
-            "sale"
+        let scenario = match Race::of(plan) {
+            Race::DoubleClick => "double-click",
+            Race::DuplicatePayment => "delivered-twice",
+            Race::LostReply => "lost-reply",
+            _ => "sale",
         };
         self.prepare_as(scenario, plan).await
     }

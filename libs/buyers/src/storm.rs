@@ -135,6 +135,7 @@ mod tests {
             index: 0,
             attempt: 0,
             idempotency_key: key.into(),
+            items: [].into(),
             sent_ms: 0.0,
             latency_ms: 1.0,
             answer: PurchaseResponse::parse(status, false, Some(1), body.as_bytes()),

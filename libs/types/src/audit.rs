@@ -4,6 +4,7 @@
 //! invariants, such as "no more seats are sold than exist". `docs/reference/api.md` defines them all.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -25,6 +26,47 @@ impl Verdict {
     /// Returns the worst of several verdicts. This relies on the variants being declared from best to worst.
     pub fn all(verdicts: impl IntoIterator<Item = Self>) -> Self {
         verdicts.into_iter().max().unwrap_or(Self::Pass)
+    }
+}
+
+/// An invariant, by its number in the manual.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum InvariantId {
+    /// The available, held and sold seats add up to the capacity.
+    I1,
+    /// No more seats are sold than exist.
+    I2,
+    /// Each completed purchase is charged once, and no other one is.
+    I3,
+    /// Each buyer and idempotency key yield at most one purchase and one charge.
+    I4,
+    /// Refunds never exceed the captured amount.
+    I5,
+    /// No purchase, hold or payment stays unfinished.
+    I6,
+    /// Each hold ends once.
+    I7,
+    /// The fencing tokens of accepted writes never decrease.
+    I8,
+    /// Load causes no server error other than 503. Only the buyers of a round can check this.
+    I9,
+    /// No buyer gets "sold out" while seats stay free.
+    I10,
+    /// All services' records agree.
+    I11,
+    /// Each record belongs to an event. Only the audit of the whole shop checks this.
+    I12,
+    /// An invariant that only a newer release checks.
+    #[serde(untagged)]
+    Newer(String),
+}
+
+impl fmt::Display for InvariantId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Newer(name) => f.write_str(name),
+            known => write!(f, "{known:?}"),
+        }
     }
 }
 
@@ -81,7 +123,8 @@ pub struct AuditReport {
     /// Writes rejected because of a stale fencing token.
     pub stale_tokens_rejected: i64,
     /// The result for each invariant: I1 to I8, I10 and I11.
-    pub invariants: BTreeMap<String, Invariant>,
+    #[schema(value_type = BTreeMap<String, Invariant>)]
+    pub invariants: BTreeMap<InvariantId, Invariant>,
     pub verdict: Verdict,
 }
 
@@ -96,7 +139,8 @@ pub struct ShopReport {
     /// A description of each record that violates I12, such as a payment without a purchase; at most 1,000.
     pub stray_records: Vec<String>,
     /// The result for each invariant across all events, plus I12.
-    pub invariants: BTreeMap<String, Invariant>,
+    #[schema(value_type = BTreeMap<String, Invariant>)]
+    pub invariants: BTreeMap<InvariantId, Invariant>,
     pub verdict: Verdict,
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{EventId, Invalid, Quantity};
 
 /// A cart item: tickets for one event.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Line {
     pub event_id: EventId,
     pub quantity: Quantity,

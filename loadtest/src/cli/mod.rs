@@ -26,11 +26,11 @@ pub use self::throughput::{Measurement, ThroughputArgs};
 
 const EXIT_HELP: &str = "\
 Exit status:
-  0  no guarantee was violated. This includes overselling with an unsafe
-     strategy such as `none`, and a run that proved nothing (`untested`)
+  0  something was tested, and no guarantee was violated. This includes
+     overselling with an unsafe strategy such as `none`
   1  an invariant was violated, although the strategy guarantees it
-  2  unknown: evidence is missing, such as records, responses or overlapping
-     buyers in a burst. With `sale --strict`, also an untested result
+  2  evidence is missing (`unknown`), a threshold was not tested, or nothing
+     was. With `sale --strict`, any untested result
   3  a usage or environment error, or an interrupted run
   4  a threshold was missed
 `race` and `run` list their own statuses. `throughput` checks no invariants.";

@@ -87,7 +87,7 @@ pub struct SaleArgs {
     #[arg(
         long,
         env = "LOADTEST_CAPACITY",
-        default_value_t = 100,
+        default_value_t = 40,
         value_parser = clap::value_parser!(u32).range(1..=1_000_000),
         value_name = "N",
         visible_alias = "seats"
@@ -102,7 +102,7 @@ pub struct SaleArgs {
     #[arg(long, env = "LOADTEST_DETAILS", value_parser = clap::builder::FalseyValueParser::new())]
     pub details: bool,
 
-    /// Exit with 2 instead of 0 if the result or a threshold is untested. Recommended for CI. To require a
+    /// Exit with 2 if the result is untested, even if a threshold was met. Recommended for CI. To require a
     /// double-charge test, add --double-clicks and --threshold 'double_charged==0'
     #[arg(long, env = "LOADTEST_STRICT", value_parser = clap::builder::FalseyValueParser::new())]
     pub strict: bool,

@@ -12,7 +12,7 @@ use crate::target::Target;
 pub(super) async fn watch<T>(
     target: &Target,
     surroundings: &mut Surroundings,
-    run: impl AsyncFnOnce(&Surroundings) -> anyhow::Result<T>,
+    run: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<T> {
     let earlier_faults = surroundings.faults.clone();
     surroundings.probe(target).await;
@@ -21,7 +21,7 @@ pub(super) async fn watch<T>(
         errln!("{}", wrap(&format!("loadtest: a fault is on: {fault}"), 2).trim_end());
     }
 
-    let result = run(surroundings).await;
+    let result = run.await;
     surroundings.probe(target).await;
 
     match result {

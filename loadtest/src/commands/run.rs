@@ -15,7 +15,7 @@ use ticketing_types::plural;
 use tokio::runtime::Builder;
 
 use crate::drive_goose::output_filter::OutputFilter;
-use crate::evaluation::conclusion::{Check, Conclusion};
+use crate::evaluation::conclusion::Conclusion;
 use crate::evaluation::k6_outcome;
 use crate::measurements::stats::RunStats;
 use crate::report::goose_files::GooseReports;
@@ -51,7 +51,7 @@ pub fn run(mut args: RunArgs) -> anyhow::Result<u8> {
     let script_name = args.script.file_name().unwrap_or_default().display().to_string();
     let (outcome, reserved) = run_script(args, &interrupted, files)?;
     let status = outcome.failure.as_ref().map_or(0, |failure| failure.exit as u8);
-    let conclusion = conclude(&outcome, status);
+    let conclusion = k6_outcome::conclude(&outcome, status);
 
     let Some(mut reserved) = reserved else {
         // The files were not reserved because of an error, which has already been printed.
@@ -122,43 +122,6 @@ fn run_script(
     Ok((outcome, reserved_rx.try_recv().ok()))
 }
 
-/// Builds the conclusion, and prints any problems that k6's summary has no place for.
-///
-/// k6 passes a test even if checks failed, iterations threw exceptions or `handleSummary` could not write its
-/// files. The exit status follows k6, but the conclusion records these problems.
-fn conclude(outcome: &Outcome, status: u8) -> Conclusion {
-    let thrown = outcome.thrown_iterations;
-    let iterations = plural(outcome.iterations, "iteration");
-    let mut problems = Vec::new();
-    if thrown > 0 {
-        problems.push(Check::unfinished(
-            "iterations",
-            format!("{thrown} of {iterations} ended with an exception"),
-        ));
-    }
-    if outcome.abandoned_requests > 0 {
-        let requests = plural(outcome.abandoned_requests, "request");
-        let message = format!("The metrics omit {requests} whose iteration ended before the response came");
-        problems.push(Check::unfinished("requests", message));
-    }
-    if let Some(message) = &outcome.missing_files {
-        problems.push(Check::unfinished("handleSummary", message.clone()));
-    }
-
-    let problem_text: String = problems.iter().map(|problem| format!("{}. ", problem.observed)).collect();
-    let mut conclusion = Conclusion::of_script(status, [problems, k6_outcome::checks(outcome)].concat());
-    let passes: u64 = outcome.checks.iter().map(|check| check.passes).sum();
-    let fails: u64 = outcome.checks.iter().map(|check| check.fails).sum();
-    if fails > 0 {
-        conclusion.reason.insert_str(0, &format!("{fails} of {} failed. ", plural(passes + fails, "check")));
-    }
-    conclusion.reason.insert_str(0, &problem_text);
-    if !problem_text.is_empty() {
-        errln!("{}", conclusion.result());
-    }
-    conclusion
-}
-
 /// Writes the reports, and then the file for `--summary-export`.
 fn write_reports(
     outcome: Outcome,
@@ -195,19 +158,5 @@ fn announce_inherited_url(args: &RunArgs) {
     let url = std::env::var("BASE_URL").unwrap_or_default();
     if args.include_system_env_vars && !has_flag && !url.is_empty() {
         errln!("the script gets the environment variable BASE_URL: {}", without_password(&url));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::evaluation::conclusion::State;
-
-    #[test]
-    fn a_request_that_the_metrics_omit_makes_the_result_unknown() {
-        for (abandoned_requests, verdict) in [(0, State::Untested), (1, State::Unknown)] {
-            let outcome = Outcome { abandoned_requests, ..Outcome::default() };
-            assert_eq!(conclude(&outcome, 0).verdict, verdict);
-        }
     }
 }

@@ -3,9 +3,9 @@
 //! The terminal summary and the reports begin with it. `sale` and `compare` each describe their own counts,
 //! and `caveats` provides the sentences that they share.
 
-use buyers::{RoundReport, judge};
+use buyers::RoundReport;
 use serde::{Deserialize, Serialize};
-use ticketing_types::audit::Verdict;
+use ticketing_types::audit;
 
 use super::caveats::Caveats;
 use super::suggested_command::SuggestedCommand;
@@ -52,9 +52,7 @@ impl Explanation {
 /// Returns why a round lacks evidence. One problem can make many checks unknown, so this picks the check
 /// closest to the root cause.
 pub(crate) fn why_unknown(round: &RoundReport) -> Option<String> {
-    const ROOT_CAUSES_FIRST: [&str; 4] = [judge::RETRIES, judge::SERVED, judge::RACE, judge::ELECTION];
-    let preferred = ROOT_CAUSES_FIRST.iter().filter_map(|name| round.checks.get(*name));
-    let check = preferred.chain(round.checks.values()).find(|check| check.verdict == Verdict::Unknown)?;
+    let check = round.checks.values().find(|check| check.verdict == audit::Verdict::Unknown)?;
     Some(truncate_reason(&check.detail))
 }
 

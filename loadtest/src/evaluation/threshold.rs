@@ -1,8 +1,8 @@
-//! Parses and evaluates the thresholds of `loadtest sale`, from its script and from `--threshold`.
+//! Parses and measures the thresholds of `loadtest sale`, from its script and from `--threshold`.
 //!
 //! Each is a name, an operator and a number, with or without spaces. goose evaluates the error rate and
-//! overall latency. This module evaluates audit counts, the request rate and the time to a ticket. Each
-//! threshold becomes one check in the conclusion.
+//! overall latency. This module measures audit counts, the request rate and the time to a ticket. The judge
+//! gives the verdicts.
 
 mod ticket_time;
 #[cfg(test)]
@@ -11,13 +11,13 @@ mod verdict_tests;
 use std::fmt;
 
 use buyers::RoundReport;
+use buyers::judge::{self, Metric, Reading};
 use goose::threshold::ThresholdResult;
 use goose_k6::condition::{self, Operator};
 use serde::Deserialize;
-use ticketing_types::audit::Verdict;
+use ticketing_types::audit::InvariantId;
 
 use self::ticket_time::TicketTime;
-use super::conclusion::{Check, State};
 use crate::cli::parse;
 use crate::measurements::stats::{RunStats, STATUS_NO_RESPONSE, rate};
 
@@ -25,14 +25,19 @@ use crate::measurements::stats::{RunStats, STATUS_NO_RESPONSE, rate};
 #[derive(Debug)]
 pub(crate) struct AuditCount {
     name: &'static str,
+    metric: Metric,
     read: fn(&RoundReport) -> i64,
 }
 
 const COUNTS: [AuditCount; 4] = [
-    AuditCount { name: "oversold", read: |report| report.oversold },
-    AuditCount { name: "undersold", read: |report| report.undersold },
-    AuditCount { name: "double_charged", read: |report| report.double_charged },
-    AuditCount { name: "sold", read: |report| report.sold },
+    AuditCount { name: "oversold", metric: Metric::Oversold, read: |report| report.oversold },
+    AuditCount { name: "undersold", metric: Metric::Undersold, read: |report| report.undersold },
+    AuditCount {
+        name: "double_charged",
+        metric: Metric::DoubleCharged,
+        read: |report| report.double_charged,
+    },
+    AuditCount { name: "sold", metric: Metric::Other, read: |report| report.sold },
 ];
 
 const NO_REQUEST: &str = "no such request was counted";
@@ -134,100 +139,92 @@ impl Threshold {
         }
     }
 
-    /// Evaluates the threshold. The verdict is unknown if its value was not measured.
-    pub(crate) fn check(
+    /// Measures the threshold's value, and compares it with the limit.
+    pub(crate) fn measure(
         &self,
         goose_results: &[ThresholdResult],
         report: &RoundReport,
         stats: &RunStats,
-    ) -> Check {
-        match self {
+    ) -> judge::Threshold {
+        let (reading, observed, value) = match self {
+            // `undersold` needs more records than the other counts.
+            Self::Count { count, .. }
+                if !report.is_counted()
+                    || (count.metric == Metric::Undersold && !report.is_known(InvariantId::I10)) =>
+            {
+                unmeasured("the audit could not count")
+            }
             Self::Count { count, operator, limit } => {
-                if !is_counted(count.name, report) {
-                    return self.unknown("the audit could not count");
-                }
                 let value = (count.read)(report) as f64;
-                let holds = operator.holds(value, *limit as f64);
-                if let Some(why) = why_untested(count.name, stats)
-                    && holds
-                    && value == 0.0
-                {
-                    return Check::threshold(self.to_string(), State::Untested, why.to_owned(), Some(value));
+                measured(operator.holds(value, *limit as f64), value.to_string(), value)
+            }
+            Self::Rate { operator, limit, request, .. } => match request_rate(stats, request.as_deref()) {
+                Some(per_s) => {
+                    measured(operator.holds(per_s, *limit), format!("{} per second", rate(per_s)), per_s)
                 }
-                self.pass_or_fail(holds, value.to_string(), value)
-            }
-            Self::Rate { operator, limit, request, .. } => {
-                let Some(per_s) = request_rate(stats, request.as_deref()) else {
-                    return self.unknown(NO_REQUEST);
-                };
-                let observed = format!("{} per second", rate(per_s));
-                self.pass_or_fail(operator.holds(per_s, *limit), observed, per_s)
-            }
+                None => unmeasured(NO_REQUEST),
+            },
             Self::TicketTime(threshold) => {
-                threshold.check(&stats.ticket_latencies_ms, report.completed_later() as usize)
+                threshold.measure(&stats.ticket_latencies_ms, report.completed_later() as usize)
             }
             Self::Goose { rule, .. } => match goose_results.iter().find(|result| result.rule == *rule) {
-                Some(result) => self.check_goose_result(result, stats),
-                None => self.unknown("goose did not evaluate it"),
+                Some(result) => read_goose_result(result, stats),
+                None => unmeasured("goose did not evaluate it"),
             },
-        }
-    }
-
-    /// Converts goose's result for this threshold into a check.
-    fn check_goose_result(&self, result: &ThresholdResult, stats: &RunStats) -> Check {
-        let Some(value) = result.value else { return self.unknown(NO_REQUEST) };
-        let is_error_rate = result.rule.starts_with("error");
-        if is_error_rate && stats.prevented > 0 && value > 0.0 {
-            return self.unknown("--co-mitigation added requests that were not sent");
-        }
-
-        // goose rounds one error in 100,000 requests to 0%.
-        let is_rounded = result.observed == "0%" && value > 0.0;
-        let observed = if is_rounded { "above 0%" } else { &result.observed };
-
-        // State the scope, because the summary also shows separate latencies for tickets and "sold out".
-        let scope = if is_error_rate {
-            "of the requests".to_owned()
-        } else if let Some(failed) = stats.total.statuses.get(&STATUS_NO_RESPONSE) {
-            format!("for all requests, including {} without a response", failed.count)
-        } else {
-            "for all responses".to_owned()
         };
-        self.pass_or_fail(result.passed, format!("{observed} {scope}"), value)
+        let metric = if let Self::Count { count, .. } = self { count.metric } else { Metric::Other };
+        let is_final = self.is_final(reading, value);
+        judge::Threshold { rule: self.to_string(), metric, reading, observed, value, is_final }
     }
 
-    fn pass_or_fail(&self, holds: bool, observed: String, value: f64) -> Check {
-        let verdict = if holds { State::Pass } else { State::Fail };
-        Check::threshold(self.to_string(), verdict, observed, Some(value))
-    }
-
-    fn unknown(&self, why: &str) -> Check {
-        Check::threshold(self.to_string(), State::Unknown, why.to_owned(), None)
-    }
-
-    /// Adjusts a check for a sale that was stopped early. A pass or fail stands only if the rest of the sale
-    /// could not have changed it.
-    pub(crate) fn when_cut_short(&self, check: Check) -> Check {
-        let is_settled = match self {
+    /// Whether the rest of a sale that was stopped early could not have changed this reading.
+    fn is_final(&self, reading: Reading, value: Option<f64>) -> bool {
+        match self {
             // Counts only grow, so one that exceeds its limit stays above it.
-            Self::Count { limit, .. } => check.value > Some(*limit as f64),
+            Self::Count { limit, .. } => value > Some(*limit as f64),
             // The maximum latency also only grows, and an error rate never returns to zero.
             Self::Goose { rule, .. } => {
                 let rule = rule.replace(' ', "");
                 // Matches a limit of zero in any spelling, such as `0` or `0.0%`.
                 let forbids_errors = rule.trim_end_matches(['0', '.', '%']) == "error-rate<=";
-                check.verdict == State::Fail && (rule.starts_with("max<") || forbids_errors)
+                reading == Reading::Missed && (rule.starts_with("max<") || forbids_errors)
             }
-            Self::TicketTime(threshold) => check.verdict == State::Fail && threshold.limits_max(),
+            Self::TicketTime(threshold) => reading == Reading::Missed && threshold.limits_max(),
             Self::Rate { .. } => false,
-        };
-
-        if is_settled || !matches!(check.verdict, State::Pass | State::Fail) {
-            return check;
         }
-        let observed = format!("it was {} when the sale was stopped", check.observed);
-        Check { verdict: State::Incomplete, observed, ..check }
     }
+}
+
+/// A reading, its description and its number.
+type Measurement = (Reading, String, Option<f64>);
+
+fn measured(holds: bool, observed: String, value: f64) -> Measurement {
+    (if holds { Reading::Met } else { Reading::Missed }, observed, Some(value))
+}
+
+fn unmeasured(why: &str) -> Measurement {
+    (Reading::Unmeasured, why.to_owned(), None)
+}
+
+fn read_goose_result(result: &ThresholdResult, stats: &RunStats) -> Measurement {
+    let Some(value) = result.value else { return unmeasured(NO_REQUEST) };
+    let is_error_rate = result.rule.starts_with("error");
+    if is_error_rate && stats.prevented > 0 && value > 0.0 {
+        return unmeasured("--co-mitigation added requests that were not sent");
+    }
+
+    // goose rounds one error in 100,000 requests to 0%.
+    let is_rounded = result.observed == "0%" && value > 0.0;
+    let observed = if is_rounded { "above 0%" } else { &result.observed };
+    // State the scope, because the summary also shows separate latencies for tickets and "sold out".
+    let scope = if is_error_rate {
+        "of the requests".to_owned()
+    } else if let Some(failed) = stats.total.statuses.get(&STATUS_NO_RESPONSE) {
+        format!("for all requests, including {} without a response", failed.count)
+    } else {
+        "for all responses".to_owned()
+    };
+    measured(result.passed, format!("{observed} {scope}"), value)
 }
 
 /// Returns the rate of one `request`, such as `POST /v1/purchases`, or else the total rate. Returns `None` if
@@ -247,22 +244,6 @@ fn statistic_name(name: &str) -> &str {
         "mean" | "average" => "avg",
         name => name,
     }
-}
-
-/// Returns why a count of 0 proves nothing, if the sale never had the contention to cause this damage.
-fn why_untested(name: &str, stats: &RunStats) -> Option<&'static str> {
-    match (name, stats.tickets?) {
-        ("oversold", tickets) if tickets.contested == 0 => Some("no buyers competed for a last seat"),
-        ("double_charged", tickets) if tickets.double_clicks == 0 => Some("no double click tested it"),
-        _ => None,
-    }
-}
-
-/// Whether the audit determined this count. `undersold` also depends on invariant I10 (no "sold out" while
-/// seats stay free), which needs more records than the others.
-fn is_counted(name: &str, report: &RoundReport) -> bool {
-    let has_verdict_on_i10 = report.checks.get("I10").is_some_and(|check| check.verdict != Verdict::Unknown);
-    report.is_counted() && (name != "undersold" || has_verdict_on_i10)
 }
 
 #[cfg(test)]

@@ -4,11 +4,12 @@
 //! with and without a lock. Each side is measured in rounds.
 
 use buyers::failover::Failover;
-use buyers::{RoundReport, StrategyReport, judge};
+use buyers::judge::{self, CheckId};
+use buyers::{RoundReport, SideReport, Verdict};
 use serde::Serialize;
 use service_kit::Machine;
 use ticketing_types::Strategy;
-use ticketing_types::audit::Verdict;
+use ticketing_types::audit;
 
 use super::build_profiles::Profiles;
 use super::surroundings::Surroundings;
@@ -37,9 +38,9 @@ pub(crate) struct Comparison {
 
 impl Comparison {
     /// Returns the sides of the `last-tickets` experiment, one per strategy.
-    pub(crate) fn strategies(&self) -> impl Iterator<Item = &StrategyReport> {
+    pub(crate) fn strategies(&self) -> impl Iterator<Item = &SideReport> {
         let last_tickets = self.experiments.iter().filter(|report| report.name == Experiment::LastTickets);
-        last_tickets.flat_map(|report| &report.sides).map(|side| &side.result)
+        last_tickets.flat_map(|report| &report.sides)
     }
 }
 
@@ -68,9 +69,14 @@ pub(crate) struct ExperimentReport {
 }
 
 impl ExperimentReport {
+    /// Returns the judge's verdict on all sides together.
+    pub(crate) fn verdict(&self) -> Verdict {
+        judge::experiment(&self.sides)
+    }
+
     /// Returns the rounds of all sides.
     pub(crate) fn rounds(&self) -> impl Iterator<Item = &RoundReport> {
-        self.sides.iter().flat_map(|side| &side.result.rounds)
+        self.sides.iter().flat_map(|side| &side.rounds)
     }
 
     pub(crate) fn side(&self, setting: &str) -> Option<&SideReport> {
@@ -79,15 +85,15 @@ impl ExperimentReport {
 
     /// Describes the leader election, if sales resumed after it.
     pub(crate) fn election(&self) -> Option<&str> {
-        let first_round = self.sides.first()?.result.rounds.first()?;
-        let check = first_round.checks.get(judge::ELECTION)?;
-        (check.verdict == Verdict::Pass).then_some(&check.detail)
+        let first_round = self.sides.first()?.rounds.first()?;
+        let check = first_round.checks.get(&CheckId::Election)?;
+        (check.verdict == audit::Verdict::Pass).then_some(&check.detail)
     }
 
     /// Describes the lock that was held across an election, if it survived.
     pub(crate) fn surviving_lock(&self) -> Option<&str> {
-        let check = self.rounds().find_map(|round| round.checks.get(judge::HELD_LOCK))?;
-        (check.verdict == Verdict::Pass).then_some(&check.detail)
+        let check = self.rounds().find_map(|round| round.checks.get(&CheckId::HeldLock))?;
+        (check.verdict == audit::Verdict::Pass).then_some(&check.detail)
     }
 
     /// Returns the longest pause in sales during a failover, or `None` if sales never resumed.
@@ -122,34 +128,11 @@ impl ExperimentReport {
     }
 }
 
-/// The result of one side of an experiment.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct SideReport {
-    /// This side's value of the varied setting, such as `raft` or `fresh`.
-    pub setting: &'static str,
-    /// Its verdict and its rounds.
-    #[serde(flatten)]
-    pub result: StrategyReport,
-}
-
-impl SideReport {
-    /// Returns the side's display name.
-    pub(crate) fn name(&self) -> String {
-        match self.setting {
-            key @ ("fresh" | "stable") => format!("{key} keys"),
-            strategy => side_name(strategy).to_owned(),
-        }
-    }
-
-    /// Counts the buyers who got neither a ticket nor a final rejection, over all rounds.
-    pub(crate) fn unserved(&self) -> i64 {
-        self.result.rounds.iter().map(|round| round.unserved).sum()
-    }
-}
-
-/// Returns the name that the table and the charts give to a strategy.
-pub(crate) fn side_name(strategy: &str) -> &str {
-    match strategy {
+/// Returns the name that the table and the charts give to a side's setting.
+pub(crate) fn side_name(setting: &str) -> &str {
+    match setting {
+        "fresh" => "fresh keys",
+        "stable" => "stable keys",
         "none" => "no protection",
         "raft-unfenced" => "lock alone",
         "raft" => "lock + check",

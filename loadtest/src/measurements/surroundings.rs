@@ -5,8 +5,8 @@
 //! missed.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
+use buyers::shop::Fault;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -26,24 +26,6 @@ pub(crate) struct Surroundings {
     pub(crate) is_own_shop: bool,
 }
 
-/// An active injected fault, as `GET /v1/faults` lists it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Fault {
-    /// Where in the shop it is injected, such as `gateway.after-charge`.
-    pub(crate) point: String,
-    pub(crate) rule: Rule,
-}
-
-/// What a fault does. `effect` is a string, because a newer shop may support more effects.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Rule {
-    pub(crate) effect: String,
-    /// The percentage of requests that it affects.
-    pub(crate) percent: u8,
-    /// Limits the fault to one event, purchase or payment.
-    pub(crate) scope: Option<String>,
-}
-
 impl Surroundings {
     /// Adds the shop's current faults and unreachable instances. Adds nothing if the run started the shop
     /// itself, or if the shop does not respond.
@@ -56,9 +38,7 @@ impl Surroundings {
 
         let shop = target.shop.without_retries();
         let Ok(response) = shop.faults().await else { return };
-        // Inactive fault points have no rule, so they fail to deserialize and are skipped.
-        let points = response["points"].as_array().into_iter().flatten();
-        self.faults.extend(points.filter_map(|point| Fault::deserialize(point).ok()));
+        self.faults.extend(Fault::all_in(&response));
 
         // `unreachable` includes instances with fault injection disabled, so cross-check their health in the
         // topology.
@@ -87,28 +67,8 @@ impl Surroundings {
         self.faults.iter().filter(|fault| fault.rule.scope.is_none())
     }
 
-    /// Whether a fault pauses the requests of this service while they hold its lock.
-    pub(crate) fn pauses_holders_in(&self, service: &str) -> bool {
-        let section = format!("{service}.critical-section");
-        self.unscoped_faults().any(|fault| fault.point == section && fault.rule.effect.starts_with("pause"))
-    }
-
     /// Whether the probes found nothing that could have disturbed the run.
     pub(crate) fn is_undisturbed(&self) -> bool {
         self.unscoped_faults().next().is_none() && self.unreachable.is_empty()
-    }
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Rule { effect, percent, scope } = &self.rule;
-        write!(f, "{}={}", self.point.escape_debug(), effect.escape_debug())?;
-        if *percent < 100 {
-            write!(f, " for {percent} %")?;
-        }
-        match scope {
-            Some(scope) => write!(f, " (only for {})", scope.escape_debug()),
-            None => Ok(()),
-        }
     }
 }

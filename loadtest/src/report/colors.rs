@@ -2,7 +2,7 @@
 
 use console::{Style, Term};
 
-use crate::evaluation::conclusion::State;
+use buyers::Verdict;
 
 /// Whether text gets ANSI escape codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,12 +25,14 @@ impl Colors {
 
     /// Colors `text` by its verdict. Red is reserved for failures, so that expected damage (such as
     /// overselling without a lock) does not look like one.
-    pub(super) fn verdict(self, verdict: State, text: &str) -> String {
+    pub(super) fn verdict(self, verdict: Verdict, text: &str) -> String {
         let style = match verdict {
-            State::Pass => Style::new().green(),
-            State::Damage => Style::new().yellow(),
-            State::Fail => Style::new().red(),
-            State::Unknown | State::Incomplete | State::Untested | State::Skipped => Style::new().cyan(),
+            Verdict::Pass => Style::new().green(),
+            Verdict::Damage => Style::new().yellow(),
+            Verdict::Fail => Style::new().red(),
+            Verdict::Unknown | Verdict::Incomplete | Verdict::Untested | Verdict::Skipped => {
+                Style::new().cyan()
+            }
         };
         self.apply(style, text)
     }

@@ -1,11 +1,13 @@
 //! Renders a [`Conclusion`] as terminal text, Markdown and HTML.
 
 use askama::Template;
+use buyers::Verdict;
+use buyers::judge::{Check, Kind};
 use ticketing_types::plural;
 
 use super::colors::Colors;
 use super::wrap::{rows, wrap};
-use crate::evaluation::conclusion::{Check, Conclusion, Kind, State};
+use crate::evaluation::conclusion::Conclusion;
 use crate::evaluation::explanation::Explanation;
 
 /// The terminal height that a summary should fit in.
@@ -50,9 +52,9 @@ impl Conclusion {
     pub(super) fn colored_text(&self, colors: Colors) -> String {
         let thresholds = self.checks.iter().filter(|check| check.kind == Kind::Threshold);
         let lines = thresholds.map(|Check { rule, verdict, observed, .. }| match verdict {
-            State::Pass => format!("threshold met: {rule}, it was {observed}\n"),
-            State::Fail => format!("threshold missed: {rule}, it was {observed}\n"),
-            State::Damage => format!("threshold missed, as expected: {rule}, it was {observed}\n"),
+            Verdict::Pass => format!("threshold met: {rule}, it was {observed}\n"),
+            Verdict::Fail => format!("threshold missed: {rule}, it was {observed}\n"),
+            Verdict::Damage => format!("threshold missed, as expected: {rule}, it was {observed}\n"),
             _ => format!("threshold {}: {rule}, {observed}\n", verdict.name()),
         });
         format!("{}{}\n", lines.collect::<String>(), colors.verdict(self.verdict, &self.result()))
@@ -102,7 +104,7 @@ impl Conclusion {
                 "| {} | {} | {bold}{}{bold} |\n",
                 markdown_cell(rule),
                 markdown_cell(observed),
-                verdict.word()
+                word(verdict)
             );
         }
         text
@@ -122,7 +124,7 @@ impl Conclusion {
     /// Returns a text such as "PASS, exit status 0".
     fn headline(&self) -> String {
         let status = self.exit_status.map(|status| format!(", exit status {status}"));
-        format!("{}{}", self.verdict.word(), status.unwrap_or_default())
+        format!("{}{}", word(&self.verdict), status.unwrap_or_default())
     }
 
     fn day_and_time(&self) -> String {
@@ -168,11 +170,9 @@ impl Explanation {
     }
 }
 
-impl State {
-    /// Returns the verdict in capitals, as headlines and tables show it.
-    fn word(self) -> String {
-        self.name().to_uppercase()
-    }
+/// Returns a verdict in capitals, as headlines and tables show it.
+fn word(verdict: &Verdict) -> String {
+    verdict.name().to_uppercase()
 }
 
 /// Escapes characters that would end a Markdown table cell or be read as markup.

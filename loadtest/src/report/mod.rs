@@ -7,6 +7,7 @@
 //! | `single_run` | renders a sale or k6 script as HTML and Markdown |
 //! | `scoreboard` | builds the headline numbers at the top of both HTML reports |
 //! | `charts` | draws the charts in both HTML reports |
+//! | `last_complete` | keeps a comparison's previous report until the new one is complete |
 //! | `reserved_files` | ensures that a failed run leaves no stale report |
 //! | `conclusion` | renders the verdict and its explanation |
 //! | `colors` | highlights a summary in a terminal |
@@ -20,6 +21,7 @@ mod comparison;
 mod conclusion;
 pub(crate) mod goose_files;
 mod host_path;
+pub(crate) mod last_complete;
 pub(crate) mod reserved_files;
 mod scoreboard;
 mod single_run;
@@ -27,8 +29,7 @@ mod style;
 pub(crate) mod wrap;
 
 pub(crate) use self::colors::Colors;
-pub(crate) use self::comparison::details::audit_of_sale;
-pub(crate) use self::comparison::details::experiment;
+pub(crate) use self::comparison::details::{experiment, table};
 pub(crate) use self::comparison::summary::summary;
 pub(crate) use self::comparison::{contents, files, terminal_summary};
 pub(crate) use self::host_path::host_path;

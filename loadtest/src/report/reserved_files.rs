@@ -12,6 +12,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use buyers::Verdict;
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -19,7 +20,7 @@ use kit_output::{Stream, errln};
 use serde_json::{Value, json};
 use service_kit::file::{self, MIB};
 
-use crate::evaluation::conclusion::{Conclusion, State};
+use crate::evaluation::conclusion::Conclusion;
 
 /// The size limit of a JSON report that is read back, after decompression.
 const REPORT_BYTES_MAX: usize = 256 * MIB;
@@ -200,7 +201,7 @@ pub(crate) fn write<'a>(
 ) -> anyhow::Result<()> {
     let mut result = Ok(());
     for (file, report) in iter::zip(files, reports) {
-        let keeps_baseline = file.baseline.is_some() && conclusion.verdict == State::Incomplete;
+        let keeps_baseline = file.baseline.is_some() && conclusion.verdict == Verdict::Incomplete;
         let text = match report {
             Some(report) if !keeps_baseline => report,
             _ => file.notice(conclusion),
@@ -220,9 +221,9 @@ pub(crate) fn write<'a>(
 /// That list only knows pass and fail, so it omits expected damage, and untested or skipped checks.
 pub(crate) fn with_result(mut report: Value, conclusion: &Conclusion) -> String {
     let passed_or_failed =
-        conclusion.checks.iter().filter(|check| check.verdict == State::Pass || check.verdict.is_problem());
+        conclusion.checks.iter().filter(|check| check.verdict == Verdict::Pass || check.verdict.is_problem());
     let thresholds = passed_or_failed.map(|check| {
-        let passed = check.verdict == State::Pass;
+        let passed = check.verdict == Verdict::Pass;
         json!({
             "rule": check.rule,
             "observed": check.observed,

@@ -6,13 +6,15 @@
 //!
 //! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment.
 
-use buyers::{RoundReport, StrategyVerdict};
+use buyers::judge::Kind;
+use buyers::{RoundReport, SideReport, Verdict};
 use ticketing_types::plural;
 
 use super::charts::marks::{Marks, Shape};
 use crate::evaluation::caveats::{DOUBLE_CHARGES, LAST_SEAT};
-use crate::evaluation::conclusion::{Conclusion, Kind, State};
-use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::evaluation::comparison::damage::is_protected;
+use crate::evaluation::conclusion::Conclusion;
+use crate::measurements::comparison::{ExperimentReport, side_name};
 use crate::measurements::stats::TicketStats;
 
 /// One experiment's cards.
@@ -49,9 +51,8 @@ pub(super) fn of_comparison(experiments: &[ExperimentReport]) -> Vec<Row> {
     let mut rows = Vec::new();
     for (subject, candidates) in [("Seats", about_seats), ("Cards", about_charges)] {
         // Prefer a failed experiment, so that another one's green 0 cannot hide it.
-        let shown = candidates
-            .iter()
-            .min_by_key(|report| (report.finding().outcome != State::Fail, report.name as u8));
+        let shown =
+            candidates.iter().min_by_key(|report| (report.verdict() != Verdict::Fail, report.name as u8));
         if let Some(report) = shown {
             rows.push(Row { subject, scenario: report.scenario.clone(), cards: report.cards() });
         }
@@ -63,14 +64,14 @@ pub(super) fn of_comparison(experiments: &[ExperimentReport]) -> Vec<Row> {
 pub(super) fn of_sale(tickets: &TicketStats, conclusion: &Conclusion) -> Vec<Card> {
     let (Some(sold), Some(oversold)) = (tickets.sold, tickets.oversold) else { return Vec::new() };
     let is_unknown =
-        conclusion.checks.iter().any(|check| check.kind == Kind::Audit && check.verdict == State::Unknown);
+        conclusion.checks.iter().any(|check| check.kind == Kind::Audit && check.verdict == Verdict::Unknown);
     let is_untested = |name| {
         conclusion.explanation.iter().flat_map(|explanation| &explanation.untested).any(|gap| gap == name)
     };
     let format_damage = |damage: i64, races: usize, name| match damage {
-        0 if is_unknown => State::Unknown.name().to_owned(),
+        0 if is_unknown => Verdict::Unknown.name().to_owned(),
         // Also check `races`, because older reports do not list untested cases.
-        0 if races == 0 || is_untested(name) => State::Untested.name().to_owned(),
+        0 if races == 0 || is_untested(name) => Verdict::Untested.name().to_owned(),
         _ => damage.to_string(),
     };
 
@@ -100,18 +101,13 @@ impl ExperimentReport {
         let (unprotected, protected): (Vec<_>, Vec<_>) =
             self.sides.iter().partition(|side| side.setting == self.name.unprotected());
         let rank = |side: &&SideReport| {
-            let has_failed = side.result.verdict == StrategyVerdict::Fail;
+            let has_failed = side.verdict == Verdict::Fail;
             // The write check would prevent damage even with a broken lock, so the lock alone is stronger
             // evidence.
-            let passed_with_lock_alone = side.setting == "raft-unfenced" && self.is_protected(side);
+            let passed_with_lock_alone = side.setting == "raft-unfenced" && is_protected(side);
 
             // The lowest rank wins, and `false` sorts first.
-            (
-                !has_failed,
-                !passed_with_lock_alone,
-                side.setting != "raft",
-                !side.result.name.never_oversells(),
-            )
+            (!has_failed, !passed_with_lock_alone, side.setting != "raft", !side.name.never_oversells())
         };
         let shown = unprotected.into_iter().chain(protected.into_iter().min_by_key(rank));
         shown.map(|side| self.card(side)).collect()
@@ -123,22 +119,22 @@ impl ExperimentReport {
             "none" => "Without protection".to_owned(),
             "raft-unfenced" => "With the lock alone".to_owned(),
             "raft" => "With the lock and check".to_owned(),
-            "atomic" | "unique" => format!("With a {}", side.name()),
-            _ => format!("With {}", side.name()),
+            "atomic" | "unique" => format!("With a {}", side_name(side.setting)),
+            _ => format!("With {}", side_name(side.setting)),
         };
-        let count = self.outcome(side).count().to_owned();
+        let count = self.count(side).unwrap_or_else(|| side.verdict.name().to_owned());
         let mut card = if self.name.is_about_seats() {
             Card::new(&title, count, "seat", " oversold")
         } else {
             Card::new(&title, count, "extra charge", "")
         };
-        if side.result.verdict == StrategyVerdict::Fail {
+        if side.verdict == Verdict::Fail {
             card.title += ": an invariant was violated";
         }
 
-        let rounds = &side.result.rounds;
+        let rounds = &side.rounds;
         let worst = rounds.iter().filter(|round| round.is_counted()).max_by_key(|round| self.damage(round));
-        if let Some(round) = worst.filter(|_| card.count != State::Unknown.name()) {
+        if let Some(round) = worst.filter(|_| card.count != Verdict::Unknown.name()) {
             self.draw(&mut card, round);
             if rounds.len() > 1 {
                 card.lines.push(format!("in the worst of {} rounds", rounds.len()));

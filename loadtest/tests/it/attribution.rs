@@ -3,104 +3,17 @@
 //!
 //! The strategy `raft-unfenced` is the "lock alone". `raft` adds a write check, which can hide a broken lock.
 
-use std::collections::HashMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use testkit::{DEADLINE, Program};
 
+use crate::separate_shop::{MultiProcessShop, widen_race};
 use crate::toy::ToyShop;
 use crate::{exit, for_each_concurrent, has_phrase, has_row, loadtest, read_report};
 
 const SMALL_COMPARE: &str = "compare --capacity 5 --buyers 20 --rounds 1 --no-storm";
 
-/// A shop that runs as separate processes, with two instances each of inventory, billing and checkout.
-struct MultiProcessShop {
-    /// The URL of the edge service, where requests enter.
-    front_door_url: String,
-    /// The processes, in the order in which they were started.
-    processes: Vec<Program>,
-    folder: TempDir,
-}
-
 impl MultiProcessShop {
-    /// Starts the shop and two lock clusters with one member each. `flags` returns an instance's extra flags,
-    /// given its service, its index (0 or 1) and the URLs of both clusters.
-    async fn start(flags: impl Fn(&str, usize, &[String]) -> String) -> Self {
-        let mut shop = Self {
-            front_door_url: String::new(),
-            processes: Vec::new(),
-            folder: tempfile::tempdir().unwrap(),
-        };
-        let folder = shop.folder.path().display().to_string();
-        let mut clusters = Vec::new();
-        for ports in testkit::free_ports(4).chunks(2) {
-            let member = format!("1=127.0.0.1:{},127.0.0.1:{}", ports[0], ports[1]);
-            let args = format!("--id 1 --bootstrap --member {member} --data-dir {folder}/{}", ports[0]);
-            clusters.push(shop.run("lock-node", &args).await);
-        }
-
-        let database = |service: &str| format!("--database-url sqlite://{folder}/{service}.db");
-        let gateway = shop.serve(&format!("gateway {}", database("gateway"))).await;
-
-        // Each service's comma-separated instance URLs, by its name.
-        let mut urls = HashMap::<&str, String>::new();
-        for service in ["inventory", "billing", "checkout"] {
-            let upstream_flags = match service {
-                "inventory" => String::new(),
-                "billing" => format!("--gateway-urls {gateway}"),
-                _ => format!("--inventory-urls {} --billing-urls {}", urls["inventory"], urls["billing"]),
-            };
-            let args = |index| {
-                format!(
-                    "{service} {} {upstream_flags} {}",
-                    database(service),
-                    flags(service, index, &clusters)
-                )
-            };
-            let first = shop.serve(&args(0)).await;
-            let use_different_clusters = args(0).contains(&clusters[0]) && args(1).contains(&clusters[1]);
-            if use_different_clusters {
-                shop.forget_lock_cluster(service).await;
-            }
-            urls.insert(service, [first, shop.serve(&args(1)).await].join(","));
-        }
-
-        let services = format!(
-            "--inventory-urls {} --billing-urls {} --checkout-urls {}",
-            urls["inventory"], urls["billing"], urls["checkout"]
-        );
-        shop.front_door_url = shop
-            .serve(&format!("boxoffice {services} --gateway-url {gateway} --lock-urls {}", clusters[0]))
-            .await;
-        testkit::wait_ready(DEADLINE, &shop.front_door_url).await;
-        shop
-    }
-
-    /// A marker file stops instances from sharing a database while using different lock clusters. These tests
-    /// need exactly that misconfiguration, so they delete the file.
-    async fn forget_lock_cluster(&self, service: &str) {
-        let file = self.folder.path().join(format!("{service}.db-lock-cluster"));
-        let delete = async || std::fs::remove_file(&file).ok();
-        testkit::eventually(DEADLINE, "the first instance to name its lock cluster", delete).await;
-    }
-
-    /// Starts a service on a free port, and returns its URL.
-    async fn serve(&mut self, args: &str) -> String {
-        self.run("last-ticket", &format!("{args} --listen 127.0.0.1:{}", testkit::free_ports(1)[0])).await
-    }
-
-    /// Starts a program, and returns its URL once it is ready.
-    async fn run(&mut self, program: &str, args: &str) -> String {
-        let mut command = testkit::command(testkit::binary(program));
-        command.args(args.split_whitespace()).env("RUST_LOG", "error");
-        let mut program = Program::spawn(program, command).unwrap();
-        let url = program.ready(DEADLINE).await;
-        self.processes.push(program);
-        url
-    }
-
     async fn compare(&self, args: &str) -> (Option<i32>, String) {
         loadtest(&format!("{SMALL_COMPARE} {args} --target {}", self.front_door_url), self.folder.path())
             .await
@@ -123,9 +36,7 @@ async fn assert_lock_alone_fails(service: &str, experiment: &str, damage: &str) 
 
     // A comparison's buyers set no breakpoints, so widen the race with a delay between the read and the
     // write. One overlap among the 20 buyers is enough.
-    let point = format!("{}/v1/faults/{service}.critical-section", shop.front_door_url);
-    let response = testkit::http_client().put(point).json(&json!({ "effect": "delay=200ms" })).send().await;
-    response.unwrap().error_for_status().unwrap();
+    widen_race(&shop.front_door_url, service, "200ms").await;
 
     // After a machine stall, one instance may be unready for a moment. The other one then gets all buyers.
     let (status, output) = testkit::repeat_until("requests in both instances meet", async || {
@@ -240,22 +151,22 @@ async fn a_shop_without_breakpoints_and_metrics_gives_no_result_for_them() {
 
 #[tokio::test]
 async fn a_comparison_without_contention_does_not_pass() {
-    // (flags, exit status, scenario, verdict)
+    // (flags, scenario)
     let cases = [
-        ("--buyers 1 --capacity 1", exit::UNKNOWN, "1 buyer wants 1 seat", "unknown"),
-        ("--buyers 3 --capacity 1 --events 3", exit::UNKNOWN, "3 buyers want 3 seats", "unknown"),
-        ("--buyers 9 --capacity 9", exit::OK, "9 buyers want 9 seats", "untested"),
+        ("--buyers 1 --capacity 1", "1 buyer wants 1 seat"),
+        ("--buyers 3 --capacity 1 --events 3", "3 buyers want 3 seats"),
+        ("--buyers 9 --capacity 9", "9 buyers want 9 seats"),
     ];
 
-    for_each_concurrent(cases, async |(buyers, expected_status, scenario, verdict)| {
+    for_each_concurrent(cases, async |(buyers, scenario)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
         let args =
             format!("compare --strategies raft --rounds 1 --no-storm {buyers} --target {}", toy.base());
         let (status, output) = loadtest(&args, dir.path()).await;
 
-        assert_eq!(status, Some(expected_status), "{buyers}");
-        let line = format!("({scenario}): raft Raft lock with a fencing token {verdict}");
+        assert_eq!(status, Some(exit::UNKNOWN), "{buyers}");
+        let line = format!("({scenario}): raft Raft lock with a fencing token untested");
         assert!(has_phrase(&output, &line), "{buyers}");
     })
     .await;

@@ -217,7 +217,7 @@ async fn goose_opens_a_controller_only_if_it_is_asked_to() {
     let dir = tempfile::tempdir().unwrap();
     let telnet_flag = format!(" --telnet-port {}", testkit::free_ports(1)[0]);
     for_each_concurrent([("", false), (&*telnet_flag, true)], async |(flag, is_open)| {
-        let args = format!("sale --users 1 --iterations 1 --host {}{flag}", toy.base());
+        let args = format!("sale --users 1 --iterations 1 --threshold sold==1 --host {}{flag}", toy.base());
         let (status, output) =
             run(command(&args, dir.path()).env("RUST_LOG", "goose::controller=info")).await;
         assert_eq!(status, Some(exit::OK));

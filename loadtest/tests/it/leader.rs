@@ -58,10 +58,11 @@ async fn a_sale_and_a_held_lock_survive_an_election_and_the_old_leader_is_reconn
     let args =
         format!("compare --experiments leader-fails --target {}", late_topology_proxy(&target.shop).await);
     let dir = tempfile::tempdir().unwrap();
-    // These buyers must wait for an election, so even `--max-p99-ms 1` must not fail the run.
+    // These buyers must wait for an election, so `--max-p99-ms 1` is not missed, but untested.
     let output = testkit::repeat_until("the holder's session outlasts the election", async || {
         let (status, output) = loadtest(&format!("{args} --max-p99-ms 1"), dir.path()).await;
-        assert_eq!(status, Some(exit::OK));
+        assert_eq!(status, Some(exit::UNKNOWN));
+        assert!(output.contains("threshold untested: p99 <= 1 ms"));
         has_row(&output, "pass raft-unfenced").then_some(output)
     })
     .await;

@@ -21,8 +21,10 @@ mod profiles;
 mod proxy;
 mod race;
 mod sale;
+mod separate_shop;
 mod signals_and_env;
 mod stalls;
+mod verdicts;
 
 use std::path::Path;
 use std::process::{Output, Stdio};

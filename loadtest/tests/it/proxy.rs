@@ -32,7 +32,7 @@ async fn a_proxy_prefix_may_have_the_name_of_a_page() {
         let proxy = spawn_server(Router::new().nest("/buy", shop)).await;
 
         let dir = tempfile::tempdir().unwrap();
-        let args = format!("sale --users 1 --iterations 1 --target {proxy}{path}");
+        let args = format!("sale --users 1 --iterations 1 --threshold sold==1 --target {proxy}{path}");
         assert_eq!(loadtest(&args, dir.path()).await.0, Some(exit::OK), "{path}");
     })
     .await;

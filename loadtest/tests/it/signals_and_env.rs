@@ -90,10 +90,9 @@ async fn buyers_need_no_scheme_and_no_certificates_use_no_proxy_and_show_no_pass
     let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     proxy.set_nonblocking(true).unwrap();
     let proxy_url = format!("http://{}", proxy.local_addr().unwrap());
-    let sale =
-        "sale --users 2 --run-time 500ms --timeout 60s --threshold oversold==0 --report-file sale.html";
+    let sale = "sale --users 2 --run-time 500ms --timeout 60s --threshold sold>0 --report-file sale.html";
 
-    for args in [sale, &format!("{SMALL_COMPARE} --rounds 1"), "compare --help"] {
+    for args in [sale, &format!("{SMALL_COMPARE} --rounds 1 --max-p99-ms 600000"), "compare --help"] {
         let mut command = command(args, dir.path());
         command.env("LOADTEST_TARGET", toy.base().replace("http://", "me:hunter2@"));
         command.envs(["HTTP_PROXY", "http_proxy", "ALL_PROXY"].map(|name| (name, &proxy_url)));
@@ -144,5 +143,35 @@ async fn a_variable_of_another_project_is_named_or_ignored() {
         assert!(matches!(status, Some(exit::OK | exit::UNKNOWN)), "{args}");
         assert!(!output.contains("hunter2"), "{args}");
         assert_eq!(output.contains(&format!("environment variable {variable}")), is_named, "{args}");
+    }
+}
+
+#[tokio::test]
+async fn a_temporary_shop_inherits_the_variables_for_its_servers_but_none_of_its_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let loadtest = dir.path().join("loadtest");
+    std::fs::hard_link(env!("CARGO_BIN_EXE_loadtest"), &loadtest)
+        .or_else(|_| std::fs::copy(env!("CARGO_BIN_EXE_loadtest"), &loadtest).map(drop))
+        .unwrap();
+    let sale = || {
+        let mut command = testkit::command(&loadtest);
+        command.arg("sale").current_dir(dir.path());
+        command
+    };
+
+    // Without a shop beside it, it names the command that builds one there.
+    let (_, output) = run(&mut sale()).await;
+    assert_eq!(output.contains("`cargo build --bin last-ticket`"), crate::profiles::current() == "debug");
+
+    let shop = dir.path().join("last-ticket");
+    std::fs::write(&shop, "#!/bin/sh\nenv > variables\n").unwrap();
+    std::fs::set_permissions(&shop, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    let inherited = ["PGPASSWORD", "HOME", "SSL_CERT_FILE", "CONSUL_HTTP_TOKEN_FILE", "REDIS_URL"];
+    let settings = ["LOCK_NODE_MAX_ROUND_TRIP", "WORKER_THREADS", "SESSION_TTL_MS", "A_FUTURE_SETTING"];
+    run(sale().envs(inherited.iter().chain(&settings).map(|name| (name, "2")))).await;
+
+    let variables = std::fs::read_to_string(dir.path().join("variables")).unwrap();
+    for name in inherited.iter().chain(&settings) {
+        assert_eq!(variables.contains(&format!("{name}=2")), inherited.contains(name), "{name}: {variables}");
     }
 }

@@ -19,7 +19,9 @@ pub(crate) async fn repeat_until_contested(command: &mut Command) -> (Option<i32
     repeat_until("buyers compete", async || {
         let (status, output) = run(command).await;
         let had_no_contest = has_phrase(&output, "competed for the last seat of 0 of")
-            || has_phrase(&output, "so nothing was tested");
+            || has_phrase(&output, "so nothing was tested")
+            || has_phrase(&output, "no two buyers wanted a last seat")
+            || has_phrase(&output, "no buyer's clicks overlapped");
         (status == Some(exit::VIOLATION) || !had_no_contest).then_some((status, output))
     })
     .await

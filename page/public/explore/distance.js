@@ -8,6 +8,7 @@ import { ask, freshKey } from "../api.js";
 import { make, ms, say } from "../dom.js";
 import * as faults from "../faults.js";
 import { icon, line, picture } from "../pictures/draw.js";
+import { lookOf } from "../verdicts.js";
 import { enable, fill, find, onPress, whileShown } from "../view.js";
 import { t } from "../words.js";
 import { succeeded } from "./notice.js";
@@ -158,7 +159,7 @@ async function fastestPurchase({ strategy, charge_strategy: chargeStrategy }) {
 async function salesPerSecond(protection) {
   const answer = await play({ ...protection, capacity: AT_ONCE, buyers: AT_ONCE });
   const result = answer.body?.result;
-  return result?.verdict === "pass" && result.sold === AT_ONCE ? result.purchases_per_s : "unknown";
+  return lookOf(result) === "good" && result.sold === AT_ONCE ? result.purchases_per_s : "unknown";
 }
 
 function draw() {

@@ -3,7 +3,6 @@
 
 import { ask, slug } from "../api.js";
 import { isQuorumLost } from "../cluster.js";
-import { LOCK_ALONE, testedIn } from "../strategies.js";
 import { lookOf } from "../verdicts.js";
 import { sleep } from "../view.js";
 import { ifEnglish, t } from "../words.js";
@@ -23,6 +22,7 @@ import { succeeded } from "./notice.js";
  * }} progress
  * @property {import("../verdicts.js").Result & {
  *   purchases_per_s: number,
+ *   checks: { race?: object },
  *   storm?: { double_charged: number },
  * }} [result]
  * @property {string} [detail]
@@ -75,17 +75,6 @@ export const lookOfRound = (round) =>
   !round || round.status === "running" ? "" : lookOf(round.result) || "unsure";
 
 /**
- * Returns the verdict to show. The server never passes the lock alone, because a paused holder defeats it.
- * The page's rounds pause no holder, so here a clean audit is the expected result.
- * @param {Round} round
- */
-export function verdictOf({ request, result }) {
-  const look = lookOf(result);
-  if (look === "unsure") return "unknown";
-  return look === "good" && testedIn(request) === LOCK_ALONE ? "pass" : result?.verdict;
-}
-
-/**
  * Says why a result is unknown, if there is evidence: the round's buyers got no lock, and the cluster has no
  * quorum now. Either fact alone is not enough. A lock also fails in an election, and `atomic` needs none.
  * @param {Round} [round]
@@ -112,7 +101,9 @@ export function describe(round, kept, broken) {
     );
   }
   if (lookOf(result) === "good") {
-    return verdictOf(round) === "pass" ? kept : `${kept} ${t("This strategy does not promise it.")}`;
+    if (result.verdict === "pass") return kept;
+    const why = result.checks.race ? t("This strategy does not promise it.") : t("But no buyers competed.");
+    return `${kept} ${why}`;
   }
   if (lookOf(result) === "bad") return broken || t("The audit has found a broken promise.");
   return result.unserved

@@ -46,6 +46,7 @@ Object.assign(SPANISH, {
   "More tickets than seats.": "Más boletos que asientos.",
   "Some buyers got the same seat.": "Varios recibieron el mismo asiento.",
   "Seats stay empty: the writes overwrote each other.": "Quedan asientos vacíos: se perdieron escrituras.",
+  "But no buyers competed.": "Pero los compradores no compitieron.",
   "This strategy does not promise it.": "Esta estrategia no lo garantiza.",
   "The audit has found a broken promise.": "La auditoría encontró una promesa rota.",
   "The audit has no verdict.": "La auditoría no tiene veredicto.",

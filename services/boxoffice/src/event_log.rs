@@ -69,8 +69,9 @@ impl EventLog {
         // Counts that the audit could not make are left out, because a 0 would deny any damage.
         let counts = report.filter(|report| report.is_counted());
         let storm = counts.and_then(|report| report.storm.as_ref());
-        let is_clean =
-            counts.is_some_and(|report| report.checks.values().all(|check| check.verdict == Verdict::Pass));
+        let is_clean = counts.is_some_and(|report| {
+            matches!(report.verdict, buyers::Verdict::Pass | buyers::Verdict::Untested)
+        });
         let event = plan.event_id(0);
         log_news!(
             self,
@@ -86,9 +87,8 @@ impl EventLog {
             storm_extra_charges = storm.map(|storm| storm.double_charged),
             failed_checks = report.and_then(failed_checks),
             fault = plan.fault.as_ref().map(ToString::to_string),
-            // The lock alone never passes, and its verdict "race not reproduced" sounds like luck.
             audit = is_clean.then_some("no damage"),
-            verdict = report.map(|report| report.verdict.name()),
+            verdict = report.map(|report| report.verdict.round_name()),
             status,
             detail,
             %event,
@@ -157,7 +157,7 @@ impl EventLog {
 /// Lists the violated invariants, because not all damage has a count: a wrong stock violates only I1.
 fn failed_checks(report: &RoundReport) -> Option<String> {
     let failed = report.checks.iter().filter(|(_, check)| check.verdict == Verdict::Fail);
-    let names: Vec<_> = failed.map(|(name, _)| name.as_str()).collect();
+    let names: Vec<_> = failed.map(|(name, _)| name.to_string()).collect();
     (!names.is_empty()).then(|| names.join(","))
 }
 

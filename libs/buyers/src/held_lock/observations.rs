@@ -8,7 +8,7 @@ use lock_api::{ActionKind, Holder, LoggedEntry};
 /// The steps of the round, in order. A step that did not succeed leaves its field and the later ones empty,
 /// except `log`.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Observations {
+pub struct Observations {
     pub(crate) lock_name: String,
     /// The holder before the partition.
     pub(crate) holder: Option<Holder>,

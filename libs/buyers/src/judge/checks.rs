@@ -5,59 +5,155 @@
 //! `docs/reference/api.md` defines the numbered invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use ticketing_types::audit::{AuditReport, Invariant, Verdict};
+use serde::{Deserialize, Serialize};
+use ticketing_types::audit::InvariantId::{self, I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12, Newer};
+use ticketing_types::audit::{Invariant, Verdict};
 
-use super::{ONE_ANSWER_PER_KEY, SEEN_201};
-use crate::{Evidence, PurchaseResponse, Record, storm};
+use super::{earlier_sales, script};
+use crate::{Account, Evidence, PurchaseResponse, Race, Record, storm};
 
 /// The invariants that every release's audit checks. A newer audit may check more.
-pub(super) const AUDITED: [&str; 9] = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I10"];
+pub(super) const AUDITED: [InvariantId; 9] = [I1, I2, I3, I4, I5, I6, I7, I8, I10];
 
-/// Returns the result of each check, by its name.
-pub(super) fn all(evidence: &Evidence) -> BTreeMap<String, Invariant> {
-    let audits = evidence.audits.iter().flatten().chain(&evidence.storm_audit);
-    let reported_names = audits.flat_map(|audit| audit.invariants.keys().map(String::as_str));
-    let names: BTreeSet<&str> = reported_names.chain(AUDITED).collect();
-    let mut checks: BTreeMap<String, Invariant> =
-        names.into_iter().map(|name| (name.to_owned(), worst_audit_result(evidence, name))).collect();
+/// The result of each check.
+pub(super) type Checks = BTreeMap<CheckId, Invariant>;
 
-    // I6 requires that every purchase, hold and payment finishes.
-    if !evidence.at_rest {
+/// A check on a round. Where several are unknown, the first in this order is closest to the root cause.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CheckId {
+    /// Present only if retries with fresh payment keys invalidated the test of billing's lock.
+    Retries,
+    /// Present only if the lock alone allowed damage, and it is unknown whether a holder had lost its lock.
+    LostLocks,
+    /// Present only if too few buyers were served to test anything.
+    Served,
+    /// Every completed purchase still exists.
+    #[serde(rename = "seen_201")]
+    Seen201,
+    /// Each idempotency key has only one result.
+    OneAnswerPerKey,
+    /// The lock cluster's leader changed during the sale.
+    Election,
+    /// A held lock survived a leader election.
+    HeldLock,
+    /// The round's race took place. Absent if the buyers did not compete.
+    Race,
+    /// A numbered invariant.
+    #[serde(untagged)]
+    Invariant(InvariantId),
+}
+
+/// What a check is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// The stock.
+    Seats,
+    /// The charges.
+    Money,
+    /// An anomaly in either of them may fail the check.
+    Both,
+}
+
+impl Subject {
+    pub(super) fn of(id: &InvariantId) -> Self {
+        match id {
+            I1 | I2 | I7 | I8 | I10 => Self::Seats,
+            I3 | I4 | I5 | I11 => Self::Money,
+            I6 | I9 | I12 | Newer(_) => Self::Both,
+        }
+    }
+}
+
+impl CheckId {
+    pub(super) fn subject(&self) -> Subject {
+        match self {
+            Self::Invariant(id) => Subject::of(id),
+            Self::OneAnswerPerKey | Self::Retries => Subject::Money,
+            _ => Subject::Both,
+        }
+    }
+}
+
+impl From<InvariantId> for CheckId {
+    fn from(id: InvariantId) -> Self {
+        Self::Invariant(id)
+    }
+}
+
+impl fmt::Display for CheckId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// Returns the result of each check, except that of the race.
+pub(super) fn all(evidence: &Evidence) -> Checks {
+    let reported = evidence.audits().chain(&evidence.storm_audit).flat_map(|audit| audit.invariants.keys());
+    let ids: BTreeSet<InvariantId> = reported.cloned().chain(AUDITED).collect();
+    let results = ids.into_iter().filter_map(|id| Some((id.clone().into(), worst_result(evidence, &id)?)));
+    let mut checks: Checks = results.collect();
+
+    if !evidence.at_rest && checks.get(&I6.into()).is_none_or(|check| check.verdict == Verdict::Pass) {
         let seconds = evidence.plan.rest_timeout.as_secs();
-        let still_pending = unknown(format!("purchases or holds were still pending after {seconds} s"));
-        insert_if_worse(&mut checks, "I6", still_pending);
+        checks.insert(I6.into(), unknown(format!("purchases or holds were still pending after {seconds} s")));
     }
 
-    checks.insert("I9".into(), check_responses(evidence));
-    checks.insert(SEEN_201.into(), check_durability(evidence));
-    let repeats_keys = evidence.plan.storm.is_some() || evidence.plan.clicks > 1;
-    if repeats_keys {
-        checks.insert(ONE_ANSWER_PER_KEY.into(), check_idempotency(evidence));
+    let mut gaps = evidence.gaps.clone();
+    if let Race::Scripted = evidence.race {
+        // A script may provoke errors and cancel purchases, so the checks below do not apply.
+        gaps.extend(script::gaps(evidence));
+    } else {
+        gaps.extend(why_too_few_were_served(evidence).map(str::to_owned));
+        checks.insert(I9.into(), check_responses(evidence));
+        checks.insert(CheckId::Seen201, check_durability(evidence));
+        if evidence.plan.storm.is_some() || evidence.plan.clicks > 1 {
+            checks.insert(CheckId::OneAnswerPerKey, check_idempotency(evidence));
+        }
+    }
+    if !gaps.is_empty() {
+        checks.insert(CheckId::Served, unknown(gaps.join("; ")));
     }
     checks
 }
 
-/// Returns one invariant's worst result across all audits.
-fn worst_audit_result(evidence: &Evidence, name: &str) -> Invariant {
+/// Returns one invariant's worst result across all audits, or `None` if the round had no event.
+fn worst_result(evidence: &Evidence, id: &InvariantId) -> Option<Invariant> {
     let unreadable = |subject: &str| unknown(format!("the audit of the {subject} could not be read"));
-    let result_in =
-        |audit: &AuditReport| audit.invariants.get(name).cloned().unwrap_or_else(|| unreadable("event"));
-
-    let mut results = match &evidence.audits {
-        Some(audits) => audits.iter().map(result_in).collect(),
+    let mut results = match &evidence.events {
+        Some(events) => {
+            let results = events.iter().map(|event| earlier_sales::result(event, id));
+            results.map(|result| result.unwrap_or_else(|| unreadable("event"))).collect()
+        }
         None => vec![unreadable("burst")],
     };
     if evidence.plan.storm.is_some() {
-        let storm = match &evidence.storm_audit {
-            Some(audit) => result_in(audit),
-            None => unreadable("storm"),
-        };
+        let storm = evidence.storm_audit.as_ref().and_then(|audit| audit.invariants.get(id).cloned());
+        let storm = storm.unwrap_or_else(|| unreadable("storm"));
         results.push(Invariant { detail: format!("retry storm: {}", storm.detail), ..storm });
     }
 
     // Reversed, so that the first audit wins a tie.
-    results.into_iter().rev().max_by_key(|check| check.verdict).unwrap_or_else(|| unreadable("burst"))
+    results.into_iter().rev().max_by_key(|check| check.verdict)
+}
+
+/// A shop that sells nothing, or turns away all buyers beyond its seats, also oversells nothing.
+fn why_too_few_were_served(evidence: &Evidence) -> Option<&'static str> {
+    let account = Account::of(&evidence.burst);
+    let seats = u64::from(evidence.plan.capacity) * u64::from(evidence.plan.events);
+    let needs_sellout = matches!(evidence.race, Race::LastSeat | Race::Election(_));
+    if account.served() == 0 {
+        Some("no buyer got a ticket or a final rejection, so nothing was tested")
+    } else if account.with_ticket == 0 {
+        Some("no buyer got a ticket, so nothing was tested")
+    } else if needs_sellout && account.sold_out == 0 && account.served() <= seats && seats < account.buyers()
+    {
+        Some("too few buyers were served to oversell any seat")
+    } else {
+        None
+    }
 }
 
 /// I9: each response is a sale, a rejection, or 202 or 503 with `Retry-After`.
@@ -71,7 +167,7 @@ fn check_responses(evidence: &Evidence) -> Invariant {
     let storm = evidence.storm.iter().filter(|record| !record.answer.is_silent());
     let answers: Vec<&PurchaseResponse> = burst.chain(storm).map(|record| &record.answer).collect();
     // `sold_out` holds further rejections in compact form.
-    let total = answers.len() + evidence.burst.sold_out.len();
+    let total = answers.len() + evidence.burst.sold_out().count();
 
     let (errors, labels) = tally(&answers, |answer| !answer.is_silent() && !answer.is_allowed());
     if errors > 0 {
@@ -123,14 +219,6 @@ fn check_durability(evidence: &Evidence) -> Invariant {
         unknown(format!("{} of {} completed purchases could not be read", kept.unreadable, kept.seen))
     } else {
         pass(format!("all {} completed purchases still have their tickets", kept.seen))
-    }
-}
-
-/// Stores `result` under this name, unless the existing result is at least as bad.
-fn insert_if_worse(checks: &mut BTreeMap<String, Invariant>, name: &str, result: Invariant) {
-    let check = checks.entry(name.to_owned()).or_insert_with(|| result.clone());
-    if result.verdict > check.verdict {
-        *check = result;
     }
 }
 

@@ -4,12 +4,11 @@
 //! election, and an unfenced lock guarantees nothing then. So the check fails only if the Raft log shows two
 //! overlapping grants. A *rival* is a buyer who requests the lock while the first buyer holds it.
 
-use std::collections::BTreeMap;
-
-use ticketing_types::audit::{Invariant, Verdict};
+use ticketing_types::audit::Verdict as Outcome;
 use ticketing_types::plural;
 
-use super::checks::{fail, pass, unknown};
+use super::Verdict;
+use super::checks::Checks;
 use crate::Evidence;
 use crate::held_lock::observations::{Election, GrantHistory, Observations, grant_history};
 
@@ -17,31 +16,27 @@ use crate::held_lock::observations::{Election, GrantHistory, Observations, grant
 const HOLDER_INDEX: u32 = 0;
 
 /// Passes if the lock survived and the sale was correct, and fails if the lock was granted twice. Anything
-/// else is unknown.
-pub(super) fn check(
-    evidence: &Evidence,
-    observed: &Observations,
-    other_checks: &BTreeMap<String, Invariant>,
-) -> Invariant {
-    let oversold: i64 = evidence.audits.iter().flatten().map(|audit| audit.oversold).sum();
+/// else is untested.
+pub(super) fn check(evidence: &Evidence, observed: &Observations, checks: &Checks) -> (Verdict, String) {
+    let oversold = evidence.increase(|audit| audit.oversold);
     let reason = match check_cluster(observed) {
         Err(reason) => reason.to_owned(),
-        Ok(check) if check.verdict == Verdict::Fail => return check,
+        Ok(result @ (Verdict::Fail, _)) => return result,
         Ok(_) if oversold > 0 => "the lock outlasted the election, but may have expired later".to_owned(),
-        Ok(check) => match check_sale(evidence, other_checks) {
-            Ok(()) => return check,
+        Ok(result) => match check_sale(evidence, checks) {
+            Ok(()) => return result,
             Err(reason) => reason,
         },
     };
 
     match oversold {
-        0 => unknown(reason),
-        _ => unknown(format!("{reason}; the shop oversold {}", plural(oversold, "seat"))),
+        0 => (Verdict::Untested, reason),
+        _ => (Verdict::Untested, format!("{reason}; the shop oversold {}", plural(oversold, "seat"))),
     }
 }
 
 /// Returns a pass or a failure, or the reason why the observations prove neither.
-fn check_cluster(observed: &Observations) -> Result<Invariant, &'static str> {
+fn check_cluster(observed: &Observations) -> Result<(Verdict, String), &'static str> {
     let holder = observed.holder.as_ref().ok_or("the lock cluster did not report the first buyer's lock")?;
     let label = &holder.label;
     let token = holder.fencing_token;
@@ -49,10 +44,13 @@ fn check_cluster(observed: &Observations) -> Result<Invariant, &'static str> {
     // What the log shows counts even if the round never got as far as the election.
     match grant_history(&observed.log, &observed.lock_name, token) {
         GrantHistory::GrantedTwice(second_token) => {
-            return Ok(fail(format!(
-                "the cluster granted the lock again (token {second_token}) while {label} held it (token \
+            return Ok((
+                Verdict::Fail,
+                format!(
+                    "the cluster granted the lock again (token {second_token}) while {label} held it (token \
                  {token}), and its log shows no expiry or release"
-            )));
+                ),
+            ));
         }
         GrantHistory::Expired => return Err("the holder's session expired, which rightly ended its lock"),
         GrantHistory::Released => return Err("the lock was released before its holder continued"),
@@ -75,18 +73,17 @@ fn check_cluster(observed: &Observations) -> Result<Invariant, &'static str> {
     if !observed.has_waiter_after {
         return Err("no rival waited for the lock after the election");
     }
-    Ok(pass(format!(
-        "{label} held the lock with token {token}, and a rival waited on {rival_instance}; member {leader} \
+    Ok((
+        Verdict::Pass,
+        format!(
+            "{label} held the lock with token {token}, and a rival waited on {rival_instance}; member {leader} \
          replaced member {old_leader} as leader in term {term}, and reported the same holder and token"
-    )))
+        ),
+    ))
 }
 
 /// Checks that the holder got the seat, that a rival got "sold out", and that nothing else went wrong.
-fn check_sale(evidence: &Evidence, other_checks: &BTreeMap<String, Invariant>) -> Result<(), String> {
-    if let Some(check) = other_checks.values().find(|check| check.verdict != Verdict::Pass) {
-        return Err(check.detail.clone());
-    }
-
+fn check_sale(evidence: &Evidence, checks: &Checks) -> Result<(), String> {
     let requests = || evidence.burst.requests();
     if !requests().any(|request| request.index == HOLDER_INDEX && request.answer.is_completed()) {
         return Err("the holder got no ticket".to_owned());
@@ -94,5 +91,8 @@ fn check_sale(evidence: &Evidence, other_checks: &BTreeMap<String, Invariant>) -
     if !requests().any(|request| request.answer.is_sold_out()) {
         return Err("no rival got \"sold out\"".to_owned());
     }
-    Ok(())
+    match checks.values().find(|check| check.verdict != Outcome::Pass) {
+        Some(check) => Err(check.detail.clone()),
+        None => Ok(()),
+    }
 }

@@ -1,82 +1,78 @@
-//! Checks that an experiment's round actually exercised its protection.
+//! Checks that a round's race took place.
 //!
-//! A shop that sells nothing oversells nothing, and buyers who come one after the other need no lock. The
-//! audit of such a round finds no damage, but that does not show that the protection works. So it is
-//! *unknown*.
+//! An audit finds no damage in a shop that was never at risk. Such a round is *untested* if its buyers did
+//! not compete, and *unknown* if a step failed that should have staged the race.
 
-use std::collections::BTreeMap;
+use ticketing_types::audit::{Invariant, Verdict as Outcome};
 
-use ticketing_types::audit::Invariant;
+use super::checks::{CheckId, Checks, Subject};
+use super::contention::Contention;
+use super::{Verdict, election, lock_survival};
+use crate::{Evidence, Race};
 
-use super::checks::{pass, unknown};
-use crate::{Evidence, Record};
-
-/// The kind of race that an experiment provokes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Race {
-    /// Buyers want seats of the same event.
-    Buyers,
-    /// A buyer sends concurrent requests with the same idempotency key.
-    Clicks,
-    /// The shop itself repeats a request, which buyers cannot see.
-    Repeats,
-    /// A holder of inventory's lock is paused between its read and its write.
-    PausedHolder {
-        /// Whether another buyer got a ticket during the pause.
-        was_overtaken: bool,
-    },
+/// Whether a round's race took place. Only a lock that is held across an election can fail this check.
+pub(super) struct RaceCheck {
+    pub(super) id: CheckId,
+    /// The protection that the race tests.
+    pub(super) subject: Subject,
+    pub(super) verdict: Verdict,
+    pub(super) detail: String,
 }
 
-impl Race {
-    /// Passes if the evidence shows that this race occurred, and is unknown otherwise. Buyers cannot observe
-    /// `Repeats`, so any sale counts as evidence of it.
-    pub(super) fn check(self, evidence: &Evidence) -> Invariant {
-        let Evidence { plan, burst, .. } = evidence;
-        let untested = |reason: &str| unknown(format!("{reason}, so nothing was tested"));
-        if !burst.records.iter().any(|record| record.answer.is_completed()) {
-            return untested("no buyer got a ticket");
-        }
+/// `checks` has the round's invariants.
+pub(super) fn check(evidence: &Evidence, contention: Contention, checks: &Checks) -> RaceCheck {
+    use {CheckId as Id, Subject::*, Verdict::*};
+    let says = |verdict, detail: &str| (verdict, detail.to_owned());
+    let has_sold_out = evidence.burst.requests().any(|request| request.answer.is_sold_out());
 
-        let event_of = |record: &Record| record.index % plan.events;
-        let buyer_of = |record: &Record| record.index;
-        match self {
-            Self::Buyers if has_overlap(&burst.records, event_of) => {
-                pass("buyers of one event sent their requests at the same time".into())
-            }
-            Self::Buyers => untested("no two buyers of one event overlapped"),
-            Self::Clicks if has_overlap(&burst.records, buyer_of) => {
-                pass("buyers sent their clicks at the same time".into())
-            }
-            Self::Clicks => untested("no buyer's clicks overlapped"),
-            Self::Repeats => pass("buyers have paid".into()),
-            Self::PausedHolder { was_overtaken } => {
-                // A late write either oversells, or is rejected for its stale fencing token.
-                let mut audits = evidence.audits.iter().flatten();
-                let has_late_write = audits.any(|audit| audit.oversold + audit.stale_tokens_rejected > 0);
-                if was_overtaken && has_late_write {
-                    pass("the paused holder wrote after its successor".into())
-                } else {
-                    untested("the paused holder did not write after its successor")
-                }
-            }
+    let last_seat = if contention.last_seats > 0 {
+        says(Pass, "buyers competed for a last seat")
+    } else if !has_sold_out && evidence.increase(|audit| audit.oversold) == 0 {
+        says(Untested, "there were seats for all served buyers")
+    } else {
+        says(Untested, "no two buyers wanted a last seat at the same moment")
+    };
+    let double_click = match contention.double_clicks {
+        0 => says(Untested, "no buyer's clicks overlapped"),
+        _ => says(Pass, "buyers sent their clicks at the same time"),
+    };
+
+    let (id, subject, (verdict, detail)) = match &evidence.race {
+        Race::LastSeat => (Id::Race, Seats, last_seat),
+        Race::DoubleClick => (Id::Race, Money, double_click),
+        Race::Scripted if contention.double_clicks > 0 => (Id::Race, Both, double_click),
+        Race::Scripted => (Id::Race, Both, last_seat),
+        // Buyers cannot observe these races. A round without a sale is unknown anyway.
+        Race::LostUpdate => (Id::Race, Seats, says(Pass, "buyers have bought")),
+        Race::DuplicatePayment | Race::LostReply => (Id::Race, Money, says(Pass, "buyers have paid")),
+        Race::PausedHolder { was_overtaken } => {
+            // A late write either oversells, or is rejected for its stale fencing token.
+            let late_writes = evidence.increase(|audit| audit.oversold + audit.stale_tokens_rejected);
+            let result = if *was_overtaken && late_writes > 0 {
+                says(Pass, "the paused holder wrote after its successor")
+            } else {
+                says(Unknown, "the paused holder did not write after its successor, so nothing was tested")
+            };
+            (Id::Race, Seats, result)
         }
-    }
+        Race::Election(timeline) => match election::check(&evidence.burst.records, timeline) {
+            Err(why) => (Id::Election, Seats, says(Unknown, why)),
+            Ok(description) => (Id::Election, Seats, (Pass, description)),
+        },
+        Race::HeldLock(observed) => (Id::HeldLock, Seats, lock_survival::check(evidence, observed, checks)),
+    };
+    RaceCheck { id, subject, verdict, detail }
 }
 
-/// Whether two requests of the same group were in flight at the same time. Requests that the shop may not
-/// have processed, such as those that got 503, are ignored.
-fn has_overlap(records: &[Record], group_of: impl Fn(&Record) -> u32) -> bool {
-    let was_processed = |record: &&Record| matches!(record.answer.status, Some(201 | 202 | 402 | 409));
-    let mut records: Vec<_> = records.iter().filter(was_processed).collect();
-    records.sort_by(|a, b| a.sent_ms.total_cmp(&b.sent_ms));
-
-    // Until the first overlap, the last request of a group is also the one that ends last.
-    let mut end_ms_by_group = BTreeMap::new();
-    for record in records {
-        let previous_end_ms = end_ms_by_group.insert(group_of(record), record.responded_ms());
-        if previous_end_ms.is_some_and(|end_ms| record.sent_ms < end_ms) {
-            return true;
-        }
+impl RaceCheck {
+    /// Returns the entry for the round's `checks`. There is none if the buyers merely did not compete.
+    pub(super) fn to_check(&self) -> Option<(CheckId, Invariant)> {
+        let verdict = match self.verdict {
+            Verdict::Pass => Outcome::Pass,
+            Verdict::Fail => Outcome::Fail,
+            Verdict::Untested if self.id == CheckId::Race => return None,
+            _ => Outcome::Unknown,
+        };
+        Some((self.id.clone(), Invariant { verdict, detail: self.detail.clone() }))
     }
-    false
 }

@@ -1,34 +1,36 @@
-//! Formats the human-readable reason for a round's or a strategy's verdict.
+//! Formats the human-readable reason for a round's or a side's verdict.
 
-use ticketing_types::audit::Verdict;
+use ticketing_types::audit::{InvariantId, Verdict as Outcome};
 use ticketing_types::plural;
 
-use super::HELD_LOCK;
+use super::race::RaceCheck;
+use super::{CheckId, Verdict};
+use crate::RoundReport;
 use crate::stats::median;
-use crate::{RoundReport, StrategyVerdict};
 
-/// Explains a round's verdict, either by the checks that did not pass or by the round's counts.
-pub(super) fn round_reason(report: &RoundReport) -> String {
-    // A violation of I9 (no unexpected server errors) can make a round unknown instead of failed.
-    let has_server_errors = report.checks.get("I9").is_some_and(|check| check.verdict == Verdict::Fail);
+/// Explains a round's verdict: by its race, by the checks that did not pass, or by its counts.
+pub(super) fn round_reason(report: &RoundReport, race: &RaceCheck) -> String {
+    let has_server_errors = report.outcome_of(InvariantId::I9) == Some(Outcome::Fail);
     match report.verdict {
-        StrategyVerdict::Fail => describe_checks(report, Verdict::Fail),
-        StrategyVerdict::Unknown if has_server_errors => describe_checks(report, Verdict::Fail),
-        StrategyVerdict::Unknown => describe_checks(report, Verdict::Unknown),
+        verdict if verdict == race.verdict && race.id == CheckId::HeldLock => race.detail.clone(),
+        Verdict::Untested if race.verdict == Verdict::Untested => race.detail.clone(),
+        Verdict::Fail => describe_checks(report, Outcome::Fail),
+        Verdict::Unknown if has_server_errors => describe_checks(report, Outcome::Fail),
+        Verdict::Unknown => describe_checks(report, Outcome::Unknown),
         // An incomplete audit has no reliable counts.
-        StrategyVerdict::RaceReproduced if !report.is_counted() => describe_checks(report, Verdict::Fail),
+        Verdict::Damage if !report.is_counted() => describe_checks(report, Outcome::Fail),
         _ => describe_counts(report),
     }
 }
 
 /// Describes the checks with this verdict. Checks with identical details, as after a missing audit, are
 /// grouped.
-fn describe_checks(report: &RoundReport, verdict: Verdict) -> String {
+fn describe_checks(report: &RoundReport, verdict: Outcome) -> String {
     let mut groups: Vec<(String, &str)> = Vec::new();
     for (name, check) in report.checks.iter().filter(|(_, check)| check.verdict == verdict) {
         match groups.iter_mut().find(|(_, detail)| *detail == check.detail) {
             Some((names, _)) => *names += &format!(", {name}"),
-            None => groups.push((name.clone(), &check.detail)),
+            None => groups.push((name.to_string(), &check.detail)),
         }
     }
     groups.iter().map(|(names, detail)| format!("{names}: {detail}")).collect::<Vec<_>>().join("; ")
@@ -61,8 +63,8 @@ fn describe_counts(report: &RoundReport) -> String {
     let has_anomalies = anomalies.iter().any(|&(count, ..)| count > 0);
     if !has_anomalies {
         parts.push("nothing oversold, no buyer charged twice".into());
-        if report.verdict == StrategyVerdict::RaceReproduced {
-            let failed_checks = describe_checks(report, Verdict::Fail);
+        if report.verdict == Verdict::Damage {
+            let failed_checks = describe_checks(report, Outcome::Fail);
             parts.push(format!("but the race left wrong records ({failed_checks})"));
         }
     }
@@ -72,20 +74,21 @@ fn describe_counts(report: &RoundReport) -> String {
     parts.join(", ")
 }
 
-/// Explains a strategy's verdict, which is the worst one of its rounds.
-pub(super) fn strategy_reason(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
-    // A single round's own reason says more than a summary would.
-    if let [round] = rounds
-        && (verdict == StrategyVerdict::RaceReproduced || round.checks.contains_key(HELD_LOCK))
+/// Explains why these rounds of a side have this verdict together.
+pub(super) fn side_reason(verdict: Verdict, rounds: &[RoundReport]) -> String {
+    // Here the first round's own reason says more than a summary would.
+    let first = &rounds[0];
+    let has_raced = rounds.iter().any(|round| round.protections.has_raced);
+    if (rounds.len() == 1 && (verdict == Verdict::Damage || first.checks.contains_key(&CheckId::HeldLock)))
+        || (verdict == Verdict::Untested && !has_raced)
     {
-        return round.reason.clone();
+        return first.reason.clone();
     }
 
     let all_rounds = plural(rounds.len(), "round");
     let unserved = describe_unserved(rounds);
     match verdict {
-        StrategyVerdict::Fail | StrategyVerdict::Unknown => describe_first_round_with(verdict, rounds),
-        StrategyVerdict::RaceReproduced => {
+        Verdict::Damage => {
             let mut parts = describe_anomalies(rounds);
             if parts.is_empty() {
                 return describe_first_round_with(verdict, rounds);
@@ -93,24 +96,22 @@ pub(super) fn strategy_reason(verdict: StrategyVerdict, rounds: &[RoundReport]) 
             parts.extend(unserved);
             parts.join(", ")
         }
-        StrategyVerdict::RaceNotReproduced => match unserved {
+        Verdict::Untested => match unserved {
             Some(unserved) => format!("no damage, which these settings do not guarantee; but {unserved}"),
             None => format!("nothing went wrong in {all_rounds}, but these settings do not guarantee that"),
         },
-        StrategyVerdict::Pass => match unserved {
+        Verdict::Pass => match unserved {
             Some(unserved) => format!("all invariants held, but {unserved}"),
             None => format!("all invariants held in {} of {all_rounds}", rounds.len()),
         },
-        StrategyVerdict::Skipped => String::new(),
+        _ => describe_first_round_with(verdict, rounds),
     }
 }
 
 /// Returns the seed and the reason of the first round that has this verdict.
-fn describe_first_round_with(verdict: StrategyVerdict, rounds: &[RoundReport]) -> String {
-    match rounds.iter().find(|round| round.verdict == verdict) {
-        Some(round) => format!("seed {}: {}", round.seed, round.reason),
-        None => String::new(),
-    }
+fn describe_first_round_with(verdict: Verdict, rounds: &[RoundReport]) -> String {
+    let round = rounds.iter().find(|round| round.verdict == verdict).unwrap_or(&rounds[0]);
+    format!("seed {}: {}", round.seed, round.reason)
 }
 
 /// Says how often seats were oversold or cards charged twice: `oversold in 2 of 3 rounds (median 7)`.

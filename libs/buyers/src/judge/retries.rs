@@ -7,35 +7,36 @@
 //! charge to a retry.
 
 use ticketing_types::audit::Invariant;
+use ticketing_types::audit::InvariantId::{I3, I4, I11};
 use ticketing_types::plural;
 
-use super::checks::unknown;
-use super::promises::lock_is_enough;
-use crate::Evidence;
+use super::checks::{CheckId, unknown};
+use super::guarantees::lock_is_enough;
+use crate::{Evidence, Race};
 
-/// Whether the round was meant to test the lock, but retries caused all of its wrong charges.
+/// Whether the round was meant to test a lock, but retries caused all of its extra charges.
+pub(super) fn explain_all_charges(evidence: &Evidence) -> bool {
+    matches!(evidence.race, Race::DoubleClick | Race::DuplicatePayment)
+        && evidence.audits().any(|audit| audit.charged_by_retries > 0)
+        && evidence.audits().all(|audit| audit.double_charged <= audit.charged_by_retries)
+}
+
+/// Whether only the lock should have protected the money, but retries caused all wrong charges.
 pub(super) fn have_invalidated_round(evidence: &Evidence) -> bool {
-    let audits = || evidence.audits.iter().flatten();
-    let has_retries = audits().any(|audit| audit.charged_by_retries > 0);
-    let has_other_damage = audits().any(|audit| {
-        audit.double_charged > audit.charged_by_retries
-            || audit.charged_without_ticket > 0
-            || audit.ticket_without_charge > 0
-    });
-    lock_is_enough(evidence) && has_retries && !has_other_damage
+    let other_damage = evidence.increase(|audit| audit.charged_without_ticket + audit.ticket_without_charge);
+    lock_is_enough(evidence) && explain_all_charges(evidence) && other_damage == 0
 }
 
 /// Whether a second charge of one payment makes this check fail.
-pub(super) fn can_fail_check(check: &str) -> bool {
-    // I3: one charge per purchase. I4: one charge per buyer and key. I11: the services' records agree.
-    matches!(check, "I3" | "I4" | "I11")
+pub(super) fn can_fail_check(id: &CheckId) -> bool {
+    matches!(id, CheckId::Invariant(I3 | I4 | I11))
 }
 
 /// Returns the *unknown* result that explains why the round could not test the lock.
-pub(super) fn check(extra_charges: i64) -> Invariant {
+pub(super) fn check(evidence: &Evidence) -> Invariant {
     unknown(format!(
         "the payment gateway's responses were late or lost, so billing retried with a fresh key and made {}, \
          which no lock can prevent",
-        plural(extra_charges, "extra charge")
+        plural(evidence.increase(|audit| audit.charged_by_retries), "extra charge")
     ))
 }

@@ -3,21 +3,29 @@
 //! Most tests start from [`correct_round`] and change one thing. They name invariants as the audit does: I2
 //! forbids overselling, and I3 and I4 forbid double charges. `docs/reference/api.md` lists them all.
 
+mod contention;
+mod earlier_sales;
 mod election;
 mod generated;
+mod lock_alone;
 mod lock_survival;
 mod reasons;
 mod retries;
+mod run;
 
 use std::time::Duration;
 
-use ticketing_types::audit::{PurchaseCounts, Verdict};
+use ticketing_types::audit::InvariantId::{self, *};
+use ticketing_types::audit::{AuditReport, Invariant, PurchaseCounts, Verdict as Outcome};
 use ticketing_types::checkout::PurchaseTimings;
-use ticketing_types::{ChargeStrategy, PaymentKey};
+use ticketing_types::{ChargeStrategy, PaymentKey, Strategy};
 
 use super::checks::{AUDITED, fail};
 use super::*;
-use crate::{Burst, Kept, LockUse, Plan, PurchaseResponse, RunId, StormPlan};
+use crate::{
+    AuditedEvent, Baseline, Burst, Evidence, Kept, LockTimings, LockUse, Plan, PurchaseResponse, Race,
+    Record, RoundReport, RunId, SideReport, StormPlan,
+};
 
 /// Returns a response with this status and error slug. A 503 has `Retry-After`, as in a correct shop.
 fn answer(status: u16, slug: Option<&str>) -> PurchaseResponse {
@@ -31,7 +39,7 @@ fn answer(status: u16, slug: Option<&str>) -> PurchaseResponse {
 
 /// Returns an audit of the plan's first event, in which every invariant passes whatever `sold` is.
 fn audit(plan: &Plan, sold: i64) -> AuditReport {
-    let passed = || Invariant { verdict: Verdict::Pass, detail: "kept".into() };
+    let passed = || Invariant { verdict: Outcome::Pass, detail: "kept".into() };
     AuditReport {
         event_id: plan.event_id(0),
         capacity: i64::from(plan.capacity),
@@ -48,8 +56,8 @@ fn audit(plan: &Plan, sold: i64) -> AuditReport {
         ticket_without_charge: 0,
         returned: 0,
         stale_tokens_rejected: 0,
-        invariants: AUDITED.into_iter().map(|name| (name.to_owned(), passed())).collect(),
-        verdict: Verdict::Pass,
+        invariants: AUDITED.into_iter().map(|name| (name, passed())).collect(),
+        verdict: Outcome::Pass,
     }
 }
 
@@ -64,29 +72,47 @@ fn correct_round(strategy: Strategy) -> Evidence {
             Record::new(&plan.burst_order(buyer), 0, Duration::ZERO, latency, answer)
         })
         .collect();
+    let mut burst = Burst::of(records);
+    burst.wall = Duration::from_millis(100);
+    let price = Some(LockTimings { waiting: 3.0, holding: 2.0, releasing: 1.0 });
     Evidence {
-        burst: Burst { wall: Duration::from_millis(100), ..Burst::of(records) },
-        storm: Vec::new(),
         at_rest: true,
-        lock_use: LockUse::default(),
-        lock_price: Some(LockTimings { waiting: 3.0, holding: 2.0, releasing: 1.0 }),
-        audits: Some(vec![audit(&plan, 2)]),
-        storm_audit: None,
+        lock_use: LockUse { price, ..LockUse::default() },
+        events: new_events([audit(&plan, 2)]),
         kept: Kept { seen: 2, ..Kept::default() },
-        plan,
+        ..Evidence::new(&plan, Race::LastSeat, burst)
     }
 }
 
+fn new_events(audits: impl IntoIterator<Item = AuditReport>) -> Option<Vec<AuditedEvent>> {
+    Some(audits.into_iter().map(|after| AuditedEvent { before: Baseline::New, after }).collect())
+}
+
+fn first_audit(evidence: &mut Evidence) -> &mut AuditReport {
+    &mut evidence.events.as_mut().expect("an audit")[0].after
+}
+
 /// Marks an invariant as failed in the first event's audit.
-fn violate_invariant(evidence: &mut Evidence, name: &str) {
-    let audits = evidence.audits.as_mut().expect("an audit");
-    audits[0].invariants.insert(name.into(), fail("broken".into()));
+fn violate_invariant(evidence: &mut Evidence, id: InvariantId) {
+    first_audit(evidence).invariants.insert(id, fail("broken".into()));
+}
+
+/// Judges a side that has these rounds, and no control.
+fn side(rounds: Vec<RoundReport>) -> SideReport {
+    let side = Side { setting: "raft", strategy: Strategy::Raft, rounds, unavailable: None };
+    sides(vec![side], None).remove(0)
+}
+
+/// Returns the exit status of a run that has only these sides, each as a part of its own.
+fn exit_status(sides: &[SideReport]) -> u8 {
+    let part = |sides| Part { name: String::new(), summary: String::new(), sides, thresholds: Vec::new() };
+    run(Run { parts: sides.chunks(1).map(part).collect(), ..Run::default() }).exit_status
 }
 
 #[test]
 fn a_round_in_which_everything_holds_passes() {
     let report = round(&correct_round(Strategy::Raft));
-    assert_eq!(report.verdict, StrategyVerdict::Pass, "{}", report.reason);
+    assert_eq!(report.verdict, Verdict::Pass, "{}", report.reason);
     assert_eq!(report.sold, 2);
     assert_eq!(report.oversold, 0);
     assert_eq!(report.undersold, 0);
@@ -97,8 +123,8 @@ fn a_round_in_which_everything_holds_passes() {
 
 #[test]
 fn a_strategy_without_guarantees_never_passes() {
-    for strategy in [Strategy::None, Strategy::Process, Strategy::RaftUnfenced] {
-        assert_eq!(round(&correct_round(strategy)).verdict, StrategyVerdict::RaceNotReproduced);
+    for strategy in [Strategy::None, Strategy::Process, Strategy::RaftEarly, Strategy::Redis] {
+        assert_eq!(round(&correct_round(strategy)).verdict, Verdict::Untested);
     }
 }
 
@@ -106,20 +132,20 @@ fn a_strategy_without_guarantees_never_passes() {
 fn a_violated_invariant_fails_only_strategies_that_guarantee_it() {
     for name in AUDITED {
         let mut guarded = correct_round(Strategy::Raft);
-        violate_invariant(&mut guarded, name);
+        violate_invariant(&mut guarded, name.clone());
         let report = round(&guarded);
-        assert_eq!(report.verdict, StrategyVerdict::Fail, "{name}");
-        assert!(report.reason.contains(name), "{}", report.reason);
+        assert_eq!(report.verdict, Verdict::Fail, "{name}");
+        assert!(report.reason.contains(&name.to_string()), "{}", report.reason);
 
         let mut unguarded = correct_round(Strategy::None);
-        violate_invariant(&mut unguarded, name);
-        assert_eq!(round(&unguarded).verdict, StrategyVerdict::RaceReproduced, "{name}");
+        violate_invariant(&mut unguarded, name.clone());
+        assert_eq!(round(&unguarded).verdict, Verdict::Damage, "{name}");
     }
 }
 
 #[test]
 fn with_fresh_payment_keys_a_lock_guarantees_the_stock_but_not_the_charges() {
-    let verdict_if_violated = |name: Option<&str>| {
+    let verdict_if_violated = |name: Option<InvariantId>| {
         let mut evidence = correct_round(Strategy::Raft);
         evidence.plan.payment_key = Some(PaymentKey::Fresh);
         if let Some(name) = name {
@@ -128,46 +154,47 @@ fn with_fresh_payment_keys_a_lock_guarantees_the_stock_but_not_the_charges() {
         round(&evidence).verdict
     };
 
-    assert_eq!(verdict_if_violated(None), StrategyVerdict::RaceNotReproduced);
-    assert_eq!(verdict_if_violated(Some("I3")), StrategyVerdict::RaceReproduced);
-    assert_eq!(verdict_if_violated(Some("I2")), StrategyVerdict::Fail);
+    assert_eq!(verdict_if_violated(None), Verdict::Untested);
+    assert_eq!(verdict_if_violated(Some(I3)), Verdict::Damage);
+    assert_eq!(verdict_if_violated(Some(I2)), Verdict::Fail);
 }
 
 #[test]
 fn the_events_of_a_round_are_judged_together() {
     let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.events = 2;
-    let second = AuditReport { undersold: 1, ..audit(&evidence.plan, 1) };
-    evidence.audits.as_mut().expect("an audit").push(second);
+    let second =
+        AuditReport { event_id: evidence.plan.event_id(1), undersold: 1, ..audit(&evidence.plan, 1) };
+    evidence.events.as_mut().expect("an audit").extend(new_events([second]).unwrap());
 
     let report = round(&evidence);
     assert_eq!(report.sold, 3);
     assert_eq!(report.capacity, 4);
     assert_eq!(report.undersold, 1);
-    assert_eq!(report.verdict, StrategyVerdict::Pass);
+    assert_eq!(report.verdict, Verdict::Pass);
 
     // A violation in the second event alone fails the round.
-    let audits = evidence.audits.as_mut().expect("two audits");
-    audits[1].invariants.insert("I10".into(), fail("a seat left".into()));
-    assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
+    let events = evidence.events.as_mut().expect("two audits");
+    events[1].after.invariants.insert(I10, fail("a seat left".into()));
+    assert_eq!(round(&evidence).verdict, Verdict::Fail);
 }
 
 #[test]
 fn what_cannot_be_read_is_unknown() {
     let mut no_audit = correct_round(Strategy::Raft);
-    no_audit.audits = None;
-    assert_eq!(round(&no_audit).verdict, StrategyVerdict::Unknown);
+    no_audit.events = None;
+    assert_eq!(round(&no_audit).verdict, Verdict::Unknown);
 
     let mut still_pending = correct_round(Strategy::Raft);
     still_pending.at_rest = false;
 
     let report = round(&still_pending);
-    assert_eq!(report.verdict, StrategyVerdict::Unknown);
-    assert_eq!(report.checks["I6"].verdict, Verdict::Unknown);
+    assert_eq!(report.verdict, Verdict::Unknown);
+    assert_eq!(report.checks[&I6.into()].verdict, Outcome::Unknown);
 
     let mut unreadable_purchase = correct_round(Strategy::Raft);
     unreadable_purchase.kept.unreadable = 1;
-    assert_eq!(round(&unreadable_purchase).verdict, StrategyVerdict::Unknown);
+    assert_eq!(round(&unreadable_purchase).verdict, Verdict::Unknown);
 }
 
 #[test]
@@ -176,7 +203,7 @@ fn a_completed_purchase_that_disappears_fails() {
     evidence.kept.lost.push("p-1 is unknown".into());
 
     let report = round(&evidence);
-    assert_eq!(report.verdict, StrategyVerdict::Fail);
+    assert_eq!(report.verdict, Verdict::Fail);
     assert!(report.reason.contains("p-1"), "{}", report.reason);
 }
 
@@ -189,11 +216,11 @@ fn contention_may_cause_503_but_not_500() {
     };
 
     let busy = round_with_response(Strategy::Raft, answer(503, Some("lock-wait-timeout")));
-    assert_eq!(busy.verdict, StrategyVerdict::Pass, "{}", busy.reason);
-    assert_eq!(round_with_response(Strategy::Raft, answer(500, None)).verdict, StrategyVerdict::Fail);
-    assert_eq!(round_with_response(Strategy::None, answer(500, None)).verdict, StrategyVerdict::Unknown);
+    assert_eq!(busy.verdict, Verdict::Pass, "{}", busy.reason);
+    assert_eq!(round_with_response(Strategy::Raft, answer(500, None)).verdict, Verdict::Fail);
+    assert_eq!(round_with_response(Strategy::None, answer(500, None)).verdict, Verdict::Unknown);
     let no_response = PurchaseResponse::default();
-    assert_eq!(round_with_response(Strategy::Raft, no_response).verdict, StrategyVerdict::Unknown);
+    assert_eq!(round_with_response(Strategy::Raft, no_response).verdict, Verdict::Unknown);
 }
 
 #[test]
@@ -202,15 +229,15 @@ fn the_audit_of_the_storm_alone_can_fail_a_round_or_leave_it_unknown() {
     evidence.plan.storm = Some(StormPlan { triples: 1, lost_replies: 0 });
     let order = evidence.plan.triple_order(0);
     evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, answer(201, None))];
-    assert_eq!(round(&evidence).checks["I3"].verdict, Verdict::Unknown, "the storm has no audit");
+    assert_eq!(round(&evidence).checks[&I3.into()].verdict, Outcome::Unknown, "the storm has no audit");
 
     let mut storm_audit = audit(&evidence.plan, 1);
-    storm_audit.invariants.insert("I3".into(), fail("charged twice".into()));
+    storm_audit.invariants.insert(I3, fail("charged twice".into()));
     evidence.storm_audit = Some(storm_audit);
 
     let report = round(&evidence);
-    assert_eq!(report.checks["I3"].detail, "retry storm: charged twice");
-    assert_eq!(report.verdict, StrategyVerdict::Fail);
+    assert_eq!(report.checks[&I3.into()].detail, "retry storm: charged twice");
+    assert_eq!(report.verdict, Verdict::Fail);
 }
 
 #[test]
@@ -221,7 +248,7 @@ fn the_storm_is_judged_with_the_burst() {
     evidence.storm = vec![Record::new(&order, 0, Duration::ZERO, Duration::ZERO, answer(201, None))];
     let mut storm_audit = audit(&evidence.plan, 1);
     evidence.storm_audit = Some(storm_audit.clone());
-    assert_eq!(round(&evidence).verdict, StrategyVerdict::Pass);
+    assert_eq!(round(&evidence).verdict, Verdict::Pass);
 
     // The same idempotency key yields a second purchase and a second charge.
     let mut second = answer(201, None);
@@ -235,42 +262,39 @@ fn the_storm_is_judged_with_the_burst() {
     let storm = report.storm.as_ref().expect("a storm");
     assert_eq!(storm.double_charged, 1);
     assert_eq!(storm.wrong_duplicates, 1);
-    assert_eq!(report.checks[ONE_ANSWER_PER_KEY].verdict, Verdict::Fail);
-    assert_eq!(report.verdict, StrategyVerdict::Fail);
+    assert_eq!(report.checks[&CheckId::OneAnswerPerKey].verdict, Outcome::Fail);
+    assert_eq!(report.verdict, Verdict::Fail);
 }
 
 #[test]
 fn a_second_result_for_a_double_click_fails_although_the_audit_is_clean() {
     let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.clicks = 2;
-    assert_eq!(round(&evidence).verdict, StrategyVerdict::Pass);
+    assert_eq!(round(&evidence).verdict, Verdict::Pass);
 
     let second_result = evidence.burst.records[0].clone();
     evidence.burst.records.push(second_result);
-    assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
+    assert_eq!(round(&evidence).verdict, Verdict::Fail);
 }
 
 #[test]
 fn a_strategy_is_as_good_as_its_worst_round() {
     let passing_round = || round(&correct_round(Strategy::Raft));
     let mut no_audit = correct_round(Strategy::Raft);
-    no_audit.audits = None;
+    no_audit.events = None;
 
-    let report = strategy(Strategy::Raft, vec![passing_round(), round(&no_audit), passing_round()]);
-    assert_eq!(report.verdict, StrategyVerdict::Unknown);
+    let report = side(vec![passing_round(), round(&no_audit), passing_round()]);
+    assert_eq!(report.verdict, Verdict::Unknown);
     assert_eq!(report.medians.purchases_per_s, 40.0);
     assert_eq!(report.medians.lock_price.map(|price| price.waiting), Some(3.0));
-    assert_eq!(
-        strategy(Strategy::Raft, vec![passing_round(), passing_round()]).verdict,
-        StrategyVerdict::Pass
-    );
-    assert_eq!(strategy(Strategy::Raft, vec![]).verdict, StrategyVerdict::Skipped);
+    assert_eq!(side(vec![passing_round(), passing_round()]).verdict, Verdict::Pass);
+    assert_eq!(side(vec![]).verdict, Verdict::Skipped);
 }
 
 #[test]
 fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop() {
     let mut queued = correct_round(Strategy::Raft);
-    assert_eq!(strategy(Strategy::Raft, vec![round(&queued)]).medians.admission_wait_ms, None);
+    assert_eq!(side(vec![round(&queued)]).medians.admission_wait_ms, None);
 
     for (record, ms) in queued.burst.records.iter_mut().zip([100.0, 300.0]) {
         record.answer.timings = Some(PurchaseTimings { admission_wait_ms: Some(ms), ..Default::default() });
@@ -282,7 +306,7 @@ fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop()
     replay.answer.replayed = true;
     queued.burst.add(replay);
 
-    let report = strategy(Strategy::Raft, vec![round(&queued)]);
+    let report = side(vec![round(&queued)]);
     assert_eq!(report.medians.admission_wait_ms, Some(200.0));
     assert_eq!(report.rounds[0].lock_wait_ms.max, 0.0);
 }
@@ -290,44 +314,20 @@ fn the_admission_wait_is_the_mean_of_the_tickets_and_unknown_for_an_older_shop()
 #[test]
 fn one_round_without_damage_does_not_hide_a_race() {
     let mut oversold = correct_round(Strategy::None);
-    violate_invariant(&mut oversold, "I2");
+    violate_invariant(&mut oversold, I2);
 
-    let report = strategy(Strategy::None, vec![round(&oversold), round(&correct_round(Strategy::None))]);
-    assert_eq!(report.verdict, StrategyVerdict::RaceReproduced);
-    assert_eq!(serde_json::to_value(report.verdict).expect("a string"), "race reproduced");
-}
-
-#[test]
-fn the_exit_status_reflects_the_worst_verdict() {
-    use StrategyVerdict::{Fail, Pass, RaceReproduced, Skipped, Unknown};
-
-    struct Case {
-        verdicts: &'static [StrategyVerdict],
-        threshold_missed: bool,
-        expected: u8,
-    }
-    let cases = [
-        Case { verdicts: &[Pass, RaceReproduced, Skipped], threshold_missed: false, expected: 0 },
-        Case { verdicts: &[Pass, Unknown, Fail], threshold_missed: true, expected: 1 },
-        Case { verdicts: &[Pass, Unknown], threshold_missed: true, expected: 2 },
-        Case { verdicts: &[Skipped], threshold_missed: false, expected: 3 },
-        Case { verdicts: &[Pass], threshold_missed: true, expected: 4 },
-    ];
-
-    let report_with = |verdict| StrategyReport { verdict, ..StrategyReport::skipped(Strategy::Raft, "") };
-    for Case { verdicts, threshold_missed, expected } in cases {
-        let reports: Vec<_> = verdicts.iter().copied().map(report_with).collect();
-        assert_eq!(exit_status(&reports, threshold_missed), expected, "{verdicts:?}");
-    }
+    let report = side(vec![round(&oversold), round(&correct_round(Strategy::None))]);
+    assert_eq!(report.verdict, Verdict::Damage);
+    assert_eq!(serde_json::to_value(report).expect("JSON")["verdict"], "race reproduced");
 }
 
 #[test]
 fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
     let mut unguarded = correct_round(Strategy::None);
-    violate_invariant(&mut unguarded, "I2");
-    unguarded.audits.as_mut().expect("an audit")[0].oversold = 2;
+    violate_invariant(&mut unguarded, I2);
+    first_audit(&mut unguarded).oversold = 2;
 
-    let report = strategy(Strategy::None, vec![round(&unguarded)]);
+    let report = side(vec![round(&unguarded)]);
     assert_eq!(report.reason, "sold 2 of 2, 2 oversold");
 }
 
@@ -335,8 +335,8 @@ fn the_verdict_on_rounds_without_a_retry_storm_does_not_name_one() {
 fn one_double_charge_is_singular() {
     for (count, expected_suffix) in [(1, ", 1 extra charge"), (2, ", 2 extra charges")] {
         let mut unguarded = correct_round(Strategy::None);
-        violate_invariant(&mut unguarded, "I3");
-        unguarded.audits.as_mut().expect("an audit")[0].double_charged = count;
+        violate_invariant(&mut unguarded, I3);
+        first_audit(&mut unguarded).double_charged = count;
         let reason = round(&unguarded).reason;
         assert!(reason.ends_with(expected_suffix), "{reason}");
     }
@@ -363,28 +363,28 @@ fn a_retry_resolves_a_lost_response_and_counts_as_the_same_buyer() {
     evidence.burst.records.push(retry);
 
     let report = round(&evidence);
-    assert_eq!(report.verdict, StrategyVerdict::Pass);
+    assert_eq!(report.verdict, Verdict::Pass);
     assert_eq!(report.buyers, 4);
     assert_eq!(report.latency_ms.max, 54.0, "the retry is sent after 50 ms, and takes 4 ms");
 }
 
 #[test]
 fn the_strategy_guarantees_the_seats_and_the_charge_strategy_the_charges() {
-    use StrategyVerdict::{Fail, RaceReproduced};
+    use Verdict::{Damage, Fail};
 
     // The strategy, the charge strategy, the violated invariant, and the expected verdict.
     let cases = [
-        (Strategy::None, ChargeStrategy::Raft, "I2", RaceReproduced),
-        (Strategy::None, ChargeStrategy::Raft, "I4", Fail),
-        (Strategy::None, ChargeStrategy::Raft, "I11", Fail),
-        (Strategy::Raft, ChargeStrategy::None, "I2", Fail),
-        (Strategy::Raft, ChargeStrategy::None, "I4", RaceReproduced),
+        (Strategy::None, ChargeStrategy::Raft, I2, Damage),
+        (Strategy::None, ChargeStrategy::Raft, I4, Fail),
+        (Strategy::None, ChargeStrategy::Raft, I11, Fail),
+        (Strategy::Raft, ChargeStrategy::None, I2, Fail),
+        (Strategy::Raft, ChargeStrategy::None, I4, Damage),
     ];
     for (strategy, charge_strategy, violated, expected) in cases {
         let mut evidence = correct_round(strategy);
-        // The judge takes the charge strategy from the first sale, not from the plan.
+        // The judge takes the charge strategy from the sales, not from the plan.
         evidence.burst.records[0].answer.charge_strategy = Some(charge_strategy);
-        violate_invariant(&mut evidence, violated);
+        violate_invariant(&mut evidence, violated.clone());
         assert_eq!(round(&evidence).verdict, expected, "{strategy}, {charge_strategy}, {violated}");
     }
 }
@@ -393,11 +393,11 @@ fn the_strategy_guarantees_the_seats_and_the_charge_strategy_the_charges() {
 fn the_lock_must_stop_a_duplicate_request_unless_billing_restarted() {
     let mut evidence = correct_round(Strategy::Raft);
     evidence.plan.payment_key = Some(PaymentKey::Fresh);
-    evidence.plan.fault = "checkout.payment-request=duplicate".parse().ok();
-    violate_invariant(&mut evidence, "I4");
-    assert_eq!(round(&evidence).verdict, StrategyVerdict::Fail);
+    evidence.race = Race::DuplicatePayment;
+    violate_invariant(&mut evidence, I4);
+    assert_eq!(round(&evidence).verdict, Verdict::Fail);
 
     // A restart loses the payment gateway's responses, and no lock prevents the resulting charges.
     evidence.lock_use.billing_restarted = true;
-    assert_eq!(round(&evidence).verdict, StrategyVerdict::RaceReproduced);
+    assert_eq!(round(&evidence).verdict, Verdict::Damage);
 }

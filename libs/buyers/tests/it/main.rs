@@ -8,7 +8,7 @@ mod toy;
 
 use std::time::{Duration, Instant};
 
-use buyers::{Plan, Progress, RoundReport, RunId, Shop, StormPlan, StrategyVerdict, round};
+use buyers::{Plan, Progress, RoundReport, RunId, Shop, StormPlan, Verdict, round};
 use ticketing_types::Strategy;
 use toy::{Defect, LINE_UP_TIMEOUT, ToyShop};
 
@@ -43,7 +43,7 @@ async fn run_round(strategy: Strategy, defect: Option<Defect>) -> (RoundReport, 
 async fn a_correct_shop_passes() {
     let (report, progress) = run_round(Strategy::Raft, None).await;
 
-    assert_eq!(report.verdict, StrategyVerdict::Pass, "{}", report.reason);
+    assert_eq!(report.verdict, Verdict::Pass, "{}", report.reason);
     assert_eq!(report.sold, i64::from(SEATS));
     assert_eq!(report.oversold, 0);
     assert_eq!(report.double_charged, 0);
@@ -88,7 +88,7 @@ async fn up_to_128_buyers_connect_before_the_burst() {
 async fn a_shop_that_forgets_to_count_oversells() {
     let (report, _) = run_round(Strategy::None, Some(Defect::SellsForever)).await;
 
-    assert_eq!(report.verdict, StrategyVerdict::RaceReproduced);
+    assert_eq!(report.verdict, Verdict::Damage);
     assert_eq!(report.oversold, i64::from(BUYERS - SEATS));
 }
 
@@ -96,7 +96,7 @@ async fn a_shop_that_forgets_to_count_oversells() {
 async fn a_shop_that_forgets_keys_is_caught_in_the_storm() {
     let (report, _) = run_round(Strategy::Raft, Some(Defect::ForgetsKeys)).await;
 
-    assert_eq!(report.verdict, StrategyVerdict::Fail);
+    assert_eq!(report.verdict, Verdict::Fail);
     let storm = report.storm.expect("a storm");
     assert!(storm.wrong_duplicates >= i64::from(TRIPLES * 2), "each triple was sold three times: {storm:?}");
 }
@@ -105,7 +105,7 @@ async fn a_shop_that_forgets_keys_is_caught_in_the_storm() {
 async fn a_shop_that_loses_a_sale_is_caught_by_asking_again() {
     let (report, _) = run_round(Strategy::Raft, Some(Defect::LosesASale)).await;
 
-    assert_eq!(report.verdict, StrategyVerdict::Fail);
+    assert_eq!(report.verdict, Verdict::Fail);
     assert_eq!(report.lost_201, 1);
 }
 

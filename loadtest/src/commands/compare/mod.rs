@@ -14,6 +14,7 @@ mod scripted;
 use std::path::Path;
 
 use anyhow::Context as _;
+use buyers::judge::EXIT_INCOMPLETE;
 use kit_output::{errln, out};
 use service_kit::Machine;
 use ticketing_types::plural;
@@ -21,12 +22,13 @@ use ticketing_types::plural;
 use self::progress_meter::ProgressMeter;
 use self::rounds::Rounds;
 use crate::cli::CompareArgs;
-use crate::evaluation::conclusion::{Conclusion, EXIT_INCOMPLETE};
+use crate::evaluation::conclusion::Conclusion;
 use crate::experiment::Experiment;
 use crate::measurements::build_profiles::Profiles;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 use crate::measurements::surroundings::Surroundings;
 use crate::measurements::timeline::Timeline;
+use crate::report::last_complete::LastComplete;
 use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Colors};
 use crate::target::Target;
@@ -41,22 +43,29 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<u8> {
 
     std::fs::create_dir_all(&args.out)
         .with_context(|| format!("cannot write reports to {}", args.out.display()))?;
-    if let Some(script) = &args.script {
-        return scripted::run(args, script).await;
-    }
+    let files = match &args.script {
+        Some(script) => vec![scripted::report_file(args, script)?],
+        None => report::files(&args.out).into(),
+    };
 
-    let mut reserved = ReservedFiles::reserve(report::files(&args.out).into(), EXIT_INCOMPLETE)?;
-    let status = compare(args, &mut reserved).await;
-    reserved.record_error(status)
+    let last_complete = LastComplete::keep(&files)?;
+    let mut reserved = ReservedFiles::reserve(files, EXIT_INCOMPLETE)?;
+    let conclusion = match &args.script {
+        Some(script) => scripted::compare(args, script, &mut reserved).await,
+        None => compare(args, &mut reserved).await,
+    };
+    let conclusion = reserved.record_error(conclusion)?;
+    last_complete.replace_with(conclusion.verdict);
+    Ok(conclusion.status())
 }
 
 /// Runs the experiments, evaluates them, and writes the reports to the `reserved` files.
-async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Result<u8> {
+async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Result<Conclusion> {
     let target = Target::open(&args.shop).await?;
     let profiles = Profiles::with_shop(target.profile().await);
     let shows_details = args.details || !kit_output::stdout().is_terminal();
     let mut surroundings = Surroundings::default();
-    let run = async |at_start: &_| run_experiments(args, &target, at_start, shows_details).await;
+    let run = run_experiments(args, &target, shows_details);
     let (experiments, timelines) = super::health_probe::watch(&target, &mut surroundings, run).await?;
 
     let comparison = Comparison {
@@ -78,14 +87,13 @@ async fn compare(args: &CompareArgs, reserved: &mut ReservedFiles) -> anyhow::Re
     }
     write_result?;
     print_summary(&comparison, &conclusion, &args.out, shows_details);
-    Ok(conclusion.status())
+    Ok(conclusion)
 }
 
 /// Runs the selected experiments. Returns their reports and the first-round timelines of `LastTickets`.
 async fn run_experiments(
     args: &CompareArgs,
     target: &Target,
-    surroundings: &Surroundings,
     shows_details: bool,
 ) -> anyhow::Result<(Vec<ExperimentReport>, Vec<Timeline>)> {
     let mut experiments = Vec::new();
@@ -98,7 +106,7 @@ async fn run_experiments(
     let meter = ProgressMeter::new(total_rounds);
 
     for &experiment in &args.experiments {
-        let rounds = Rounds { experiment, args, shop: &target.shop, surroundings, meter: &meter };
+        let rounds = Rounds { experiment, args, shop: &target.shop, meter: &meter };
         let (report, first_round_timelines) = rounds.run().await?;
         if shows_details {
             meter.print(&(report::experiment(&report) + "\n"));

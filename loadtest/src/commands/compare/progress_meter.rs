@@ -7,8 +7,6 @@ use buyers::{Phase, Progress, RoundReport};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use kit_output::{errln, out};
 
-use crate::evaluation::conclusion::State;
-
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
 const BAR_TEMPLATE: &str = "{bar:16} {percent:>3}% {wide_msg}";
@@ -75,7 +73,7 @@ impl ProgressMeter {
 
         if self.bar.is_hidden() {
             let seconds = report.wall_ms / 1000.0;
-            let verdict = State::from(report.verdict).name();
+            let verdict = report.verdict.name();
             errln!("{round} {setting:<14} {seconds:5.1} s  {verdict}: {}", report.reason);
         }
     }

@@ -7,8 +7,7 @@
 use anyhow::bail;
 use buyers::failover::{self, Failover};
 use buyers::{
-    Evidence, Plan, Progress, RoundReport, RunId, Shop, ShopError, StrategyVerdict, held_lock, judge, paused,
-    round,
+    Evidence, Plan, Progress, RoundReport, RunId, Shop, ShopError, held_lock, judge, paused, round,
 };
 
 use super::progress_meter::ProgressMeter;
@@ -16,17 +15,15 @@ use super::round_plans;
 use crate::cli::CompareArgs;
 use crate::drive_goose::send_buyers;
 use crate::experiment::{Experiment, Method};
-use crate::measurements::comparison::{ExperimentReport, SideReport};
-use crate::measurements::surroundings::Surroundings;
+use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::timeline::Timeline;
+use crate::measurements::traffic::Curve;
 
 /// An experiment in progress.
 pub(super) struct Rounds<'a> {
     pub(super) experiment: Experiment,
     pub(super) args: &'a CompareArgs,
     pub(super) shop: &'a Shop,
-    /// The injected faults and unreachable instances that were found before the run.
-    pub(super) surroundings: &'a Surroundings,
     pub(super) meter: &'a ProgressMeter,
 }
 
@@ -68,12 +65,19 @@ impl Rounds<'_> {
             Method::Burst => timelines = self.send_bursts(&mut sides).await?,
         }
 
+        let control = judge::Control { rates: traffic.as_ref().map(Curve::rates), ..experiment.control() };
+        let sides = sides.into_iter().map(|Side { setting, plan, rounds, unavailable }| judge::Side {
+            setting,
+            strategy: plan.strategy,
+            rounds,
+            unavailable,
+        });
         let report = ExperimentReport {
             name: experiment,
             scenario: round_plans::scenario(experiment, args),
             differs: experiment.differs(),
             same: round_plans::shared_settings(experiment, args),
-            sides: sides.into_iter().map(|side| side.judge(experiment)).collect(),
+            sides: judge::sides(sides.collect(), Some(control)),
             has_chosen_sides: round_plans::has_chosen_sides(experiment, args),
             failover,
             traffic,
@@ -128,11 +132,7 @@ impl Rounds<'_> {
             bail!(ShopError::StrategyUnavailable { detail });
         }
 
-        let has_pause_fault = self.surroundings.pauses_holders_in(self.experiment.service());
-        let pauses =
-            if has_pause_fault { judge::HolderPauses::Possible } else { judge::HolderPauses::RuledOut };
-        let report = judge::experiment(&evidence, self.experiment.race(), pauses);
-        let report = RoundReport { goose_requests, ..report };
+        let report = RoundReport { goose_requests, ..judge::round(&evidence) };
         Ok((report, Timeline::of(plan.strategy, &evidence.burst.records)))
     }
 
@@ -215,38 +215,5 @@ pub(super) fn unavailable_reason(error: ShopError) -> Result<String, ShopError> 
     match error {
         ShopError::StrategyUnavailable { detail } => Ok(detail),
         error => Err(error),
-    }
-}
-
-/// Whether a round had more buyers than seats, but too few of them were served to test the protection.
-fn served_too_few(round: &RoundReport) -> bool {
-    // The test that holds a lock across an election accounts for unserved buyers in its own verdict.
-    let is_held_lock_test = round.checks.contains_key(judge::HELD_LOCK);
-    !is_held_lock_test
-        && round.buyers > round.capacity
-        && round.unserved > 0
-        && round.sold + round.sold_out <= round.capacity
-}
-
-impl Side {
-    /// Combines this side's rounds into one verdict.
-    fn judge(self, experiment: Experiment) -> SideReport {
-        let mut result = judge::strategy(self.plan.strategy, self.rounds);
-        let is_clean = matches!(result.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
-        if is_clean && experiment.is_about_seats() && result.rounds.iter().all(served_too_few) {
-            result.verdict = StrategyVerdict::Unknown;
-            result.reason = "too few buyers were served to oversell any seat".to_owned();
-        }
-
-        match (self.unavailable, result.verdict) {
-            // A violation stands, even if the side became unavailable later.
-            (None, _) | (_, StrategyVerdict::Fail) => {}
-            (Some(reason), StrategyVerdict::Skipped) => result.reason = reason,
-            (Some(reason), _) => {
-                result.verdict = StrategyVerdict::Unknown;
-                result.reason = format!("not available after round {}: {reason}", result.rounds.len());
-            }
-        }
-        SideReport { setting: self.setting, result }
     }
 }

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use buyers::{Burst, Evidence, Order, Plan, Progress, RunId, Shop, ShopError, judge};
+use buyers::{Burst, Evidence, Order, Plan, Progress, Race, RunId, Shop, ShopError, judge};
 use futures::future::join_all;
 
 use super::rounds::{Rounds, Side, unavailable_reason};
@@ -48,7 +48,7 @@ impl Rounds<'_> {
             not_run: self.args.rates.clone(),
         };
         // The highest rates have the shortest rounds. They run first, so a slow machine is noticed early.
-        while !curve.has_missed_too_many()
+        while !curve.rates().are_too_few()
             && let Some(rate) = curve.not_run.pop()
         {
             let label = format!("traffic, {rate} per second");
@@ -103,7 +103,7 @@ impl Rounds<'_> {
         for ((side, plan), arrival_times) in sides.into_iter().zip(&plans).zip(&arrivals) {
             let side_records = records.iter().filter(|record| record.group == plan.strategy.name());
             let burst = Burst::of(side_records.cloned().collect());
-            let evidence = Evidence::gather(shop, plan, burst, None, Vec::new(), progress).await;
+            let evidence = Evidence::new(plan, Race::LostUpdate, burst).audit(shop, progress).await;
             let report = judge::round(&evidence);
             self.meter.finish_round(&format!("rate {rate:>4}"), side.setting, Some(&report));
             measured.push(load.measure(arrival_times, &evidence, &report, self.hall_seats()));

@@ -22,8 +22,6 @@ pub(super) struct Load {
     pub(super) double_clicks: u32,
     /// Whether `--throttle-requests` limits the request rate.
     pub(super) is_throttled: bool,
-    /// Whether the user chose no size. The advice is then always `--quick`.
-    pub(super) has_default_size: bool,
 }
 
 /// Flags for a better-sized sale, and the reason for suggesting them.
@@ -31,17 +29,8 @@ pub(super) struct Advice {
     pub(super) reason: String,
     /// The long name and the value of each suggested flag.
     flags: Vec<(&'static str, String)>,
-    change: Change,
-}
-
-/// What an [`Advice`] changes.
-enum Change {
-    /// It adds `--quick`, and has no other flags.
-    Quick,
-    /// Its flags change only the events and seats.
-    Seats,
-    /// Its flags replace this load.
-    Load(Load),
+    /// The load that the flags replace, unless they change only the events and seats.
+    replaced_load: Option<Load>,
 }
 
 impl Advice {
@@ -70,9 +59,6 @@ impl Advice {
     /// Suggests enough seats for half the buyers, or `None` if the load is too light for contention. The
     /// caller fills in `reason`.
     pub(super) fn fewer_seats(load: Load, buyers: u64) -> Option<Self> {
-        if load.has_default_size {
-            return Some(Self::quick(String::new()));
-        }
         if buyers < BUYERS_PER_EVENT_MIN || load.users_max <= 1 || load.is_throttled {
             return None;
         }
@@ -82,7 +68,7 @@ impl Advice {
         Some(Self {
             reason: String::new(),
             flags: vec![("events", events.to_string()), ("capacity", capacity.to_string())],
-            change: Change::Seats,
+            replaced_load: None,
         })
     }
 
@@ -102,29 +88,19 @@ impl Advice {
     /// Suggests replacing `load` with `users` users, and as many events of two seats each.
     fn with_users(users: u64, run_time: &str, load: Load) -> Self {
         let reason = "no two of the served buyers wanted a last seat at the same moment".to_owned();
-        if load.has_default_size {
-            return Self::quick(reason);
-        }
         let users = users.to_string();
         let flags =
             [("users", users.as_str()), ("run-time", run_time), ("events", &users), ("capacity", "2")];
         Self {
             reason,
             flags: flags.map(|(flag, value)| (flag, value.to_owned())).into(),
-            change: Change::Load(load),
+            replaced_load: Some(load),
         }
-    }
-
-    fn quick(reason: String) -> Self {
-        Self { reason, flags: Vec::new(), change: Change::Quick }
     }
 
     /// Applies the advice to `line`, the command line that produced `plan`.
     pub(super) fn apply(&self, plan: &Plan, thresholds: &[Threshold], mut line: CommandLine) -> CommandLine {
-        if let Change::Quick = self.change {
-            return line.with_switch("quick");
-        }
-        if let Change::Load(load) = self.change {
+        if let Some(load) = self.replaced_load {
             // `--script` is dropped, so settings that may have come from it become explicit flags.
             line = line.for_same_shop_with(&["timeout", "strict"]).with_each("threshold", thresholds);
             line = line.with("strategy", plan.strategy);
@@ -148,22 +124,16 @@ impl Advice {
 
     /// Returns the reason, and the words that lead to the flags.
     pub(super) fn introduction(&self) -> String {
-        let change = match self.change {
-            Change::Quick => "add this flag",
-            Change::Seats => "offer fewer seats",
-            Change::Load(Load { is_throttled: false, .. }) => "use this load instead",
-            Change::Load(Load { is_throttled: true, .. }) => {
-                "leave out --throttle-requests, and use this load instead"
-            }
+        let change = match self.replaced_load {
+            None => "offer fewer seats",
+            Some(Load { is_throttled: false, .. }) => "use this load instead",
+            Some(_) => "leave out --throttle-requests, and use this load instead",
         };
         format!("{}. To test the protection, {change}:", self.reason)
     }
 
     /// Formats the suggested flags, such as `--events 20 --capacity 2`.
     pub(super) fn flags(&self) -> String {
-        if let Change::Quick = self.change {
-            return "--quick".to_owned();
-        }
         let flags: Vec<_> = self.flags.iter().map(|(flag, value)| format!("--{flag} {value}")).collect();
         flags.join(" ")
     }

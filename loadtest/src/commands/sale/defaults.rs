@@ -16,6 +16,7 @@ impl Defaults {
             // About 230 buyers want the 80 seats of 20 events, so even a slow shop sells out.
             Self { users: 20, run_time: "10s", capacity: 4, double_clicks: 20 }
         } else {
+            // About 1,600 buyers want the 800 seats of 20 events.
             Self { users: 50, run_time: "30s", capacity: args.capacity, double_clicks: 0 }
         }
     }

@@ -6,7 +6,6 @@ use buyers::{Burst, Evidence, PurchaseResponse, RoundReport};
 use ticketing_types::plural;
 
 use super::advice::Load;
-use super::contention;
 use super::schedule::Schedule;
 use crate::drive_goose::purchases;
 use crate::measurements::build_profiles::Profiles;
@@ -15,7 +14,7 @@ use crate::measurements::surroundings::Surroundings;
 
 /// Combines the audit's counts with the buyers' latencies. Counts that the audit lacks are `None`.
 pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats {
-    let Evidence { plan, burst, audits, .. } = evidence;
+    let Evidence { plan, burst, .. } = evidence;
     let latencies_of = |predicate: fn(&PurchaseResponse) -> bool| {
         Latencies::of(latencies_ms(burst, predicate), PercentileMethod::NearestRank)
     };
@@ -24,10 +23,10 @@ pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats 
         seats: report.capacity,
         sold: report.is_counted().then_some(report.sold),
         oversold: report.is_counted().then_some(report.oversold),
-        sold_but_offered: audits.iter().flatten().map(sold_but_offered).sum(),
+        sold_but_offered: evidence.audits().map(sold_but_offered).sum(),
         sold_out: report.sold_out,
-        contested: contention::contested_events(plan, burst),
-        double_clicks: contention::double_clicks(&burst.records),
+        contested: report.protections.contention.last_seats,
+        double_clicks: report.protections.contention.double_clicks,
         double_charged: report.is_counted().then_some(report.double_charged),
         ticket_ms: latencies_of(purchases::is_sale),
         sold_out_ms: latencies_of(PurchaseResponse::is_sold_out),

@@ -2,13 +2,13 @@
 //!
 //! *Damage* means oversold seats, a wrong stock or double charges. It is expected with an unsafe strategy.
 
-use buyers::{Plan, RoundReport};
+use buyers::judge::Protections;
+use buyers::{Plan, RoundReport, Verdict};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
 
 use super::advice::{Advice, Load};
 use crate::cli::CommandLine;
 use crate::evaluation::caveats::{Caveats, DOUBLE_CHARGES, LAST_SEAT};
-use crate::evaluation::conclusion::State;
 use crate::evaluation::explanation::{Explanation, truncate_reason, why_unknown};
 use crate::evaluation::suggested_command::SuggestedCommand;
 use crate::evaluation::threshold::Threshold;
@@ -53,8 +53,6 @@ pub(super) struct AuditedSale<'a> {
     pub(super) thresholds: &'a [Threshold],
     pub(super) report: &'a RoundReport,
     pub(super) tickets: &'a TicketStats,
-    /// The verdict on the shop, without the thresholds.
-    pub(super) verdict: State,
     pub(super) is_cut_short: bool,
 }
 
@@ -68,37 +66,33 @@ struct FollowUp {
 impl AuditedSale<'_> {
     /// Collects what limits the result: disruptions, unserved buyers, and races that the sale did not test.
     pub(super) fn caveats(&self, surroundings: Surroundings, is_debug_build: bool) -> Caveats {
-        let TicketStats { contested, double_clicks, oversold, double_charged, .. } = *self.tickets;
-        // Damage proves that the race was tested. Its absence means something only if requests overlapped,
-        // and the strategy guarantees to prevent the damage.
-        let is_tested = |damage: Option<i64>, overlaps: usize, is_guaranteed: bool| match damage {
-            None => false,
-            Some(0) => overlaps > 0 && is_guaranteed && self.verdict != State::Unknown,
-            Some(_) => true,
-        };
-
-        let wrong_seats = oversold.map(|count| count + self.tickets.sold_but_offered);
-        let mut untested = Vec::new();
-        if !is_tested(wrong_seats, contested, self.plan.strategy.never_oversells()) {
-            untested.push(LAST_SEAT.to_owned());
-        }
-        if !is_tested(double_charged, double_clicks, self.report.charge_strategy.never_charges_twice()) {
-            untested.push(DOUBLE_CHARGES.to_owned());
-        }
-
+        let Protections { seats, charges, .. } = self.report.protections;
+        let untested = [(LAST_SEAT, seats), (DOUBLE_CHARGES, charges)].into_iter();
+        let untested =
+            untested.filter(|(_, verdict)| !verdict.is_tested()).map(|(race, _)| race.to_owned()).collect();
         let mut caveats = Caveats { surroundings, untested, is_debug_build, ..Caveats::default() };
         caveats.add_buyers_of(self.report);
         caveats
+    }
+
+    /// Describes the audit in one line. For a sale without contention, it ends with better flags.
+    pub(super) fn summary(&self) -> String {
+        if self.report.verdict == Verdict::Untested && !self.report.protections.has_raced {
+            return Advice::for_contention(self.load, self.report).text();
+        }
+        self.report.reason.clone()
     }
 
     /// Builds the explanation. `line` is this sale's command line.
     pub(super) fn explanation(&self, caveats: &Caveats, line: CommandLine) -> Explanation {
         let line = line.for_same_shop_with(&SALE_FLAGS);
         let reason = truncate_reason(&self.report.reason);
-        let (mut reasons, follow_up) = match self.verdict {
-            State::Fail => (vec![format!("This was not expected. The shop's records show: {reason}.")], None),
-            State::Damage => (self.explain_damage(), self.suggest_protection(line.clone())),
-            State::Pass | State::Untested => {
+        let (mut reasons, follow_up) = match self.report.verdict {
+            Verdict::Fail => {
+                (vec![format!("This was not expected. The shop's records show: {reason}.")], None)
+            }
+            Verdict::Damage => (self.explain_damage(), self.suggest_protection(line.clone())),
+            Verdict::Pass | Verdict::Untested => {
                 let (reasons, next) = self.explain_no_damage(line.clone());
                 (reasons, Some(next))
             }
@@ -212,6 +206,10 @@ impl AuditedSale<'_> {
             });
             settings.dedup();
         }
+        if settings.iter().any(|flag| flag.ends_with(Strategy::RaftUnfenced.name())) {
+            reasons
+                .push("A holder had lost its lock, and only a write check could have stopped it.".to_owned());
+        }
         if reasons.is_empty() {
             reasons.push(format!("The shop's records show: {}.", truncate_reason(&self.report.reason)));
         }
@@ -231,7 +229,7 @@ impl AuditedSale<'_> {
             let line = self.apply_advice(&advice, line);
             return (vec![reason], FollowUp { purpose: "To let buyers compete for the last seats", line });
         }
-        if !self.plan.strategy.never_oversells() {
+        if self.report.protections.seats != Verdict::Pass {
             let reason = format!(
                 "No seat was oversold, but --strategy {} does not guarantee that. The race did not happen in \
                  this sale.",
@@ -250,7 +248,7 @@ impl AuditedSale<'_> {
             let line = line.without(&["throttle-requests"]).with("double-clicks", percent);
             return (reasons, FollowUp { purpose: "To test double clicks, too", line });
         }
-        if !self.report.charge_strategy.never_charges_twice() {
+        if self.report.protections.charges != Verdict::Pass {
             reasons.push(format!(
                 "But the charge strategy {} does not guarantee one charge. That race did not happen in \
                  this sale.",

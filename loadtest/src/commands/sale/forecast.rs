@@ -91,18 +91,17 @@ mod tests {
     }
 
     #[test]
-    fn the_default_load_gets_a_warning_with_flags_that_sell_out() {
-        let text = warning("").unwrap();
+    fn the_default_and_the_quick_load_sell_out_even_at_half_their_speed() {
+        for flags in ["", "--users 25", "--quick", "--quick --users 10"] {
+            assert_eq!(warning(flags), None, "{flags}");
+        }
+        let text = warning("--capacity 100").unwrap();
         assert!(text.starts_with("about 1650 buyers cannot sell out 2000 seats"), "{text}");
-
-        let (_, suggested_flags) = text.rsplit_once(": ").unwrap();
-        assert_eq!(suggested_flags, "--quick");
-        assert_eq!(warning(suggested_flags), None);
     }
 
     #[test]
     fn a_custom_size_keeps_its_load_and_gets_fewer_seats() {
-        for (load, seats) in [("--users 40", ""), ("", "--events 30"), ("--quick", "--capacity 100")] {
+        for (load, seats) in [("--users 10", ""), ("", "--events 90"), ("--quick", "--capacity 100")] {
             let text = warning(&format!("{load} {seats}")).unwrap();
             let (_, suggested_flags) = text.split_once("offer fewer seats: ").expect(&text);
             assert_eq!(warning(&format!("{load} {suggested_flags}")), None);
@@ -117,8 +116,8 @@ mod tests {
             ("--events 1 --capacity 500 --throttle-requests 2", true),
             ("--users 6 --iterations 1 --events 5 --capacity 2", false),
             ("--users 5 --iterations 1 --events 5 --capacity 2", true),
-            ("--double-clicks 50", true),
-            ("--double-clicks 50 --charge-strategy none", false),
+            ("--capacity 100 --double-clicks 50", true),
+            ("--capacity 100 --double-clicks 50 --charge-strategy none", false),
             ("--test-plan 1,1s", false),
             ("--test-plan 1,60s;0,0s --events 1 --capacity 60", false),
         ];

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use buyers::stats::Percentiles;
-use buyers::{Burst, PurchaseResponse, Request};
+use buyers::{PurchaseResponse, Request};
 use console::{Term, style, truncate_str};
 use goose::config::GooseConfiguration;
 use kit_output::errln;
@@ -121,7 +121,7 @@ impl<'a> LiveView<'a> {
         let elapsed = self.sale.purchases.elapsed()?;
         let users = self.sale.users();
         let sent = self.sale.purchases.lock_recorded();
-        let Burst { records, sold_out, .. } = &*sent;
+        let records = &sent.records;
         for record in records.iter().skip(self.tally.responses) {
             self.tally.add(record);
         }
@@ -131,8 +131,7 @@ impl<'a> LiveView<'a> {
         let since_ms = (elapsed.as_secs_f64() - window_s) * 1000.0;
         let is_recent = |request: &Request| request.responded_ms() >= since_ms;
         let mut recent: Vec<_> = records.iter().rev().map(Request::from).take_while(is_recent).collect();
-        let sold_out: &[Request] = sold_out;
-        recent.extend(sold_out.iter().rev().copied().take_while(is_recent));
+        recent.extend(sent.sold_out().rev().take_while(is_recent));
 
         let percentiles_of = |predicate: fn(&PurchaseResponse) -> bool| {
             let times: Vec<_> = recent

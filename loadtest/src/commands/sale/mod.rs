@@ -12,12 +12,9 @@
 //! | `dispatcher` | assigns buyers to events |
 //! | `live`, `tally` | show progress, from running response counts |
 //! | `signals` | handles Ctrl-C and SIGTERM |
-//! | `contention` | detects whether buyers competed |
-//! | `strict` | applies `--strict` to the result |
 //! | `description`, `explanation`, `terminal` | produce the statistics, the prose and the terminal summary |
 
 mod advice;
-mod contention;
 mod defaults;
 mod description;
 mod dispatcher;
@@ -27,7 +24,6 @@ mod live;
 mod schedule;
 mod signals;
 mod state;
-mod strict;
 mod tally;
 mod terminal;
 mod toml_script;
@@ -38,14 +34,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use buyers::{Plan, Progress, RoundReport, RunId, StrategyReport, StrategyVerdict, judge, round};
+use buyers::judge::{self, EXIT_INCOMPLETE, Part, Side};
+use buyers::{Plan, Progress, RunId, SideReport, Verdict, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
 use kit_output::{errln, out};
 use service_kit::input::without_password;
 
-use self::advice::{Advice, Load};
+use self::advice::Load;
 use self::defaults::Defaults;
 use self::explanation::AuditedSale;
 use self::live::LiveView;
@@ -56,17 +53,15 @@ use self::toml_script::{Count, Percent, Script};
 use crate::cli::{SaleArgs, parse};
 use crate::drive_goose::output_filter::OutputFilter;
 use crate::drive_goose::{purchases, runner};
-use crate::evaluation::conclusion::{Check, Conclusion, EXIT_INCOMPLETE, State};
+use crate::evaluation::conclusion::Conclusion;
 use crate::evaluation::threshold::Threshold;
 use crate::measurements::build_profiles::Profiles;
-use crate::measurements::stats::{RunStats, TicketStats};
+use crate::measurements::stats::RunStats;
 use crate::measurements::surroundings::Surroundings;
 use crate::report;
 use crate::report::goose_files::{GooseReports, TableCorrector, check_inputs_are_kept};
 use crate::report::reserved_files::ReservedFiles;
 use crate::target::Target;
-
-const CUT_SHORT_MESSAGE: &str = "the sale was stopped early";
 
 /// The port of goose's dashboard, unless `--dashboard-port` is given.
 const DEFAULT_DASHBOARD_PORT: u16 = 5118;
@@ -84,7 +79,7 @@ struct Settings {
 struct FinishedSale {
     metrics: GooseMetrics,
     stats: RunStats,
-    audit: StrategyReport,
+    audit: Vec<SideReport>,
     profiles: Profiles,
     conclusion: Conclusion,
 }
@@ -150,8 +145,8 @@ fn report_results(
     }
 
     // In a terminal, this would repeat the explanation just above.
-    if conclusion.verdict == State::Incomplete && !kit_output::stderr().is_terminal() {
-        errln!("loadtest: {CUT_SHORT_MESSAGE}");
+    if conclusion.verdict == Verdict::Incomplete && !kit_output::stderr().is_terminal() {
+        errln!("loadtest: the sale was stopped early");
     }
     out!("\n{}", conclusion.text());
     Ok(conclusion.status())
@@ -198,7 +193,6 @@ fn merge_settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Set
         users_max: schedule.users_max,
         double_clicks,
         is_throttled: schedule.throttle_per_s.is_some(),
-        has_default_size: schedule::has_default_size(args)?,
     };
     Ok(Settings { config, schedule, plan, load, thresholds })
 }
@@ -245,7 +239,7 @@ async fn sell_and_audit(
         Ok(burst)
     };
     let progress = Progress::default();
-    let round = async |_: &_| round::play(&target.shop, &plan, &progress, send_buyers).await;
+    let round = round::play(&target.shop, &plan, &progress, send_buyers);
     let mut surroundings = Surroundings::default();
     let evidence = super::health_probe::watch(&target, &mut surroundings, round).await?;
     let report = judge::round(&evidence);
@@ -257,39 +251,34 @@ async fn sell_and_audit(
     stats.tickets = Some(tickets);
     stats.ticket_latencies_ms = description::latencies_ms(&evidence.burst, purchases::is_sale);
 
-    // 3. Evaluate the thresholds and the audit.
     let is_cut_short = is_cut_short(&metrics, schedule.buyers, report.buyers as usize);
-    let advice = Advice::for_contention(load, &report);
-    let audit = judge_audit(report.clone(), &tickets, &advice);
-    let verdict = State::from(audit.verdict);
-    let mut checks = Vec::new();
-    for threshold in &thresholds {
-        let check = threshold.check(&metrics.thresholds, &report, &stats);
-        checks.push(if is_cut_short { threshold.when_cut_short(check) } else { check });
-    }
-    checks.push(Check::audit(format!("audit ({})", audit.name), verdict, audit.reason.clone()));
     if is_cut_short {
-        checks.push(Check::end(State::Incomplete, CUT_SHORT_MESSAGE));
         stats.options.insert("length".to_owned(), format!("stopped after {:.1} s", stats.seconds));
     }
-    let conclusion = Conclusion::of_shop(std::slice::from_ref(&audit), checks);
 
-    // 4. Explain the result.
-    let audited = AuditedSale {
+    // 3. Let the judge decide, and explain its verdict.
+    let measured = thresholds.iter().map(|it| it.measure(&metrics.thresholds, &report, &stats)).collect();
+    let sale = AuditedSale {
         plan: &plan,
         load,
         thresholds: &thresholds,
         report: &report,
         tickets: &tickets,
-        verdict,
         is_cut_short,
     };
-    let caveats = audited.caveats(surroundings, profiles.is_debug_shop());
-    let explanation = audited.explanation(&caveats, args.command_line());
-    let mut conclusion = conclusion.with_explanation(explanation, &caveats);
-    if args.strict {
-        strict::apply(&mut conclusion);
-    }
+    let audit = judge::sides(vec![Side::of_round(report.clone())], None);
+    let part = Part {
+        name: format!("audit ({})", plan.strategy),
+        summary: sale.summary(),
+        sides: &audit,
+        thresholds: measured,
+    };
+    let verdict =
+        judge::run(judge::Run { parts: vec![part], is_strict: args.strict, was_stopped: is_cut_short });
+
+    let caveats = sale.caveats(surroundings, profiles.is_debug_shop());
+    let conclusion =
+        Conclusion::explained(verdict, sale.explanation(&caveats, args.command_line()), &caveats);
     Ok(FinishedSale { metrics, stats, audit, profiles, conclusion })
 }
 
@@ -297,23 +286,6 @@ fn warn_if_no_sellout(schedule: &Schedule, plan: &Plan, load: Load) {
     let Some(warning) = forecast::warning(schedule, plan, load) else { return };
     let introduction = report::wrap(&format!("Warning: {}", warning.introduction()), 0);
     errln!("{introduction}  {}", warning.flags());
-}
-
-/// Returns the verdict on the shop. Damage and missing evidence always count, but a pass requires contention
-/// for a last seat.
-fn judge_audit(report: RoundReport, tickets: &TicketStats, advice: &Advice) -> StrategyReport {
-    let mut audit = judge::strategy(report.strategy, vec![report]);
-    if audit.verdict != StrategyVerdict::RaceNotReproduced {
-        // A sale has only one round, so use that round's more specific reason.
-        audit.reason = audit.rounds[0].reason.clone();
-    }
-
-    let is_clean = matches!(audit.verdict, StrategyVerdict::Pass | StrategyVerdict::RaceNotReproduced);
-    if is_clean && tickets.contested == 0 {
-        audit.verdict = StrategyVerdict::RaceNotReproduced;
-        audit.reason = advice.text();
-    }
-    audit
 }
 
 /// With `--dashboard`, checks that the port is free, stores it in `config`, and prints the address.

@@ -136,18 +136,6 @@ fn reject_ramp_flags(args: &SaleArgs) -> anyhow::Result<()> {
     bail!("{source} set the number of users and the duration: leave out {flag}, or change them")
 }
 
-/// Whether no flag, variable or script sets the number of buyers or seats.
-pub(super) fn has_default_size(args: &SaleArgs) -> anyhow::Result<bool> {
-    let goose = &args.goose;
-    let sets_buyers = goose.users.is_some()
-        || goose.run_time.is_some()
-        || goose.iterations.is_some()
-        || goose.throttle_requests.is_some()
-        || test_plan(goose)?.is_some();
-    let sets_seats = args.given.events || args.given.capacity;
-    Ok(!sets_buyers && !sets_seats && !args.quick && args.script.is_none())
-}
-
 /// Checks the number of concurrent users at each step, and the number of user starts over all steps.
 fn check_user_limits(users_of_steps: impl Iterator<Item = u64>) -> anyhow::Result<()> {
     let mut running = 0;

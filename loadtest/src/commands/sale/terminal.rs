@@ -63,5 +63,5 @@ fn format_details(goose: &GooseConfiguration, finished: &FinishedSale) -> String
         settings += &format!(" Buyers competed for the last seat of {contested} of {events}.");
     }
     let settings = report::wrap(&settings, 0);
-    format!("{tables}\n{settings}\n{}", report::audit_of_sale(audit))
+    format!("{tables}\n{settings}\n{}", report::table(audit))
 }

@@ -1,16 +1,20 @@
 //! Generators for random run results, and assertions that the summaries of `sale` and `compare` match them.
 
-use buyers::{Account, RoundReport};
+use buyers::judge::{self, Contention, Protections, Side};
+use buyers::shop::{Fault, Rule};
+use buyers::{Account, Plan, RoundReport, SideReport, Verdict};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use serde_json::json;
+use ticketing_types::Strategy;
 
 use crate::cli::{Args, CommandLine};
 use crate::evaluation::conclusion::Conclusion;
 use crate::evaluation::explanation::Explanation;
+use crate::experiment::Experiment;
 use crate::measurements::build_profiles::Profiles;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
-use crate::measurements::surroundings::{Fault, Rule, Surroundings};
+use crate::measurements::surroundings::Surroundings;
 
 /// The responses to failed requests, and the words that must explain each.
 const CAUSES: [(&str, &str); 5] = [
@@ -71,7 +75,35 @@ pub(crate) fn round(rng: &mut StdRng, buyers: u64, seats: u64, labels: &[&str]) 
         "refused_writes": { "inventory": 0, "checkout": 0, "billing": 0 },
         "lost_201": 0, "checks": { "I2": passed, "I4": passed }, "verdict": "pass", "reason": "a reason",
     });
-    serde_json::from_value(round).expect("a round")
+    with_verdict(serde_json::from_value(round).expect("a round"), Verdict::Pass)
+}
+
+/// Gives a round this verdict on its race, which took place.
+pub(crate) fn with_verdict(round: RoundReport, verdict: Verdict) -> RoundReport {
+    let protections = Protections {
+        seats: verdict,
+        charges: verdict,
+        tested: verdict,
+        has_raced: true,
+        has_only_retry_charges: false,
+        contention: Contention { last_seats: 1, double_clicks: 1 },
+    };
+    RoundReport { verdict, protections, ..round }
+}
+
+/// Judges an experiment's sides, each with the rounds that `rounds` returns for its setting and plan.
+pub(crate) fn judge_sides(
+    name: Experiment,
+    sides: Vec<(&'static str, Plan)>,
+    mut rounds: impl FnMut(&str, &Plan) -> Vec<RoundReport>,
+) -> Vec<SideReport> {
+    let side = |(setting, plan): (_, Plan)| Side {
+        setting,
+        strategy: plan.strategy,
+        rounds: rounds(setting, &plan),
+        unavailable: None,
+    };
+    judge::sides(sides.into_iter().map(side).collect(), Some(name.control()))
 }
 
 /// Marks some served buyers as having retried after responses with these labels.
@@ -218,4 +250,19 @@ fn shell_words(command: &str) -> impl Iterator<Item = &str> {
         character == ' ' && !is_quoted
     });
     words.map(|word| word.trim_matches('\''))
+}
+
+/// Returns a side without rounds, for a test that sets its fields.
+pub(crate) fn empty_side(strategy: Strategy, reason: &str) -> SideReport {
+    let side =
+        Side { setting: strategy.name(), strategy, rounds: Vec::new(), unavailable: Some(reason.into()) };
+    judge::sides(vec![side], None).remove(0)
+}
+
+/// Compares `text` with the file `name` in `loadtest/tests/snapshots`. To renew the files, run the tests with
+/// `UPDATE_EXPECT=1`, and review the diff.
+#[track_caller]
+pub(crate) fn assert_snapshot(name: &str, text: &str) {
+    expect_test::expect_file![format!("{}/tests/snapshots/{name}.txt", env!("CARGO_MANIFEST_DIR"))]
+        .assert_eq(text);
 }

@@ -5,13 +5,13 @@
 //!
 //! A *side* is one variant of an experiment, and *damage* means oversold seats or extra charges.
 
-use buyers::Account;
+use buyers::{Account, Verdict};
 use ticketing_types::{Strategy, plural};
 
+use super::damage::is_protected;
 use super::opening_sentence::{damage_in_numbers, database_result};
 use crate::cli::CommandLine;
 use crate::evaluation::caveats::{Caveats, Retries, list};
-use crate::evaluation::conclusion::State;
 use crate::evaluation::explanation::Explanation;
 use crate::experiment::{Experiment, Method};
 use crate::measurements::comparison::{Comparison, ExperimentReport};
@@ -48,7 +48,7 @@ impl Comparison {
     pub(crate) fn explanation(&self, caveats: &Caveats, command_line: &CommandLine) -> Explanation {
         // `traffic` has its own explanation, unless it failed or could not run.
         let has_curve =
-            |report: &&ExperimentReport| report.traffic.is_some() && report.finding().outcome != State::Fail;
+            |report: &&ExperimentReport| report.traffic.is_some() && report.verdict() != Verdict::Fail;
         let (traffic, others): (Vec<_>, Vec<_>) = self.experiments.iter().partition(has_curve);
 
         let mut sentences = Vec::new();
@@ -57,12 +57,12 @@ impl Comparison {
         if !others.is_empty() {
             sentences.push(describe_outcome(&others));
         }
-        if !others.iter().any(|report| report.finding().outcome.is_problem()) {
+        if !others.iter().any(|report| report.verdict().is_problem()) {
             // The opening is never shortened, so it must leave room for the caveats.
             let is_smooth = caveats.warnings().is_empty() && caveats.untested.is_empty();
             let place = if is_smooth { &mut sentences } else { &mut reasons };
             place.extend(database_result(&others));
-            reasons.extend(lessons(&others, caveats));
+            reasons.extend(lessons(&others));
         }
         let mut remarks = Vec::from_iter(describe_served(caveats));
         remarks.extend(others.iter().filter_map(|report| report.describe_elections()));
@@ -102,7 +102,7 @@ fn describe_served(caveats: &Caveats) -> Option<String> {
 /// Writes the opening of the explanation. A failure or a missing result takes precedence over the damage.
 fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
     let name_experiments_with = |state| {
-        let found = experiments.iter().filter(|report| report.finding().outcome == state);
+        let found = experiments.iter().filter(|report| report.verdict() == state);
         let names: Vec<_> = found.map(|report| format!("\"{}\"", report.scenario)).collect();
         match names.len() {
             0 => None,
@@ -111,22 +111,21 @@ fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
         }
     };
 
-    if let Some(failed) = name_experiments_with(State::Fail) {
+    if let Some(failed) = name_experiments_with(Verdict::Fail) {
         return format!("The shop violated an invariant in {failed}. This was not expected.");
     }
-    if let Some(unknown) = name_experiments_with(State::Unknown) {
+    if let Some(unknown) = name_experiments_with(Verdict::Unknown) {
         return format!("This run cannot say whether the protection works in {unknown}.");
     }
-    if experiments.iter().all(|report| report.finding().outcome == State::Skipped) {
+    if experiments.iter().all(|report| report.verdict() == Verdict::Skipped) {
         return "The shop cannot run any of these experiments.".to_owned();
     }
 
     let damage = damage_in_numbers(experiments).unwrap_or_else(|| describe_no_damage(experiments));
     let is_partly_tested = |report: &&ExperimentReport| {
-        report.finding().outcome == State::Untested
-            && report.sides.iter().any(|side| report.is_protected(side))
+        report.verdict() == Verdict::Untested && report.sides.iter().any(is_protected)
     };
-    match name_experiments_with(State::Untested) {
+    match name_experiments_with(Verdict::Untested) {
         Some(_) if experiments.iter().any(is_partly_tested) => {
             format!("{damage} But not every protection was tested.")
         }
@@ -137,7 +136,7 @@ fn describe_outcome(experiments: &[&ExperimentReport]) -> String {
 
 /// Describes a run without damage, mentioning only the kinds that its experiments measured.
 fn describe_no_damage(experiments: &[&ExperimentReport]) -> String {
-    let not_skipped = || experiments.iter().filter(|report| report.finding().outcome != State::Skipped);
+    let not_skipped = || experiments.iter().filter(|report| report.verdict() != Verdict::Skipped);
     let mut kinds = Vec::new();
     if not_skipped().any(|report| report.name.is_about_seats()) {
         let has_oversold = not_skipped().flat_map(|report| report.rounds()).any(|round| round.oversold > 0);
@@ -152,7 +151,7 @@ fn describe_no_damage(experiments: &[&ExperimentReport]) -> String {
 }
 
 /// Explains why each kind of damage is expected, in the order of the table.
-fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> {
+fn lessons(experiments: &[&ExperimentReport]) -> Vec<String> {
     let has_race = experiments.iter().any(|report| {
         if report.name.tests_charge_lock() {
             report.rounds().any(|round| round.double_charged > round.charged_by_retries)
@@ -175,10 +174,7 @@ fn lessons(experiments: &[&ExperimentReport], caveats: &Caveats) -> Vec<String> 
     let damage_of = |experiment: &ExperimentReport, setting: &str| {
         experiment.damaged_sides().find(|side| side.setting == setting).map(|side| experiment.cell(side))
     };
-    let has_pauses = |report: &ExperimentReport| {
-        report.name.method() == Method::Pause || caveats.surroundings.pauses_holders_in(report.name.service())
-    };
-    if experiments.iter().any(|report| has_pauses(report) && damage_of(report, "raft-unfenced").is_some()) {
+    if experiments.iter().any(|report| damage_of(report, "raft-unfenced").is_some()) {
         let remedy = match experiments.iter().find_map(|report| report.refused_late_writes()) {
             Some(count) => format!("The check can: it refused {}.", plural(count, "write")),
             None => "Only a write check can.".to_owned(),
@@ -204,8 +200,8 @@ impl ExperimentReport {
     /// Counts the writes that the check refused in `paused-holder`, if that side passed and has the count.
     fn refused_late_writes(&self) -> Option<u64> {
         let side = self.side(Strategy::Raft.name())?;
-        let count = *side.result.rounds.first()?.refused_writes.get(self.name.service())?;
-        (self.name.method() == Method::Pause && self.is_protected(side) && count > 0).then_some(count)
+        let count = *side.rounds.first()?.refused_writes.get(self.name.service())?;
+        (self.name.method() == Method::Pause && is_protected(side) && count > 0).then_some(count)
     }
 
     /// Counts the served buyers who had to retry, if there are any.

@@ -5,34 +5,19 @@
 //!
 //! A *side* is one variant of the experiment, and *damage* means oversold seats or extra charges.
 
-use buyers::RoundReport;
+use buyers::{RoundReport, Verdict};
 use ticketing_types::{PaymentKey, Strategy, plural};
 
-use crate::evaluation::conclusion::State;
+use super::damage::is_protected;
 use crate::experiment::{Experiment, Subject};
 use crate::measurements::comparison::{ExperimentReport, side_name};
 
-/// The wording for an experiment that did not pass, most important first.
-const NOT_PASSED_SENTENCES: [(State, &str); 3] = [
-    (State::Fail, "A protection that should work failed."),
-    (State::Unknown, "This run cannot say."),
-    (State::Untested, "This run did not test the protection."),
-];
-
-/// An experiment's overall result.
+/// An experiment's result in prose.
 pub(crate) struct Finding {
-    /// `Damage` means that no side prevented the damage.
-    pub(crate) outcome: State,
     /// The answer to the experiment's question, for the HTML report.
     pub(crate) answer: String,
     /// A short form of `answer`, for the experiment's check in the conclusion.
     pub(crate) short: String,
-}
-
-/// What a passing experiment demonstrated. The fields become those of its [`Finding`].
-struct Lesson {
-    short: String,
-    answer: String,
 }
 
 impl Experiment {
@@ -88,47 +73,41 @@ impl Experiment {
 }
 
 impl ExperimentReport {
-    /// Combines the results of all sides into the experiment's result.
+    /// Puts the experiment's verdict into words.
     pub(crate) fn finding(&self) -> Finding {
         if let Some(curve) = &self.traffic {
             return curve.finding(self);
         }
-        let states: Vec<_> = self.sides.iter().map(|side| self.outcome(side).state()).collect();
-        if states.iter().all(|state| *state == State::Skipped) {
-            let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
-            return Finding { outcome: State::Skipped, answer, short: "the shop cannot run it".to_owned() };
-        }
 
-        let has_protected_side = states.contains(&State::Pass);
-        let not_passed = NOT_PASSED_SENTENCES.into_iter().find(|(state, _)| states.contains(state));
-        let (outcome, sentence) = match not_passed {
-            Some((State::Untested, _)) if has_protected_side => {
-                (State::Untested, "Not every side was tested.")
+        let sentence = match (self.verdict(), self.lesson()) {
+            (Verdict::Skipped, _) => {
+                let answer = "This experiment was skipped, because the shop cannot run it.".to_owned();
+                return Finding { answer, short: "the shop cannot run it".to_owned() };
             }
-            Some(not_passed) => not_passed,
-            None => {
-                if let Some(Lesson { short, answer }) = self.lesson() {
-                    return Finding { outcome: State::Pass, answer, short };
-                }
-                let outcome = if has_protected_side { State::Pass } else { State::Damage };
-                (outcome, "These settings do not answer the whole question.")
-            }
+            (Verdict::Pass, Some(lesson)) => return lesson,
+            (Verdict::Pass | Verdict::Damage, _) => "These settings do not answer the whole question.",
+            (Verdict::Fail, _) => "A protection that should work failed.",
+            (Verdict::Unknown | Verdict::Incomplete, _) => "This run cannot say.",
+            (Verdict::Untested, _) if self.sides.iter().any(is_protected) => "Not every side was tested.",
+            (Verdict::Untested, _) => "This run did not test the protection.",
         };
-
         let short = self.list_results();
         let first_word = if self.name.is_about_seats() { "Seats" } else { "The" };
-        Finding { outcome, answer: format!("{sentence} {first_word} {short}."), short }
+        Finding { answer: format!("{sentence} {first_word} {short}."), short }
     }
 
     /// Lists the sides' table cells, as in "oversold: 900 with no protection, 0 with lock alone".
     fn list_results(&self) -> String {
-        let sides: Vec<_> =
-            self.sides.iter().map(|side| format!("{} with {}", self.cell(side), side.name())).collect();
+        let sides: Vec<_> = self
+            .sides
+            .iter()
+            .map(|side| format!("{} with {}", self.cell(side), side_name(side.setting)))
+            .collect();
         let damage = if self.name.is_about_seats() { "oversold" } else { "extra charges" };
         let mut text = format!("{damage}: {}", sides.join(", "));
 
         if self.failover.is_some()
-            && let Some(round) = self.sides[0].result.rounds.first()
+            && let Some(round) = self.sides[0].rounds.first()
         {
             if let Some(seconds) = self.longest_pause_s() {
                 text += &format!("; sales paused for {seconds:.1} s");
@@ -139,24 +118,24 @@ impl ExperimentReport {
     }
 
     /// Describes how long sales paused, whether all buyers were served, and whether the held lock survived.
-    fn failover_lesson(&self) -> Option<Lesson> {
+    fn failover_lesson(&self) -> Option<Finding> {
         let seconds = self.longest_pause_s()?;
-        let served = describe_served(self.sides.first()?.result.rounds.first()?);
+        let served = describe_served(self.sides.first()?.rounds.first()?);
         let short = format!("sales paused for {seconds:.1} s; {served}");
         let sale = format!("after a pause of {seconds:.1} seconds. The sale oversold no seat, and {served}.");
         if self.surviving_lock().is_none() {
             let answer = format!("Sales resumed {sale} A held lock was not tested.");
-            return Some(Lesson { short, answer });
+            return Some(Finding { short, answer });
         }
-        Some(Lesson {
+        Some(Finding {
             short: format!("{short}; a held lock survived"),
             answer: format!("Yes, {sale} The held lock kept its holder and token, so the rival had to wait."),
         })
     }
 
     /// Returns the lesson in short and long form, if this run demonstrated it.
-    fn lesson(&self) -> Option<Lesson> {
-        let has_no_damage = |setting| self.side(setting).is_some_and(|side| self.is_protected(side));
+    fn lesson(&self) -> Option<Finding> {
+        let has_no_damage = |setting| self.side(setting).is_some_and(is_protected);
         let protection =
             if self.name.tests_payment_key() { PaymentKey::Stable.name() } else { Strategy::Raft.name() };
         if !has_no_damage(protection) {
@@ -175,7 +154,7 @@ impl ExperimentReport {
             if self.is_database_enough() == Some(true) {
                 answer += &format!(" With a {} instead, none.", side_name(self.name.database_alone()));
             }
-            Some(Lesson { short, answer })
+            Some(Finding { short, answer })
         };
 
         let (short, answer) = match self.name.subject() {
@@ -198,7 +177,7 @@ impl ExperimentReport {
             ),
             Subject::Failover => return self.failover_lesson(),
         };
-        Some(Lesson { short: short.to_owned(), answer })
+        Some(Finding { short: short.to_owned(), answer })
     }
 
     /// Returns a clause such as "3 seats were oversold", if the unprotected side had damage.

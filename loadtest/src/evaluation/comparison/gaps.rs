@@ -3,16 +3,18 @@
 //! A *side* is one variant of an experiment, such as "lock alone". A *gap* is a part without a conclusive
 //! result.
 
+use buyers::judge::CheckId;
+use buyers::{SideReport, Verdict};
 use ticketing_types::plural;
 
 use crate::evaluation::caveats::list;
-use crate::evaluation::conclusion::State;
-use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::evaluation::explanation::{truncate_reason, why_unknown};
+use crate::measurements::comparison::{ExperimentReport, side_name};
 
 /// The verdicts that need a reason, most important first. `Damage` needs one only if the table does not show
 /// it.
-const EXPLAINED_VERDICTS: [State; 5] =
-    [State::Fail, State::Unknown, State::Skipped, State::Untested, State::Damage];
+const EXPLAINED_VERDICTS: [Verdict; 5] =
+    [Verdict::Fail, Verdict::Unknown, Verdict::Skipped, Verdict::Untested, Verdict::Damage];
 
 /// Returns one sentence per distinct reason, listing the affected experiments and sides.
 pub(crate) fn reasons(experiments: &[&ExperimentReport]) -> Vec<String> {
@@ -31,7 +33,7 @@ pub(crate) fn reasons(experiments: &[&ExperimentReport]) -> Vec<String> {
 }
 
 /// Returns the reasons why sides have the verdict `state`, in order of first appearance.
-fn distinct_reasons(experiments: &[&ExperimentReport], state: State) -> Vec<String> {
+fn distinct_reasons(experiments: &[&ExperimentReport], state: Verdict) -> Vec<String> {
     let mut reasons = Vec::new();
     for experiment in experiments {
         for side in &experiment.sides {
@@ -48,7 +50,7 @@ fn distinct_reasons(experiments: &[&ExperimentReport], state: State) -> Vec<Stri
 /// Describes damage that a side's cell does not count. Extra charges are no fault of the seat strategy that
 /// names the side, so their own settings are given.
 fn describe_other_damage(side: &SideReport) -> String {
-    let rounds = &side.result.rounds;
+    let rounds = &side.rounds;
     let extra_charges: i64 =
         rounds.iter().flat_map(|round| &round.storm).map(|storm| storm.double_charged).sum();
     if extra_charges > 0 {
@@ -66,13 +68,13 @@ impl ExperimentReport {
     /// Names the part of this experiment that has no result.
     pub(crate) fn gap(&self) -> Option<String> {
         if let Some(curve) = &self.traffic {
-            return match self.finding().outcome {
-                State::Unknown | State::Untested => Some("everyday traffic".to_owned()),
+            return match self.verdict() {
+                Verdict::Unknown | Verdict::Untested => Some("everyday traffic".to_owned()),
                 _ => curve.gap(),
             };
         }
 
-        let lacks_result = |side: &SideReport| !self.outcome(side).has_result();
+        let lacks_result = |side: &SideReport| !side.tested.is_tested() && !side.is_lucky;
         let gap = self.label_sides(lacks_result)?;
 
         // If no protected side has a result, the whole scenario counts as untested.
@@ -82,7 +84,12 @@ impl ExperimentReport {
 
     /// Returns the scenario, followed by the matching sides unless all match. Returns `None` if none does.
     fn label_sides(&self, is_match: impl Fn(&SideReport) -> bool) -> Option<String> {
-        let names: Vec<_> = self.sides.iter().filter(|side| is_match(side)).map(SideReport::name).collect();
+        let names: Vec<_> = self
+            .sides
+            .iter()
+            .filter(|side| is_match(side))
+            .map(|side| side_name(side.setting).to_owned())
+            .collect();
         match names.len() {
             0 => None,
             count if count == self.sides.len() => Some(self.scenario.clone()),
@@ -91,11 +98,19 @@ impl ExperimentReport {
     }
 
     /// Returns why `side` has the verdict `state`, or `None` if there is nothing to explain.
-    fn reason(&self, side: &SideReport, state: State) -> Option<String> {
-        if state == State::Damage && self.has_other_damage(side) {
-            return Some(describe_other_damage(side));
+    fn reason(&self, side: &SideReport, state: Verdict) -> Option<String> {
+        let first_with = |verdict| side.rounds.iter().find(|round| round.verdict == verdict);
+        let has_retries = side.rounds.iter().any(|round| round.checks.contains_key(&CheckId::Retries));
+        match state {
+            _ if state != side.verdict => None,
+            Verdict::Damage => self.has_other_damage(side).then(|| describe_other_damage(side)),
+            Verdict::Fail => first_with(state).map(|round| truncate_reason(&round.reason)),
+            // Extra charges from retries already have a warning, with the total over all sides.
+            Verdict::Unknown if has_retries => None,
+            Verdict::Unknown => {
+                side.rounds.iter().find_map(why_unknown).or(Some(truncate_reason(&side.reason)))
+            }
+            _ => Some(truncate_reason(&side.reason)),
         }
-        let outcome = self.outcome(side);
-        if outcome.state() == state { outcome.into_reason() } else { None }
     }
 }

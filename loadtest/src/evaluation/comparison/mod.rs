@@ -1,68 +1,72 @@
-//! Evaluates a comparison: one check per experiment, and one per side that `--max-p99-ms` applies to.
+//! Hands a comparison's experiments and `--max-p99-ms` to the judge, and explains its verdict.
 //!
 //! A comparison is a run of `loadtest compare`. Each of its experiments has several variants, called *sides*.
 
+pub(crate) mod damage;
 mod explanation;
 pub(crate) mod finding;
 pub(crate) mod gaps;
 mod opening_sentence;
-pub(crate) mod outcome;
 mod suggestion;
 pub(crate) mod traffic_curve;
 
-use super::conclusion::{Check, Conclusion, State};
+use buyers::SideReport;
+use buyers::judge::{self, Metric, Part, Reading, Threshold};
+
+use super::conclusion::Conclusion;
 use crate::cli::CommandLine;
 use crate::experiment::Experiment;
-use crate::measurements::comparison::{Comparison, ExperimentReport, SideReport};
+use crate::measurements::comparison::{Comparison, ExperimentReport};
 
 impl Comparison {
     /// Builds the conclusion. The suggested follow-up is derived from this run's `command_line`.
     pub(crate) fn conclude(&self, max_p99_ms: Option<f64>, command_line: &CommandLine) -> Conclusion {
-        let mut checks = max_p99_ms.map(|max_ms| self.check_latencies(max_ms)).unwrap_or_default();
-        for experiment in &self.experiments {
-            let finding = experiment.finding();
-            checks.push(Check::audit(experiment.name.name(), finding.outcome, finding.short));
-        }
+        // The reports list the thresholds first.
+        let mut thresholds = max_p99_ms.map(|max_ms| self.measure_latencies(max_ms));
+        let parts = self.experiments.iter().map(|experiment| Part {
+            name: experiment.name.name(),
+            summary: experiment.finding().short,
+            sides: &experiment.sides,
+            thresholds: thresholds.take().unwrap_or_default(),
+        });
+        let verdict = judge::run(judge::Run { parts: parts.collect(), ..judge::Run::default() });
 
-        let sides = self.experiments.iter().flat_map(|experiment| &experiment.sides);
-        let sides: Vec<_> = sides.map(|side| side.result.clone()).collect();
         let caveats = self.caveats();
-        Conclusion::of_shop(&sides, checks)
-            .with_explanation(self.explanation(&caveats, command_line), &caveats)
+        Conclusion::explained(verdict, self.explanation(&caveats, command_line), &caveats)
     }
 
-    /// Applies `--max-p99-ms`. Returns a single "untested" check if it applies to no side.
-    fn check_latencies(&self, max_ms: f64) -> Vec<Check> {
+    /// Applies `--max-p99-ms`. Returns a single threshold without samples if it applies to no side.
+    fn measure_latencies(&self, max_ms: f64) -> Vec<Threshold> {
         // The limit is meant for `last-tickets`. Without it, the limit applies to the other experiments,
         // except those that pause or partition the shop.
         let has_last_tickets = self.strategies().next().is_some();
         let is_timed = |experiment: &&ExperimentReport| {
             experiment.name == Experiment::LastTickets || (!has_last_tickets && !experiment.name.is_staged())
         };
+        let threshold = |suffix: &str, reading, observed, value| {
+            let rule = format!("p99 <= {max_ms} ms{suffix}");
+            Threshold { rule, metric: Metric::Other, reading, observed, value, is_final: true }
+        };
 
-        let mut checks = Vec::new();
+        let mut thresholds = Vec::new();
         for experiment in self.experiments.iter().filter(is_timed) {
-            for side in experiment.sides.iter().filter(|side| !side.result.rounds.is_empty()) {
-                checks.push(check_latency(experiment.name, side, max_ms));
+            for SideReport { setting, medians, .. } in
+                experiment.sides.iter().filter(|it| !it.rounds.is_empty())
+            {
+                let p99 = medians.served_within_ms.p99;
+                let (reading, observed) = match p99 {
+                    Some(ms) if ms <= max_ms => (Reading::Met, format!("{ms:.1} ms")),
+                    Some(ms) => (Reading::Missed, format!("{ms:.1} ms: too slow")),
+                    None => (Reading::Missed, "too slow: fewer than 99 % of the buyers were served".into()),
+                };
+                let suffix = format!(" ({}, {setting})", experiment.name.name());
+                thresholds.push(threshold(&suffix, reading, observed, p99));
             }
         }
-
-        if checks.is_empty() {
+        if thresholds.is_empty() {
             let why = "this limit applies to none of the sides that ran".to_owned();
-            return vec![Check::threshold(format!("p99 <= {max_ms} ms"), State::Untested, why, None)];
+            thresholds.push(threshold("", Reading::NoSamples, why, None));
         }
-        checks
+        thresholds
     }
-}
-
-/// Checks a side's p99 time to serve a buyer (the median over its rounds) against `max_ms`.
-fn check_latency(experiment: Experiment, side: &SideReport, max_ms: f64) -> Check {
-    let p99 = side.result.medians.served_within_ms.p99;
-    let (verdict, observed) = match p99 {
-        Some(ms) if ms <= max_ms => (State::Pass, format!("{ms:.1} ms")),
-        Some(ms) => (State::Fail, format!("{ms:.1} ms: too slow")),
-        None => (State::Fail, "too slow: fewer than 99 % of the buyers were served".to_owned()),
-    };
-    let rule = format!("p99 <= {max_ms} ms ({}, {})", experiment.name(), side.setting);
-    Check::threshold(rule, verdict, observed, p99)
 }

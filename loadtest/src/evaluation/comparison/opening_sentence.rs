@@ -3,13 +3,13 @@
 //!
 //! *Damage* means oversold seats or extra charges. A *side* is one variant of an experiment.
 
-use buyers::RoundReport;
+use buyers::{RoundReport, SideReport};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
 
-use super::outcome::range;
+use super::damage::{is_protected, range};
 use crate::evaluation::caveats::list;
 use crate::experiment::Experiment;
-use crate::measurements::comparison::{ExperimentReport, SideReport, side_name};
+use crate::measurements::comparison::{ExperimentReport, side_name};
 
 /// Describes the most basic experiment that has damage, for example: "Without protection, the shop sold 1000
 /// tickets for 100 seats; with the lock, 100."
@@ -61,7 +61,7 @@ pub(super) fn database_result(experiments: &[&ExperimentReport]) -> Option<Strin
 impl ExperimentReport {
     /// Describes the `damaged` side and then a protected one, without a capital letter or a full stop.
     fn contrast(&self, damaged: &SideReport) -> String {
-        let rounds = &damaged.result.rounds;
+        let rounds = &damaged.rounds;
         let counts_tickets = self.name.is_about_seats() && rounds.iter().all(tickets_show_damage);
         let damage = if counts_tickets {
             format!(
@@ -86,9 +86,9 @@ impl ExperimentReport {
     /// Returns a side that was tested and had no damage. The lock alone (`raft-unfenced`) comes first,
     /// because `raft`'s write check would prevent the damage even with a broken lock.
     fn protected_side(&self) -> Option<&SideReport> {
-        self.sides.iter().filter(|side| self.is_protected(side)).min_by_key(|side| {
+        self.sides.iter().filter(|side| is_protected(side)).min_by_key(|side| {
             // `false` sorts first, so this prefers the lock alone, then `raft`, then any safe strategy.
-            (side.setting != "raft-unfenced", side.setting != "raft", !side.result.name.never_oversells())
+            (side.setting != "raft-unfenced", side.setting != "raft", !side.name.never_oversells())
         })
     }
 
@@ -99,7 +99,7 @@ impl ExperimentReport {
             "raft-unfenced" if self.has_damage(side) => "with the lock alone".to_owned(),
             "raft-unfenced" => "with the lock".to_owned(),
             "raft" => "with the lock and check".to_owned(),
-            _ if self.name.tests_payment_key() => format!("with {}", side.name()),
+            _ if self.name.tests_payment_key() => format!("with {}", side_name(side.setting)),
             strategy => format!("with the strategy {strategy}"),
         }
     }
@@ -119,5 +119,5 @@ fn capitalize(mut text: String) -> String {
 
 /// Formats the range of sold tickets over a side's rounds.
 fn tickets_sold(side: &SideReport) -> String {
-    range(side.result.rounds.iter().map(|round| round.sold))
+    range(side.rounds.iter().map(|round| round.sold))
 }

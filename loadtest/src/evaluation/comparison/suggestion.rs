@@ -3,14 +3,13 @@
 //! Nothing is suggested if another run would not help. A suggested comparison writes to a new folder, to
 //! preserve the report that the summary has just pointed to.
 
-use buyers::{RoundReport, StrategyVerdict};
+use buyers::judge::CheckId;
+use buyers::{RoundReport, Verdict};
 use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 
-use super::outcome::is_held_lock_untested;
 use crate::cli::CommandLine;
 use crate::evaluation::caveats::Caveats;
-use crate::evaluation::conclusion::State;
 use crate::evaluation::suggested_command::SuggestedCommand;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::Comparison;
@@ -53,28 +52,31 @@ impl Comparison {
 
     /// Chooses the follow-up for a run without faults, outages or overload.
     fn after_undisturbed_run(&self, line: &CommandLine) -> Option<SuggestedCommand> {
-        let outcomes: Vec<_> = self.experiments.iter().map(|report| report.finding().outcome).collect();
+        let outcomes: Vec<_> = self.experiments.iter().map(|report| report.verdict()).collect();
         let rounds = || self.experiments.iter().flat_map(|report| report.rounds());
 
+        let is_held_lock_untested = |round: &RoundReport| {
+            round.checks.contains_key(&CheckId::HeldLock) && round.verdict == Verdict::Untested
+        };
         if rounds().any(is_held_lock_untested) || outcomes.iter().any(|outcome| outcome.is_problem()) {
             // The report already has all the reasons, so another run would add nothing.
             return None;
         }
-        if outcomes.iter().all(|outcome| *outcome == State::Skipped) {
+        if outcomes.iter().all(|outcome| *outcome == Verdict::Skipped) {
             return self.on_new_shop(line);
         }
         if let Some(curve) = self.experiments.iter().find_map(|report| report.traffic.as_ref()) {
             let delay_matters = curve.known().any(|point| !point.is_saturated());
             return delay_matters.then(|| with_delay_toggled(line));
         }
-        if outcomes.contains(&State::Untested) {
+        if outcomes.contains(&Verdict::Untested) {
             let has_custom_size = SIZE_FLAGS.iter().any(|flag| line.has(flag));
             let usual = line.clone().without(&SIZE_FLAGS).in_new_folder("usual");
             return has_custom_size.then(|| SuggestedCommand::new("To run it at its usual size", &usual));
         }
 
         let has_passed_with_cluster =
-            |round: &RoundReport| round.strategy == Strategy::Raft && round.verdict == StrategyVerdict::Pass;
+            |round: &RoundReport| round.strategy == Strategy::Raft && round.verdict == Verdict::Pass;
         if !rounds().any(has_passed_with_cluster) {
             return None;
         }
@@ -85,8 +87,7 @@ impl Comparison {
     /// Suggests a temporary shop if that would help: it has the lock cluster and allows faults, but has no
     /// external servers.
     fn on_new_shop(&self, line: &CommandLine) -> Option<SuggestedCommand> {
-        let mut strategies =
-            self.experiments.iter().flat_map(|report| &report.sides).map(|side| side.result.name);
+        let mut strategies = self.experiments.iter().flat_map(|report| &report.sides).map(|side| side.name);
         let can_run =
             strategies.all(|strategy| matches!(strategy.server(), None | Some(Server::LockCluster)));
         let line = line.clone().for_own_shop()?.in_new_folder("new-shop");

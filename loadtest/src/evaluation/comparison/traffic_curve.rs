@@ -1,14 +1,14 @@
-//! Evaluates and explains the `traffic` experiment.
+//! Explains the `traffic` experiment.
 //!
 //! The experiment sends buyers at several arrival rates, with and without the lock. Its [`Curve`] has one
 //! [`Point`] per rate. It passes if the shop oversold without the lock (*damage*), but never with it.
 
-use buyers::StrategyVerdict;
+use buyers::Verdict;
+use buyers::judge::Rates;
 use ticketing_types::plural;
 
 use super::finding::Finding;
 use crate::evaluation::caveats::Caveats;
-use crate::evaluation::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
 
@@ -21,36 +21,34 @@ const FORMULA_LIMITS: &str = "The rule is for a write that overwrites the stock,
 impl Curve {
     /// Returns the experiment's overall result. `report` is the report that contains this curve.
     pub(crate) fn finding(&self, report: &ExperimentReport) -> Finding {
-        let any_side_is = |verdict| report.sides.iter().any(|side| side.result.verdict == verdict);
-        let (outcome, mut short) = if any_side_is(StrategyVerdict::Fail) {
-            (State::Fail, "the lock and check violated an invariant".to_owned())
-        } else if any_side_is(StrategyVerdict::Unknown) {
-            (State::Unknown, "records or responses are missing".to_owned())
-        } else if self.has_missed_too_many() {
-            (State::Unknown, "too few rates were measured".to_owned())
-        } else if let Some((point, _)) = self.first_damage() {
-            (State::Pass, point.describe())
-        } else {
-            (State::Untested, "nothing was oversold without the lock either".to_owned())
+        let outcome = report.verdict();
+        let mut short = match (outcome, self.first_damage()) {
+            (Verdict::Fail, _) => "the lock and check violated an invariant".to_owned(),
+            (Verdict::Unknown, _) if has_unknown_round(report) => {
+                "records or responses are missing".to_owned()
+            }
+            (Verdict::Unknown, _) => "too few rates were measured".to_owned(),
+            (Verdict::Pass, Some((point, _))) => point.describe(),
+            (_, Some(_)) => "the side with the lock did not pass".to_owned(),
+            (_, None) => "nothing was oversold without the lock either".to_owned(),
         };
-
         let answer = match outcome {
-            State::Pass => format!("It can: {short}."),
+            Verdict::Pass => format!("It can: {short}."),
             _ => format!("This run cannot answer the question: {short}."),
         };
         let unknown = self.points.len() - self.known().count();
         if unknown > 0 {
             short += &format!("; {} unknown", plural(unknown, "rate"));
         }
-        Finding { outcome, answer, short }
+        Finding { answer, short }
     }
 
     /// Summarizes the result of an experiment that did not fail.
     pub(super) fn describe_outcome(&self, report: &ExperimentReport) -> String {
-        let Finding { outcome, short, .. } = self.finding(report);
-        match (outcome, self.first_damage()) {
-            (State::Pass, Some((point, venue_estimate))) => self.describe_damage(point, venue_estimate),
-            (State::Untested, _) => {
+        let short = self.finding(report).short;
+        match (report.verdict(), self.first_damage()) {
+            (Verdict::Pass, Some((point, venue_estimate))) => self.describe_damage(point, venue_estimate),
+            (Verdict::Untested, None) => {
                 "At the measured rates, the shop oversold nothing, with the lock or without it.".to_owned()
             }
             _ => format!("This run cannot say how little traffic a race needs: {short}."),
@@ -59,15 +57,15 @@ impl Curve {
 
     /// Returns the reasons that follow [`Self::describe_outcome`] in the summary.
     pub(super) fn explain_outcome(&self, report: &ExperimentReport, caveats: &Caveats) -> Vec<String> {
-        match (self.finding(report).outcome, self.first_damage()) {
-            (State::Pass, Some((point, _))) => self.explain_formula(point, caveats.is_debug_build),
-            (State::Untested, _) => {
+        match (report.verdict(), self.first_damage()) {
+            (Verdict::Pass, Some((point, _))) => self.explain_formula(point, caveats.is_debug_build),
+            (Verdict::Untested, None) => {
                 vec![
                     "That does not make it safe without a lock: its races were too rare for this run."
                         .to_owned(),
                 ]
             }
-            _ if report.sides.iter().any(|side| side.result.verdict == StrategyVerdict::Unknown) => {
+            (verdict, _) if verdict != Verdict::Unknown || has_unknown_round(report) => {
                 super::gaps::reasons(&[report])
             }
             // With complete records, a rate is unknown only if its buyers were late or slow.
@@ -84,11 +82,13 @@ impl Curve {
         (!rates.is_empty()).then(|| format!("a rate of {} per second", rates.join(" or ")))
     }
 
-    /// Whether at least half of all rates are unknown, which makes the result unknown regardless of the
-    /// remaining ones. Fewer are tolerated, so that a slow machine still produces a curve.
-    pub(crate) fn has_missed_too_many(&self) -> bool {
-        let missed = self.points.len() - self.known().count();
-        2 * missed >= self.points.len() + self.not_run.len()
+    /// Counts the rates for the judge.
+    pub(crate) fn rates(&self) -> Rates {
+        Rates {
+            planned: self.points.len() + self.not_run.len(),
+            missed: self.points.len() - self.known().count(),
+            has_damage: self.first_damage().is_some(),
+        }
     }
 
     fn describe_damage(&self, point: &Point, venue_estimate: Estimate) -> String {
@@ -139,6 +139,10 @@ impl Curve {
     }
 }
 
+fn has_unknown_round(report: &ExperimentReport) -> bool {
+    report.rounds().any(|round| round.verdict == Verdict::Unknown)
+}
+
 impl Point {
     /// Whether the mean gap between arrivals is within the race window. All buyers of a small event then
     /// race, so a longer window can neither be measured nor do more damage.
@@ -179,15 +183,15 @@ fn with_separators(number: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use buyers::StrategyReport;
+    use buyers::RoundReport;
+    use buyers::judge::{self, Control, Side};
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
     use ticketing_types::Strategy;
 
     use super::*;
-    use crate::evaluation::caveats::test_support::explanation_of;
+    use crate::evaluation::caveats::test_support::{self, explanation_of};
     use crate::experiment::Experiment;
-    use crate::measurements::comparison::SideReport;
     use crate::measurements::traffic::{Measured, Stock};
     use crate::report::wrap::WIDTH;
 
@@ -197,10 +201,17 @@ mod tests {
         Measured { race_ms: Some(1.6), ..Measured::of(&events, oversold, purchase_ms, 2000) }
     }
 
-    /// Wraps a curve in a report whose only side, `raft`, has this verdict.
-    fn report(verdict: StrategyVerdict, curve: &Curve) -> ExperimentReport {
-        let result = StrategyReport { verdict, ..StrategyReport::skipped(Strategy::Raft, "") };
-        let sides = vec![SideReport { setting: "raft", result }];
+    /// Wraps a curve in a report whose side with the lock has one round with this verdict.
+    fn report(verdict: Verdict, curve: &Curve) -> ExperimentReport {
+        let side = |(strategy, verdict): (Strategy, _)| {
+            let round = test_support::round(&mut StdRng::seed_from_u64(1), 25, 20, &[]);
+            Side::of_round(RoundReport { strategy, ..test_support::with_verdict(round, verdict) })
+        };
+        let has_damage = curve.points.iter().any(|point| point.none.oversold_events > Some(0));
+        let without_lock = if has_damage { Verdict::Damage } else { Verdict::Untested };
+        let control = Control { rates: Some(curve.rates()), ..Experiment::Traffic.control() };
+        let sides = [(Strategy::None, without_lock), (Strategy::Raft, verdict)].map(side);
+        let sides = judge::sides(sides.into(), Some(control));
         let traffic = Some(curve.clone());
         ExperimentReport {
             name: Experiment::Traffic,
@@ -227,7 +238,7 @@ mod tests {
         let curve =
             Curve { load: 100, seats: 20, hall_seats: 2000, points: points.into(), not_run: Vec::new() };
 
-        let explanation = explanation_of(&[report(StrategyVerdict::Pass, &curve)]);
+        let explanation = explanation_of(&[report(Verdict::Pass, &curve)]);
         let estimate = "at 3 buyers per second. If that rate lasts, a venue with 2,000 seats would sell \
             about 9.0 too many. This is an estimate, between 4.1 and 17.";
         assert!(explanation.happened.contains(estimate), "{}", explanation.happened);
@@ -244,7 +255,7 @@ mod tests {
 
         // At 1000 buyers per second, the gap between arrivals is shorter than the race window of 1.6 ms.
         let saturated = Curve { points: curve.points[5..].into(), ..curve.clone() };
-        let saturated = explanation_of(&[report(StrategyVerdict::Pass, &saturated)]);
+        let saturated = explanation_of(&[report(Verdict::Pass, &saturated)]);
         assert!(saturated.why.join(" ").contains("that time is unknown"), "{saturated:?}");
         assert!(saturated.next().is_none(), "{saturated:?}");
         assert!(explanation.next().is_some());
@@ -263,7 +274,7 @@ mod tests {
             let missed = rng.random_range(0..=6);
             let has_damage = rng.random_bool(0.7);
             // Three of five verdicts are a pass.
-            let verdicts = [StrategyVerdict::Fail, StrategyVerdict::Unknown, StrategyVerdict::Pass];
+            let verdicts = [Verdict::Fail, Verdict::Unknown, Verdict::Pass];
             let verdict = verdicts[rng.random_range(0..5).min(2)];
             let points = (0..6).map(|index| {
                 // Damage at an unknown rate proves nothing about the lock.
@@ -286,22 +297,22 @@ mod tests {
             let report = report(verdict, &curve);
 
             let expected = match verdict {
-                StrategyVerdict::Fail => State::Fail,
-                _ if verdict == StrategyVerdict::Unknown || missed >= 3 => State::Unknown,
-                _ if has_damage => State::Pass,
-                _ => State::Untested,
+                Verdict::Fail => Verdict::Fail,
+                _ if verdict == Verdict::Unknown || missed >= 3 => Verdict::Unknown,
+                _ if has_damage => Verdict::Pass,
+                _ => Verdict::Untested,
             };
-            assert_eq!(curve.finding(&report).outcome, expected, "seed {seed}");
+            assert_eq!(report.verdict(), expected, "seed {seed}");
 
             let explanation = explanation_of(&[report]);
             assert_eq!(
                 explanation.happened.contains("would sell about"),
-                expected == State::Pass,
+                expected == Verdict::Pass,
                 "{explanation:?}"
             );
             assert_eq!(
                 explanation.happened.contains("violated an invariant"),
-                expected == State::Fail,
+                expected == Verdict::Fail,
                 "{explanation:?}"
             );
             assert_eq!(curve.reasons().len(), missed as usize);
@@ -310,7 +321,7 @@ mod tests {
             assert!(curve.text().lines().all(|line| line.chars().count() <= WIDTH), "{}", curve.text());
             seen_outcomes.push(expected);
         }
-        for outcome in [State::Fail, State::Unknown, State::Pass, State::Untested] {
+        for outcome in [Verdict::Fail, Verdict::Unknown, Verdict::Pass, Verdict::Untested] {
             assert!(seen_outcomes.contains(&outcome), "no seed gave {outcome:?}");
         }
     }

@@ -3,12 +3,13 @@
 //! goose's latency thresholds cover all responses. Under overload most of those are fast rejections, so
 //! `p50 < 500` can hold while every ticket takes half a minute.
 
+use buyers::judge::Reading;
 use buyers::stats::mean;
 use goose_k6::condition::Operator;
 use ticketing_types::plural;
 
+use super::{Measurement, measured, unmeasured};
 use crate::cli::parse;
-use crate::evaluation::conclusion::{Check, State};
 use crate::measurements::stats::{PercentileMethod, time};
 
 /// A limit on one statistic of the latencies of successful purchases.
@@ -51,13 +52,12 @@ impl TicketTime {
         Some(Self { label, statistic, operator, limit_ms })
     }
 
-    /// Evaluates the threshold. `undelivered` counts the tickets that the shop sold after their buyers had
-    /// stopped waiting. The verdict is unknown if their latencies could change it.
-    pub(super) fn check(&self, latencies_ms: &[f64], undelivered: usize) -> Check {
-        let unknown = |why, value| Check::threshold(self.label.clone(), State::Unknown, why, value);
+    /// Measures the statistic. `undelivered` counts the tickets that the shop sold after their buyers had
+    /// stopped waiting. It counts as unmeasured if their latencies could change the result.
+    pub(super) fn measure(&self, latencies_ms: &[f64], undelivered: usize) -> Measurement {
         let mut latencies_ms = latencies_ms.to_vec();
         let Some(ms) = self.statistic.compute(&mut latencies_ms) else {
-            return unknown("no buyer received a ticket".to_owned(), None);
+            return unmeasured("no buyer received a ticket");
         };
         let holds = self.operator.holds(ms, self.limit_ms);
         let observed = format!("{} ms for {}", time(ms), plural(latencies_ms.len(), "ticket"));
@@ -66,13 +66,10 @@ impl TicketTime {
         latencies_ms.extend(std::iter::repeat_n(f64::INFINITY, undelivered));
         let worst_ms = self.statistic.compute(&mut latencies_ms).unwrap_or(ms);
         if self.operator.holds(worst_ms, self.limit_ms) != holds {
-            return unknown(
-                format!("it was {observed}, but {undelivered} more never reached their buyer"),
-                Some(ms),
-            );
+            let why = format!("it was {observed}, but {undelivered} more never reached their buyer");
+            return (Reading::Unmeasured, why, Some(ms));
         }
-        let verdict = if holds { State::Pass } else { State::Fail };
-        Check::threshold(self.label.clone(), verdict, observed, Some(ms))
+        measured(holds, observed, ms)
     }
 
     /// Whether this is an upper bound on the maximum latency, which can only grow.
@@ -114,9 +111,9 @@ mod tests {
             ("ticket_mean < 2s", "ticket_avg < 2s", 1500.0),
             ("ticket_max < 2s", "ticket_max < 2s", 2000.0),
         ] {
-            let check = parsed(typed).check(&[2000.0, 890.0, 1873.0, 1237.0], 0);
-            assert_eq!(check.rule, label);
-            assert_eq!(check.value, Some(value), "{typed}");
+            let (.., measured) = parsed(typed).measure(&[2000.0, 890.0, 1873.0, 1237.0], 0);
+            assert_eq!(parsed(typed).label, label);
+            assert_eq!(measured, Some(value), "{typed}");
             assert_eq!(parsed(label).label, label, "a label must parse, as suggested commands use it");
         }
         for invalid in ["ticket_p0<5", "ticket_p101<5", "ticket_p95<fast", "ticket_p95==5", "ticket_rps<5"] {
@@ -135,28 +132,28 @@ mod tests {
             // Fast tickets just meet the limit of 500 ms, and slow ones just miss it.
             let latencies_ms = [vec![499.0; fast], vec![500.0; slow]].concat();
             let expected = match fast + slow {
-                0 => State::Unknown,
-                delivered if fast * 100 >= percent * (delivered + undelivered) => State::Pass,
-                delivered if fast * 100 >= percent * delivered => State::Unknown,
-                _ => State::Fail,
+                0 => Reading::Unmeasured,
+                delivered if fast * 100 >= percent * (delivered + undelivered) => Reading::Met,
+                delivered if fast * 100 >= percent * delivered => Reading::Unmeasured,
+                _ => Reading::Missed,
             };
 
-            let check = parsed(&format!("ticket_p{percent} < 500")).check(&latencies_ms, undelivered);
-            assert_eq!(check.verdict, expected, "seed {seed}: {check:?}");
+            let check = parsed(&format!("ticket_p{percent} < 500")).measure(&latencies_ms, undelivered);
+            assert_eq!(check.0, expected, "seed {seed}: {check:?}");
             verdicts.push(expected);
         }
-        assert!([State::Pass, State::Fail, State::Unknown].iter().all(|state| verdicts.contains(state)));
+        assert!(
+            [Reading::Met, Reading::Missed, Reading::Unmeasured].iter().all(|state| verdicts.contains(state))
+        );
     }
 
     #[test]
     fn after_ctrl_c_only_a_missed_maximum_keeps_its_verdict() {
-        for (rule, verdict) in [
-            ("ticket_max < 5", State::Fail),
-            ("ticket_max < 50", State::Incomplete),
-            ("ticket_p95 < 5", State::Incomplete),
-        ] {
-            let check = parsed(rule).check(&[9.0], 0);
-            assert_eq!(Threshold::TicketTime(parsed(rule)).when_cut_short(check).verdict, verdict, "{rule}");
+        for (rule, is_final) in
+            [("ticket_max < 5", true), ("ticket_max < 50", false), ("ticket_p95 < 5", false)]
+        {
+            let (reading, _, value) = parsed(rule).measure(&[9.0], 0);
+            assert_eq!(Threshold::TicketTime(parsed(rule)).is_final(reading, value), is_final, "{rule}");
         }
     }
 }

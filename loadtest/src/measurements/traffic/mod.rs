@@ -169,10 +169,9 @@ impl Load {
         hall_seats: u32,
     ) -> Measured {
         let records = &evidence.burst.records;
-        let audits = match &evidence.audits {
-            Some(audits) if report.is_counted() => audits,
-            _ => return Measured::unknown("the audit could not count".to_owned()),
-        };
+        if !report.is_counted() {
+            return Measured::unknown("the audit could not count".to_owned());
+        }
         if let Some(why) = self.why_behind(arrivals, records) {
             return Measured::unknown(why);
         }
@@ -182,12 +181,12 @@ impl Load {
             .filter(|record| record.answer.is_completed())
             .map(|record| record.latency_ms)
             .collect();
-        let events: Vec<_> = audits.iter().map(Stock::of).collect();
+        let events: Vec<_> = evidence.audits().map(Stock::of).collect();
         if sale_latencies_ms.is_empty() || events.iter().all(|event| event.taken <= 0) {
             return Measured::unknown("no buyer got a ticket".to_owned());
         }
 
-        let oversold = audits.iter().filter(|audit| audit.oversold > 0).count() as u32;
+        let oversold = evidence.audits().filter(|audit| audit.oversold > 0).count() as u32;
         let race_ms =
             if evidence.plan.strategy == Strategy::None { race_ms(arrivals, records) } else { None };
         Measured { race_ms, ..Measured::of(&events, oversold, median(sale_latencies_ms), hall_seats) }

@@ -1,7 +1,7 @@
 //! The bar charts for the `last-tickets` experiment, with one bar per strategy.
 
 use buyers::stats::ServedWithin;
-use buyers::{LockTimings, StrategyReport, StrategyVerdict};
+use buyers::{LockTimings, SideReport, Verdict};
 use ticketing_types::checkout::EVENT_PERMITS;
 use ticketing_types::{Strategy, plural};
 
@@ -31,7 +31,7 @@ pub(crate) struct Bar {
 
 impl Chart {
     /// Charts how many tickets each strategy sold and oversold.
-    pub(crate) fn sold(strategies: &[&StrategyReport]) -> Self {
+    pub(crate) fn sold(strategies: &[&SideReport]) -> Self {
         let bars: Vec<_> = strategies.iter().copied().filter_map(sold_bar).collect();
         Self {
             title: "The last tickets: how many were sold",
@@ -48,8 +48,8 @@ impl Chart {
 
     /// Charts the time that a request spends queueing and locking. Has no bars if no shown strategy takes a
     /// lock.
-    pub(crate) fn lock_price(strategies: &[&StrategyReport]) -> Self {
-        let is_protected = |strategy: &&StrategyReport| {
+    pub(crate) fn lock_price(strategies: &[&SideReport]) -> Self {
+        let is_protected = |strategy: &&SideReport| {
             (strategy.name.takes_lock() || strategy.name.never_oversells()) && !has_oversold(strategy)
         };
         let shown = strategies.iter().copied().filter(is_protected);
@@ -69,8 +69,8 @@ impl Chart {
 
     /// Charts buyer latency, but only for strategies that do the same work. A lock would look fast next to a
     /// strategy that sells ten times as many tickets.
-    pub(crate) fn waiting(strategies: &[&StrategyReport]) -> Self {
-        let (shown, others): (Vec<&StrategyReport>, Vec<_>) = strategies
+    pub(crate) fn waiting(strategies: &[&SideReport]) -> Self {
+        let (shown, others): (Vec<&SideReport>, Vec<_>) = strategies
             .iter()
             .partition(|strategy| strategy.name.never_oversells() && !has_oversold(strategy));
 
@@ -117,7 +117,7 @@ impl Chart {
     }
 }
 
-fn has_oversold(strategy: &StrategyReport) -> bool {
+fn has_oversold(strategy: &SideReport) -> bool {
     strategy.rounds.iter().any(|round| round.oversold > 0)
 }
 
@@ -127,16 +127,16 @@ fn axis(label: &'static str, bars: &[Bar]) -> Axis {
     Axis::new(label, bars.iter().map(|bar| bar.segments.iter().sum::<f64>() * headroom))
 }
 
-fn bar(strategy: &StrategyReport, segments: Vec<f64>, caption: String) -> Bar {
+fn bar(strategy: &SideReport, segments: Vec<f64>, caption: String) -> Bar {
     Bar { name: side_name(strategy.name.name()), segments, words: caption, is_endless: false }
 }
 
 /// Builds a bar from the tickets with and without a seat in the worst round. `None` if no round ran.
-fn sold_bar(strategy: &StrategyReport) -> Option<Bar> {
+fn sold_bar(strategy: &SideReport) -> Option<Bar> {
     let round = strategy.rounds.iter().max_by_key(|round| round.oversold)?;
     let seats = plural(round.capacity, "seat");
     let caption = match round.oversold {
-        0 if strategy.verdict == StrategyVerdict::Unknown => "unknown".to_owned(),
+        0 if strategy.verdict == Verdict::Unknown => "unknown".to_owned(),
         0 => format!("{} of {seats}", round.sold),
         oversold => format!("{} for {seats}: {oversold} too many", round.sold),
     };
@@ -145,7 +145,7 @@ fn sold_bar(strategy: &StrategyReport) -> Option<Bar> {
 }
 
 /// Builds a bar from the admission wait, followed by the lock's wait, hold and release times.
-fn lock_price_bar(strategy: &StrategyReport) -> Bar {
+fn lock_price_bar(strategy: &SideReport) -> Bar {
     let queued_ms = strategy.medians.admission_wait_ms;
     let queued = queued_ms.map_or("unknown".to_owned(), |ms| format!("{ms:.1}"));
     let mut segments = vec![queued_ms.unwrap_or(0.0)];
@@ -162,7 +162,7 @@ fn lock_price_bar(strategy: &StrategyReport) -> Bar {
 
 /// Builds a bar from latency percentiles over all buyers. Counting only served buyers would flatter a shop
 /// that rejects most of them.
-fn latency_bar(strategy: &StrategyReport) -> Bar {
+fn latency_bar(strategy: &SideReport) -> Bar {
     let ServedWithin { p50, p95, p99 } = strategy.medians.served_within_ms;
     let percentiles = [p50, p95, p99];
     let mut caption =
@@ -185,6 +185,7 @@ mod tests {
     use buyers::Medians;
 
     use super::*;
+    use crate::evaluation::caveats::test_support::empty_side;
 
     #[test]
     fn the_price_of_a_lock_begins_with_the_admission_queue() {
@@ -196,7 +197,7 @@ mod tests {
             (Strategy::Atomic, Some(300.0), None, 300.0, "300.0 ms; takes no lock"),
         ] {
             let medians = Medians { admission_wait_ms, lock_price, ..Medians::default() };
-            let bar = lock_price_bar(&StrategyReport { medians, ..StrategyReport::skipped(name, "") });
+            let bar = lock_price_bar(&SideReport { medians, ..empty_side(name, "") });
             assert_eq!(bar.words, caption);
             assert_eq!(bar.segments.iter().sum::<f64>(), total_ms, "{caption}");
         }

@@ -2,15 +2,15 @@
 //!
 //! A *side* is one variant of an experiment, such as one strategy.
 
-use buyers::StrategyReport;
+use buyers::SideReport;
 
-use crate::evaluation::comparison::outcome::range;
+use crate::evaluation::comparison::damage::range;
 
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";
 
 /// Formats how many writes a service's write check refused, as a range over a side's rounds.
-pub(super) fn refused_writes(side: &StrategyReport, service: &str) -> String {
+pub(super) fn refused_writes(side: &SideReport, service: &str) -> String {
     // `None` if any round has no count for this service.
     let counts: Option<Vec<_>> = side.rounds.iter().map(|round| round.refused_writes.get(service)).collect();
     match counts {

@@ -3,13 +3,12 @@
 //! Each table has one row per *side*: a variant of the experiment, such as one strategy.
 
 use buyers::stats::median;
-use buyers::{LockTimings, RoundReport, StrategyReport, StrategyVerdict};
+use buyers::{LockTimings, RoundReport, SideReport, Verdict};
 use service_kit::table_of_numbers;
 
 use super::cells::refused_writes;
 use crate::cli::CommandLine;
-use crate::evaluation::comparison::outcome::range;
-use crate::evaluation::conclusion::State;
+use crate::evaluation::comparison::damage::range;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::ExperimentReport;
 use crate::report::wrap::wrap;
@@ -37,14 +36,12 @@ const COUNT_COLUMNS: [CountColumn; 6] = [
 
 /// Returns the title of an experiment, what differs between its sides, and their results.
 pub(crate) fn experiment(report: &ExperimentReport) -> String {
-    let sides: Vec<_> = report.sides.iter().map(|side| (side.setting, &side.result)).collect();
+    let sides = &report.sides;
     let mut results = match report.name {
-        Experiment::LastTickets => {
-            table(&report.sides.iter().map(|side| side.result.clone()).collect::<Vec<_>>())
-        }
+        Experiment::LastTickets => table(sides),
         name => {
             let header = if name.tests_payment_key() { "payment key" } else { "strategy" };
-            counts_table(header, &sides) + &list_refused_writes(&sides, name.service())
+            counts_table(header, sides) + &list_refused_writes(sides, name.service())
         }
     };
     if let Some((seconds, election)) = report.longest_pause_s().zip(report.election()) {
@@ -57,32 +54,23 @@ pub(crate) fn experiment(report: &ExperimentReport) -> String {
 }
 
 /// Formats each strategy's counts, verdict reasons, throughput and timings.
-pub(crate) fn table(strategies: &[StrategyReport]) -> String {
-    let sides: Vec<_> = strategies.iter().map(|report| (report.name.name(), report)).collect();
-    format!("{}\n{}{}", counts_table("strategy", &sides), speed_table(strategies), cost_note(strategies))
+pub(crate) fn table(strategies: &[SideReport]) -> String {
+    format!("{}\n{}{}", counts_table("strategy", strategies), speed_table(strategies), cost_note(strategies))
 }
 
-/// Formats a sale's counts, throughput and timings.
-pub(crate) fn audit_of_sale(audit: &StrategyReport) -> String {
-    format!(
-        "{}\n{}",
-        counts_table("strategy", &[(audit.name.name(), audit)]),
-        speed_table(std::slice::from_ref(audit))
-    )
-}
-
-/// Formats each named side's verdict and counts. A side that did not pass, or left buyers unserved, also
+/// Formats each side's verdict and counts. A side that did not pass, or left buyers unserved, also
 /// gets its reason below the table.
-fn counts_table(setting_header: &str, sides: &[(&str, &StrategyReport)]) -> String {
+fn counts_table(setting_header: &str, sides: &[SideReport]) -> String {
     let text_headers = ["verdict", setting_header];
     let count_headers = COUNT_COLUMNS.map(|column| column.header);
     let headers = text_headers.into_iter().chain(count_headers).map(two_lines);
     let mut table = table_of_numbers(headers, text_headers.len());
 
     let mut reasons = String::new();
-    for (name, report) in sides {
-        let mut row = vec![State::from(report.verdict).name().to_owned(), name.to_string()];
-        if report.verdict != StrategyVerdict::Skipped {
+    for report in sides {
+        let name = report.setting;
+        let mut row = vec![report.verdict.name().to_owned(), name.to_string()];
+        if report.verdict != Verdict::Skipped {
             let is_counted = report.rounds.iter().all(RoundReport::is_counted);
             for column in COUNT_COLUMNS {
                 if column.is_audited && !is_counted {
@@ -94,7 +82,7 @@ fn counts_table(setting_header: &str, sides: &[(&str, &StrategyReport)]) -> Stri
         }
         table.add_row(row);
 
-        if report.verdict != StrategyVerdict::Pass || report.rounds.iter().any(|round| round.unserved > 0) {
+        if report.verdict != Verdict::Pass || report.rounds.iter().any(|round| round.unserved > 0) {
             reasons += &wrap(&format!("{name}: {}", report.reason), 2);
         }
     }
@@ -102,10 +90,10 @@ fn counts_table(setting_header: &str, sides: &[(&str, &StrategyReport)]) -> Stri
 }
 
 /// Lists the writes that `service` refused on each side that ran.
-fn list_refused_writes(sides: &[(&str, &StrategyReport)], service: &str) -> String {
-    let sides = sides.iter().filter(|(_, report)| !report.rounds.is_empty());
+fn list_refused_writes(sides: &[SideReport], service: &str) -> String {
+    let sides = sides.iter().filter(|report| !report.rounds.is_empty());
     let counts: Vec<_> =
-        sides.map(|(name, report)| format!("{name} {}", refused_writes(report, service))).collect();
+        sides.map(|report| format!("{} {}", report.setting, refused_writes(report, service))).collect();
     if counts.is_empty() {
         return String::new();
     }
@@ -118,7 +106,7 @@ fn two_lines(header: &str) -> String {
 }
 
 /// Formats each strategy's throughput and lock timings. "?" marks a lock timing that is unknown.
-fn speed_table(strategies: &[StrategyReport]) -> String {
+fn speed_table(strategies: &[SideReport]) -> String {
     let headers = [
         "inventory's\nstrategy",
         "buyers\nserved/s",
@@ -130,7 +118,7 @@ fn speed_table(strategies: &[StrategyReport]) -> String {
         "release,\nms",
     ];
     let mut table = table_of_numbers(headers, 1);
-    for report in strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped) {
+    for report in strategies.iter().filter(|report| report.verdict != Verdict::Skipped) {
         let lock_time = |part: fn(&LockTimings) -> f64| match &report.medians.lock_price {
             None if report.name.takes_lock() => "?".to_owned(),
             price => milliseconds(price.as_ref().map(part)),
@@ -161,8 +149,8 @@ fn milliseconds(time: Option<f64>) -> String {
 }
 
 /// Warns against comparing the speeds, if there are several: a burst is short, and mostly gets "sold out".
-fn cost_note(strategies: &[StrategyReport]) -> String {
-    if strategies.iter().filter(|report| report.verdict != StrategyVerdict::Skipped).count() < 2 {
+fn cost_note(strategies: &[SideReport]) -> String {
+    if strategies.iter().filter(|report| report.verdict != Verdict::Skipped).count() < 2 {
         return String::new();
     }
     format!(
@@ -181,10 +169,11 @@ mod tests {
     use ticketing_types::Strategy;
 
     use super::*;
+    use crate::evaluation::caveats::test_support::empty_side;
     use crate::report::wrap::WIDTH;
 
     /// Returns an untested strategy with wide numbers and a reason that needs wrapping.
-    fn report(name: Strategy, purchases_per_s: f64) -> StrategyReport {
+    fn report(name: Strategy, purchases_per_s: f64) -> SideReport {
         let reason =
             "oversold in 10 of 10 rounds (median 900), and some more words that do not fit one line of text";
         let medians = buyers::Medians {
@@ -193,16 +182,15 @@ mod tests {
             lock_price: Some(buyers::LockTimings { waiting: 1234.4, holding: 12.34, releasing: 0.81 }),
             ..buyers::Medians::default()
         };
-        let verdict = StrategyVerdict::RaceNotReproduced;
-        StrategyReport { verdict, medians, ..StrategyReport::skipped(name, reason) }
+        let verdict = Verdict::Untested;
+        SideReport { verdict, medians, ..empty_side(name, reason) }
     }
 
     #[test]
     fn the_table_fits_80_columns_and_puts_the_verdict_first() {
         let why = "this shop has no Redis server: start it with --redis-url redis://127.0.0.1:6379, or leave \
             it out";
-        let strategies =
-            [report(Strategy::RaftUnfenced, 12345.0), StrategyReport::skipped(Strategy::Raft, why)];
+        let strategies = [report(Strategy::RaftUnfenced, 12345.0), empty_side(Strategy::Raft, why)];
 
         let table = table(&strategies);
         assert!(table.lines().all(|line| line.chars().count() <= WIDTH), "{table}");

@@ -3,11 +3,13 @@
 //! `charts` draws its charts. The markup is in `templates`, and escapes all text.
 
 use askama::Template;
+use buyers::Verdict;
+use buyers::judge::Kind;
 
 use super::cells::refused_writes;
 use super::details::cost_command;
 use super::summary::Summary;
-use crate::evaluation::conclusion::{Conclusion, Kind, State};
+use crate::evaluation::conclusion::Conclusion;
 use crate::experiment::Experiment;
 use crate::measurements::comparison::{Comparison, ExperimentReport, side_name};
 use crate::measurements::timeline::Timeline;
@@ -63,7 +65,7 @@ pub(super) fn page(comparison: &Comparison, conclusion: &Conclusion) -> String {
 /// Explains a green PASS below red counts.
 fn intended_damage_note(comparison: &Comparison, conclusion: &Conclusion) -> Option<&'static str> {
     let has_damage = comparison.experiments.iter().any(|report| report.damaged_sides().next().is_some());
-    (conclusion.verdict == State::Pass && has_damage).then_some(
+    (conclusion.verdict == Verdict::Pass && has_damage).then_some(
         "The full protections held where they were tested. The damage in red was intended: those runs used \
          fresh payment keys, a weaker protection, or none.",
     )

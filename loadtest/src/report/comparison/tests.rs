@@ -1,17 +1,18 @@
 //! Tests the terminal summary and scoreboard against randomly generated comparisons.
 
 use buyers::failover::{Failover, Pause};
-use buyers::{Plan, RoundReport, StrategyVerdict, judge};
+use buyers::judge::CheckId;
+use buyers::{Plan, RoundReport, Verdict};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use ticketing_types::audit::{Invariant, Verdict};
+use ticketing_types::audit::{Invariant, InvariantId, Verdict as Outcome};
 
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
 use crate::evaluation::caveats::test_support::{self, check_summary, count_before, prose};
 use crate::experiment::Experiment;
-use crate::measurements::comparison::{ExperimentReport, SideReport};
+use crate::measurements::comparison::ExperimentReport;
 use crate::report::scoreboard;
 use crate::report::wrap::rows;
 
@@ -39,7 +40,7 @@ fn random_rounds(
         test_support::add_retries(rng, &mut round, &problems.retry_labels);
     }
     let check = |verdict| Invariant { verdict, detail: "3 purchases pending".to_owned() };
-    round.checks.insert(judge::ELECTION.to_owned(), check(Verdict::Pass));
+    round.checks.insert(CheckId::Election, check(Outcome::Pass));
 
     let is_skipped = rng.random_bool(problems.chance);
     let is_unknown = rng.random_bool(problems.chance);
@@ -49,31 +50,34 @@ fn random_rounds(
     if is_skipped {
         return Vec::new();
     } else if is_unknown {
-        round.checks.insert("I4".to_owned(), check(Verdict::Unknown));
-        round.verdict = StrategyVerdict::Unknown;
+        round.checks.insert(InvariantId::I4.into(), check(Outcome::Unknown));
+        round.verdict = Verdict::Unknown;
     } else if has_retries && name == Experiment::DeliveredTwice {
-        round.checks.insert(judge::RETRIES.to_owned(), check(Verdict::Unknown));
+        round.checks.insert(CheckId::Retries, check(Outcome::Unknown));
         round.double_charged = 6;
         round.charged_by_retries = 6;
-        round.verdict = StrategyVerdict::Unknown;
+        round.verdict = Verdict::Unknown;
     } else if is_unprotected || is_broken {
         let damage = if name.is_about_seats() { &mut round.oversold } else { &mut round.double_charged };
         *damage = rng.random_range(1..plan.buyers).into();
-        round.verdict = if is_unprotected { StrategyVerdict::RaceReproduced } else { StrategyVerdict::Fail };
+        round.verdict = if is_unprotected { Verdict::Damage } else { Verdict::Fail };
     }
-    vec![round]
+    let verdict = round.verdict;
+    vec![test_support::with_verdict(round, verdict)]
 }
 
 /// Generates the round that holds a lock across an election. One seed in 25 fails, and one is inconclusive.
 fn held_lock_round(seed: u64) -> RoundReport {
     let (check, verdict, oversold) = match seed % 25 {
-        0 => (Verdict::Fail, StrategyVerdict::Fail, 1),
-        1 => (Verdict::Unknown, StrategyVerdict::RaceNotReproduced, 1),
-        _ => (Verdict::Pass, StrategyVerdict::Pass, 0),
+        0 => (Outcome::Fail, Verdict::Fail, 1),
+        1 => (Outcome::Unknown, Verdict::Untested, 1),
+        _ => (Outcome::Pass, Verdict::Pass, 0),
     };
     let mut round = test_support::round(&mut StdRng::seed_from_u64(seed), 2, 1, &[]);
-    round.checks.insert(judge::HELD_LOCK.to_owned(), Invariant { verdict: check, detail: String::new() });
-    RoundReport { verdict, oversold, ..round }
+    round.checks.insert(CheckId::HeldLock, Invariant { verdict: check, detail: String::new() });
+    let mut round = RoundReport { oversold, ..test_support::with_verdict(round, verdict) };
+    round.protections.has_raced = verdict == Verdict::Pass;
+    round
 }
 
 /// Generates results for the experiments that `args` selects.
@@ -86,20 +90,20 @@ fn random_comparison(seed: u64, args: &CompareArgs) -> Comparison {
     };
     let mut experiments = Vec::new();
     for &name in &args.experiments {
-        let sides = round_plans::sides(name, args).into_iter().map(|(setting, plan)| {
-            let rounds = match (name, setting) {
+        let sides = test_support::judge_sides(name, round_plans::sides(name, args), |setting, plan| {
+            match (name, setting) {
                 (Experiment::LeaderFails, "raft-unfenced") => vec![held_lock_round(seed)],
-                _ => random_rounds(rng, name, setting, &plan, &problems),
-            };
-            SideReport { setting, result: judge::strategy(plan.strategy, rounds) }
+                _ => random_rounds(rng, name, setting, plan, &problems),
+            }
         });
+
         let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 1300.0 });
         experiments.push(ExperimentReport {
             name,
             scenario: round_plans::scenario(name, args),
             differs: "",
             same: String::new(),
-            sides: sides.collect(),
+            sides,
             has_chosen_sides: false,
             failover: (name == Experiment::LeaderFails)
                 .then(|| Failover { longest_pause, ..Failover::default() }),
@@ -141,7 +145,7 @@ fn the_buyers_of_a_comparison_add_up_and_no_sentence_contradicts_a_count() {
         assert_eq!(unserved_in_table(&text), unserved, "{text}");
 
         // The prose names failures, charges by retries, and experiments without a result.
-        let has_failed = rounds.iter().any(|round| round.verdict == StrategyVerdict::Fail);
+        let has_failed = rounds.iter().any(|round| round.verdict == Verdict::Fail);
         assert_eq!(explanation.happened.contains("violated an invariant"), has_failed, "{text}");
         let by_retries: i64 = rounds.iter().map(|round| round.charged_by_retries).sum();
         assert_eq!(

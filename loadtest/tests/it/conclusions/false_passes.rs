@@ -185,9 +185,9 @@ async fn a_threshold_on_an_unknown_audit_count_does_not_pass() {
 async fn a_comparison_with_too_few_buyers_to_oversell_does_not_pass() {
     // With enough seats for everyone, the user chose a run that tests nothing. With unserved buyers, the
     // evidence is missing.
-    // (seats, how many of the 20 buyers are served, verdict, exit status)
-    let cases = [(20, 20, "untested", exit::OK), (5, 3, "unknown", exit::UNKNOWN)];
-    for_each_concurrent(cases, async |(seats, served, verdict, expected_status)| {
+    // (seats, how many of the 20 buyers are served, verdict)
+    let cases = [(20, 20, "untested"), (5, 3, "unknown")];
+    for_each_concurrent(cases, async |(seats, served, verdict)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
         let buyers = Arc::new(AtomicUsize::new(0));
@@ -198,9 +198,9 @@ async fn a_comparison_with_too_few_buyers_to_oversell_does_not_pass() {
         let args = format!("{args} --target {}", start_proxy(&toy, is_refused, |_| {}).await);
 
         let (status, _) = loadtest(&args, dir.path()).await;
-        assert_eq!(status, Some(expected_status));
+        assert_eq!(status, Some(exit::UNKNOWN));
         for name in ["report.html", "report.json"] {
-            assert_eq!(ReportedResult::read(dir.path(), name).result(), (verdict, Some(expected_status)));
+            assert_eq!(ReportedResult::read(dir.path(), name).result(), (verdict, Some(exit::UNKNOWN)));
         }
     })
     .await;

@@ -351,7 +351,7 @@ async fn a_report_of_an_earlier_release_is_still_a_baseline_and_can_be_rendered(
     let args =
         format!("sale --users 3 --iterations 1 --baseline-file old.json {REPORTS} --host {}", toy.base());
     let (status, _) = loadtest(&args, dir.path()).await;
-    assert_eq!(status, Some(exit::OK));
+    assert_eq!(status, Some(exit::UNKNOWN));
     assert!(read_text(dir.path(), "r.html").contains("data-head=\"requests\">3<small>+1</small>"));
 
     let page = read_text(dir.path(), "r.html");

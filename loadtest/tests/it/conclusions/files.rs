@@ -52,6 +52,38 @@ async fn a_comparison_that_cannot_reach_its_shop_replaces_the_green_report() {
 }
 
 #[tokio::test]
+async fn a_comparison_keeps_its_last_complete_report_until_another_one_finishes() {
+    let toy = ToyShop::start(None).await;
+    let not_a_shop = start_non_shop().await;
+    let script = "compare --script s.js --strategies raft -e RULES={}";
+    let cases = [(COMPARE, &["report.json", "report.html"][..]), (script, &["script.json"])];
+    for_each_concurrent(cases, async |(args, names)| {
+        let dir = folder_with_script(super::SCRIPT);
+        let compare = async |url: &str| loadtest(&format!("{args} --target {url}"), dir.path()).await;
+        let read = |infix: &str| -> Vec<_> {
+            names.iter().map(|name| std::fs::read(dir.path().join(name.replace('.', infix))).ok()).collect()
+        };
+        let no_files = vec![None; names.len()];
+
+        // An incomplete report is not worth keeping.
+        compare(&not_a_shop).await;
+        compare(&not_a_shop).await;
+        assert_eq!(read(".last-complete."), no_files);
+
+        compare(&toy.base()).await;
+        let complete = read(".");
+        compare(&not_a_shop).await;
+        compare(&not_a_shop).await;
+        assert_eq!(read(".last-complete."), complete);
+        assert_ne!(read("."), complete);
+
+        compare(&toy.base()).await;
+        assert_eq!(read(".last-complete."), no_files);
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn each_command_that_fails_early_writes_its_error_into_its_reports() {
     let no_shop = start_non_shop().await;
     // (arguments, report files, exit status)

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{COMPARE, REPORTS, ReportedResult, SALE, SCRIPT, consistent_result, folder_with_script};
 use crate::stalls::repeat_until_contested;
 use crate::toy::{Defect, ToyShop};
-use crate::{command, exit, for_each_concurrent};
+use crate::{command, exit, for_each_concurrent, has_phrase};
 
 const SEEDS: u64 = if thorough::enabled!() { 16 } else { 2 };
 
@@ -93,13 +93,16 @@ impl Case {
         Self { kind, oversells, thresholds }
     }
 
-    fn expected_status(&self) -> i32 {
+    /// `was_contested` says whether buyers competed, which a script's two purchases need not.
+    fn expected_status(&self, was_contested: bool) -> i32 {
+        let has = |part| self.thresholds.iter().any(|threshold| threshold.rule.starts_with(part));
         let is_missed = self.thresholds.iter().any(Threshold::is_missed);
         match self.kind {
             Kind::Run if is_missed => exit::K6_THRESHOLDS,
             Kind::Run => exit::OK,
             _ if self.oversells => exit::VIOLATION,
             _ if is_missed => exit::THRESHOLD_MISSED,
+            _ if has("unused") || !(was_contested || has("http_req_duration")) => exit::UNKNOWN,
             _ => exit::OK,
         }
     }
@@ -154,7 +157,7 @@ impl Case {
 
         if self.kind != Kind::Run {
             let verdict = reported.verdict.to_uppercase();
-            let result = format!("Result: {verdict}, exit status {}.", self.expected_status());
+            let result = format!("Result: {verdict}, exit status {}.", reported.result().1.unwrap());
             assert!(output.contains(&result), "{self:?}");
         }
     }
@@ -166,7 +169,8 @@ impl Case {
         let (args, names) = self.command(&toy.base());
         let (status, output) = repeat_until_contested(&mut command(&args, dir.path())).await;
 
-        assert_eq!(status, Some(self.expected_status()), "{self:?}");
+        let was_contested = !has_phrase(&output, "Not tested: the strategy raft");
+        assert_eq!(status, Some(self.expected_status(was_contested)), "{self:?}");
 
         // A comparison's HTML report shows a passed experiment outside its list of checks, so that list can
         // differ from the JSON report's.
@@ -188,13 +192,14 @@ impl Case {
         // The two purchases of a script need not overlap, and then its audit has tested nothing.
         let may_be_untested = self.kind == Kind::CompareScript
             || self.thresholds.iter().all(|threshold| threshold.verdict == "untested");
-        let is_untested = reported.verdict == "untested" && may_be_untested;
-        assert_eq!(
-            reported.verdict == "pass" || is_untested,
-            status == Some(exit::OK),
-            "{self:?}: {reported:?}"
-        );
-        assert_eq!(reported.verdict == "fail", status != Some(exit::OK), "{self:?}: {reported:?}");
+        let verdicts: &[_] = match status {
+            Some(exit::OK) if may_be_untested => &["pass", "untested"],
+            Some(exit::OK) => &["pass"],
+            Some(exit::UNKNOWN) => &["untested"],
+            _ => &["fail"],
+        };
+        assert!(verdicts.contains(&&*reported.verdict), "{self:?}: {reported:?}");
+
         self.check_terminal(&output, &reported);
 
         if matches!(self.kind, Kind::Sale | Kind::Run) {

@@ -76,9 +76,9 @@ async fn each_event_of_a_cart_is_audited_wherever_it_was_made() {
         export default (id) => { create(`own-${__VU}`, 1); buy(['old', id, `own-${__VU}`]); };";
     let (status, output) = compare(&url, "atomic", body).await;
 
-    assert_eq!(status, Some(exit::OK));
+    assert_eq!(status, Some(exit::UNKNOWN));
     // The events have 40 + 7 + 100 + 30 × 1 seats, and each of the 30 buyers gets 3 tickets.
-    assert!(has_row(&output, "pass atomic 177 90 0 0"));
+    assert!(has_row(&output, "untested atomic 177 90 0 0"));
 
     // The tickets of the first run are not counted again.
     let (status, output) = compare(&url, "atomic", "export default () => buy(['old']);").await;
@@ -121,14 +121,15 @@ async fn purchases_that_are_turned_away_make_a_run_unknown() {
     }
 
     let declined = "export default () => buy(['gala'], {}, __VU == 1 ? 'card_ok' : 'card_declined');";
-    assert_eq!(compare(&url, "atomic", declined).await.0, Some(exit::OK), "declined cards are normal");
+    let (_, output) = compare(&url, "atomic", declined).await;
+    assert!(has_row(&output, "untested atomic 100 1 0 0"), "declined cards are normal");
 }
 
 #[tokio::test]
 async fn a_clean_audit_is_no_pass_without_overlap_safe_keys_and_all_purchases() {
     // (the purchases of one VU, the verdict in `script.json`, the verdict in the table)
     let cases = [
-        ("buy(['gala']);", "pass", "untested"),
+        ("buy(['gala']);", "race not reproduced", "untested"),
         ("buy(['gala'], { 'Payment-Key': 'fresh' });", "race not reproduced", "untested"),
         ("buy(['gala']); http.post('CLOSED/v1/purchases');", "unknown", "unknown"),
     ];
@@ -177,7 +178,7 @@ async fn a_note_explains_a_verdict_that_the_numbers_do_not() {
         (
             "atomic",
             "create(`own-${__VU}`, 1); buy([`own-${__VU}`])",
-            "no two purchases of one event overlapped",
+            "there were seats for all served buyers",
         ),
         (
             "atomic",

@@ -23,7 +23,7 @@ async fn a_sale_counts_its_unserved_buyers_and_names_the_cause() {
         let args = format!("{SALE} --users 12 --capacity 500 --target {}", proxy.url);
         let (status, output) = loadtest(&args, dir.path()).await;
 
-        assert_eq!(status, Some(exit::OK));
+        assert_eq!(status, Some(exit::UNKNOWN));
         assert!(has_phrase(
             &output,
             &format!("Of 12 buyers, 6 got a ticket and 6 were not served, because {cause}")
@@ -108,26 +108,32 @@ async fn a_late_reply_is_not_blamed_on_the_lock_and_a_forgotten_fault_is_named()
 }
 
 #[tokio::test]
-async fn the_lock_alone_may_oversell_only_if_a_fault_pauses_its_holders() {
-    // (strategy, service with the fault, fault rule, exit status). Every audit reports an oversold seat.
+async fn the_lock_alone_may_oversell_only_if_a_holder_has_lost_its_lock() {
+    let pause = json!({ "effect": "pause=7s", "percent": 15 });
+    let scoped_pause = json!({ "effect": "pause=7s", "percent": 15, "scope": "gala" });
+    let delay = json!({ "effect": "delay=7s", "percent": 15 });
+    // (strategy, service with the fault, fault rule, whether its metrics say that no lock was lost, exit
+    // status). Every audit reports an oversold seat.
     let cases = [
-        ("raft-unfenced", "inventory", json!({ "effect": "pause=7s", "percent": 15 }), exit::OK),
-        (
-            "raft-unfenced",
-            "inventory",
-            json!({ "effect": "pause=7s", "percent": 15, "scope": "gala" }),
-            exit::VIOLATION,
-        ),
-        ("raft-unfenced", "inventory", json!({ "effect": "delay=7s", "percent": 15 }), exit::VIOLATION),
-        ("raft-unfenced", "billing", json!({ "effect": "pause=7s", "percent": 15 }), exit::VIOLATION),
-        ("raft", "inventory", json!({ "effect": "pause=7s", "percent": 15 }), exit::VIOLATION),
+        ("raft-unfenced", "inventory", &pause, false, exit::OK),
+        ("raft-unfenced", "inventory", &pause, true, exit::VIOLATION),
+        ("raft-unfenced", "inventory", &delay, true, exit::VIOLATION),
+        ("raft-unfenced", "inventory", &scoped_pause, false, exit::UNKNOWN),
+        ("raft-unfenced", "inventory", &delay, false, exit::UNKNOWN),
+        ("raft-unfenced", "billing", &pause, false, exit::UNKNOWN),
+        ("raft", "inventory", &pause, false, exit::VIOLATION),
     ];
+    let metrics = async || "lost_locks_total{strategy=\"raft-unfenced\"} 0";
+    let instance = crate::spawn_server(axum::Router::new().fallback(metrics)).await;
 
-    for_each_concurrent(cases, async |(strategy, service, rule, expected_status)| {
+    for_each_concurrent(cases, async |(strategy, service, rule, has_metrics, expected_status)| {
         let point = json!({ "point": format!("{service}.critical-section"), "rule": rule });
+        let topology = json!({ "services": [{ "name": "inventory", "instances": [{ "url": instance }] }] });
         let proxy = ShopProxy::start_editing(move |path, body| {
             if path == "/v1/faults" {
                 *body = json!({ "points": [point] });
+            } else if path == "/v1/topology" && has_metrics {
+                *body = topology.clone();
             } else if path.starts_with("/v1/audit/") {
                 body["oversold"] = json!(1);
                 body["invariants"]["I2"]["verdict"] = json!("fail");

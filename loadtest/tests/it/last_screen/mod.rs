@@ -98,8 +98,9 @@ impl ShopProxy {
         let url = format!("{}{uri}", shop.base());
         let response = client.request(method, url).headers(headers).body(body).send().await.unwrap();
 
-        // The mock has no `/v1/faults`. Turn its 404 into 200, so that `edit` can supply a list.
-        let status = if uri == "/v1/faults" { StatusCode::OK } else { response.status() };
+        // The mock lacks these routes. Turn their 404 into 200, so that `edit` can supply a body.
+        let status =
+            if uri == "/v1/faults" || uri == "/v1/topology" { StatusCode::OK } else { response.status() };
         let mut headers = response.headers().clone();
         headers.remove("content-length");
         let mut body = response.json().await.unwrap_or_default();

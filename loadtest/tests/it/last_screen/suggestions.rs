@@ -73,7 +73,9 @@ async fn each_sale_that_is_suggested_shows_what_it_promises() {
         let log_before = read_log();
         testkit::repeat_until(message, async || {
             let (status, output) = run_suggestion(dir.path(), purpose).await;
-            assert_eq!(status, Some(exit::OK), "{purpose}");
+            // A mock shop with `process` never oversells, which tests nothing.
+            let expected_status = if flags.contains("process") { exit::UNKNOWN } else { exit::OK };
+            assert_eq!(status, Some(expected_status), "{purpose}");
             has_phrase(&output, message).then_some(())
         })
         .await;

@@ -32,7 +32,7 @@ async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that(
     for_each_concurrent(cases, async |(flags, strategy, defect, expected_status)| {
         let flags = format!("{flags} --strategy {strategy}");
         let (status, output, report) = sale(defect, &flags).await;
-        assert_eq!(status, Some(exit::OK), "{flags}");
+        assert_eq!(status, Some(exit::UNKNOWN), "{flags}");
         assert_eq!(report["result"]["verdict"], "untested", "{flags}");
         // Columns: verdict, strategy, tickets sold, seats oversold.
         assert!(has_row(&output, &format!("untested {strategy} 6 0")), "{output}");
@@ -64,7 +64,7 @@ async fn a_sale_without_contention_is_untested_and_its_suggested_flags_fix_that(
 #[thorough::only]
 #[tokio::test]
 async fn a_single_user_sale_is_untested_unless_it_oversells() {
-    let cases = [(None, exit::OK, "untested"), (Some(Defect::SellsForever), exit::VIOLATION, "fail")];
+    let cases = [(None, exit::UNKNOWN, "untested"), (Some(Defect::SellsForever), exit::VIOLATION, "fail")];
     for_each_concurrent(cases, async |(defect, expected_status, verdict)| {
         let (status, output, report) = sale(defect, "--users 1 --iterations 2 --events 1 --capacity 1").await;
         assert_eq!(status, Some(expected_status));
@@ -87,7 +87,7 @@ async fn the_advice_names_a_throttle_that_keeps_the_buyers_apart() {
 #[tokio::test]
 async fn a_flag_overrides_the_script_even_with_its_default_value() {
     // (flag, value of `LOADTEST_EVENTS`, expected seats as events × capacity)
-    let cases = [("", None, 3 * 7), (" --capacity 100", None, 3 * 100), ("", Some("20"), 20 * 7)];
+    let cases = [("", None, 3 * 7), (" --capacity 40", None, 3 * 40), ("", Some("20"), 20 * 7)];
     for_each_concurrent(cases, async |(flag, events, seats)| {
         let toy = ToyShop::start(None).await;
         let dir = tempfile::tempdir().unwrap();
@@ -106,7 +106,7 @@ async fn quick_changes_only_defaults_and_ignores_the_variable_of_compare() {
     // (flags, variable, seats per event, double clicks)
     let cases = [
         ("--quick --test-plan 1,200ms;0,0", None, 4, "20 %"),
-        ("--test-plan 1,200ms;0,0", Some(("LOADTEST_QUICK", "1")), 100, "0 %"),
+        ("--test-plan 1,200ms;0,0", Some(("LOADTEST_QUICK", "1")), 40, "0 %"),
         ("--quick --script s.toml", None, 7, "5 %"),
         ("--quick --script s.toml --double-clicks 0", Some(("LOADTEST_CAPACITY", "100")), 100, "0 %"),
     ];

@@ -15,8 +15,8 @@ async fn the_threshold_on_double_charges_needs_a_buyer_who_has_bought_with_a_dou
     let forgets_keys = Some(Defect::ForgetsKeys);
     // (flags, defect, verdict of the `double_charged` threshold, exit status, message)
     let cases = [
-        ("--capacity 3", None, "untested", exit::OK, "Not tested: double charges."),
-        ("--capacity 3", forgets_keys, "untested", exit::OK, "--double-clicks 20"),
+        ("--capacity 3", None, "untested", exit::UNKNOWN, "Not tested: double charges."),
+        ("--capacity 3", forgets_keys, "untested", exit::UNKNOWN, "--double-clicks 20"),
         (
             "--capacity 3 --double-clicks 100%",
             None,

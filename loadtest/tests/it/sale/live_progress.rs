@@ -142,56 +142,62 @@ async fn a_log_gets_a_plain_line_every_few_seconds() {
 #[tokio::test]
 async fn the_dashboard_is_closed_by_default_needs_no_network_and_does_not_hold_up_the_result() {
     // Each command ends with a flag that takes the shop's URL. `run` needs no shop, so it gets `--tag`.
-    for_each_concurrent(["sale --users 2 --run-time 2s --host", "run s.js --tag"], async |args| {
-        let toy = ToyShop::start(None).await;
-        let dir = tempfile::tempdir().unwrap();
-        let port = testkit::free_ports(1)[0];
-        std::fs::write(dir.path().join("s.js"), "import { sleep } from 'k6'; export default () => sleep(2);")
+    for_each_concurrent(
+        ["sale --users 2 --run-time 2s --threshold sold>0 --host", "run s.js --tag"],
+        async |args| {
+            let toy = ToyShop::start(None).await;
+            let dir = tempfile::tempdir().unwrap();
+            let port = testkit::free_ports(1)[0];
+            std::fs::write(
+                dir.path().join("s.js"),
+                "import { sleep } from 'k6'; export default () => sleep(2);",
+            )
             .unwrap();
-        let url = format!("http://127.0.0.1:{port}");
-        let args = format!("{args} {} --report-file report.json --dashboard-port {port}", toy.base());
+            let url = format!("http://127.0.0.1:{port}");
+            let args = format!("{args} {} --report-file report.json --dashboard-port {port}", toy.base());
 
-        // The port is taken, which matters only with `--dashboard`.
-        let taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
-        let dashboard_args = format!("{args} --dashboard");
-        let (status, output) = loadtest(&dashboard_args, dir.path()).await;
-        assert_ne!(status, Some(exit::OK), "{output}");
-        assert!(output.contains("choose another one with --dashboard-port"), "{output}");
+            // The port is taken, which matters only with `--dashboard`.
+            let taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
+            let dashboard_args = format!("{args} --dashboard");
+            let (status, output) = loadtest(&dashboard_args, dir.path()).await;
+            assert_ne!(status, Some(exit::OK), "{output}");
+            assert!(output.contains("choose another one with --dashboard-port"), "{output}");
 
-        let (status, output) = loadtest(&args, dir.path()).await;
-        assert_eq!(status, Some(exit::OK), "{output}");
-        assert!(!output.contains("the dashboard"), "{output}");
-        drop(taken);
+            let (status, output) = loadtest(&args, dir.path()).await;
+            assert_eq!(status, Some(exit::OK), "{output}");
+            assert!(!output.contains("the dashboard"), "{output}");
+            drop(taken);
 
-        // By default, goose waits for Ctrl-C while a browser has its event stream open. The run must not.
-        let client = testkit::http_client();
-        let has_opened_stream = Cell::new(false);
-        let browse = async || {
-            let get = async |path| client.get(format!("{url}{path}")).send().await.ok();
-            let page =
-                eventually(DEADLINE, "the dashboard", async || get("/").await?.text().await.ok()).await;
-            assert!(page.contains("<script"), "{page}");
-            assert!(!page.contains("src=\"http"), "{page}");
+            // By default, goose waits for Ctrl-C while a browser has its event stream open. The run must not.
+            let client = testkit::http_client();
+            let has_opened_stream = Cell::new(false);
+            let browse = async || {
+                let get = async |path| client.get(format!("{url}{path}")).send().await.ok();
+                let page =
+                    eventually(DEADLINE, "the dashboard", async || get("/").await?.text().await.ok()).await;
+                assert!(page.contains("<script"), "{page}");
+                assert!(!page.contains("src=\"http"), "{page}");
 
-            let stream = get("/api/v1/events").await;
-            has_opened_stream.set(stream.as_ref().is_some_and(|stream| stream.status().is_success()));
-            std::future::pending().await
-        };
-        let (status, output) = loop {
-            let (status, output) = tokio::select! {
-                result = loadtest(&dashboard_args, dir.path()) => result,
-                never = browse() => never,
+                let stream = get("/api/v1/events").await;
+                has_opened_stream.set(stream.as_ref().is_some_and(|stream| stream.status().is_success()));
+                std::future::pending().await
             };
-            // On a busy machine, the run can end before the browser connects.
-            if has_opened_stream.get() || status != Some(exit::OK) {
-                break (status, output);
-            }
-        };
+            let (status, output) = loop {
+                let (status, output) = tokio::select! {
+                    result = loadtest(&dashboard_args, dir.path()) => result,
+                    never = browse() => never,
+                };
+                // On a busy machine, the run can end before the browser connects.
+                if has_opened_stream.get() || status != Some(exit::OK) {
+                    break (status, output);
+                }
+            };
 
-        assert_eq!(status, Some(exit::OK), "{output}");
-        assert!(output.contains(&format!("the dashboard is at {url}")), "{output}");
-        assert_eq!(read_report(dir.path())["result"]["verdict"], "untested");
-        assert!(!dir.path().join("goose-runs").exists(), "goose wrote its own report");
-    })
+            assert_eq!(status, Some(exit::OK), "{output}");
+            assert!(output.contains(&format!("the dashboard is at {url}")), "{output}");
+            assert_eq!(read_report(dir.path())["result"]["verdict"], "untested");
+            assert!(!dir.path().join("goose-runs").exists(), "goose wrote its own report");
+        },
+    )
     .await;
 }

@@ -22,10 +22,12 @@ async fn sale(defect: Option<Defect>, flags: &str) -> (Option<i32>, String, Valu
 }
 
 #[tokio::test]
-async fn a_sale_with_spare_seats_warns_and_exits_with_2_only_if_strict() {
+async fn a_sale_with_spare_seats_warns_and_exits_with_0_only_for_a_met_threshold() {
     let cases = [
-        ("--threshold oversold==0", "UNTESTED", exit::OK),
-        ("--strict", "UNTESTED", exit::UNKNOWN),
+        ("--details", "UNTESTED", exit::UNKNOWN),
+        ("--threshold ticket_max<10m", "UNTESTED", exit::OK),
+        ("--threshold ticket_max<10m --threshold oversold==0", "UNTESTED", exit::UNKNOWN),
+        ("--threshold ticket_max<10m --strict", "UNTESTED", exit::UNKNOWN),
         ("--strict --threshold sold==0", "FAIL", exit::THRESHOLD_MISSED),
     ];
 
@@ -33,7 +35,7 @@ async fn a_sale_with_spare_seats_warns_and_exits_with_2_only_if_strict() {
         let (status, output, report) = sale(None, flags).await;
         assert_eq!(status, Some(expected_status), "{flags}");
         assert!(output.contains(&format!("Result: {verdict}, exit status {expected_status}.")), "{output}");
-        assert!(has_phrase(&output, "4 buyers cannot sell out 100 seats"), "{output}");
+        assert!(has_phrase(&output, "4 buyers cannot sell out 40 seats"), "{output}");
 
         let next = report["result"]["story"]["next"]["command"].as_str().unwrap();
         assert_eq!(next.contains("--strict"), flags.contains("--strict"), "{next}");
@@ -62,7 +64,7 @@ async fn a_strict_sale_that_sells_out_passes_unless_a_threshold_is_untested() {
         assert_eq!(status, Some(expected_status), "{flags}");
         assert_eq!(report["result"]["verdict"], verdict, "{flags}");
         assert_eq!(
-            has_phrase(&output, "because `double_charged == 0` is untested"),
+            has_phrase(&output, "The threshold `double_charged == 0` was not tested."),
             expected_status == exit::UNKNOWN,
             "{output}"
         );

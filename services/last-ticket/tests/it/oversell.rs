@@ -1,10 +1,11 @@
 //! Correct locking strategies sell each seat once in a burst of buyers (a round). Without a lock, or with one
 //! mutex per instance, buyers who race for the last seat oversell it.
 
-use buyers::{Plan, Progress, RoundReport, RunId, StrategyVerdict, round};
+use buyers::judge::CheckId;
+use buyers::{Plan, Progress, RoundReport, RunId, Verdict, round};
 use testkit::{StallWatch, repeat_until};
 use ticketing_types::Strategy;
-use ticketing_types::audit::Verdict;
+use ticketing_types::audit;
 
 use crate::support::client::{cart, send_retrying};
 use crate::support::crowd::CONTENDED;
@@ -33,8 +34,7 @@ async fn without_a_lock_concurrent_buyers_oversell_and_the_report_counts_it() {
     assert_eq!(report.fault, None, "no fault was injected");
     let oversold = report.outcomes["201"] as i64 - i64::from(CAPACITY);
     assert_eq!(report.oversold, oversold, "{report:#?}");
-    let expected_verdict =
-        if oversold > 0 { StrategyVerdict::RaceReproduced } else { StrategyVerdict::RaceNotReproduced };
+    let expected_verdict = if oversold > 0 { Verdict::Damage } else { Verdict::Untested };
     assert_eq!(report.verdict, expected_verdict, "{}", report.reason);
     shop.stop().await;
 }
@@ -54,7 +54,7 @@ pub(crate) async fn assert_sells_every_seat_once(
     buyers: u32,
 ) {
     let report = run_retrying(shop, strategy, capacity, buyers).await;
-    assert_eq!(report.verdict, StrategyVerdict::Pass, "{strategy}: {}\n{report:#?}", report.reason);
+    assert_eq!(report.verdict, Verdict::Pass, "{strategy}: {}\n{report:#?}", report.reason);
     assert_eq!(report.sold, i64::from(capacity), "{strategy}");
     assert_eq!(report.undersold, 0, "{strategy}: {report:#?}");
 }
@@ -117,7 +117,7 @@ async fn run_retrying(shop: &AllInOne, strategy: Strategy, capacity: u32, buyers
 
 /// Checks the invariants, which must hold however many buyers were served.
 fn assert_invariants_hold(report: &RoundReport) {
-    assert_ne!(report.verdict, StrategyVerdict::Fail, "{report:#?}");
+    assert_ne!(report.verdict, Verdict::Fail, "{report:#?}");
     assert_eq!(report.lost_201, 0, "{report:#?}");
     if !report.strategy.never_oversells() {
         return;
@@ -128,9 +128,8 @@ fn assert_invariants_hold(report: &RoundReport) {
     assert_eq!(report.charged_without_ticket, 0, "{report:#?}");
     assert_eq!(report.ticket_without_charge, 0, "{report:#?}");
 
-    // The invariants are the checks named I1, I2 and so on.
-    for (name, check) in report.checks.iter().filter(|(name, _)| name.starts_with('I')) {
-        assert_eq!(check.verdict, Verdict::Pass, "{name}: {report:#?}");
+    for (name, check) in report.checks.iter().filter(|(id, _)| matches!(id, CheckId::Invariant(_))) {
+        assert_eq!(check.verdict, audit::Verdict::Pass, "{name}: {report:#?}");
     }
 
     // Any 503 is acceptable here, because invariant I9 has checked that it has a `Retry-After` header.

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
-use crate::failover::Leader;
+use crate::failover::{Failover, Leader};
 
 const SEEDS: u64 = 200;
 /// The gap after the first sale. It is the longest, but must not be taken for the election's pause.
@@ -34,6 +34,7 @@ fn correct_sale(seed: u64) -> Sale {
         first_gap_ms + buyer * ARRIVAL_INTERVAL_MS + delay_ms
     };
     let mut evidence = correct_round(Strategy::Raft);
+    evidence.plan.capacity = 100;
     let record = |buyer| {
         let sent = Duration::from_millis(sent_ms(buyer).into());
         let latency = Duration::from_millis(LATENCY_MS.into());
@@ -59,6 +60,10 @@ fn correct_sale(seed: u64) -> Sale {
     Sale { evidence, timeline, pause_ms: f64::from(outage_ms + ARRIVAL_INTERVAL_MS) }
 }
 
+fn failover(evidence: &Evidence, timeline: &Failover) -> RoundReport {
+    round(&Evidence { race: Race::Election(timeline.clone()), ..evidence.clone() })
+}
+
 fn fail_requests_after_partition(records: &mut [Record], timeline: &Failover) {
     let partition_ms = timeline.cut.unwrap().at_ms;
     for record in records.iter_mut().filter(|record| record.sent_ms > partition_ms) {
@@ -75,7 +80,7 @@ fn add_attempts_before_election(records: &mut Vec<Record>) {
 fn a_sale_that_continues_under_a_new_leader_passes_however_long_its_pause_is() {
     for seed in 0..SEEDS {
         let Sale { evidence, timeline, pause_ms } = correct_sale(seed);
-        assert_eq!(failover(&evidence, &timeline).verdict, StrategyVerdict::Pass, "seed {seed}");
+        assert_eq!(failover(&evidence, &timeline).verdict, Verdict::Pass, "seed {seed}");
 
         let pause = timeline.with_sales(&evidence.burst.records).longest_pause.unwrap();
         assert_eq!(pause.length_ms.round(), pause_ms, "seed {seed}");
@@ -106,16 +111,12 @@ fn missing_evidence_of_the_election_is_unknown_and_hides_no_damage() {
             let Sale { mut evidence, mut timeline, .. } = correct_sale(seed);
             defect(&mut evidence.burst.records, &mut timeline);
             let report = failover(&evidence, &timeline);
-            assert_eq!(report.verdict, StrategyVerdict::Unknown, "seed {seed}: {expected}");
+            assert_eq!(report.verdict, Verdict::Unknown, "seed {seed}: {expected}");
             assert!(report.reason.contains(expected), "seed {seed}: {}", report.reason);
 
             // Overselling (I2) still fails the round.
-            violate_invariant(&mut evidence, "I2");
-            assert_eq!(
-                failover(&evidence, &timeline).verdict,
-                StrategyVerdict::Fail,
-                "seed {seed}: {expected}"
-            );
+            violate_invariant(&mut evidence, I2);
+            assert_eq!(failover(&evidence, &timeline).verdict, Verdict::Fail, "seed {seed}: {expected}");
         }
     }
 }
@@ -124,7 +125,7 @@ fn missing_evidence_of_the_election_is_unknown_and_hides_no_damage() {
 fn an_invariant_violation_during_an_election_fails() {
     for (seed, name) in (0..SEEDS).zip(AUDITED.iter().cycle()) {
         let Sale { mut evidence, timeline, .. } = correct_sale(seed);
-        violate_invariant(&mut evidence, name);
-        assert_eq!(failover(&evidence, &timeline).verdict, StrategyVerdict::Fail, "seed {seed}");
+        violate_invariant(&mut evidence, name.clone());
+        assert_eq!(failover(&evidence, &timeline).verdict, Verdict::Fail, "seed {seed}");
     }
 }

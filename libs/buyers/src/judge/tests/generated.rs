@@ -7,7 +7,8 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
-use crate::StrategyVerdict::{Fail, Pass, RaceNotReproduced, RaceReproduced, Unknown};
+use crate::LockCounters;
+use crate::Verdict::{Damage, Fail, Pass, Unknown, Untested};
 use crate::judge::checks::unknown;
 
 const SEEDS: u64 = 4000;
@@ -44,25 +45,21 @@ const FLAWS: [Flaw; 8] = [
 ];
 
 /// Returns a plan that provokes the race, and protects against it with the strategy named `side`.
-fn random_plan(rng: &mut StdRng, race: Race, side: &str) -> Plan {
-    let events = if race == Race::Buyers { rng.random_range(1..4) } else { 1 };
+fn random_plan(rng: &mut StdRng, race: &Race, side: &str) -> Plan {
+    let events = if matches!(race, Race::LastSeat) { rng.random_range(1..4) } else { 1 };
     let plan = Plan {
         events,
+        capacity: 1,
         buyers: events * rng.random_range(2..6),
         charge_strategy: Some(ChargeStrategy::Raft),
         ..correct_round(Strategy::Raft).plan
     };
     match race {
-        Race::Buyers | Race::PausedHolder { .. } => {
+        Race::LastSeat | Race::PausedHolder { .. } => {
             Plan { strategy: side.parse().expect("a strategy"), ..plan }
         }
-        Race::Clicks => Plan { clicks: 2, charge_strategy: side.parse().ok(), ..plan },
-        Race::Repeats => Plan {
-            charge_strategy: side.parse().ok(),
-            payment_key: Some(PaymentKey::Fresh),
-            fault: "checkout.payment-request=duplicate".parse().ok(),
-            ..plan
-        },
+        Race::DoubleClick => Plan { clicks: 2, charge_strategy: side.parse().ok(), ..plan },
+        _ => Plan { charge_strategy: side.parse().ok(), payment_key: Some(PaymentKey::Fresh), ..plan },
     }
 }
 
@@ -97,21 +94,22 @@ fn random_records(rng: &mut StdRng, plan: &Plan, flaw: Flaw) -> Vec<Record> {
 }
 
 /// Returns an audit for each event. A flaw that concerns an invariant appears in a random one of them.
-fn random_audits(rng: &mut StdRng, plan: &Plan, race: Race, flaw: Flaw) -> Vec<AuditReport> {
+fn random_audits(rng: &mut StdRng, plan: &Plan, race: &Race, flaw: Flaw) -> Vec<AuditReport> {
     // The rejected token is the evidence that a paused holder wrote late.
-    let passing_audit = AuditReport { stale_tokens_rejected: 1, ..audit(plan, 1) };
-    let mut audits = vec![passing_audit; plan.events as usize];
+    let passing =
+        |event| AuditReport { event_id: plan.event_id(event), stale_tokens_rejected: 1, ..audit(plan, 1) };
+    let mut audits: Vec<_> = (0..plan.events).map(passing).collect();
     let flawed_event = rng.random_range(0..audits.len());
 
     // I4 forbids double charges, and I2 overselling.
-    let raced_invariant = if matches!(race, Race::Clicks | Race::Repeats) { "I4" } else { "I2" };
+    let raced_invariant = if matches!(race, Race::DoubleClick | Race::DuplicatePayment) { I4 } else { I2 };
     let (name, result) = match flaw {
         Flaw::Damage => (raced_invariant, fail("broken".into())),
-        Flaw::NewInvariantViolated => ("I99", fail("broken".into())),
-        Flaw::InvariantUnknown => (*AUDITED.choose(rng).expect("a name"), unknown("moving".into())),
+        Flaw::NewInvariantViolated => (Newer("I99".into()), fail("broken".into())),
+        Flaw::InvariantUnknown => (AUDITED.choose(rng).expect("a name").clone(), unknown("moving".into())),
         _ => return audits,
     };
-    audits[flawed_event].invariants.insert(name.to_owned(), result);
+    audits[flawed_event].invariants.insert(name, result);
     audits
 }
 
@@ -122,30 +120,35 @@ fn a_round_of_an_experiment_passes_only_if_it_has_tested_a_protection_that_held(
         let rng = &mut StdRng::seed_from_u64(seed);
         let flaw = *FLAWS.choose(rng).expect("a flaw");
         let paused = Race::PausedHolder { was_overtaken: flaw != Flaw::NoOverlap };
-        let race = *[Race::Buyers, Race::Clicks, Race::Repeats, paused].choose(rng).expect("a race");
+        let races = [Race::LastSeat, Race::DoubleClick, Race::DuplicatePayment, paused];
+        let race = races.choose(rng).expect("a race");
+        let is_paused = matches!(race, Race::PausedHolder { .. });
         let side = *SIDES.choose(rng).expect("a side");
         let plan = random_plan(rng, race, side);
 
         let audits = random_audits(rng, &plan, race, flaw);
         let evidence = Evidence {
             burst: Burst::of(random_records(rng, &plan, flaw)),
-            audits: if flaw == Flaw::AuditMissing { None } else { Some(audits) },
+            events: new_events(audits).filter(|_| flaw != Flaw::AuditMissing),
+            race: race.clone(),
+            lost_locks: LockCounters::SERVICES.map(|service| (service, 0)).into(),
             at_rest: flaw != Flaw::StillPending,
             plan,
             ..correct_round(Strategy::Raft)
         };
 
-        let is_guaranteed = side == "raft" || (side == "raft-unfenced" && race != paused);
+        let is_guaranteed = side == "raft" || (side == "raft-unfenced" && !is_paused);
         let expected = match flaw {
             Flaw::Damage | Flaw::NewInvariantViolated if is_guaranteed => Fail,
-            Flaw::Damage | Flaw::NewInvariantViolated => RaceReproduced,
+            Flaw::Damage | Flaw::NewInvariantViolated => Damage,
+            Flaw::NoOverlap if is_paused => Unknown,
             // The shop's own repeats need no overlap between buyers.
-            Flaw::NoOverlap if race != Race::Repeats => Unknown,
+            Flaw::NoOverlap if !matches!(race, Race::DuplicatePayment) => Untested,
             Flaw::None | Flaw::NoOverlap if is_guaranteed => Pass,
-            Flaw::None | Flaw::NoOverlap => RaceNotReproduced,
+            Flaw::None | Flaw::NoOverlap => Untested,
             Flaw::NothingSold | Flaw::AuditMissing | Flaw::InvariantUnknown | Flaw::StillPending => Unknown,
         };
-        let report = experiment(&evidence, race, HolderPauses::RuledOut);
+        let report = round(&evidence);
         assert_eq!(report.verdict, expected, "seed {seed}: {race:?}, {side}, {flaw:?}: {}", report.reason);
         covered.insert((format!("{race:?}"), side, flaw));
     }
@@ -165,38 +168,38 @@ fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
         let rng = &mut StdRng::seed_from_u64(seed);
         let is_guaranteed: bool = rng.random();
         let is_damaged: bool = rng.random();
-        let served: usize = rng.random_range(0..3);
+        let is_served: bool = rng.random();
 
-        // Only the first `served` requests keep their final response.
-        let plan = random_plan(rng, Race::Buyers, if is_guaranteed { "raft" } else { "none" });
+        let plan = random_plan(rng, &Race::LastSeat, if is_guaranteed { "raft" } else { "none" });
         let mut records = random_records(rng, &plan, Flaw::None);
         let non_final_responses =
             [(503, "lock-unavailable"), (503, "outcome-unknown"), (409, "purchase-in-progress")];
-        for record in &mut records[served..] {
+        for record in records.iter_mut().filter(|_| !is_served) {
             let &(status, slug) = non_final_responses.choose(rng).expect("an answer");
             record.answer = answer(status, Some(slug));
         }
-        let mut evidence = Evidence { burst: Burst::of(records), plan, ..correct_round(Strategy::Raft) };
+        let events = new_events(random_audits(rng, &plan, &Race::LastSeat, Flaw::None));
+        let mut evidence =
+            Evidence { burst: Burst::of(records), events, plan, ..correct_round(Strategy::Raft) };
         if is_damaged {
-            violate_invariant(&mut evidence, "I2");
+            violate_invariant(&mut evidence, I2);
         }
 
         let expected = if is_damaged {
-            if is_guaranteed { Fail } else { RaceReproduced }
-        } else if served == 0 {
+            if is_guaranteed { Fail } else { Damage }
+        } else if !is_served {
             Unknown
         } else if is_guaranteed {
             Pass
         } else {
-            RaceNotReproduced
+            Untested
         };
 
         let report = round(&evidence);
         assert_eq!(report.verdict, expected, "seed {seed}: {}", report.reason);
         assert_eq!(report.reason.contains("nothing was tested"), expected == Unknown, "seed {seed}");
-        // Exit status 2 means that the result is unknown.
-        let status = exit_status(&[strategy(report.strategy, vec![report])], false);
-        assert_eq!(status == 2, expected == Unknown, "seed {seed}");
+        let status = exit_status(&[super::side(vec![report])]);
+        assert_eq!(status == 2, matches!(expected, Unknown | Untested), "seed {seed}");
         covered.insert(expected);
     }
     assert_eq!(covered.len(), 5, "the cases must cover every verdict except skipped");
@@ -204,18 +207,28 @@ fn a_round_that_has_served_no_buyer_is_unknown_unless_it_has_done_damage() {
 
 #[test]
 fn a_paused_holder_that_never_wrote_has_not_tested_the_check() {
-    let report = experiment(
-        &correct_round(Strategy::Raft),
-        Race::PausedHolder { was_overtaken: true },
-        HolderPauses::RuledOut,
-    );
+    let race = Race::PausedHolder { was_overtaken: true };
+    let report = round(&Evidence { race, ..correct_round(Strategy::Raft) });
     assert_eq!(report.verdict, Unknown);
 }
 
 #[test]
 fn an_oversold_seat_shows_that_a_paused_holder_wrote() {
     let mut evidence = correct_round(Strategy::RaftUnfenced);
-    evidence.audits = Some(vec![audit(&evidence.plan, 3)]);
-    let report = experiment(&evidence, Race::PausedHolder { was_overtaken: true }, HolderPauses::RuledOut);
-    assert_eq!(report.checks[RACE].verdict, Verdict::Pass);
+    evidence.events = new_events([audit(&evidence.plan, 3)]);
+    evidence.race = Race::PausedHolder { was_overtaken: true };
+
+    assert_eq!(round(&evidence).checks[&CheckId::Race].verdict, Outcome::Pass);
+}
+
+#[test]
+fn a_round_is_unknown_if_the_buyers_beyond_its_seats_were_not_served() {
+    let mut evidence = correct_round(Strategy::Raft);
+    for record in &mut evidence.burst.records[2..] {
+        record.answer = answer(503, Some("overloaded"));
+    }
+    assert_eq!(round(&evidence).verdict, Unknown);
+
+    evidence.plan.capacity = 4;
+    assert_eq!(round(&evidence).verdict, Untested, "all buyers would have had a seat");
 }

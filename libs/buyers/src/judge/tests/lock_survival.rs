@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
-use crate::held_lock::observations::Election;
+use crate::held_lock::observations::{Election, Observations};
 
 const SEEDS: u64 = 200;
 const LOCK: &str = "event/last";
@@ -100,8 +100,8 @@ impl Case {
 
     /// Makes the audit report three tickets for the two seats.
     fn oversell(&mut self) {
-        self.evidence.audits = Some(vec![audit(&self.evidence.plan, 3)]);
-        violate_invariant(&mut self.evidence, "I2");
+        self.evidence.events = new_events([audit(&self.evidence.plan, 3)]);
+        violate_invariant(&mut self.evidence, I2);
     }
 
     /// Returns a random log position after the holder's grant.
@@ -126,7 +126,7 @@ impl Case {
     }
 
     fn judge(&self) -> RoundReport {
-        held_lock(&self.evidence, &self.observed)
+        round(&Evidence { race: Race::HeldLock(self.observed.clone()), ..self.evidence.clone() })
     }
 }
 
@@ -139,9 +139,9 @@ fn assert_untested(new_case: fn(u64) -> Case, changes: &[(Change, &str)]) {
             let mut case = new_case(seed);
             change(&mut case);
 
-            let report = strategy(Strategy::RaftUnfenced, vec![case.judge()]);
+            let report = side(vec![case.judge()]);
             let reason = &report.reason;
-            assert_eq!(report.verdict, StrategyVerdict::RaceNotReproduced, "seed {seed}: {expected}");
+            assert_eq!(report.verdict, Verdict::Untested, "seed {seed}: {expected}");
             assert!(reason.contains(expected), "seed {seed}: {reason}");
             assert_eq!(reason.contains("oversold 1 seat"), report.rounds[0].oversold == 1, "{reason}");
         }
@@ -152,10 +152,10 @@ fn assert_untested(new_case: fn(u64) -> Case, changes: &[(Change, &str)]) {
 fn a_lock_that_the_new_leader_confirms_passes_even_if_the_log_is_too_short() {
     for seed in 0..SEEDS {
         let mut case = Case::lock_kept(seed);
-        assert_eq!(case.judge().verdict, StrategyVerdict::Pass, "seed {seed}");
+        assert_eq!(case.judge().verdict, Verdict::Pass, "seed {seed}");
 
         case.trim_log_past_grant();
-        assert_eq!(case.judge().verdict, StrategyVerdict::Pass, "seed {seed}");
+        assert_eq!(case.judge().verdict, Verdict::Pass, "seed {seed}");
     }
 }
 
@@ -165,7 +165,7 @@ fn a_second_grant_of_a_held_lock_fails_even_if_the_first_ends_later() {
         let mut case = Case::lock_forgotten(seed);
         case.observed.log.push(LoggedEntry { more: 1, ..entry(Expire, LOCK, Some(case.token)) });
         let report = case.judge();
-        assert_eq!(report.verdict, StrategyVerdict::Fail, "seed {seed}");
+        assert_eq!(report.verdict, Verdict::Fail, "seed {seed}");
         assert!(report.reason.starts_with("the cluster granted the lock again"), "{}", report.reason);
     }
 }
@@ -174,7 +174,7 @@ fn a_second_grant_of_a_held_lock_fails_even_if_the_first_ends_later() {
 fn a_second_grant_before_the_election_fails_unless_the_first_may_have_ended() {
     for seed in 0..SEEDS {
         let report = Case::lock_granted_before_election(seed).judge();
-        assert_eq!(report.verdict, StrategyVerdict::Fail, "seed {seed}");
+        assert_eq!(report.verdict, Verdict::Fail, "seed {seed}");
     }
     assert_untested(
         Case::lock_granted_before_election,
@@ -215,7 +215,7 @@ fn a_held_lock_is_untested_if_any_evidence_is_missing() {
             (|case| case.observed.holder_after.as_mut().unwrap().label.clear(), "did not confirm"),
             (|case| case.observed.has_waiter_after = false, "after the election"),
             (Case::oversell, "may have expired later"),
-            (|case| case.evidence.audits = None, "could not be read"),
+            (|case| case.evidence.events = None, "could not be read"),
             (|case| case.evidence.burst.records[0].answer = answer(503, None), "holder got no ticket"),
             (|case| case.evidence.burst.records.truncate(2), "no rival got"),
         ],
@@ -226,6 +226,6 @@ fn a_held_lock_is_untested_if_any_evidence_is_missing() {
 fn a_double_charge_fails_whatever_happened_to_the_seat_lock() {
     let mut case = Case::lock_forgotten(0);
     case.end_grant(Expire);
-    violate_invariant(&mut case.evidence, "I4");
-    assert_eq!(case.judge().verdict, StrategyVerdict::Fail);
+    violate_invariant(&mut case.evidence, I4);
+    assert_eq!(case.judge().verdict, Verdict::Fail);
 }

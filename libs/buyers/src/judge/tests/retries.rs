@@ -15,7 +15,7 @@ fn a_round_is_unknown_only_if_retries_explain_all_its_damage() {
         // Each payment request is delivered twice, and with fresh keys only the lock protects the money.
         let mut evidence = correct_round(Strategy::Raft);
         evidence.plan.payment_key = Some(PaymentKey::Fresh);
-        evidence.plan.fault = "checkout.payment-request=duplicate".parse().ok();
+        evidence.race = Race::DuplicatePayment;
 
         // Each kind of damage occurs with its own probability.
         let mut random_count =
@@ -27,16 +27,16 @@ fn a_round_is_unknown_only_if_retries_explain_all_its_damage() {
         let over_refunded = random_count(0.1);
 
         // Record the damage in the audit's counts and invariants.
-        let audit = &mut evidence.audits.as_mut().unwrap()[0];
+        let audit = first_audit(&mut evidence);
         audit.double_charged = by_retries + by_races;
         audit.charged_by_retries = by_retries;
         audit.charged_without_ticket = without_ticket;
         audit.ticket_without_charge = unpaid;
         let damage_by_invariant = [
-            ("I3", by_retries + by_races + without_ticket + unpaid), // one charge per completed purchase
-            ("I4", by_retries + by_races),                           // one charge per idempotency key
-            ("I5", over_refunded),                                   // no refund beyond the charge
-            ("I11", by_retries),                                     // the services' records agree
+            (I3, by_retries + by_races + without_ticket + unpaid), // one charge per completed purchase
+            (I4, by_retries + by_races),                           // one charge per idempotency key
+            (I5, over_refunded),                                   // no refund beyond the charge
+            (I11, by_retries),                                     // the services' records agree
         ];
         for (name, damage) in damage_by_invariant {
             if damage > 0 {
@@ -46,18 +46,33 @@ fn a_round_is_unknown_only_if_retries_explain_all_its_damage() {
 
         let other_damage = by_races + without_ticket + unpaid + over_refunded;
         let expected = if other_damage > 0 {
-            StrategyVerdict::Fail
+            Verdict::Fail
         } else if by_retries > 0 {
-            StrategyVerdict::Unknown
+            Verdict::Unknown
         } else {
-            StrategyVerdict::Pass
+            Verdict::Pass
         };
 
-        let report = experiment(&evidence, Race::Repeats, HolderPauses::RuledOut);
+        let report = round(&evidence);
         assert_eq!(report.verdict, expected, "seed {seed}: {}", report.reason);
-        assert_eq!(report.reason.contains("late or lost"), expected == StrategyVerdict::Unknown);
+        assert_eq!(report.reason.contains("late or lost"), expected == Verdict::Unknown);
         assert_eq!(report.double_charged, by_retries + by_races);
         covered_verdicts.insert(expected);
     }
     assert_eq!(covered_verdicts.len(), 3, "the seeds cover pass, unknown and fail");
+}
+
+#[test]
+fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges() {
+    for (by_races, expected) in [(0, Verdict::Untested), (1, Verdict::Damage)] {
+        // A restart of billing loses responses, so the lock guarantees nothing with fresh keys.
+        let mut evidence = Evidence { race: Race::DuplicatePayment, ..correct_round(Strategy::Raft) };
+        evidence.plan.payment_key = Some(PaymentKey::Fresh);
+        evidence.lock_use.billing_restarted = true;
+        violate_invariant(&mut evidence, I4);
+        first_audit(&mut evidence).double_charged = 8 + by_races;
+        first_audit(&mut evidence).charged_by_retries = 8;
+
+        assert_eq!(side(vec![round(&evidence)]).verdict, expected);
+    }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, mpsc};
 use std::time::Duration;
 
-use buyers::{Shop, ShopError};
+use buyers::{AuditedEvent, Baseline, Evidence, Shop, ShopError};
 use ticketing_types::EventId;
 use ticketing_types::audit::AuditReport;
 use tokio::runtime::Handle;
@@ -18,30 +18,10 @@ const EVENTS_MAX: usize = 10_000;
 /// How long a purchase waits for its event's baseline audit. This blocks the script's virtual user (VU), so
 /// it is shorter than the default `--busy-limit`.
 const BASELINE_AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the last audit waits for purchases that continue in the background.
-const LAST_AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// An event's state before the script's first purchase.
-#[derive(Debug, Clone)]
-pub(super) enum Baseline {
-    /// The script created the event.
-    New,
-    /// The event did not exist.
-    Absent,
-    /// The event already existed, and had this audit.
-    Audited(Box<AuditReport>),
-    /// The event could not be audited, or other purchases were still in progress.
-    Unknown,
-}
-
-/// An event before and after a run.
-pub(super) struct AuditedEvent {
-    pub(super) before: Baseline,
-    pub(super) after: AuditReport,
-}
 
 /// Concurrent first purchases of an event wait on its `OnceLock`, so the baseline is taken only once.
-type Baselines = BTreeMap<EventId, Arc<OnceLock<Baseline>>>;
+/// It is `None` if the event did not exist.
+type Baselines = BTreeMap<EventId, Arc<OnceLock<Option<Baseline>>>>;
 
 /// The events of one run, shared by all VUs.
 pub(super) struct EventTracker {
@@ -58,7 +38,7 @@ impl EventTracker {
 
     /// Registers an event that the script has created.
     pub(super) fn after_creation(&self, id: EventId) {
-        self.track(id, || Baseline::New);
+        self.track(id, || Some(Baseline::New));
     }
 
     /// Blocks the calling VU's thread until the event's baseline is known, or its audit times out.
@@ -72,7 +52,7 @@ impl EventTracker {
             });
             match baseline_rx.recv() {
                 Ok(Ok(baseline)) => baseline,
-                _ => Baseline::Unknown,
+                _ => Some(Baseline::Unknown),
             }
         });
     }
@@ -80,33 +60,24 @@ impl EventTracker {
     /// Registers a sold ticket's event, in case the shop accepted a request that [`super::request_watcher`]
     /// could not parse.
     pub(super) fn after_sale(&self, id: EventId) {
-        self.track(id, || Baseline::Unknown);
+        self.track(id, || Some(Baseline::Unknown));
     }
 
-    /// Audits all tracked events that exist. If the audits are incomplete, also returns the reason.
-    pub(super) async fn audit(&self) -> (Vec<AuditedEvent>, Option<String>) {
+    /// Audits all tracked events that exist, and adds them to the evidence.
+    pub(super) async fn audit(&self, evidence: &mut Evidence) {
         let events = std::mem::take(&mut *self.lock_events());
-        let is_within_limit = events.len() <= EVENTS_MAX;
+        if events.len() > EVENTS_MAX {
+            evidence.gaps.push(format!("the script has more than {EVENTS_MAX} events"));
+        }
         let (ids, baselines) = self.existing_events(events).await;
+        let (audits, at_rest) = self.shop.audit_at_rest(&ids, evidence.plan.rest_timeout).await;
+        if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
+            evidence.gaps.push("the shop stopped responding, so nothing could be audited".to_owned());
+        }
 
-        let (audits, is_at_rest) = self.shop.audit_at_rest(&ids, LAST_AUDIT_TIMEOUT).await;
-        let incomplete_reason = if audits.as_ref().is_none_or(Vec::is_empty) && self.shop.is_silent().await {
-            Some("the shop stopped responding, so nothing could be audited".to_owned())
-        } else if audits.is_none() {
-            Some("an audit could not be read, so nothing was counted".to_owned())
-        } else if !is_at_rest {
-            Some(format!(
-                "purchases or holds had not ended {} s after the script",
-                LAST_AUDIT_TIMEOUT.as_secs()
-            ))
-        } else if !is_within_limit {
-            Some(format!("the script has more than {EVENTS_MAX} events"))
-        } else {
-            None
-        };
-
-        let audits = baselines.into_iter().zip(audits.unwrap_or_default());
-        (audits.map(|(before, after)| AuditedEvent { before, after }).collect(), incomplete_reason)
+        let event = |(before, after)| AuditedEvent { before, after };
+        evidence.events = audits.map(|audits| baselines.into_iter().zip(audits).map(event).collect());
+        evidence.at_rest = at_rest;
     }
 
     /// Leaves out the events that the shop does not know. Returns the others' ids and baselines.
@@ -115,9 +86,9 @@ impl EventTracker {
         let mut baselines = Vec::new();
         let mut is_shop_down = false;
         for (id, before) in events {
-            let before = before.get().cloned().unwrap_or(Baseline::Unknown);
+            let before = before.get().cloned().unwrap_or(Some(Baseline::Unknown));
             // Stop probing once the shop is down, or every remaining request would wait for it.
-            if !is_shop_down && matches!(before, Baseline::Absent | Baseline::Unknown) {
+            if !is_shop_down && matches!(before, None | Some(Baseline::Unknown)) {
                 let audit = self.shop.audit(&id).await;
                 is_shop_down = matches!(audit, Err(ShopError::Unreachable { .. }));
                 if is_absent(&audit) {
@@ -125,13 +96,13 @@ impl EventTracker {
                 }
             }
             ids.push(id);
-            baselines.push(before);
+            baselines.push(before.unwrap_or(Baseline::New));
         }
         (ids, baselines)
     }
 
     /// Registers an event if there is room, and calls `find_baseline` if it has no baseline yet.
-    fn track(&self, id: EventId, find_baseline: impl FnOnce() -> Baseline) {
+    fn track(&self, id: EventId, find_baseline: impl FnOnce() -> Option<Baseline>) {
         let mut events = self.lock_events();
         // Allow one extra entry, so that `audit` can tell that the limit was exceeded.
         if events.len() <= EVENTS_MAX || events.contains_key(&id) {
@@ -148,14 +119,14 @@ impl EventTracker {
 }
 
 /// Audits an event once it is *at rest*: no purchase is pending, and no seat is on hold.
-async fn baseline_audit(shop: &Shop, id: EventId) -> Baseline {
+async fn baseline_audit(shop: &Shop, id: EventId) -> Option<Baseline> {
     if is_absent(&shop.audit(&id).await) {
-        return Baseline::Absent;
+        return None;
     }
     let (audits, is_at_rest) = shop.audit_at_rest(&[id], BASELINE_AUDIT_TIMEOUT / 2).await;
     match audits.unwrap_or_default().pop() {
-        Some(audit) if is_at_rest => Baseline::Audited(Box::new(audit)),
-        _ => Baseline::Unknown,
+        Some(audit) if is_at_rest => Some(Baseline::Audited(Box::new(audit))),
+        _ => Some(Baseline::Unknown),
     }
 }
 

@@ -1,53 +1,43 @@
 //! Explains the results of a script's runs in prose.
 
-use ticketing_types::Strategy;
+use buyers::{Verdict, judge};
+use ticketing_types::audit;
+use ticketing_types::{Strategy, plural};
 
-use super::damage;
-use super::events::AuditedEvent;
+use super::{ScriptRun, damage};
 use crate::cli::CommandLine;
 use crate::evaluation::caveats::{Caveats, list};
-use crate::evaluation::conclusion::State;
 use crate::evaluation::explanation::Explanation;
 use crate::evaluation::suggested_command::SuggestedCommand;
 use crate::measurements::surroundings::Surroundings;
 
-/// The wording for each verdict, most important first.
-const SENTENCES: [(State, &str); 6] = [
-    (State::Fail, "the shop violated an invariant, which was not expected"),
-    (State::Damage, "the audit found damage"),
-    (State::Unknown, "there is not enough evidence for a verdict"),
-    (State::Pass, "the shop oversold no seat and charged no card twice"),
-    (State::Untested, "there was no damage, but that proves nothing"),
-    (State::Skipped, "the shop cannot run the script"),
-];
+/// How many events' earlier sales get a note.
+const EARLIER_SALES_MAX: usize = 3;
 
-/// The verdict on one run of the script.
-pub(super) struct RunVerdict<'a> {
-    pub(super) strategy: Strategy,
-    pub(super) state: State,
-    pub(super) events: &'a [AuditedEvent],
-    pub(super) has_multi_event_cart: bool,
-}
+/// The wording for each verdict, most important first.
+const SENTENCES: [(Verdict, &str); 6] = [
+    (Verdict::Fail, "the shop violated an invariant, which was not expected"),
+    (Verdict::Damage, "the audit found damage"),
+    (Verdict::Unknown, "there is not enough evidence for a verdict"),
+    (Verdict::Pass, "the shop oversold no seat and charged no card twice"),
+    (Verdict::Untested, "there was no damage, but that proves nothing"),
+    (Verdict::Skipped, "the shop cannot run the script"),
+];
 
 /// Says what happened with each strategy, and suggests a follow-up to the current `command_line`. `runs` must
 /// be grouped by strategy.
-pub(super) fn explanation(
-    runs: &[RunVerdict<'_>],
-    caveats: &Caveats,
-    command_line: CommandLine,
-) -> Explanation {
+pub(super) fn explanation(runs: &[ScriptRun], caveats: &Caveats, command_line: CommandLine) -> Explanation {
     // A strategy with several rounds gets its most important verdict.
-    let rank = |state| SENTENCES.iter().position(|(other, _)| *other == state);
     let worst_runs: Vec<_> = runs
         .chunk_by(|a, b| a.strategy == b.strategy)
-        .filter_map(|rounds| rounds.iter().min_by_key(|run| rank(run.state)))
+        .filter_map(|rounds| rounds.iter().max_by_key(|run| run.verdict))
         .collect();
 
     let mut sentences = Vec::new();
     for (state, wording) in &SENTENCES {
-        let matching_runs = worst_runs.iter().filter(|run| run.state == *state);
-        if matches!(state, State::Fail | State::Damage) {
-            for RunVerdict { strategy, .. } in matching_runs {
+        let matching_runs = worst_runs.iter().filter(|run| run.verdict == *state);
+        if matches!(state, Verdict::Fail | Verdict::Damage) {
+            for ScriptRun { strategy, .. } in matching_runs {
                 sentences.push(format!(
                     "With the strategy {strategy}, {wording}: {}.",
                     damage_of(*strategy, runs)
@@ -67,19 +57,56 @@ pub(super) fn explanation(
 }
 
 /// Lists the damage of all rounds with this strategy.
-fn damage_of(strategy: Strategy, runs: &[RunVerdict<'_>]) -> String {
+fn damage_of(strategy: Strategy, runs: &[ScriptRun]) -> String {
     let rounds: Vec<_> = runs.iter().filter(|run| run.strategy == strategy).collect();
-    let events: Vec<_> = rounds.iter().map(|run| run.events).collect();
+    let events: Vec<_> = rounds.iter().map(|run| &run.events[..]).collect();
     let damage = list(&damage::describe(&events, rounds.iter().any(|run| run.has_multi_event_cart)));
     if rounds.len() > 1 { format!("{damage}, in {} rounds", rounds.len()) } else { damage }
 }
 
 /// Collects the runs' caveats. Buyers are not counted, because only the script knows which requests belong to
 /// the same buyer.
-pub(super) fn caveats(runs: &[RunVerdict<'_>], surroundings: Surroundings) -> Caveats {
-    let inconclusive =
-        runs.iter().filter(|run| matches!(run.state, State::Unknown | State::Untested | State::Skipped));
+pub(super) fn caveats(runs: &[ScriptRun], surroundings: Surroundings) -> Caveats {
+    let inconclusive = runs.iter().filter(|run| !run.verdict.is_tested());
     let mut untested: Vec<_> = inconclusive.map(|run| format!("the strategy {}", run.strategy)).collect();
     untested.dedup();
     Caveats { surroundings, untested, ..Caveats::default() }
+}
+
+/// Returns the notes below the table: the audits' findings, the reasons for the verdict, and how to read the
+/// counts.
+pub(super) fn notes(run: &ScriptRun) -> Vec<String> {
+    let mut notes = damage::findings(&run.events);
+    let Some(round) = run.side.rounds.first() else { return vec![run.side.reason.clone()] };
+    let mut earlier = run.events.iter().filter_map(judge::earlier_sales);
+    notes.extend(earlier.by_ref().take(EARLIER_SALES_MAX));
+    if earlier.next().is_some() {
+        notes.push("more events had earlier sales; script.json has all audits".to_owned());
+    }
+    for check in round.checks.values().filter(|check| check.verdict == audit::Verdict::Unknown) {
+        if !notes.contains(&check.detail) {
+            notes.push(check.detail.clone());
+        }
+    }
+    if run.verdict == Verdict::Untested {
+        notes.push(run.side.reason.clone());
+    }
+
+    let returned: i64 = run.events.iter().map(|event| event.increase(|audit| audit.returned)).sum();
+    if returned > 0 {
+        notes.push(format!(
+            "cancellations have put {} back on sale (resell_cancelled). \"sold\" includes cancelled tickets, \
+             and \"oversold\" leaves out those whose seat has returned",
+            plural(returned, "seat")
+        ));
+    }
+    if round.double_charged > 0 && round.protections.charges == Verdict::Damage {
+        let note = "purchases had fresh payment keys or an unsafe charge strategy, which can charge twice \
+                    regardless of inventory's lock";
+        notes.push(note.to_owned());
+    }
+    if round.double_charged > 0 && run.has_multi_event_cart {
+        notes.push("the table counts a cart's extra charge once for each of its events".to_owned());
+    }
+    notes
 }

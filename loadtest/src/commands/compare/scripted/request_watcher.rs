@@ -1,22 +1,24 @@
 //! Intercepts a k6 script's requests to the shop, and their responses.
 //!
 //! A script need not know the comparison's settings, because missing headers are added to each purchase. A
-//! conflicting header would invalidate the results, so it is recorded. Responses are counted here, so
+//! conflicting header would invalidate the results, so it is recorded. Responses are recorded here, so
 //! the verdict does not rely on the script's own checks.
 
-use std::collections::BTreeSet;
+use std::collections::{HashMap, VecDeque};
+use std::hash::BuildHasher as _;
 use std::sync::{Mutex, MutexGuard};
+use std::time::Instant;
 
-use buyers::{Order, Plan, PurchaseResponse};
+use buyers::{Burst, Evidence, Order, Plan, PurchaseResponse, Race, Record};
 use goose_k6::{Hook, Request};
 use reqwest::header::HeaderValue;
 use reqwest::{Method, StatusCode, Url};
 use serde::Deserialize;
 use service_kit::extract;
-use ticketing_types::{ChargeStrategy, EventId, PaymentKey, header};
+use ticketing_types::checkout::BuyTickets;
+use ticketing_types::{EventId, Line, PaymentKey, header, plural};
 
 use super::events::EventTracker;
-use super::responses::ResponseTally;
 
 const EVENTS_PATH: &str = "/v1/events";
 /// The status that k6 reports for a request without a response.
@@ -27,28 +29,27 @@ pub(super) struct RequestWatcher {
     shop: Url,
     /// The comparison's settings, which every purchase must carry.
     headers: Vec<(&'static str, HeaderValue)>,
+    started_at: Instant,
     observations: Mutex<Observations>,
-    pub(super) events: EventTracker,
+    events: EventTracker,
 }
 
 /// What the watcher has seen of the script's purchases.
 #[derive(Default)]
 pub(super) struct Observations {
-    pub(super) responses: ResponseTally,
+    /// The purchases that have ended.
+    burst: Burst,
+    /// Each purchase's number, by a hash of its key and body. A retry has the same ones.
+    numbers: HashMap<u64, u32>,
+    /// The requests that await their response, by that hash.
+    in_flight: HashMap<u64, VecDeque<Record>>,
     /// Purchases that were sent to an origin other than `BASE_URL`.
-    pub(super) purchases_elsewhere: u64,
-    /// Whether any purchase used a setting that does not guarantee a single charge.
-    pub(super) allows_double_charge: bool,
+    purchases_elsewhere: u64,
+    has_fresh_keys: bool,
     /// Whether any purchase was for several events.
     pub(super) has_multi_event_cart: bool,
     /// A header from the script that conflicts with the comparison's settings.
     pub(super) conflict: Option<String>,
-}
-
-/// A purchase body, parsed loosely so that its event ids are readable even if other fields are invalid.
-#[derive(Deserialize)]
-struct Cart {
-    items: Vec<serde_json::Value>,
 }
 
 /// The response to `POST /v1/events`. The shop chooses the id if the request has none.
@@ -74,6 +75,7 @@ impl RequestWatcher {
         Ok(Self {
             shop: shop.base().parse()?,
             headers,
+            started_at: Instant::now(),
             observations: Mutex::default(),
             events: EventTracker::new(shop),
         })
@@ -81,6 +83,30 @@ impl RequestWatcher {
 
     pub(super) fn observations(&self) -> MutexGuard<'_, Observations> {
         self.observations.lock().expect("no VU panics while it holds the lock")
+    }
+
+    /// Takes the recorded purchases, and audits their events.
+    pub(super) async fn evidence(&self, plan: &Plan) -> Evidence {
+        let Observations { mut burst, in_flight, purchases_elsewhere, has_fresh_keys, .. } =
+            std::mem::take(&mut *self.observations());
+        in_flight.into_values().flatten().for_each(|unanswered| burst.add(unanswered));
+
+        let mut evidence = Evidence::new(plan, Race::Scripted, burst);
+        if has_fresh_keys {
+            evidence.plan.payment_key = Some(PaymentKey::Fresh);
+        }
+        if purchases_elsewhere > 0 {
+            let purchases = plural(purchases_elsewhere, "purchase");
+            let gap =
+                format!("{purchases} went to an address other than BASE_URL, and only that shop is audited");
+            evidence.gaps.push(gap);
+        }
+        self.events.audit(&mut evidence).await;
+        evidence
+    }
+
+    fn now_ms(&self) -> f64 {
+        self.started_at.elapsed().as_secs_f64() * 1000.0
     }
 
     fn is_for_shop(&self, request: &Request) -> bool {
@@ -104,16 +130,32 @@ impl Hook for RequestWatcher {
                 self.observations().conflict = Some(format!("{name}: {sent:?} instead of {expected:?}"));
             }
         }
-        if allows_double_charge(request) {
-            self.observations().allows_double_charge = true;
+        // The shop rejects a body that cannot be parsed.
+        let purchase = extract::parse::<BuyTickets>(&request.body).ok();
+        let items = purchase.as_ref().map_or(&[][..], |purchase| purchase.items.lines());
+        for Line { event_id, .. } in items {
+            self.events.before_purchase(event_id.clone());
         }
 
-        let events = event_ids(request);
-        for event in &events {
-            self.events.before_purchase(event.clone());
-        }
-        self.observations().has_multi_event_cart |= events.len() > 1;
-        self.observations().responses.record_request(events);
+        let mut seen = self.observations();
+        seen.has_fresh_keys |= header_value(request, header::PAYMENT_KEY) == Some(PaymentKey::Fresh);
+        seen.has_multi_event_cart |= items.iter().any(|line| line.event_id != items[0].event_id);
+        let hash = seen.hash_of(request);
+        let next_number = seen.numbers.len() as u32;
+        let record = Record {
+            group: "script",
+            index: *seen.numbers.entry(hash).or_insert(next_number),
+            attempt: 0,
+            idempotency_key: String::new(),
+            items: items.into(),
+            sent_ms: self.now_ms(),
+            latency_ms: 0.0,
+            answer: PurchaseResponse {
+                charge_strategy: header_value(request, header::CHARGE_STRATEGY),
+                ..PurchaseResponse::default()
+            },
+        };
+        seen.in_flight.entry(hash).or_default().push_back(record);
     }
 
     fn after(&self, _request: &Request, _status: u16) {}
@@ -132,9 +174,7 @@ impl Hook for RequestWatcher {
             for ticket in &answer.tickets {
                 self.events.after_sale(ticket.event_id.clone());
             }
-            // A retry has the same key and body, so these identify the purchase.
-            let purchase = (request.headers.get(header::IDEMPOTENCY_KEY), &request.body);
-            self.observations().responses.record_response(purchase, &event_ids(request), &answer);
+            self.observations().finish(request, answer, self.now_ms());
         } else if status == StatusCode::CREATED
             && let Ok(CreatedEvent { id }) = serde_json::from_slice(body)
         {
@@ -143,20 +183,27 @@ impl Hook for RequestWatcher {
     }
 }
 
-/// Whether a purchase asks for fresh payment keys or an unsafe charge strategy.
-fn allows_double_charge(purchase: &Request) -> bool {
-    let header_value =
-        |name| purchase.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let payment_key = header_value(header::PAYMENT_KEY).parse::<PaymentKey>();
-    let charge_strategy = header_value(header::CHARGE_STRATEGY).parse::<ChargeStrategy>();
-    matches!(payment_key, Ok(PaymentKey::Fresh))
-        || charge_strategy.is_ok_and(|strategy| !strategy.never_charges_twice())
+impl Observations {
+    fn hash_of(&self, purchase: &Request) -> u64 {
+        self.numbers.hasher().hash_one((purchase.headers.get(header::IDEMPOTENCY_KEY), &purchase.body))
+    }
+
+    /// Gives the oldest unanswered request of this purchase its response.
+    fn finish(&mut self, purchase: &Request, mut answer: PurchaseResponse, now_ms: f64) {
+        let hash = self.hash_of(purchase);
+        let Some(requests) = self.in_flight.get_mut(&hash) else { return };
+        let Some(record) = requests.pop_front() else { return };
+        if requests.is_empty() {
+            self.in_flight.remove(&hash);
+        }
+        // Without a sale, only the request says which charge strategy may have been used.
+        answer.charge_strategy = answer.charge_strategy.or(record.answer.charge_strategy);
+        self.burst.add_briefly(Record { latency_ms: now_ms - record.sent_ms, answer, ..record });
+    }
 }
 
-/// Returns the events in a purchase's cart, as far as they can be parsed.
-fn event_ids(purchase: &Request) -> BTreeSet<EventId> {
-    let Ok(Cart { items }) = extract::parse(&purchase.body) else { return BTreeSet::new() };
-    items.iter().filter_map(|item| EventId::deserialize(&item["event_id"]).ok()).collect()
+fn header_value<T: std::str::FromStr>(request: &Request, name: &str) -> Option<T> {
+    request.headers.get(name)?.to_str().ok()?.parse().ok()
 }
 
 fn is_post(request: &Request, path: &str) -> bool {

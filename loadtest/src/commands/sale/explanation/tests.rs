@@ -1,6 +1,7 @@
 //! Checks a sale's explanation against randomly generated results.
 
-use buyers::{RunId, StrategyVerdict};
+use buyers::RunId;
+use buyers::judge::{self, Part, Side};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -8,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::*;
 use crate::cli::SaleArgs;
 use crate::evaluation::caveats::test_support::{self, check_summary, count_before, prose};
-use crate::evaluation::conclusion::{Check, Conclusion};
+use crate::evaluation::conclusion::Conclusion;
 use crate::report::wrap::rows;
 
 /// Terminal rows taken by the statistics, three thresholds and blank lines.
@@ -42,15 +43,19 @@ fn random_sale(rng: &mut StdRng, strategy: Strategy) -> (RoundReport, TicketStat
     }
 
     let has_damage = sold_but_offered + report.double_charged + report.oversold > 0;
-    report.verdict = if has_damage {
-        if strategy == Strategy::None { StrategyVerdict::RaceReproduced } else { StrategyVerdict::Fail }
-    } else if rng.random_bool(0.1) {
-        StrategyVerdict::Unknown
-    } else if strategy == Strategy::None {
-        StrategyVerdict::RaceNotReproduced
-    } else {
-        StrategyVerdict::Pass
+    let is_unknown = !has_damage && rng.random_bool(0.1);
+    let verdict_on = |damage: i64, races: usize| match (damage > 0, strategy == Strategy::None) {
+        (true, true) => Verdict::Damage,
+        (true, false) => Verdict::Fail,
+        _ if is_unknown => Verdict::Unknown,
+        (false, false) if races > 0 => Verdict::Pass,
+        _ => Verdict::Untested,
     };
+    let seats = verdict_on(sold_but_offered + report.oversold, contested);
+    let charges = verdict_on(report.double_charged, double_clicks as usize);
+    report.verdict = if charges > Verdict::Pass { seats.max(charges) } else { seats };
+    report.protections =
+        Protections { seats, charges, tested: seats, has_raced: contested > 0, ..report.protections };
 
     let tickets = TicketStats {
         events: 1,
@@ -85,16 +90,15 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
         let plan = &Plan { charge_strategy, ..Plan::new(RunId::named("a"), strategy) };
         let (report, tickets) = &random_sale(rng, strategy);
         let report = &RoundReport { charge_strategy: plan.charge_strategy(), ..report.clone() };
-        let load = Load { users_max: 50, double_clicks: 0, is_throttled: false, has_default_size: false };
+        let load = Load { users_max: 50, double_clicks: 0, is_throttled: false };
 
-        let audit = super::super::judge_audit(report.clone(), tickets, &Advice::for_contention(load, report));
-        let verdict = State::from(audit.verdict);
-        let audited = AuditedSale { plan, load, thresholds, report, tickets, verdict, is_cut_short: false };
+        let audited = AuditedSale { plan, load, thresholds, report, tickets, is_cut_short: false };
         let caveats = audited.caveats(test_support::surroundings(rng), true);
         let explanation = audited.explanation(&caveats, line.clone().with("strategy", strategy));
-        let checks = vec![Check::audit(String::new(), verdict, String::new())];
-        let conclusion =
-            Conclusion::of_shop(&[audit], checks).with_explanation(explanation.clone(), &caveats);
+        let sides = &judge::sides(vec![Side::of_round(report.clone())], None);
+        let part = Part { name: String::new(), summary: audited.summary(), sides, thresholds: Vec::new() };
+        let verdict = judge::run(judge::Run { parts: vec![part], ..judge::Run::default() });
+        let conclusion = Conclusion::explained(verdict, explanation.clone(), &caveats);
 
         check_summary(&conclusion, &[report], &caveats.surroundings);
         let text = format!("{} (seed {seed})", prose(&explanation));
@@ -111,20 +115,6 @@ fn the_buyers_of_a_sale_add_up_and_no_sentence_contradicts_a_count() {
     }
     // The generated sales are varied enough to produce seven different suggestions.
     assert_eq!(purposes.len(), 7, "{purposes:?}");
-}
-
-#[test]
-fn a_sale_of_the_default_size_is_only_ever_resized_with_quick() {
-    let args = testkit::parse_flags::<SaleArgs>(["sale"]);
-    let settings = super::super::merge_settings(&args, None).unwrap();
-    for seed in 0..100 {
-        let (report, _) = random_sale(&mut StdRng::seed_from_u64(seed), Strategy::Raft);
-        let after_overload = Advice::fewer_users(settings.load, &report).unwrap();
-        for advice in [Advice::for_contention(settings.load, &report), after_overload] {
-            let command = advice.apply(&settings.plan, &[], args.command_line()).to_string();
-            assert!(command.ends_with(" sale --quick"), "{command}");
-        }
-    }
 }
 
 /// Checks the numbers and claims in `text`, the prose of `explanation`.
@@ -156,14 +146,18 @@ fn assert_prose_matches_counts(sale: &AuditedSale, explanation: &Explanation, te
 
 /// Checks that the conclusion names exactly the races that the sale did not test. A failure shows `text`.
 fn assert_names_untested_races(sale: &AuditedSale, conclusion: &Conclusion, text: &str) {
-    let AuditedSale { plan, report, tickets, verdict, .. } = *sale;
+    let AuditedSale { plan, report, tickets, .. } = *sale;
     let has_lost_seats = report.oversold + tickets.sold_but_offered > 0;
     let is_unprotected = plan.strategy == Strategy::None;
     for (race, is_untested) in [
         ("the last seat", (tickets.contested == 0 || is_unprotected) && !has_lost_seats),
         ("double charges", (tickets.double_clicks == 0 || is_unprotected) && report.double_charged == 0),
     ] {
-        assert_eq!(conclusion.reason.contains(race), is_untested || verdict == State::Unknown, "{text}");
+        assert_eq!(
+            conclusion.reason.contains(race),
+            is_untested || report.verdict == Verdict::Unknown,
+            "{text}"
+        );
     }
 }
 

@@ -2,8 +2,7 @@
 //!
 //! A table shows the *damage* (oversold seats or extra charges) under four protections. A *side*, which is
 //! one variant of an experiment, fills one cell. If the user chose its strategy, or it has no column, it gets
-//! a line of its own instead. `evaluation/comparison/outcome.rs` decides what a side has shown, and `text`
-//! formats the summary for a terminal.
+//! a line of its own instead. `text` formats the summary for a terminal.
 
 mod text;
 
@@ -12,13 +11,8 @@ use ticketing_types::{ChargeStrategy, Strategy};
 pub(super) use self::text::colored_summary;
 pub(crate) use self::text::summary;
 use super::cells::NOT_RUN;
-use crate::evaluation::caveats::list;
-use crate::evaluation::conclusion::State;
-use crate::measurements::comparison::{ExperimentReport, SideReport, side_name};
-
-/// Explains "untested" beside a count of 0.
-const PASS_RULE: &str =
-    "To pass, the strategy, the charge strategy and the payment keys must all guarantee that.";
+use crate::measurements::comparison::{ExperimentReport, side_name};
+use buyers::{SideReport, Verdict};
 
 /// The main result of a comparison.
 pub(super) struct Summary {
@@ -58,7 +52,6 @@ pub(super) struct Row {
 pub(super) struct List {
     pub(super) heading: String,
     pub(super) lines: Vec<Line>,
-    pub(super) note: Option<String>,
 }
 
 /// One side's result.
@@ -67,7 +60,7 @@ pub(super) struct Line {
     pub(super) description: &'static str,
     /// Empty if the side has no count to show.
     pub(super) damage: String,
-    pub(super) verdict: State,
+    pub(super) verdict: Verdict,
     pub(super) unserved: i64,
 }
 
@@ -160,14 +153,8 @@ impl<'a> Scenario<'a> {
     fn list(&self) -> Option<List> {
         let sides = self.sides.iter().filter(|side| self.column_of(side).is_none());
         let lines: Vec<_> = sides.map(|side| self.line(side)).collect();
-        if lines.is_empty() {
-            return None;
-        }
-
-        let untested = lines.iter().filter(|line| line.damage == "0" && line.verdict == State::Untested);
-        let names: Vec<_> = untested.map(|line| line.strategy.to_owned()).collect();
-        let note = (!names.is_empty()).then(|| format!("{} had no damage. {PASS_RULE}", list(&names)));
-        Some(List { heading: format!("{}, by strategy ({})", self.damage_name(), self.label), lines, note })
+        let heading = format!("{}, by strategy ({})", self.damage_name(), self.label);
+        (!lines.is_empty()).then_some(List { heading, lines })
     }
 
     fn line(&self, side: &SideReport) -> Line {
@@ -178,17 +165,14 @@ impl<'a> Scenario<'a> {
             strategy.parse().map(ChargeStrategy::description)
         };
 
-        let outcome = self.experiment.outcome(side);
-        // A count of 0 is a pass only if the settings guarantee it.
-        let verdict = match outcome.state() {
-            State::Pass => self.experiment.verdict(side),
-            other => other,
-        };
         Line {
             strategy,
             description: description.unwrap_or_default(),
-            damage: outcome.damage().unwrap_or_default().to_owned(),
-            verdict,
+            damage: self
+                .experiment
+                .count(side)
+                .unwrap_or_else(|| if side.is_lucky { "0" } else { "" }.into()),
+            verdict: side.verdict,
             unserved: side.unserved(),
         }
     }
@@ -216,7 +200,7 @@ impl<'a> Scenario<'a> {
             return side.setting;
         }
         // These sides differ in their payment key, so only their rounds know billing's strategy.
-        let strategy = side.result.rounds.first().map(|round| round.charge_strategy);
+        let strategy = side.rounds.first().map(|round| round.charge_strategy);
         strategy.map_or("raft", |strategy| strategy.name())
     }
 

@@ -3,17 +3,21 @@
 //! The tests build reports by hand. A *side* is one variant of an experiment, such as `none`, and
 //! its *damage* is its oversold seats or extra charges.
 
+use buyers::RoundReport;
 use buyers::failover::{Failover, Pause};
-use buyers::{RoundReport, judge};
+use buyers::judge::{CheckId, Reading};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
+use ticketing_types::audit::InvariantId::{I2, I4};
 
 use super::text::{color_damage, format_table};
 use super::*;
 use crate::cli::CompareArgs;
 use crate::commands::compare::round_plans;
-use crate::evaluation::caveats::test_support::{explanation_of, prose};
+use crate::evaluation::caveats::test_support::{
+    assert_snapshot, explanation_of, judge_sides, prose, with_verdict,
+};
 use crate::evaluation::comparison::gaps::reasons;
 use crate::evaluation::threshold::Threshold;
 use crate::experiment::Experiment;
@@ -73,7 +77,17 @@ fn round(experiment: Experiment, outcome: Outcome, damage: i64, refused: Option<
             "I2": { "verdict": check, "detail": "" }
         }, "verdict": verdict, "reason": "",
     });
-    serde_json::from_value(round).expect("a round")
+    let round: RoundReport = serde_json::from_value(round).expect("a round");
+    let verdict = round.verdict;
+    let mut round = with_verdict(round, verdict);
+    if outcome == PartlyUnknown {
+        round.protections.tested = Verdict::Unknown;
+    } else if outcome == NoShortage && experiment.is_about_seats() {
+        round = with_verdict(round, Verdict::Untested);
+        round.protections.has_raced = false;
+        round.reason = "there were seats for all served buyers".to_owned();
+    }
+    round
 }
 
 /// Returns a default experiment whose sides have these rounds.
@@ -88,11 +102,7 @@ fn experiment_with_flags(
     mut rounds: impl FnMut(&str) -> Vec<RoundReport>,
 ) -> ExperimentReport {
     let args = testkit::parse_flags::<CompareArgs>(["compare"].into_iter().chain(flags.split_whitespace()));
-    let side = |(setting, plan): (_, buyers::Plan)| SideReport {
-        setting,
-        result: judge::strategy(plan.strategy, rounds(setting)),
-    };
-    let sides = round_plans::sides(name, &args).into_iter().map(side).collect();
+    let sides = judge_sides(name, round_plans::sides(name, &args), |setting, _| rounds(setting));
     ExperimentReport {
         name,
         scenario: round_plans::scenario(name, &args),
@@ -133,6 +143,12 @@ fn random_experiment(rng: &mut StdRng, name: Experiment) -> (ExperimentReport, V
     (report, cases)
 }
 
+/// Returns an explanation's sentences, one element per line.
+fn sentences(reports: &[ExperimentReport]) -> String {
+    let explanation = explanation_of(reports);
+    [vec![explanation.happened], explanation.warnings, explanation.why].concat().join("\n") + "\n"
+}
+
 /// Returns the first row of the summary table.
 fn first_row(reports: &[ExperimentReport]) -> Row {
     Summary::of(reports).groups.remove(0).rows.remove(0)
@@ -155,7 +171,7 @@ fn a_cell_is_0_only_if_a_protection_has_worked_and_the_table_always_fits_one_scr
 
             for (side, SideCase { outcome, damage }) in report.sides.iter().zip(cases) {
                 let damage_range =
-                    if side.result.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
+                    if side.rounds.len() > 1 { format!("0–{damage}") } else { damage.to_string() };
                 let expected = match outcome {
                     Damage => damage_range,
                     Violation => format!("{damage_range} fail"),
@@ -188,14 +204,14 @@ fn check_finding(report: &ExperimentReport, cases: &[SideCase]) {
     let notes = reasons(&[report]).join("\n");
     let has = |outcome| cases.iter().any(|case| case.outcome == outcome);
     let is_unknown = has(Unknown) || has(PartlyUnknown);
-    assert_eq!(finding.outcome.name() == "fail", has(Violation), "{notes}");
-    assert_eq!(finding.outcome.name() == "unknown", is_unknown && !has(Violation), "{notes}");
+    assert_eq!(report.verdict().name() == "fail", has(Violation), "{notes}");
+    assert_eq!(report.verdict().name() == "unknown", is_unknown && !has(Violation), "{notes}");
     assert_eq!(notes.contains("no round"), has(Skipped), "{notes}");
 
     // The lesson needs damage on the first side, and none on the protected one.
     let protected = report.sides.iter().find(|side| ["raft", "stable"].contains(&side.setting)).unwrap();
     let is_demonstrated =
-        finding.outcome.name() == "pass" && cases[0].outcome == Damage && report.cell(protected) == "0";
+        report.verdict().name() == "pass" && cases[0].outcome == Damage && report.cell(protected) == "0";
     let states_lesson = ["Yes", "No.", "A stable"].iter().any(|start| finding.answer.starts_with(start));
     assert_eq!(states_lesson, is_demonstrated, "{}: {cases:?}", finding.answer);
 
@@ -221,7 +237,7 @@ fn check_finding(report: &ExperimentReport, cases: &[SideCase]) {
         assert_eq!(prose(&explanation).contains(words), is_database_enough, "{explanation:?}");
     }
 
-    let is_untested = finding.outcome.name() == "untested";
+    let is_untested = report.verdict().name() == "untested";
     assert_eq!(opening_contains("tested no protection"), is_untested && !has_zero, "{explanation:?}");
     assert_eq!(
         opening_contains("not every protection was tested"),
@@ -234,7 +250,7 @@ fn check_finding(report: &ExperimentReport, cases: &[SideCase]) {
 fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_buyers() {
     let name = Experiment::LeaderFails;
     let mut round = RoundReport { unserved: 105, ..round(name, NoShortage, 0, None) };
-    round.checks.insert(judge::ELECTION.to_owned(), round.checks["I2"].clone());
+    round.checks.insert(CheckId::Election, round.checks[&CheckId::from(I2)].clone());
     let mut report = experiment(name, |_| vec![round.clone()]);
     let longest_pause = Some(Pause { from_ms: 0.0, length_ms: 2500.0 });
     report.failover = Some(Failover { longest_pause, ..Failover::default() });
@@ -248,23 +264,16 @@ fn a_failover_that_has_tested_nothing_still_reports_its_pause_and_its_unserved_b
 fn an_expired_session_leaves_the_held_lock_untested_and_its_oversold_seat_is_not_denied() {
     let name = Experiment::LeaderFails;
     let mut expired = round(name, Unknown, 0, None);
-    expired.checks.insert(judge::HELD_LOCK.to_owned(), expired.checks["I2"].clone());
+    expired.checks.insert(CheckId::HeldLock, expired.checks[&CheckId::from(I2)].clone());
     expired.oversold = 1;
-    expired.verdict = buyers::StrategyVerdict::RaceNotReproduced;
+    expired = with_verdict(expired, Verdict::Untested);
+    expired.protections.has_raced = false;
     expired.reason = "the session expired".to_owned();
     let sale = round(name, Clean, 0, None);
     let report = [experiment(name, |side| vec![if side == "raft" { sale.clone() } else { expired.clone() }])];
 
     assert_eq!(first_row(&report).damage, ["untested", "0"]);
-    let explanation = explanation_of(&report);
-    assert!(
-        explanation.happened.starts_with("The shop oversold only in an inconclusive test."),
-        "{explanation:?}"
-    );
-    assert_eq!(
-        explanation.why[0],
-        "untested (the lock's leader fails, with lock alone): the session expired."
-    );
+    assert_snapshot("expired-session", &sentences(&report));
 }
 
 #[test]
@@ -276,17 +285,7 @@ fn retries_are_attributed_to_their_experiment_and_its_fault() {
         experiment(name, |side| if side == "raft" { vec![round.clone()] } else { Vec::new() })
     });
 
-    let alone = &explanation_of(&reports[..2]).warnings[0];
-    assert!(alone.ends_with(", in \"1000 buyers want 100 seats\" (we injected no fault)."), "{alone}");
-
-    let both = explanation_of(&reports);
-    assert!(both.warnings[0].ends_with("quorum in time."), "{both:?}");
-    for start in [
-        "In \"1000 buyers want 100 seats\" (we injected no fault), 38 retried, because the lock cluster",
-        "In \"the lock's leader fails\" (we injected a partition), 2 retried",
-    ] {
-        assert!(both.why.iter().any(|note| note.starts_with(start)), "{both:?}");
-    }
+    assert_snapshot("retries", &format!("{}\n{}", sentences(&reports[..2]), sentences(&reports)));
 }
 
 #[test]
@@ -312,21 +311,22 @@ fn the_lock_gets_the_credit_only_if_it_ran_without_the_check() {
 fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
     let name = Experiment::LastTickets;
 
-    // (sold and oversold tickets per round without protection, the only other side that ran, the sentence)
-    let cases: [(&[_], &str, &str); 6] = [
-        (&[(1000, 900)], "raft-unfenced", "sold 1000 tickets for 100 seats; with the lock, 100."),
-        (&[(1000, 900)], "raft", "sold 1000 tickets for 100 seats; with the lock and check, 100."),
-        (&[(1000, 900)], "atomic", "sold 1000 tickets for 100 seats; with the strategy atomic, 100."),
-        (&[(1000, 900)], "all are skipped", "sold 1000 tickets for 100 seats."),
-        (&[(130, 30), (100, 0)], "raft-unfenced", "sold 100–130 tickets for 100 seats; with the lock, 100."),
-        (&[(95, 1)], "raft-unfenced", "oversold 1 seat; with the lock, none."),
+    // (sold and oversold tickets per round without protection, the only other side that ran)
+    let cases: [(&[_], &str); 6] = [
+        (&[(1000, 900)], "raft-unfenced"),
+        (&[(1000, 900)], "raft"),
+        (&[(1000, 900)], "atomic"),
+        (&[(1000, 900)], "all are skipped"),
+        (&[(130, 30), (100, 0)], "raft-unfenced"),
+        (&[(95, 1)], "raft-unfenced"),
     ];
-    for (counts, protected, expected) in cases {
+    let mut text = String::new();
+    for (counts, protected) in cases {
         let damaged = |&(sold, oversold): &(i64, i64)| {
             let mut round = RoundReport { sold, ..round(name, Damage, oversold, None) };
 
             // A round's tickets count as audited only if it has both I2 and I4 (no duplicate purchase).
-            round.checks.insert("I4".to_owned(), round.checks["I2"].clone());
+            round.checks.insert(I4.into(), round.checks[&CheckId::from(I2)].clone());
             round
         };
         let report = experiment(name, |side| match side {
@@ -334,8 +334,9 @@ fn the_opening_sentence_covers_all_rounds_and_credits_only_a_tested_side() {
             _ if side == protected => vec![round(name, Clean, 0, None)],
             _ => Vec::new(),
         });
-        assert_eq!(explanation_of(&[report]).happened, format!("Without protection, the shop {expected}"));
+        text += &format!("{counts:?}, {protected}:\n  {}\n", explanation_of(&[report]).happened);
     }
+    assert_snapshot("opening-sentences", &text);
 }
 
 #[test]
@@ -345,16 +346,7 @@ fn expected_damage_under_a_lock_is_explained_with_its_count() {
         experiment(name, |side| vec![round(name, outcome(side), damage, Some(1))])
     });
 
-    let explanation = explanation_of(&reports);
-    assert_eq!(
-        explanation.happened,
-        "50 replies lost: with fresh keys, the shop made 47 extra charges; with stable keys, none."
-    );
-    assert_eq!(
-        explanation.why[0],
-        "The lock alone cannot stop a paused holder. The check can: it refused 1 write."
-    );
-    assert!(explanation.why[1].starts_with("The 47 for lost replies is expected"), "{explanation:?}");
+    assert_snapshot("expected-damage", &sentences(&reports));
 }
 
 #[test]
@@ -438,10 +430,13 @@ fn extra_charges_of_a_retry_storm_are_counted_and_blamed_on_the_charge_settings(
 fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges() {
     let name = Experiment::DoubleClick;
     let report = experiment(name, |side| {
-        vec![RoundReport {
-            charged_by_retries: 8,
-            ..round(name, Damage, if side == "none" { 35 } else { 8 }, None)
-        }]
+        let mut round = round(name, Damage, if side == "none" { 35 } else { 8 }, None);
+        round.charged_by_retries = 8;
+        if side != "none" {
+            round.protections.tested = Verdict::Untested;
+            round.protections.has_only_retry_charges = true;
+        }
+        vec![round]
     });
     assert_eq!(
         report.sides.iter().map(|side| report.cell(side)).collect::<Vec<_>>(),
@@ -456,8 +451,9 @@ fn a_lock_is_untested_and_not_damaged_if_retries_have_made_all_its_extra_charges
 #[test]
 fn a_threshold_is_not_missed_by_a_count_that_is_unknown() {
     let threshold = Threshold::try_from("sold > 100".to_owned()).unwrap();
-    let check = threshold.check(&[], &round(Experiment::LastTickets, Unknown, 0, None), &Default::default());
-    assert_eq!(check.verdict.name(), "unknown");
+    let check =
+        threshold.measure(&[], &round(Experiment::LastTickets, Unknown, 0, None), &Default::default());
+    assert_eq!(check.reading, Reading::Unmeasured);
     assert_eq!(check.value, None);
 }
 
@@ -472,16 +468,18 @@ fn a_latency_threshold_says_that_it_includes_requests_without_an_answer() {
     stats.total.statuses = serde_json::from_value(timeouts).unwrap();
     let threshold = Threshold::try_from("max<9".to_owned()).unwrap();
     let report = round(Experiment::LastTickets, Clean, 0, None);
-    let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &stats);
+    let check = threshold.measure(&[serde_json::from_value(result).unwrap()], &report, &stats);
     assert_eq!(check.observed, "6ms for all requests, including 35 without a response");
 }
 
 #[test]
 fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
     let report = round(Experiment::LastTickets, Clean, 0, None);
-    for (rule, prevented, verdict) in
-        [("error-rate<9", 0, "pass"), ("error-rate<9", 36, "unknown"), ("p95<9", 36, "pass")]
-    {
+    for (rule, prevented, reading) in [
+        ("error-rate<9", 0, Reading::Met),
+        ("error-rate<9", 36, Reading::Unmeasured),
+        ("p95<9", 36, Reading::Met),
+    ] {
         let result = json!({
             "rule": rule,
             "observed": "6",
@@ -491,7 +489,7 @@ fn an_error_rate_is_unknown_if_goose_has_counted_requests_that_were_not_sent() {
         });
         let stats = RunStats { prevented, ..Default::default() };
         let threshold = Threshold::try_from(rule.to_owned()).unwrap();
-        let check = threshold.check(&[serde_json::from_value(result).unwrap()], &report, &stats);
-        assert_eq!(check.verdict.name(), verdict, "{rule}");
+        let check = threshold.measure(&[serde_json::from_value(result).unwrap()], &report, &stats);
+        assert_eq!(check.reading, reading, "{rule}");
     }
 }

@@ -7,12 +7,12 @@ use console::measure_text_width;
 use textwrap::Options;
 
 use super::{Group, Line, List, Row, Summary};
-use crate::evaluation::conclusion::State;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::Curve;
 use crate::report::colors::Colors;
 use crate::report::comparison::cells::NOT_RUN;
 use crate::report::wrap::{WIDTH, wrap};
+use buyers::Verdict;
 
 /// The spaces before each cell.
 const GAP: usize = 2;
@@ -64,7 +64,7 @@ pub(super) fn format_table(summary: &Summary, colors: Colors) -> String {
     format_rows(&text_rows, 4)
 }
 
-fn format_list(List { heading, lines, note }: &List, colors: Colors) -> String {
+fn format_list(List { heading, lines }: &List, colors: Colors) -> String {
     let strategy_width = lines.iter().map(|line| line.strategy.len()).max().unwrap_or(0);
     let mut text_rows = vec![(format!("{heading}:"), Vec::new())];
     for Line { strategy, description, damage, verdict, unserved } in lines {
@@ -75,8 +75,7 @@ fn format_list(List { heading, lines, note }: &List, colors: Colors) -> String {
         }
     }
 
-    let note = note.as_ref().map(|note| wrap(note, 0)).unwrap_or_default();
-    format_rows(&text_rows, strategy_width + 4) + &note
+    format_rows(&text_rows, strategy_width + 4)
 }
 
 /// Aligns the cells of `rows`. A label that is too long continues on the next line, after `indent` spaces.
@@ -113,10 +112,12 @@ fn format_rows(rows: &[TextRow], indent: usize) -> String {
 pub(super) fn color_damage(cell: &str, colors: Colors) -> String {
     let verdict = match cell {
         NOT_RUN => return cell.to_owned(),
-        "0" => State::Pass,
-        _ if cell.ends_with("fail") => State::Fail,
-        _ if cell.starts_with(|c: char| c.is_ascii_digit()) => State::Damage,
-        _ => State::Unknown,
+        "0" => Verdict::Pass,
+        _ if cell.ends_with("fail") => Verdict::Fail,
+        "damage" => Verdict::Damage,
+        _ if cell.ends_with("unknown") => Verdict::Unknown,
+        _ if cell.starts_with(|c: char| c.is_ascii_digit()) => Verdict::Damage,
+        _ => Verdict::Unknown,
     };
     colors.verdict(verdict, cell)
 }

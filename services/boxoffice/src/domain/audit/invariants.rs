@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use ticketing_types::audit::Invariant;
+use ticketing_types::audit::{Invariant, InvariantId};
 use ticketing_types::billing::{PaymentRecord, PaymentStatus};
 use ticketing_types::checkout::{NEEDS_DECISION, PurchaseRecord, PurchaseStatus};
 use ticketing_types::gateway::LedgerTotals;
@@ -19,18 +19,19 @@ use super::records::Service::{Billing, Checkout, Gateway, Inventory};
 use super::records::{GRACE, RecordIndex};
 
 /// Checks all invariants that one event's records can decide.
-pub(super) fn check_all(index: &RecordIndex<'_>) -> [(&'static str, Invariant); 10] {
+pub(super) fn check_all(index: &RecordIndex<'_>) -> [(InvariantId, Invariant); 10] {
+    use InvariantId::*;
     [
-        ("I1", stock_adds_up(index)),
-        ("I2", sold_within_capacity(index)),
-        ("I3", charged_what_it_costs(index)),
-        ("I4", one_purchase_per_key(index)),
-        ("I5", refunds_within_charges(index)),
-        ("I6", nothing_unfinished(index)),
-        ("I7", each_hold_ends_once(index)),
-        ("I8", tokens_never_decrease(index)),
-        ("I10", no_free_seat_refused(index)),
-        ("I11", records_agree(index)),
+        (I1, stock_adds_up(index)),
+        (I2, sold_within_capacity(index)),
+        (I3, charged_what_it_costs(index)),
+        (I4, one_purchase_per_key(index)),
+        (I5, refunds_within_charges(index)),
+        (I6, nothing_unfinished(index)),
+        (I7, each_hold_ends_once(index)),
+        (I8, tokens_never_decrease(index)),
+        (I10, no_free_seat_refused(index)),
+        (I11, records_agree(index)),
     ]
 }
 

@@ -50,10 +50,7 @@ pub(crate) use statements::{Statement, Statements};
 /// Audits one event's records.
 pub(crate) fn evaluate(event_id: &EventId, records: &Records, now: DateTime<Utc>) -> AuditReport {
     let index = RecordIndex::new(records, now);
-    let invariants: BTreeMap<_, _> = invariants::check_all(&index)
-        .into_iter()
-        .map(|(name, invariant)| (name.to_owned(), invariant))
-        .collect();
+    let invariants = BTreeMap::from(invariants::check_all(&index));
     let verdict = Verdict::all(invariants.values().map(|invariant| invariant.verdict));
 
     // If inventory could not be read, its numbers are reported as 0.

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use ticketing_types::audit::{AuditReport, ShopReport, StoredIds, Verdict};
+use ticketing_types::audit::{AuditReport, InvariantId, ShopReport, StoredIds, Verdict};
 use ticketing_types::{EventId, plural};
 
 use super::findings::Findings;
@@ -69,12 +69,12 @@ impl ShopAudit {
         stray_records.truncate(LISTED_MAX);
 
         let pass_detail = "each sale, hold, payment and ledger entry belongs to an event";
-        let mut invariants = BTreeMap::from([("I12".to_owned(), findings.verdict(pass_detail.to_owned()))]);
+        let mut invariants = BTreeMap::from([(InvariantId::I12, findings.verdict(pass_detail.to_owned()))]);
 
         let events = self.reports.len();
         for (name, findings) in self.findings_by_invariant() {
             let pass_detail = format!("satisfied in {}", plural(events, "event"));
-            invariants.insert(name.to_owned(), findings.verdict(pass_detail));
+            invariants.insert(name.clone(), findings.verdict(pass_detail));
         }
 
         let failed = self.reports.iter().filter(|report| report.verdict == Verdict::Fail);
@@ -97,11 +97,11 @@ impl ShopAudit {
     }
 
     /// Groups the per-event findings by invariant.
-    fn findings_by_invariant(&self) -> BTreeMap<&str, Findings> {
+    fn findings_by_invariant(&self) -> BTreeMap<&InvariantId, Findings> {
         let mut by_invariant = BTreeMap::new();
         for report in &self.reports {
             for (name, invariant) in &report.invariants {
-                let findings = by_invariant.entry(name.as_str()).or_insert_with(|| self.start_check());
+                let findings = by_invariant.entry(name).or_insert_with(|| self.start_check());
                 let message = || format!("event {}: {}", report.event_id, invariant.detail);
                 match invariant.verdict {
                     Verdict::Pass => {}

@@ -1,6 +1,6 @@
 //! Tests the audit on the records of a correct sale, and on corrupted copies.
 //!
-//! "I1" to "I12" are the invariants that the parent module lists.
+//! I1 to I12 are the invariants that the parent module lists.
 
 mod boundaries;
 mod sale;
@@ -17,6 +17,8 @@ use ticketing_types::inventory::HoldStatus;
 use self::sale::{
     Outcome, PRICE, add_purchase, billing, checkout, correct_sale, event_id, inventory, ledger, now,
 };
+use ticketing_types::audit::InvariantId::{self, *};
+
 use super::*;
 
 // The positions of the purchases of `small_sale` in each service's records. Only checkout has the last one.
@@ -43,8 +45,8 @@ fn audit(records: &Records) -> AuditReport {
     evaluate(&event_id(), records, now())
 }
 
-fn verdict(records: &Records, name: &str) -> Verdict {
-    audit(records).invariants[name].verdict
+fn verdict(records: &Records, name: InvariantId) -> Verdict {
+    audit(records).invariants[&name].verdict
 }
 
 #[test]
@@ -66,99 +68,99 @@ fn a_correct_sale_passes_with_the_right_counts() {
 #[test]
 fn each_violation_fails_its_invariant() {
     // (the invariant that must fail, description, corruption)
-    let cases: [(&str, &str, Corruption); _] = [
-        ("I1", "the counter was overwritten with an old value", |records| {
+    let cases: [(InvariantId, &str, Corruption); _] = [
+        (I1, "the counter was overwritten with an old value", |records| {
             inventory(records).event.available = 1;
         }),
-        ("I1", "a number below 0", |records| {
+        (I1, "a number below 0", |records| {
             let event = &mut inventory(records).event;
             event.available = -1;
             event.held = 1;
         }),
-        ("I1", "fewer than 0 seats are held", |records| {
+        (I1, "fewer than 0 seats are held", |records| {
             let event = &mut inventory(records).event;
             event.available = 1;
             event.held = -1;
         }),
-        ("I2", "two purchases have the same ticket", |records| {
+        (I2, "two purchases have the same ticket", |records| {
             let holds = &mut inventory(records).holds;
             holds[OTHER_COMPLETED].details = holds[COMPLETED].details.clone();
         }),
-        ("I2", "a third ticket for two seats", |records| inventory(records).event.sold = 3),
-        ("I2", "a ticket that belongs to no purchase", |records| {
+        (I2, "a third ticket for two seats", |records| inventory(records).event.sold = 3),
+        (I2, "a ticket that belongs to no purchase", |records| {
             let purchases = &mut checkout(records).purchases;
             purchases.retain(|purchase| purchase.id.as_str() != "p-1");
         }),
-        ("I3", "a completed purchase was never charged", |records| {
+        (I3, "a completed purchase was never charged", |records| {
             ledger(records).totals.retain(|totals| totals.captures == 0)
         }),
-        ("I3", "a completed purchase was charged twice", |records| {
+        (I3, "a completed purchase was charged twice", |records| {
             let totals = &mut ledger(records).totals[COMPLETED];
             totals.captures = 2;
             totals.captured_minor = 2 * PRICE;
         }),
-        ("I3", "a declined purchase was charged", |records| {
+        (I3, "a declined purchase was charged", |records| {
             let totals = &mut ledger(records).totals[DECLINED];
             totals.captures = 1;
             totals.captured_minor = PRICE;
         }),
-        ("I3", "charged the wrong amount", |records| ledger(records).totals[COMPLETED].captured_minor = 1),
-        ("I3", "a rejected purchase's money stays reserved", |records| {
+        (I3, "charged the wrong amount", |records| ledger(records).totals[COMPLETED].captured_minor = 1),
+        (I3, "a rejected purchase's money stays reserved", |records| {
             ledger(records).totals[DECLINED].authorizations = 1;
         }),
-        ("I4", "one purchase, two charges", |records| ledger(records).totals[COMPLETED].authorizations = 2),
-        ("I4", "one key, a completed and an uncharged purchase", |records| {
+        (I4, "one purchase, two charges", |records| ledger(records).totals[COMPLETED].authorizations = 2),
+        (I4, "one key, a completed and an uncharged purchase", |records| {
             let purchases = &mut checkout(records).purchases;
             purchases[SOLD_OUT].buyer = purchases[COMPLETED].buyer.clone();
             purchases[SOLD_OUT].idempotency_key = purchases[COMPLETED].idempotency_key.clone();
         }),
-        ("I4", "a retry would not find its purchase", |records| {
+        (I4, "a retry would not find its purchase", |records| {
             checkout(records).purchases[COMPLETED].details.key_owner = None;
         }),
-        ("I4", "one key, two purchases", |records| {
+        (I4, "one key, two purchases", |records| {
             let purchases = &mut checkout(records).purchases;
             purchases[OTHER_COMPLETED].buyer = purchases[COMPLETED].buyer.clone();
             purchases[OTHER_COMPLETED].idempotency_key = purchases[COMPLETED].idempotency_key.clone();
         }),
-        ("I5", "the payment gateway refunded more than it charged", |records| {
+        (I5, "the payment gateway refunded more than it charged", |records| {
             ledger(records).totals[COMPLETED].refunded_minor = PRICE + 1;
         }),
-        ("I5", "billing refunded more than it charged", |records| {
+        (I5, "billing refunded more than it charged", |records| {
             billing(records).payments[COMPLETED].refunded_minor = PRICE + 1;
         }),
-        ("I6", "a purchase has been pending for an hour", |records| {
+        (I6, "a purchase has been pending for an hour", |records| {
             let purchase = &mut checkout(records).purchases[COMPLETED];
             purchase.status = PurchaseStatus::Pending;
             purchase.updated_at = now() - TimeDelta::hours(1);
             inventory(records).holds[COMPLETED].expires_at = now() - TimeDelta::hours(1);
         }),
-        ("I6", "an expired hold is still counted", |records| {
+        (I6, "an expired hold is still counted", |records| {
             let hold = &mut inventory(records).holds[DECLINED];
             hold.status = HoldStatus::Placed;
             hold.expires_at = now() - TimeDelta::minutes(5);
         }),
-        ("I6", "a payment stays authorized forever", |records| {
+        (I6, "a payment stays authorized forever", |records| {
             billing(records).payments[DECLINED].status = PaymentStatus::Authorized;
             checkout(records).purchases[DECLINED].updated_at = now() - TimeDelta::minutes(5);
         }),
-        ("I6", "a purchase needs an operator", |records| {
+        (I6, "a purchase needs an operator", |records| {
             let purchase = &mut checkout(records).purchases[COMPLETED];
             purchase.status = PurchaseStatus::Pending;
             purchase.reason = Some("needs-decision".to_owned());
         }),
-        ("I7", "a rejected purchase has tickets", |records| {
+        (I7, "a rejected purchase has tickets", |records| {
             checkout(records).purchases[COMPLETED].status = PurchaseStatus::Rejected;
         }),
-        ("I7", "a released hold has a ticket", |records| inventory(records).holds[DECLINED].tickets = 1),
-        ("I7", "a completed purchase has an expired hold", |records| {
+        (I7, "a released hold has a ticket", |records| inventory(records).holds[DECLINED].tickets = 1),
+        (I7, "a completed purchase has an expired hold", |records| {
             let hold = &mut inventory(records).holds[COMPLETED];
             hold.status = HoldStatus::Expired;
             hold.tickets = 0;
         }),
-        ("I8", "an old token was accepted after a newer one", |records| {
+        (I8, "an old token was accepted after a newer one", |records| {
             inventory(records).accepted_tokens = vec![1, 3, 2]
         }),
-        ("I10", "a buyer was refused, and the seat is still there", |records| {
+        (I10, "a buyer was refused, and the seat is still there", |records| {
             inventory(records).event.capacity = 4;
             inventory(records).event.available = 2;
             inventory(records).holds.remove(DECLINED);
@@ -172,7 +174,7 @@ fn each_violation_fails_its_invariant() {
         corrupt(&mut records);
 
         let report = audit(&records);
-        let invariant = &report.invariants[name];
+        let invariant = &report.invariants[&name];
         assert_eq!(invariant.verdict, Verdict::Fail, "{name}, {description}: {invariant:?}");
         assert_eq!(report.verdict, Verdict::Fail, "{name}, {description}");
     }
@@ -182,7 +184,7 @@ fn each_violation_fails_its_invariant() {
 fn the_page_knows_the_sentence_for_a_sale_without_fencing_tokens() {
     let mut records = small_sale();
     inventory(&mut records).accepted_tokens.clear();
-    let sentence = &audit(&records).invariants["I8"].detail;
+    let sentence = &audit(&records).invariants[&I8].detail;
 
     let script = str::from_utf8(ticketing_page::file("explore/audit.js").unwrap()).unwrap();
     assert!(script.contains(&format!("const NO_TOKENS = \"{sentence}\";")), "update audit.js: {sentence}");
@@ -256,14 +258,14 @@ fn a_seat_that_was_on_hold_may_be_refused_and_stay_unsold() {
     add_sold_out_rejection(&mut records);
 
     let report = audit(&records);
-    assert_eq!(report.invariants["I10"].verdict, Verdict::Pass, "{:?}", report.invariants["I10"]);
+    assert_eq!(report.invariants[&I10].verdict, Verdict::Pass, "{:?}", report.invariants[&I10]);
     assert_eq!(report.undersold, 0);
 }
 
 #[test]
 fn a_buyer_of_two_is_rightly_refused_the_last_seat() {
     let report = audit(&correct_sale(3, &[(2, Outcome::Completed), (2, Outcome::Completed)]));
-    assert_eq!(report.invariants["I10"].verdict, Verdict::Pass, "{:?}", report.invariants["I10"]);
+    assert_eq!(report.invariants[&I10].verdict, Verdict::Pass, "{:?}", report.invariants[&I10]);
 }
 
 #[test]
@@ -271,7 +273,7 @@ fn a_buyer_who_was_refused_the_last_free_seat_is_found() {
     let mut records = correct_sale(2, &[(1, Outcome::Completed)]);
     add_sold_out_rejection(&mut records);
 
-    assert_eq!(verdict(&records, "I10"), Verdict::Fail);
+    assert_eq!(verdict(&records, I10), Verdict::Fail);
     assert_eq!(audit(&records).undersold, 1);
 }
 
@@ -285,11 +287,11 @@ fn add_sold_out_rejection(records: &mut Records) {
 #[test]
 fn an_unreadable_service_makes_its_invariants_unknown() {
     // (service, how to remove its records, the invariants that need them)
-    let cases: [(&str, Corruption, &[&str]); 4] = [
-        ("inventory", |records| records.inventory = None, &["I1", "I2", "I6", "I7", "I8", "I10", "I11"]),
-        ("checkout", |records| records.checkout = None, &["I2", "I3", "I4", "I6", "I7", "I10", "I11"]),
-        ("billing", |records| records.billing = None, &["I5", "I6", "I11"]),
-        ("gateway", |records| records.gateway = None, &["I3", "I4", "I5", "I11"]),
+    let cases: [(&str, Corruption, &[InvariantId]); 4] = [
+        ("inventory", |records| records.inventory = None, &[I1, I2, I6, I7, I8, I10, I11]),
+        ("checkout", |records| records.checkout = None, &[I2, I3, I4, I6, I7, I10, I11]),
+        ("billing", |records| records.billing = None, &[I5, I6, I11]),
+        ("gateway", |records| records.gateway = None, &[I3, I4, I5, I11]),
     ];
     for (service, corrupt, expected_unknown) in cases {
         let mut records = small_sale();
@@ -297,8 +299,7 @@ fn an_unreadable_service_makes_its_invariants_unknown() {
 
         let report = audit(&records);
         for (name, invariant) in &report.invariants {
-            let expected =
-                if expected_unknown.contains(&name.as_str()) { Verdict::Unknown } else { Verdict::Pass };
+            let expected = if expected_unknown.contains(name) { Verdict::Unknown } else { Verdict::Pass };
             assert_eq!(invariant.verdict, expected, "{name} without {service}: {}", invariant.detail);
         }
         assert_eq!(report.verdict, Verdict::Unknown);
@@ -310,7 +311,7 @@ fn an_oversell_fails_even_if_checkout_is_unreadable() {
     let mut records = small_sale();
     records.checkout = None;
     inventory(&mut records).event.sold = 3;
-    assert_eq!(verdict(&records, "I2"), Verdict::Fail);
+    assert_eq!(verdict(&records, I2), Verdict::Fail);
 }
 
 #[test]
@@ -321,10 +322,10 @@ fn a_pending_purchase_makes_its_invariants_unknown() {
     // Completed yesterday, and about to be cancelled.
     purchase.created_at = now() - TimeDelta::days(1);
 
-    for name in ["I2", "I3", "I6", "I11"] {
-        assert_eq!(verdict(&records, name), Verdict::Unknown, "{name}");
+    for name in [I2, I3, I6, I11] {
+        assert_eq!(verdict(&records, name.clone()), Verdict::Unknown, "{name}");
     }
-    assert_eq!(verdict(&records, "I1"), Verdict::Pass);
+    assert_eq!(verdict(&records, I1), Verdict::Pass);
 }
 
 #[test]
@@ -335,16 +336,16 @@ fn a_mismatch_between_services_is_unknown_during_a_sale() {
     event.capacity = 4;
     event.held = 1;
     event.sold = 3;
-    assert_eq!(verdict(&records, "I2"), Verdict::Unknown);
+    assert_eq!(verdict(&records, I2), Verdict::Unknown);
     // But inventory reads its counters and holds from one snapshot, and has no holds for these two.
-    assert_eq!(verdict(&records, "I7"), Verdict::Fail);
+    assert_eq!(verdict(&records, I7), Verdict::Fail);
 }
 
 #[test]
 fn ledger_totals_without_their_entries_do_not_pass() {
     let mut records = small_sale();
     ledger(&mut records).totals[COMPLETED].entries.clear();
-    assert_eq!(verdict(&records, "I11"), Verdict::Fail);
+    assert_eq!(verdict(&records, I11), Verdict::Fail);
 }
 
 #[test]
@@ -354,7 +355,7 @@ fn a_duplicate_payment_row_fails_only_under_a_safe_charge_strategy() {
     let left_open =
         PaymentRecord { status: PaymentStatus::Authorized, captured_minor: 0, ..payments[COMPLETED].clone() };
     payments.insert(0, left_open);
-    assert_eq!(verdict(&records, "I11"), Verdict::Fail);
+    assert_eq!(verdict(&records, I11), Verdict::Fail);
 
     checkout(&mut records).purchases[COMPLETED].details.charge_strategy = ChargeStrategy::None;
     assert_eq!(audit(&records).verdict, Verdict::Pass);
@@ -368,7 +369,7 @@ fn without_a_lock_a_void_may_be_another_row_than_its_authorization() {
         PaymentRecord { status: PaymentStatus::Authorized, ..billing(&mut records).payments[0].clone() };
     billing(&mut records).payments[0].details =
         PaymentDetails { request: None, authorization_id: None, refunds: vec![] };
-    assert_eq!(verdict(&records, "I11"), Verdict::Fail, "billing was never asked");
+    assert_eq!(verdict(&records, I11), Verdict::Fail, "billing was never asked");
 
     billing(&mut records).payments.push(requested);
     assert_eq!(audit(&records).verdict, Verdict::Pass);
@@ -379,13 +380,13 @@ fn a_hold_without_a_purchase_is_allowed_unless_it_is_paid() {
     let mut records = correct_sale(1, &[(1, Outcome::Expired)]);
     inventory(&mut records).holds[0].status = HoldStatus::Placed;
     checkout(&mut records).purchases.clear();
-    assert!(audit(&records).invariants["I11"].detail.starts_with("billing has a payment for p-0"));
+    assert!(audit(&records).invariants[&I11].detail.starts_with("billing has a payment for p-0"));
 
     billing(&mut records).payments.clear();
-    assert!(audit(&records).invariants["I11"].detail.starts_with("the ledger has an entry for p-0"));
+    assert!(audit(&records).invariants[&I11].detail.starts_with("the ledger has an entry for p-0"));
 
     ledger(&mut records).totals.clear();
-    assert_eq!(verdict(&records, "I11"), Verdict::Pass);
+    assert_eq!(verdict(&records, I11), Verdict::Pass);
 }
 
 #[test]
@@ -403,7 +404,7 @@ fn a_payment_is_stray_only_if_the_purchases_of_all_events_were_read() {
         shop.add_event(audit(&records), &records);
 
         let report = shop.evaluate();
-        assert_eq!(report.invariants["I12"].verdict, expected_verdict, "{description}");
+        assert_eq!(report.invariants[&I12].verdict, expected_verdict, "{description}");
         assert_eq!(report.stray_records.len(), expected_strays, "{description}");
     }
 }
@@ -463,7 +464,7 @@ proptest! {
         totals[victim].captures += 1;
         totals[victim].captured_minor += PRICE;
 
-        prop_assert_eq!(verdict(&records, "I3"), Verdict::Fail);
+        prop_assert_eq!(verdict(&records, I3), Verdict::Fail);
     }
 
     #[test]
@@ -477,8 +478,8 @@ proptest! {
         inventory.holds[victim].tickets += 1;
         inventory.event.sold += 1;
 
-        for name in ["I1", "I2", "I7"] {
-            prop_assert_eq!(verdict(&records, name), Verdict::Fail, "{}", name);
+        for name in [I1, I2, I7] {
+            prop_assert_eq!(verdict(&records, name.clone()), Verdict::Fail, "{}", name);
         }
     }
 }

@@ -1,7 +1,5 @@
 //! Checks where the summary shows each side, and when it credits the database alone.
 
-use buyers::StrategyVerdict;
-
 use super::*;
 
 const RACES: [Experiment; 3] = [Experiment::LastTickets, Experiment::DoubleClick, Experiment::DeliveredTwice];
@@ -20,46 +18,26 @@ fn race(flags: &str, name: Experiment, exception: Option<(&str, Outcome)>) -> Ex
 
 #[test]
 fn the_default_run_has_four_columns_and_lines_for_its_other_strategies() {
-    let expected = "
-                                              no   lock  lock +  database
-                                      protection  alone   check     alone
-seats oversold (database alone: a conditional update):
-  1000 buyers want 100 seats                  22      0       0         0
-extra charges on cards (database alone: a unique constraint):
-  50 buyers click twice                       22      0       0         0
-  50 payments sent twice, fresh keys          22      0       0         0
-
-seats oversold, by strategy (1000 buyers want 100 seats):
-  process     In-process mutex: unsafe with two instances  22  damage
-  optimistic  Optimistic locking: version check and retry   0    pass
-";
-    assert_eq!(format!("\n{}", summary(&RACES.map(|name| race("", name, None)))), expected);
+    assert_snapshot("default-table", &summary(&RACES.map(|name| race("", name, None))));
 }
 
 #[test]
 fn each_chosen_strategy_has_a_line_and_no_table_remains() {
     let flags = "--strategies none,atomic,row --charge-strategy unique";
     let reports = [RACES[0], RACES[1]].map(|name| race(flags, name, Some(("row", Skipped))));
-    let expected = "
-seats oversold, by strategy (1000 buyers want 100 seats):
-  none    No protection: shows the race condition      22   damage
-  atomic  One conditional update                        0     pass
-  row     PostgreSQL row lock (`select … for update`)      skipped
-
-extra charges on cards, by strategy (50 buyers click twice):
-  none    No protection: shows the race condition  22  damage
-  unique  A unique constraint instead of a lock     0    pass
-";
-    assert_eq!(summary(&reports), expected);
+    assert_snapshot("chosen-strategies", &summary(&reports));
     assert_eq!(Summary::of(&[race(flags, Experiment::LostReply, None)]).lists.len(), 2);
 }
 
 #[test]
 fn all_strategies_fit_80_columns_and_luck_is_no_pass() {
-    let mut report = race("--strategies all", Experiment::LastTickets, None);
-    let redis = report.sides.iter_mut().find(|side| side.setting == "redis").unwrap();
-    redis.result.verdict = StrategyVerdict::RaceNotReproduced;
-
+    let name = Experiment::LastTickets;
+    let report = experiment_with_flags("--strategies all", name, |side| match side {
+        "none" | "process" => vec![round(name, Damage, 22, None)],
+        "redis" => vec![with_verdict(round(name, Clean, 0, None), Verdict::Untested)],
+        _ => vec![round(name, Clean, 0, None)],
+    });
+    let notes = reasons(&[&report]).join("\n");
     let text = summary(&[report]);
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     let line_of = |name| text.lines().find(|line| line.starts_with(&format!("  {name} "))).expect(name);
@@ -71,7 +49,10 @@ fn all_strategies_fit_80_columns_and_luck_is_no_pass() {
         };
         assert!(line_of(name).ends_with(ending), "{name}: {text}");
     }
-    assert!(text.contains("\nredis had no damage. To pass, the strategy, "), "{text}");
+    assert!(
+        notes.contains("with redis): nothing went wrong in 1 round, but these settings do not"),
+        "{notes}"
+    );
 }
 
 #[test]

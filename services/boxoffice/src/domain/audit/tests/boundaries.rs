@@ -31,7 +31,7 @@ fn the_limit_per_buyer_applies_to_the_sum_of_their_held_seats_and_valid_tickets(
     for limit in 1..=6 {
         inventory(&mut records).event.max_per_buyer = Some(limit);
         let expected = if limit < 5 { Verdict::Fail } else { Verdict::Pass };
-        assert_eq!(verdict(&records, "I2"), expected, "5 seats in three orders, with max_per_buyer {limit}");
+        assert_eq!(verdict(&records, I2), expected, "5 seats in three orders, with max_per_buyer {limit}");
     }
 }
 
@@ -40,8 +40,8 @@ fn a_purchase_in_progress_may_reserve_seats_and_money() {
     let mut records = correct_sale(5, &[(1, Outcome::Completed)]);
     add_pending_purchase(&mut records, 2);
 
-    for (name, expected) in [("I1", Verdict::Pass), ("I3", Verdict::Unknown), ("I7", Verdict::Pass)] {
-        assert_eq!(verdict(&records, name), expected, "{name}");
+    for (name, expected) in [(I1, Verdict::Pass), (I3, Verdict::Unknown), (I7, Verdict::Pass)] {
+        assert_eq!(verdict(&records, name.clone()), expected, "{name}");
     }
 }
 
@@ -51,7 +51,7 @@ fn an_event_that_resells_must_return_its_cancelled_seats() {
     let mut records =
         correct_sale(3, &[(2, Outcome::Cancelled), (1, Outcome::Completed), (1, Outcome::SoldOut)]);
     inventory(&mut records).event.resell_cancelled = true;
-    assert_eq!(verdict(&records, "I7"), Verdict::Fail);
+    assert_eq!(verdict(&records, I7), Verdict::Fail);
 
     let event = &mut inventory(&mut records).event;
     event.sold = 1;
@@ -77,7 +77,7 @@ fn unfinished_work_is_a_violation_only_after_the_grace_period() {
 
         for (seconds, expected) in [(30, during_grace), (31, Verdict::Fail)] {
             let report = evaluate(&event_id(), &records, now() + TimeDelta::seconds(seconds));
-            assert_eq!(report.invariants["I6"].verdict, expected, "{description} after {seconds} s");
+            assert_eq!(report.invariants[&I6].verdict, expected, "{description} after {seconds} s");
         }
     }
 }
@@ -86,7 +86,7 @@ fn unfinished_work_is_a_violation_only_after_the_grace_period() {
 fn buyers_may_share_a_fencing_token() {
     let mut records = small_sale();
     inventory(&mut records).accepted_tokens = vec![1, 1, 2];
-    assert_eq!(verdict(&records, "I8"), Verdict::Pass);
+    assert_eq!(verdict(&records, I8), Verdict::Pass);
 }
 
 #[test]
@@ -99,6 +99,6 @@ fn a_sold_out_response_cannot_be_judged_while_an_unsold_seat_may_still_sell() {
         if has_rejection {
             add_purchase(&mut records, 1, Outcome::SoldOut);
         }
-        assert_eq!(verdict(&records, "I10"), expected, "{capacity} seats, rejection: {has_rejection}");
+        assert_eq!(verdict(&records, I10), expected, "{capacity} seats, rejection: {has_rejection}");
     }
 }

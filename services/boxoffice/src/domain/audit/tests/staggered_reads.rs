@@ -75,7 +75,7 @@ proptest! {
         let event = &mut inventory(&mut records).event;
         event.capacity = event.sold - 1;
 
-        prop_assert_eq!(verdict(&records, "I2"), Verdict::Fail);
+        prop_assert_eq!(verdict(&records, I2), Verdict::Fail);
         prop_assert_eq!(audit(&records).oversold, 1);
     }
 
@@ -90,6 +90,6 @@ proptest! {
         // A purchase that changed between the two reads of checkout counts as pending.
         let has_changed = checkout(&mut records).purchases[0].status == PurchaseStatus::Pending;
         let expected = if has_changed { Verdict::Unknown } else { Verdict::Fail };
-        prop_assert_eq!(verdict(&records, "I11"), expected);
+        prop_assert_eq!(verdict(&records, I11), expected);
     }
 }

@@ -1,0 +1,150 @@
+//! The verdicts on sides, experiments and runs, and the exit status.
+
+use super::*;
+use crate::Verdict::{Damage, Fail, Incomplete, Pass, Skipped, Unknown, Untested};
+
+/// Returns a round that gets this verdict, for lack of contention if that is `Untested`.
+fn round_with(verdict: Verdict) -> RoundReport {
+    let mut evidence = correct_round(if verdict == Damage { Strategy::None } else { Strategy::Raft });
+    match verdict {
+        Damage | Fail => violate_invariant(&mut evidence, I2),
+        Unknown => evidence.events = None,
+        Untested => first_audit(&mut evidence).capacity = 100,
+        _ => {}
+    }
+    round(&evidence)
+}
+
+fn rounds_with(verdicts: &[Verdict]) -> Vec<RoundReport> {
+    verdicts.iter().filter(|verdict| **verdict != Skipped).copied().map(round_with).collect()
+}
+
+fn threshold(metric: Metric, reading: Reading) -> Threshold {
+    let (rule, observed) = (String::new(), String::new());
+    Threshold { rule, metric, reading, observed, value: Some(0.0), is_final: false }
+}
+
+/// Judges a run whose parts have these verdicts. The threshold applies to the first.
+fn judge(parts: &[Verdict], threshold: Option<Threshold>, settings: Run<'_>) -> (Verdict, u8) {
+    let sides: Vec<_> = parts.iter().map(|&verdict| side(rounds_with(&[verdict]))).collect();
+    let mut thresholds = Vec::from_iter(threshold);
+    let part = |sides| Part {
+        name: String::new(),
+        summary: String::new(),
+        sides,
+        thresholds: std::mem::take(&mut thresholds),
+    };
+    let result = run(Run { parts: sides.chunks(1).map(part).collect(), ..settings });
+    (result.verdict, result.exit_status)
+}
+
+#[test]
+fn the_exit_status_reflects_the_worst_verdict_and_0_needs_evidence() {
+    use Metric::{DoubleCharged, Other, Oversold, Script, ScriptLatency};
+    use Reading::{Met, Missed, NoSamples, Unmeasured};
+    let cases: [(&[_], _, _); _] = [
+        (&[Pass, Damage, Skipped, Untested], None, (Pass, 0)),
+        (&[Pass, Unknown, Fail], Some((Other, Missed)), (Fail, 1)),
+        (&[Pass, Unknown], Some((Other, Missed)), (Unknown, 2)),
+        (&[Pass], Some((Other, Unmeasured)), (Unknown, 2)),
+        (&[Skipped], Some((Other, NoSamples)), (Incomplete, 3)),
+        (&[Pass], Some((Other, Missed)), (Fail, 4)),
+        (&[Untested], Some((Other, Missed)), (Fail, 4)),
+        (&[Damage], Some((Oversold, Missed)), (Fail, 4)),
+        // A script's limits are meant for the strategies that guarantee them.
+        (&[Damage], Some((Script, Missed)), (Damage, 0)),
+        (&[Pass], Some((Script, Missed)), (Fail, 4)),
+        // Something must have been tested.
+        (&[Untested, Skipped], None, (Untested, 2)),
+        (&[Untested, Damage], None, (Damage, 0)),
+        (&[Untested], Some((Other, Met)), (Untested, 0)),
+        (&[Untested], Some((ScriptLatency, Met)), (Untested, 0)),
+        (&[Untested], Some((Script, Met)), (Untested, 2)),
+        // So must each threshold.
+        (&[Pass], Some((Oversold, Met)), (Pass, 0)),
+        (&[Untested, Pass], Some((Oversold, Met)), (Untested, 2)),
+        (&[Pass], Some((DoubleCharged, Met)), (Untested, 2)),
+        (&[Pass], Some((Script, NoSamples)), (Untested, 2)),
+    ];
+    for (parts, limit, expected) in cases {
+        let threshold = limit.map(|(metric, reading)| threshold(metric, reading));
+        assert_eq!(judge(parts, threshold, Run::default()), expected, "{parts:?}, {limit:?}");
+    }
+}
+
+#[test]
+fn strict_requires_a_tested_result_besides_a_met_threshold() {
+    let strict = || Run { is_strict: true, ..Run::default() };
+    let met = || Some(threshold(Metric::Other, Reading::Met));
+    assert_eq!(judge(&[Untested], met(), strict()), (Untested, 2));
+    assert_eq!(judge(&[Pass], met(), strict()), (Pass, 0));
+    assert_eq!(judge(&[Damage], met(), strict()), (Damage, 0));
+}
+
+#[test]
+fn a_stopped_run_is_incomplete_unless_it_has_already_failed() {
+    let stopped = || Run { was_stopped: true, ..Run::default() };
+    let missed = |is_final| Some(Threshold { is_final, ..threshold(Metric::Other, Reading::Missed) });
+    assert_eq!(judge(&[Untested], None, stopped()), (Incomplete, 3));
+    assert_eq!(judge(&[Pass], missed(false), stopped()), (Incomplete, 3));
+    assert_eq!(judge(&[Pass], missed(true), stopped()), (Fail, 4));
+    assert_eq!(judge(&[Fail], missed(false), stopped()), (Fail, 1));
+}
+
+#[test]
+fn double_clicks_count_as_a_test_even_with_seats_for_all() {
+    let mut evidence = correct_round(Strategy::Raft);
+    first_audit(&mut evidence).capacity = 100;
+    let mut second_click = evidence.burst.records[0].clone();
+    second_click.answer.replayed = true;
+    evidence.burst.add(second_click);
+
+    let sale = side(vec![round(&evidence)]);
+    assert_eq!((sale.verdict, exit_status(&[sale])), (Untested, 0));
+}
+
+#[test]
+fn a_side_passes_only_if_one_round_raced_and_its_control_had_damage() {
+    // (the control's rounds, the other side's rounds, its verdict, the experiment's verdict)
+    let cases: [(&[_], &[_], _, _); _] = [
+        (&[Damage, Untested], &[Untested, Pass], Pass, Pass),
+        (&[Damage], &[Untested, Untested], Untested, Untested),
+        (&[Damage], &[Pass, Unknown], Unknown, Unknown),
+        (&[Damage], &[Skipped], Skipped, Damage),
+        (&[Untested], &[Pass], Untested, Untested),
+        (&[Skipped], &[Pass], Untested, Untested),
+        (&[Unknown], &[Pass], Untested, Unknown),
+        (&[Untested], &[Pass, Fail], Fail, Fail),
+    ];
+    for (control, other, expected_side, expected_experiment) in cases {
+        let side = |(setting, verdicts)| Side {
+            setting,
+            strategy: Strategy::Raft,
+            rounds: rounds_with(verdicts),
+            unavailable: None,
+        };
+        let judged = sides(
+            [("none", control), ("raft", other)].map(side).into(),
+            Some(Control { setting: "none", no_damage: "", rates: None }),
+        );
+        assert_eq!(judged[1].verdict, expected_side, "{control:?}, {other:?}");
+        assert_eq!(experiment(&judged), expected_experiment, "{control:?}, {other:?}");
+    }
+}
+
+#[test]
+fn a_side_that_became_unavailable_is_unknown_unless_it_had_failed() {
+    for (verdict, expected) in [(Pass, Unknown), (Damage, Unknown), (Fail, Fail)] {
+        let side = Side { unavailable: Some("gone".into()), ..Side::of_round(round_with(verdict)) };
+        assert_eq!(sides(vec![side], None)[0].verdict, expected);
+    }
+}
+
+#[test]
+fn the_luck_of_a_side_without_a_guarantee_neither_passes_nor_holds_back_its_experiment() {
+    let lucky = || side(vec![round(&correct_round(Strategy::Redis))]);
+    assert_eq!(lucky().verdict, Untested);
+    assert_eq!(experiment(&[lucky(), lucky()]), Untested);
+    assert_eq!(experiment(&[lucky(), side(rounds_with(&[Damage]))]), Damage);
+    assert_eq!(experiment(&[lucky(), side(rounds_with(&[Pass]))]), Pass);
+}
