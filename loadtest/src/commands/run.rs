@@ -14,12 +14,12 @@ use signal_hook::flag;
 use ticketing_types::plural;
 use tokio::runtime::Builder;
 
-use crate::drive_goose::output_filter::OutputFilter;
-use crate::evaluation::conclusion::Conclusion;
-use crate::evaluation::k6_outcome;
+use crate::explain::conclusion::Conclusion;
+use crate::explain::k6_outcome;
 use crate::measurements::stats::RunStats;
 use crate::report::goose_files::GooseReports;
 use crate::report::reserved_files::{self, Format, ReportFile, ReservedFiles};
+use crate::send::output_filter::OutputFilter;
 
 /// Runs the script, prints its summary, and returns the exit status. Takes over the signals and the standard
 /// output of the process.

@@ -1,4 +1,4 @@
-//! The data that a run collects, which `evaluation` and `report` consume.
+//! The data that a run collects, which `explain` and `report` consume.
 //!
 //! A sale or k6 script produces `stats`. `loadtest compare` produces a `comparison`, whose parts are in the
 //! other modules. `surroundings` records faults and outages that the run did not cause.
@@ -7,5 +7,6 @@ pub(crate) mod build_profiles;
 pub(crate) mod comparison;
 pub(crate) mod stats;
 pub(crate) mod surroundings;
+pub(crate) mod threshold;
 pub(crate) mod timeline;
 pub(crate) mod traffic;

@@ -7,8 +7,8 @@ use ticketing_types::plural;
 
 use super::colors::Colors;
 use super::wrap::{rows, wrap};
-use crate::evaluation::conclusion::Conclusion;
-use crate::evaluation::explanation::Explanation;
+use crate::explain::conclusion::Conclusion;
+use crate::explain::explanation::Explanation;
 
 /// The terminal height that a summary should fit in.
 const ROWS_MAX: usize = 30;

@@ -20,7 +20,7 @@ use kit_output::{Stream, errln};
 use serde_json::{Value, json};
 use service_kit::file::{self, MIB};
 
-use crate::evaluation::conclusion::Conclusion;
+use crate::explain::conclusion::Conclusion;
 
 /// The size limit of a JSON report that is read back, after decompression.
 const REPORT_BYTES_MAX: usize = 256 * MIB;

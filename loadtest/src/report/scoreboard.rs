@@ -11,9 +11,9 @@ use buyers::{RoundReport, SideReport, Verdict};
 use ticketing_types::plural;
 
 use super::charts::marks::{Marks, Shape};
-use crate::evaluation::caveats::{DOUBLE_CHARGES, LAST_SEAT};
-use crate::evaluation::comparison::damage::is_protected;
-use crate::evaluation::conclusion::Conclusion;
+use crate::explain::caveats::{DOUBLE_CHARGES, LAST_SEAT};
+use crate::explain::comparison::damage::is_protected;
+use crate::explain::conclusion::Conclusion;
 use crate::measurements::comparison::{ExperimentReport, side_name};
 use crate::measurements::stats::TicketStats;
 

@@ -73,13 +73,11 @@ fn check_cluster(observed: &Observations) -> Result<(Verdict, String), &'static 
     if !observed.has_waiter_after {
         return Err("no rival waited for the lock after the election");
     }
-    Ok((
-        Verdict::Pass,
-        format!(
-            "{label} held the lock with token {token}, and a rival waited on {rival_instance}; member {leader} \
+    let description = format!(
+        "{label} held the lock with token {token}, and a rival waited on {rival_instance}; member {leader} \
          replaced member {old_leader} as leader in term {term}, and reported the same holder and token"
-        ),
-    ))
+    );
+    Ok((Verdict::Pass, description))
 }
 
 /// Checks that the holder got the seat, that a rival got "sold out", and that nothing else went wrong.

@@ -70,9 +70,9 @@ pub fn round_names<S: serde::Serializer>(verdict: &Verdict, serializer: S) -> Re
 impl utoipa::PartialSchema for Verdict {
     fn schema() -> RefOr<Schema> {
         let verdicts = [Self::Skipped, Self::Pass, Self::Untested, Self::Unknown, Self::Damage, Self::Fail];
-        let description = "The verdict on a round. `race reproduced` is damage that the settings do not claim \
-                           to prevent. `race not reproduced` means no damage, but either no buyers competed, \
-                           or the settings guarantee nothing.";
+        let description = "The verdict on a round. `race reproduced` is damage that the settings do not \
+                           claim to prevent. `race not reproduced` means no damage, but either no buyers \
+                           competed, or the settings guarantee nothing.";
         let schema = ObjectBuilder::new().schema_type(Type::String).description(Some(description));
         schema.enum_values(Some(verdicts.map(Self::round_name))).into()
     }

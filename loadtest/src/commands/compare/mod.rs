@@ -1,12 +1,11 @@
 //! `loadtest compare`: runs the experiments, and compares the *sides* of each: variants that differ in one
 //! setting, such as the lock strategy.
 //!
-//! `round_plans` plans an experiment's sides, and `rounds` runs them (`rounds_by_rate` for `traffic`). With
-//! `--details` or redirected output, each experiment's details are printed as it finishes. The final summary
-//! has an explanation, a table and the result. `scripted` runs a k6 script instead of the experiments.
+//! `rounds` runs an experiment's sides (`rounds_by_rate` for `traffic`). With `--details` or redirected
+//! output, each experiment's details are printed as it finishes. The final summary has an explanation, a
+//! table and the result. `scripted` runs a k6 script instead of the experiments.
 
 mod progress_meter;
-pub(crate) mod round_plans;
 mod rounds;
 mod rounds_by_rate;
 mod scripted;
@@ -22,12 +21,13 @@ use ticketing_types::plural;
 use self::progress_meter::ProgressMeter;
 use self::rounds::Rounds;
 use crate::cli::CompareArgs;
-use crate::evaluation::conclusion::Conclusion;
 use crate::experiment::Experiment;
+use crate::explain::conclusion::Conclusion;
 use crate::measurements::build_profiles::Profiles;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 use crate::measurements::surroundings::Surroundings;
 use crate::measurements::timeline::Timeline;
+use crate::plan::round_plans;
 use crate::report::last_complete::LastComplete;
 use crate::report::reserved_files::ReservedFiles;
 use crate::report::{self, Colors};

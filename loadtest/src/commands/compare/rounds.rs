@@ -11,13 +11,13 @@ use buyers::{
 };
 
 use super::progress_meter::ProgressMeter;
-use super::round_plans;
 use crate::cli::CompareArgs;
-use crate::drive_goose::send_buyers;
 use crate::experiment::{Experiment, Method};
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::timeline::Timeline;
 use crate::measurements::traffic::Curve;
+use crate::plan::round_plans;
+use crate::send::send_buyers;
 
 /// An experiment in progress.
 pub(super) struct Rounds<'a> {

@@ -10,8 +10,8 @@ use buyers::{Burst, Evidence, Order, Plan, Progress, Race, RunId, Shop, ShopErro
 use futures::future::join_all;
 
 use super::rounds::{Rounds, Side, unavailable_reason};
-use crate::drive_goose::send_buyers;
 use crate::measurements::traffic::{self, BUYERS, Curve, HALL_SEATS, Load, Point, SEATS};
+use crate::send::send_buyers;
 
 /// Concurrency and duration of the calibration run, which measures the shop's peak throughput.
 const CALIBRATION_CLIENTS: u32 = 16;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use buyers::{Burst, Evidence, PurchaseResponse, RoundReport};
 use ticketing_types::plural;
 
-use super::advice::Load;
-use super::schedule::Schedule;
-use crate::drive_goose::purchases;
 use crate::measurements::build_profiles::Profiles;
 use crate::measurements::stats::{Latencies, PercentileMethod, RunStats, TicketStats, sold_but_offered};
 use crate::measurements::surroundings::Surroundings;
+use crate::plan::sale::advice::Load;
+use crate::plan::sale::schedule::Schedule;
+use crate::send::purchases;
 
 /// Combines the audit's counts with the buyers' latencies. Counts that the audit lacks are `None`.
 pub(super) fn tickets(evidence: &Evidence, report: &RoundReport) -> TicketStats {

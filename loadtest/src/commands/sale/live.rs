@@ -14,11 +14,11 @@ use goose::config::GooseConfiguration;
 use kit_output::errln;
 use ticketing_types::plural;
 
-use super::schedule::Schedule;
 use super::state::SaleState;
 use super::tally::Tally;
-use crate::drive_goose::purchases::is_sale;
 use crate::measurements::stats::{LABEL_WIDTH, TIME_TO_SOLD_OUT, TIME_TO_TICKET, time};
+use crate::plan::sale::schedule::Schedule;
+use crate::send::purchases::is_sale;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const LOG_INTERVAL_S: u64 = 5;

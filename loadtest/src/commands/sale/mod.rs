@@ -6,74 +6,56 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `toml_script`, `defaults`, `schedule` | parse `--script`, and plan the number of users over time |
-//! | `forecast`, `advice` | warn if the load cannot sell out, and suggest a better size |
 //! | `state` | holds the state that the users share, and runs their purchases |
 //! | `dispatcher` | assigns buyers to events |
 //! | `live`, `tally` | show progress, from running response counts |
 //! | `signals` | handles Ctrl-C and SIGTERM |
-//! | `description`, `explanation`, `terminal` | produce the statistics, the prose and the terminal summary |
+//! | `description`, `terminal` | produce the statistics and the terminal summary |
 
-mod advice;
-mod defaults;
 mod description;
 mod dispatcher;
-mod explanation;
-mod forecast;
 mod live;
-mod schedule;
 mod signals;
 mod state;
 mod tally;
 mod terminal;
-mod toml_script;
 
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use buyers::judge::{self, EXIT_INCOMPLETE, Part, Side};
-use buyers::{Plan, Progress, RunId, SideReport, Verdict, round};
+use buyers::{Plan, Progress, SideReport, Verdict, round};
 use goose::config::GooseConfiguration;
 use goose::prelude::*;
 use goose::test_plan::TestPlanStepAction;
 use kit_output::{errln, out};
 use service_kit::input::without_password;
 
-use self::advice::Load;
-use self::defaults::Defaults;
-use self::explanation::AuditedSale;
 use self::live::LiveView;
-use self::schedule::Schedule;
 use self::signals::Signals;
 use self::state::SaleState;
-use self::toml_script::{Count, Percent, Script};
-use crate::cli::{SaleArgs, parse};
-use crate::drive_goose::output_filter::OutputFilter;
-use crate::drive_goose::{purchases, runner};
-use crate::evaluation::conclusion::Conclusion;
-use crate::evaluation::threshold::Threshold;
+use crate::cli::SaleArgs;
+use crate::explain::conclusion::Conclusion;
+use crate::explain::sale::AuditedSale;
 use crate::measurements::build_profiles::Profiles;
 use crate::measurements::stats::RunStats;
 use crate::measurements::surroundings::Surroundings;
+use crate::plan::sale::advice::Load;
+use crate::plan::sale::schedule::Schedule;
+use crate::plan::sale::toml_script::Script;
+use crate::plan::sale::{Settings, forecast, merge_settings};
 use crate::report;
 use crate::report::goose_files::{GooseReports, TableCorrector, check_inputs_are_kept};
 use crate::report::reserved_files::ReservedFiles;
+use crate::send::output_filter::OutputFilter;
+use crate::send::{purchases, runner};
 use crate::target::Target;
 
 /// The port of goose's dashboard, unless `--dashboard-port` is given.
 const DEFAULT_DASHBOARD_PORT: u16 = 5118;
-
-/// A sale's validated settings, merged from its flags and script.
-struct Settings {
-    config: GooseConfiguration,
-    schedule: Schedule,
-    plan: Plan,
-    load: Load,
-    thresholds: Vec<Threshold>,
-}
 
 /// A sale after its audit.
 struct FinishedSale {
@@ -150,51 +132,6 @@ fn report_results(
     }
     out!("\n{}", conclusion.text());
     Ok(conclusion.status())
-}
-
-/// Merges the flags with the script, and validates the result.
-fn merge_settings(args: &SaleArgs, script: Option<Script>) -> anyhow::Result<Settings> {
-    let mut config = schedule::apply(args, script.as_ref())?;
-    // Do not abort on a missed threshold, so that the audit covers a complete sale.
-    config.no_threshold_abort = true;
-
-    // Precedence: an explicit flag, then the script, then the default.
-    let defaults = Defaults::of(args);
-    let events = match script.as_ref().and_then(|script| script.events) {
-        Some(Count(events)) if !args.given.events => events,
-        _ => args.events,
-    };
-    let script_capacity = script.as_ref().and_then(|script| script.capacity).map(|Count(capacity)| capacity);
-    let capacity =
-        if args.given.capacity { args.capacity } else { script_capacity.unwrap_or(defaults.capacity) };
-    let mut plan = Plan {
-        charge_strategy: args.charge_strategy.or(script.as_ref().and_then(|script| script.charge_strategy)),
-        events,
-        capacity,
-        storm: None,
-        ..Plan::new(RunId::fresh(), args.strategy)
-    };
-    if let Some(time) = config.timeout.take() {
-        plan.request_timeout = parse::seconds(&time).map_err(|why| anyhow!("--timeout {time}: {why}"))?;
-        ensure!(!plan.request_timeout.is_zero(), "--timeout must be longer than 0 seconds");
-    }
-    let script_double_clicks =
-        script.as_ref().and_then(|script| script.double_clicks).map(|Percent(percent)| percent);
-    let double_clicks = args.double_clicks.or(script_double_clicks).unwrap_or(defaults.double_clicks);
-
-    let mut thresholds = script.map(|script| script.thresholds).unwrap_or_default();
-    for rule in config.threshold {
-        thresholds.push(Threshold::try_from(rule).map_err(anyhow::Error::msg)?);
-    }
-    config.threshold = thresholds.iter().filter_map(Threshold::goose_rule).collect();
-
-    let schedule = Schedule::from_config(&config)?;
-    let load = Load {
-        users_max: schedule.users_max,
-        double_clicks,
-        is_throttled: schedule.throttle_per_s.is_some(),
-    };
-    Ok(Settings { config, schedule, plan, load, thresholds })
 }
 
 /// Opens the shop, sends the buyers, and evaluates the result.

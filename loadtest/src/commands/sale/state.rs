@@ -11,13 +11,10 @@ use goose::prelude::*;
 
 use super::dispatcher::Dispatcher;
 use super::tally::Tally;
-use crate::drive_goose::purchases::{Purchases, is_error, is_sale};
-use crate::drive_goose::transaction_time;
 use crate::measurements::stats::{PercentileMethod, Sample, TimeSeries};
-
-/// The range of a user's pause between purchases.
-pub(super) const THINK_TIME_MIN: Duration = Duration::from_millis(500);
-pub(super) const THINK_TIME_MAX: Duration = Duration::from_millis(1500);
+use crate::plan::sale::schedule::{THINK_TIME_MAX, THINK_TIME_MIN};
+use crate::send::purchases::{Purchases, is_error, is_sale};
+use crate::send::transaction_time;
 
 pub(super) struct SaleState {
     pub(super) plan: Plan,

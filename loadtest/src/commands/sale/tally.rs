@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use buyers::{Plan, Record};
 
-use crate::drive_goose::purchases::{is_error, is_sale};
+use crate::send::purchases::{is_error, is_sale};
 
 pub(super) struct Tally {
     /// The number of responses added. Callers may skip "sold out", which affects no other count.

@@ -14,7 +14,7 @@ use futures::future::join_all;
 use ticketing_types::Strategy;
 
 use crate::cli::{Measurement, ThroughputArgs};
-use crate::drive_goose::send_buyers;
+use crate::send::send_buyers;
 
 /// More seats than a measurement can sell.
 const ENOUGH_SEATS: u32 = 1_000_000;

@@ -185,7 +185,7 @@ mod tests {
     use buyers::Medians;
 
     use super::*;
-    use crate::evaluation::caveats::test_support::empty_side;
+    use crate::explain::caveats::test_support::empty_side;
 
     #[test]
     fn the_price_of_a_lock_begins_with_the_admission_queue() {

@@ -4,7 +4,7 @@
 
 use buyers::SideReport;
 
-use crate::evaluation::comparison::damage::range;
+use crate::explain::comparison::damage::range;
 
 /// The cell of a side that was not run.
 pub(super) const NOT_RUN: &str = "–";

@@ -8,8 +8,8 @@ use service_kit::table_of_numbers;
 
 use super::cells::refused_writes;
 use crate::cli::CommandLine;
-use crate::evaluation::comparison::damage::range;
 use crate::experiment::Experiment;
+use crate::explain::comparison::damage::range;
 use crate::measurements::comparison::ExperimentReport;
 use crate::report::wrap::wrap;
 
@@ -169,7 +169,7 @@ mod tests {
     use ticketing_types::Strategy;
 
     use super::*;
-    use crate::evaluation::caveats::test_support::empty_side;
+    use crate::explain::caveats::test_support::empty_side;
     use crate::report::wrap::WIDTH;
 
     /// Returns an untested strategy with wide numbers and a reason that needs wrapping.

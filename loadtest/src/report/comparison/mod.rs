@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::colors::Colors;
 use super::host_path::host_path;
 use super::reserved_files::{Format, ReportFile};
-use crate::evaluation::conclusion::Conclusion;
+use crate::explain::conclusion::Conclusion;
 use crate::measurements::comparison::Comparison;
 
 /// The content of `report.json`.

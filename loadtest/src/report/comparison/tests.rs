@@ -9,10 +9,10 @@ use ticketing_types::audit::{Invariant, InvariantId, Verdict as Outcome};
 
 use super::*;
 use crate::cli::CompareArgs;
-use crate::commands::compare::round_plans;
-use crate::evaluation::caveats::test_support::{self, check_summary, count_before, prose};
 use crate::experiment::Experiment;
+use crate::explain::caveats::test_support::{self, check_summary, count_before, prose};
 use crate::measurements::comparison::ExperimentReport;
+use crate::plan::round_plans;
 use crate::report::scoreboard;
 use crate::report::wrap::rows;
 

@@ -6,8 +6,8 @@
 use service_kit::table_of_numbers;
 use ticketing_types::plural;
 
-use crate::evaluation::caveats::list;
-use crate::evaluation::comparison::traffic_curve::amount;
+use crate::explain::caveats::list;
+use crate::explain::comparison::traffic_curve::amount;
 use crate::measurements::traffic::{BUYERS, Curve, Measured, Point};
 use crate::report::wrap::wrap;
 

@@ -24,9 +24,9 @@ pub(crate) use self::inputs::check_inputs_are_kept;
 pub(crate) use self::rates::TableCorrector;
 use super::reserved_files::{self, Format, ReportFile};
 use super::single_run::RunReport;
-use crate::drive_goose::runner;
-use crate::evaluation::conclusion::Conclusion;
+use crate::explain::conclusion::Conclusion;
 use crate::measurements::stats::RunStats;
+use crate::send::runner;
 
 /// The name of goose's own JSON report in the temporary folder.
 const GOOSE_REPORT: &str = "goose.json";

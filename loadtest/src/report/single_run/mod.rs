@@ -3,7 +3,7 @@
 mod html;
 mod markdown;
 
-use crate::evaluation::conclusion::Conclusion;
+use crate::explain::conclusion::Conclusion;
 use crate::measurements::stats::{Column, RequestStats, RunStats};
 
 /// [`RunReport::cell`] recognizes a rate column by these headers, which must match `html` and `markdown`.

@@ -3,13 +3,11 @@
 //!
 //! Without `--target` each run gets a new shop, so a script may use fixed ids and keys. The counts come from
 //! the audit, not from the script. `request_watcher` and `events` collect the evidence for the judge, and
-//! `explanation` describes its verdicts in prose.
+//! `explain::script` describes its verdicts in prose.
 //!
 //! In `script.json`, each run has its own `checks`, and a copy of the command's overall `result`.
 
-mod damage;
 mod events;
-mod explanation;
 mod request_watcher;
 
 use std::path::Path;
@@ -17,118 +15,29 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use anyhow::{bail, ensure};
-use buyers::judge::{self, Check, Control, Kind, Part, Side, Threshold, round_names};
-use buyers::{AuditedEvent, Plan, RunId, Shop, SideReport, Verdict};
+use buyers::judge::{self, Control, Kind, Side};
+use buyers::{Plan, RunId, Shop, Verdict};
 use clap::Parser as _;
 use goose_k6::{Exit, Outcome, RunArgs};
 use kit_output::{errln, out, outln};
-use serde::Serialize;
-use ticketing_types::audit::{self, AuditReport};
 use ticketing_types::{Strategy, plural};
 
 use self::request_watcher::RequestWatcher;
 use crate::cli::CompareArgs;
 use crate::commands::health_probe;
-use crate::drive_goose::output_filter::OutputFilter;
-use crate::evaluation::conclusion::Conclusion;
-use crate::evaluation::k6_outcome;
+use crate::explain::conclusion::Conclusion;
+use crate::explain::k6_outcome;
+use crate::explain::script::{self, Observed, ScriptRun};
 use crate::measurements::surroundings::Surroundings;
 use crate::report;
 use crate::report::reserved_files::{Format, ReportFile, ReservedFiles};
+use crate::send::output_filter::OutputFilter;
 use crate::target::Target;
 
 const REPORT_NAME: &str = "script.json";
 
 /// A script may race for seats or for money, so any damage shows that it tests something.
 const CONTROL: Control = Control { setting: "none", no_damage: "there was no damage", rates: None };
-
-/// What one run of the script left behind, besides its round.
-#[derive(Default)]
-struct Observed {
-    events: Vec<AuditedEvent>,
-    has_multi_event_cart: bool,
-    thresholds: Vec<Threshold>,
-    /// Why the script failed, if it missed a threshold or marked itself as failed.
-    failure: Option<String>,
-}
-
-/// One judged run of the script: a row of the table, and an element of `script.json`.
-#[derive(Serialize)]
-struct ScriptRun {
-    strategy: Strategy,
-    #[serde(serialize_with = "round_names")]
-    verdict: Verdict,
-    audits: Vec<AuditReport>,
-    /// The audits of the events that existed before the run.
-    audits_before: Vec<AuditReport>,
-    /// What the run added to the audits' counts. `None` if nothing was audited, or an audit was inconclusive.
-    added: Option<Added>,
-    /// Whether the script met its own thresholds and did not mark itself as failed.
-    script_passed: bool,
-    notes: Vec<String>,
-    checks: Vec<Check>,
-    /// The conclusion of all runs together, without their checks.
-    result: Option<Conclusion>,
-    #[serde(skip)]
-    side: SideReport,
-    #[serde(skip)]
-    events: Vec<AuditedEvent>,
-    #[serde(skip)]
-    has_multi_event_cart: bool,
-    #[serde(skip)]
-    thresholds: Vec<Threshold>,
-}
-
-/// How much a run increased its events' audit counts.
-#[derive(Clone, Copy, Serialize)]
-struct Added {
-    /// Includes tickets that were cancelled later.
-    sold: i64,
-    oversold: i64,
-    double_charged: i64,
-}
-
-impl ScriptRun {
-    fn new(side: SideReport, observed: Observed) -> Self {
-        let Observed { events, has_multi_event_cart, thresholds, failure } = observed;
-        let is_counted =
-            !events.is_empty() && events.iter().all(|event| event.after.verdict != audit::Verdict::Unknown);
-        let round = side.rounds.first().filter(|_| is_counted);
-        let mut run = Self {
-            strategy: side.name,
-            verdict: side.verdict,
-            audits: events.iter().map(|event| event.after.clone()).collect(),
-            audits_before: events.iter().filter_map(|event| event.audit_before().cloned()).collect(),
-            added: round.map(|it| Added {
-                sold: it.sold,
-                oversold: it.oversold,
-                double_charged: it.double_charged,
-            }),
-            script_passed: failure.is_none() && !side.rounds.is_empty(),
-            notes: Vec::new(),
-            checks: Vec::new(),
-            result: None,
-            side,
-            events,
-            has_multi_event_cart,
-            thresholds,
-        };
-        run.notes = explanation::notes(&run).into_iter().chain(failure).collect();
-        run
-    }
-
-    /// Returns this run as the judge needs it, with the strategy after each check's name.
-    fn part(&self) -> Part<'_> {
-        let label = |name: &str| format!("{name} ({})", self.strategy);
-        let labelled = |it: &Threshold| Threshold { rule: label(&it.rule), ..it.clone() };
-        Part {
-            name: label("audit"),
-            summary: self.notes.first().map_or(self.verdict.round_name(), String::as_str).to_owned(),
-            sides: std::slice::from_ref(&self.side),
-            thresholds: self.thresholds.iter().map(labelled).collect(),
-        }
-    }
-}
 
 /// Returns the report's file, unless `script` is no k6 script.
 pub(super) fn report_file(args: &CompareArgs, script: &Path) -> anyhow::Result<ReportFile> {
@@ -177,9 +86,8 @@ pub(super) async fn compare(
     };
     let parts = runs.iter().map(ScriptRun::part).collect();
     let verdict = judge::run(judge::Run { parts, ..judge::Run::default() });
-    let caveats = explanation::caveats(&runs, surroundings);
-    let explanation =
-        explanation::explanation(&runs, &caveats, args.command_line().with_reports_in(&args.out));
+    let caveats = script::caveats(&runs, surroundings);
+    let explanation = script::explanation(&runs, &caveats, args.command_line().with_reports_in(&args.out));
     let conclusion = Conclusion::explained(verdict, explanation, &caveats);
     out!("\n{}\n{}{}", conclusion.explanation_text(), table(&runs), report::wrap(&charge_note, 0));
 

@@ -14,14 +14,14 @@ use ticketing_types::audit::InvariantId::{I2, I4};
 use super::text::{color_damage, format_table};
 use super::*;
 use crate::cli::CompareArgs;
-use crate::commands::compare::round_plans;
-use crate::evaluation::caveats::test_support::{
+use crate::experiment::Experiment;
+use crate::explain::caveats::test_support::{
     assert_snapshot, explanation_of, judge_sides, prose, with_verdict,
 };
-use crate::evaluation::comparison::gaps::reasons;
-use crate::evaluation::threshold::Threshold;
-use crate::experiment::Experiment;
+use crate::explain::comparison::gaps::reasons;
 use crate::measurements::stats::RunStats;
+use crate::measurements::threshold::Threshold;
+use crate::plan::round_plans;
 use crate::report::colors::Colors;
 
 mod protections;

@@ -6,14 +6,14 @@ use buyers::judge::Protections;
 use buyers::{Plan, RoundReport, Verdict};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
 
-use super::advice::{Advice, Load};
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::{Caveats, DOUBLE_CHARGES, LAST_SEAT};
-use crate::evaluation::explanation::{Explanation, truncate_reason, why_unknown};
-use crate::evaluation::suggested_command::SuggestedCommand;
-use crate::evaluation::threshold::Threshold;
+use crate::explain::caveats::{Caveats, DOUBLE_CHARGES, LAST_SEAT};
+use crate::explain::explanation::{Explanation, truncate_reason, why_unknown};
+use crate::explain::suggested_command::SuggestedCommand;
 use crate::measurements::stats::TicketStats;
 use crate::measurements::surroundings::Surroundings;
+use crate::measurements::threshold::Threshold;
+use crate::plan::sale::advice::{Advice, Load};
 
 /// The `--double-clicks` percentage in a suggested command.
 const SUGGESTED_DOUBLE_CLICKS: u32 = 20;
@@ -47,13 +47,13 @@ const WHY_OVERSOLD: &str = "Two purchases read the same number of free seats, an
 const WHY_CHARGED_TWICE: &str = "Both clicks of a buyer found no earlier purchase, so both were charged.";
 
 /// A sale after its audit.
-pub(super) struct AuditedSale<'a> {
-    pub(super) plan: &'a Plan,
-    pub(super) load: Load,
-    pub(super) thresholds: &'a [Threshold],
-    pub(super) report: &'a RoundReport,
-    pub(super) tickets: &'a TicketStats,
-    pub(super) is_cut_short: bool,
+pub(crate) struct AuditedSale<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) load: Load,
+    pub(crate) thresholds: &'a [Threshold],
+    pub(crate) report: &'a RoundReport,
+    pub(crate) tickets: &'a TicketStats,
+    pub(crate) is_cut_short: bool,
 }
 
 /// A sale to suggest next.
@@ -65,7 +65,7 @@ struct FollowUp {
 
 impl AuditedSale<'_> {
     /// Collects what limits the result: disruptions, unserved buyers, and races that the sale did not test.
-    pub(super) fn caveats(&self, surroundings: Surroundings, is_debug_build: bool) -> Caveats {
+    pub(crate) fn caveats(&self, surroundings: Surroundings, is_debug_build: bool) -> Caveats {
         let Protections { seats, charges, .. } = self.report.protections;
         let untested = [(LAST_SEAT, seats), (DOUBLE_CHARGES, charges)].into_iter();
         let untested =
@@ -76,7 +76,7 @@ impl AuditedSale<'_> {
     }
 
     /// Describes the audit in one line. For a sale without contention, it ends with better flags.
-    pub(super) fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         if self.report.verdict == Verdict::Untested && !self.report.protections.has_raced {
             return Advice::for_contention(self.load, self.report).text();
         }
@@ -84,7 +84,7 @@ impl AuditedSale<'_> {
     }
 
     /// Builds the explanation. `line` is this sale's command line.
-    pub(super) fn explanation(&self, caveats: &Caveats, line: CommandLine) -> Explanation {
+    pub(crate) fn explanation(&self, caveats: &Caveats, line: CommandLine) -> Explanation {
         let line = line.for_same_shop_with(&SALE_FLAGS);
         let reason = truncate_reason(&self.report.reason);
         let (mut reasons, follow_up) = match self.report.verdict {

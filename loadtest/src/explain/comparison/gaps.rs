@@ -7,8 +7,8 @@ use buyers::judge::CheckId;
 use buyers::{SideReport, Verdict};
 use ticketing_types::plural;
 
-use crate::evaluation::caveats::list;
-use crate::evaluation::explanation::{truncate_reason, why_unknown};
+use crate::explain::caveats::list;
+use crate::explain::explanation::{truncate_reason, why_unknown};
 use crate::measurements::comparison::{ExperimentReport, side_name};
 
 /// The verdicts that need a reason, most important first. `Damage` needs one only if the table does not show

@@ -13,6 +13,9 @@ use super::defaults::Defaults;
 use super::toml_script::{Script, USERS_MAX};
 use crate::cli::{SaleArgs, parse};
 
+/// The range of a user's pause between purchases.
+pub(crate) const THINK_TIME_MIN: Duration = Duration::from_millis(500);
+pub(crate) const THINK_TIME_MAX: Duration = Duration::from_millis(1500);
 /// Maximum user starts over all steps. goose allocates every user before the sale.
 const STARTS_MAX: u64 = 50_000;
 
@@ -23,23 +26,23 @@ const DEFAULT_INCREASE_RATE: &str = "10";
 type Steps = Vec<(u64, u64)>;
 
 /// The load profile that goose's options describe.
-pub(super) struct Schedule {
-    pub(super) users_max: u64,
+pub(crate) struct Schedule {
+    pub(crate) users_max: u64,
     /// The total duration, including ramps. `None` if the sale is limited by iterations, or never ends.
-    pub(super) time: Option<Duration>,
+    pub(crate) time: Option<Duration>,
     /// The initial period during which users start.
-    pub(super) ramp_up: Duration,
+    pub(crate) ramp_up: Duration,
     /// The total number of buyers, if the sale is limited by iterations.
-    pub(super) buyers: Option<usize>,
+    pub(crate) buyers: Option<usize>,
     /// The ramps and plateaus, whichever flags defined them.
-    pub(super) steps: Steps,
+    pub(crate) steps: Steps,
     /// The limit of `--throttle-requests`.
-    pub(super) throttle_per_s: Option<usize>,
+    pub(crate) throttle_per_s: Option<usize>,
 }
 
 impl Schedule {
     /// Reads the schedule from a configuration returned by [`apply`].
-    pub(super) fn from_config(config: &GooseConfiguration) -> anyhow::Result<Self> {
+    pub(crate) fn from_config(config: &GooseConfiguration) -> anyhow::Result<Self> {
         let throttle_per_s = config.throttle_requests.filter(|&per_s| per_s > 0);
         Ok(match test_plan(config)? {
             Some(steps) => Self::from_steps(steps, throttle_per_s),
@@ -89,7 +92,7 @@ impl Schedule {
 }
 
 /// Merges the script's stages and our defaults into goose's configuration, and enforces the user limits.
-pub(super) fn apply(args: &SaleArgs, script: Option<&Script>) -> anyhow::Result<GooseConfiguration> {
+pub(crate) fn apply(args: &SaleArgs, script: Option<&Script>) -> anyhow::Result<GooseConfiguration> {
     let mut config = args.goose.clone();
     let steps = match test_plan(&config)?.or(script.map(Script::steps)) {
         Some(mut steps) => {

@@ -8,7 +8,7 @@ use buyers::judge::Rates;
 use ticketing_types::plural;
 
 use super::finding::Finding;
-use crate::evaluation::caveats::Caveats;
+use crate::explain::caveats::Caveats;
 use crate::measurements::comparison::ExperimentReport;
 use crate::measurements::traffic::{Curve, Estimate, Point};
 
@@ -190,8 +190,8 @@ mod tests {
     use ticketing_types::Strategy;
 
     use super::*;
-    use crate::evaluation::caveats::test_support::{self, explanation_of};
     use crate::experiment::Experiment;
+    use crate::explain::caveats::test_support::{self, explanation_of};
     use crate::measurements::traffic::{Measured, Stock};
     use crate::report::wrap::WIDTH;
 

@@ -11,7 +11,7 @@ use ticketing_types::ChargeStrategy;
 use toml::Value;
 
 use crate::cli::parse;
-use crate::evaluation::threshold::Threshold;
+use crate::measurements::threshold::Threshold;
 
 /// Maximum concurrent virtual users. Each one has its own connection.
 pub(crate) const USERS_MAX: u32 = 5000;

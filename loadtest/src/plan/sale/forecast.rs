@@ -7,8 +7,7 @@ use buyers::Plan;
 use ticketing_types::plural;
 
 use super::advice::{Advice, Load};
-use super::schedule::Schedule;
-use super::state::{THINK_TIME_MAX, THINK_TIME_MIN};
+use super::schedule::{Schedule, THINK_TIME_MAX, THINK_TIME_MIN};
 
 /// The number of buyers that a sale will send.
 struct Forecast {
@@ -18,7 +17,7 @@ struct Forecast {
 }
 
 /// Returns a warning with better flags if there are too few buyers to reach any event's last seat.
-pub(super) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<Advice> {
+pub(crate) fn warning(schedule: &Schedule, plan: &Plan, load: Load) -> Option<Advice> {
     let buyers = Forecast::from_schedule(schedule)?;
     let can_buy_twice = load.double_clicks > 0 && !plan.charge_strategy().never_charges_twice();
     let tickets_per_buyer = if can_buy_twice { 2 } else { 1 };

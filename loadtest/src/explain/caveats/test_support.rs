@@ -9,9 +9,9 @@ use serde_json::json;
 use ticketing_types::Strategy;
 
 use crate::cli::{Args, CommandLine};
-use crate::evaluation::conclusion::Conclusion;
-use crate::evaluation::explanation::Explanation;
 use crate::experiment::Experiment;
+use crate::explain::conclusion::Conclusion;
+use crate::explain::explanation::Explanation;
 use crate::measurements::build_profiles::Profiles;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 use crate::measurements::surroundings::Surroundings;

@@ -11,9 +11,9 @@ use ticketing_types::{Strategy, plural};
 use super::damage::is_protected;
 use super::opening_sentence::{damage_in_numbers, database_result};
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::{Caveats, Retries, list};
-use crate::evaluation::explanation::Explanation;
 use crate::experiment::{Experiment, Method};
+use crate::explain::caveats::{Caveats, Retries, list};
+use crate::explain::explanation::Explanation;
 use crate::measurements::comparison::{Comparison, ExperimentReport};
 
 /// Maximum experiments that a sentence lists by name. More are easier to read in the table.

@@ -4,7 +4,7 @@ use buyers::{Plan, RoundReport};
 use ticketing_types::plural;
 
 use crate::cli::CommandLine;
-use crate::evaluation::threshold::Threshold;
+use crate::measurements::threshold::Threshold;
 
 /// The number of users in a suggested load. It is also the number of events, because each last seat is
 /// another chance to hit a narrow race window.
@@ -16,17 +16,17 @@ const CAPACITY_MAX: u64 = 1_000_000;
 
 /// A sale's load settings.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Load {
-    pub(super) users_max: u64,
+pub(crate) struct Load {
+    pub(crate) users_max: u64,
     /// Percentage of buyers who send their purchase twice.
-    pub(super) double_clicks: u32,
+    pub(crate) double_clicks: u32,
     /// Whether `--throttle-requests` limits the request rate.
-    pub(super) is_throttled: bool,
+    pub(crate) is_throttled: bool,
 }
 
 /// Flags for a better-sized sale, and the reason for suggesting them.
-pub(super) struct Advice {
-    pub(super) reason: String,
+pub(crate) struct Advice {
+    pub(crate) reason: String,
     /// The long name and the value of each suggested flag.
     flags: Vec<(&'static str, String)>,
     /// The load that the flags replace, unless they change only the events and seats.
@@ -35,7 +35,7 @@ pub(super) struct Advice {
 
 impl Advice {
     /// Returns the advice for a sale in which no buyers competed for a last seat.
-    pub(super) fn for_contention(load: Load, report: &RoundReport) -> Self {
+    pub(crate) fn for_contention(load: Load, report: &RoundReport) -> Self {
         let buyers = &report.account;
         let served = buyers.served();
         let had_enough_seats = buyers.sold_out == 0 && report.oversold == 0;
@@ -58,7 +58,7 @@ impl Advice {
 
     /// Suggests enough seats for half the buyers, or `None` if the load is too light for contention. The
     /// caller fills in `reason`.
-    pub(super) fn fewer_seats(load: Load, buyers: u64) -> Option<Self> {
+    pub(crate) fn fewer_seats(load: Load, buyers: u64) -> Option<Self> {
         if buyers < BUYERS_PER_EVENT_MIN || load.users_max <= 1 || load.is_throttled {
             return None;
         }
@@ -73,12 +73,12 @@ impl Advice {
     }
 
     /// Suggests many small events, with enough buyers to compete for each last seat.
-    pub(super) fn more_rivals(load: Load) -> Self {
+    pub(crate) fn more_rivals(load: Load) -> Self {
         Self::with_users(SUGGESTED_USERS, "5s", load)
     }
 
     /// Suggests a load of about half the measured ticket rate, or `None` if that would not mean fewer users.
-    pub(super) fn fewer_users(load: Load, report: &RoundReport) -> Option<Self> {
+    pub(crate) fn fewer_users(load: Load, report: &RoundReport) -> Option<Self> {
         // Each user buys about once a second.
         let tickets_per_s = report.account.with_ticket as f64 / (report.wall_ms / 1000.0);
         let users = ((tickets_per_s / 2.0) as u64).clamp(2, SUGGESTED_USERS);
@@ -99,7 +99,7 @@ impl Advice {
     }
 
     /// Applies the advice to `line`, the command line that produced `plan`.
-    pub(super) fn apply(&self, plan: &Plan, thresholds: &[Threshold], mut line: CommandLine) -> CommandLine {
+    pub(crate) fn apply(&self, plan: &Plan, thresholds: &[Threshold], mut line: CommandLine) -> CommandLine {
         if let Some(load) = self.replaced_load {
             // `--script` is dropped, so settings that may have come from it become explicit flags.
             line = line.for_same_shop_with(&["timeout", "strict"]).with_each("threshold", thresholds);
@@ -118,12 +118,12 @@ impl Advice {
     }
 
     /// Formats the reason and the suggested flags as one message.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         format!("{} {}", self.introduction(), self.flags())
     }
 
     /// Returns the reason, and the words that lead to the flags.
-    pub(super) fn introduction(&self) -> String {
+    pub(crate) fn introduction(&self) -> String {
         let change = match self.replaced_load {
             None => "offer fewer seats",
             Some(Load { is_throttled: false, .. }) => "use this load instead",
@@ -133,7 +133,7 @@ impl Advice {
     }
 
     /// Formats the suggested flags, such as `--events 20 --capacity 2`.
-    pub(super) fn flags(&self) -> String {
+    pub(crate) fn flags(&self) -> String {
         let flags: Vec<_> = self.flags.iter().map(|(flag, value)| format!("--{flag} {value}")).collect();
         flags.join(" ")
     }

@@ -9,9 +9,9 @@ use ticketing_types::Strategy;
 use ticketing_types::strategy::Server;
 
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::Caveats;
-use crate::evaluation::suggested_command::SuggestedCommand;
 use crate::experiment::Experiment;
+use crate::explain::caveats::Caveats;
+use crate::explain::suggested_command::SuggestedCommand;
 use crate::measurements::comparison::Comparison;
 
 /// The flags that can make an experiment too small for its race.

@@ -8,7 +8,7 @@ use serde_json::json;
 use ticketing_types::audit::InvariantId::{I2, I10};
 
 use super::*;
-use crate::evaluation::caveats::test_support;
+use crate::explain::caveats::test_support;
 use crate::measurements::stats::RequestStats;
 
 /// Changes one figure of a sale.

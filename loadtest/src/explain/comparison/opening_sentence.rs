@@ -7,8 +7,8 @@ use buyers::{RoundReport, SideReport};
 use ticketing_types::{ChargeStrategy, Strategy, plural};
 
 use super::damage::{is_protected, range};
-use crate::evaluation::caveats::list;
 use crate::experiment::Experiment;
+use crate::explain::caveats::list;
 use crate::measurements::comparison::{ExperimentReport, side_name};
 
 /// Describes the most basic experiment that has damage, for example: "Without protection, the shop sold 1000

@@ -8,8 +8,8 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::cli::SaleArgs;
-use crate::evaluation::caveats::test_support::{self, check_summary, count_before, prose};
-use crate::evaluation::conclusion::Conclusion;
+use crate::explain::caveats::test_support::{self, check_summary, count_before, prose};
+use crate::explain::conclusion::Conclusion;
 use crate::report::wrap::rows;
 
 /// Terminal rows taken by the statistics, three thresholds and blank lines.

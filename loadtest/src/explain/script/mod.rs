@@ -1,14 +1,17 @@
 //! Explains the results of a script's runs in prose.
 
+mod damage;
+mod run;
+
 use buyers::{Verdict, judge};
 use ticketing_types::audit;
 use ticketing_types::{Strategy, plural};
 
-use super::{ScriptRun, damage};
+pub(crate) use self::run::{Observed, ScriptRun};
 use crate::cli::CommandLine;
-use crate::evaluation::caveats::{Caveats, list};
-use crate::evaluation::explanation::Explanation;
-use crate::evaluation::suggested_command::SuggestedCommand;
+use crate::explain::caveats::{Caveats, list};
+use crate::explain::explanation::Explanation;
+use crate::explain::suggested_command::SuggestedCommand;
 use crate::measurements::surroundings::Surroundings;
 
 /// How many events' earlier sales get a note.
@@ -26,7 +29,7 @@ const SENTENCES: [(Verdict, &str); 6] = [
 
 /// Says what happened with each strategy, and suggests a follow-up to the current `command_line`. `runs` must
 /// be grouped by strategy.
-pub(super) fn explanation(runs: &[ScriptRun], caveats: &Caveats, command_line: CommandLine) -> Explanation {
+pub(crate) fn explanation(runs: &[ScriptRun], caveats: &Caveats, command_line: CommandLine) -> Explanation {
     // A strategy with several rounds gets its most important verdict.
     let worst_runs: Vec<_> = runs
         .chunk_by(|a, b| a.strategy == b.strategy)
@@ -66,7 +69,7 @@ fn damage_of(strategy: Strategy, runs: &[ScriptRun]) -> String {
 
 /// Collects the runs' caveats. Buyers are not counted, because only the script knows which requests belong to
 /// the same buyer.
-pub(super) fn caveats(runs: &[ScriptRun], surroundings: Surroundings) -> Caveats {
+pub(crate) fn caveats(runs: &[ScriptRun], surroundings: Surroundings) -> Caveats {
     let inconclusive = runs.iter().filter(|run| !run.verdict.is_tested());
     let mut untested: Vec<_> = inconclusive.map(|run| format!("the strategy {}", run.strategy)).collect();
     untested.dedup();
@@ -75,7 +78,7 @@ pub(super) fn caveats(runs: &[ScriptRun], surroundings: Surroundings) -> Caveats
 
 /// Returns the notes below the table: the audits' findings, the reasons for the verdict, and how to read the
 /// counts.
-pub(super) fn notes(run: &ScriptRun) -> Vec<String> {
+fn notes(run: &ScriptRun) -> Vec<String> {
     let mut notes = damage::findings(&run.events);
     let Some(round) = run.side.rounds.first() else { return vec![run.side.reason.clone()] };
     let mut earlier = run.events.iter().filter_map(judge::earlier_sales);
